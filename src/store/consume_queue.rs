@@ -383,6 +383,8 @@ impl ConsumeQueue {
             }
             tracing::warn!(topic = %self.topic, queue_id = self.queue_id, from = max, to = index, "messages are missing from the log; their places stay empty");
             self.fill(space, files, max, index)?;
+            // A queue without messages begins with this one: a power cut may have left a part of the blanks before its first.
+            let _ = self.min.compare_exchange(max, index, Ordering::Release, Ordering::Relaxed);
         }
         Ok(Place::Here)
     }
