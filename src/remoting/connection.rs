@@ -27,10 +27,11 @@ use super::budget::Share;
 use super::foreign::{Foreign, Purpose};
 use super::forwarded::{self, Beginning};
 use super::peer::{OUTBOX_BYTES_MAX, Outbox, Outgoing, Peer};
-use super::routes::{Answer, Outcome, Routes, Service, leaving_the_thread};
+use super::routes::{Answer, Outcome, Routes, Service};
 use super::tls::{self, Tls};
 use super::treatment::Ending;
 use crate::clock::Clock;
+use crate::lifecycle::blocking;
 use crate::wire::DecodeError;
 use crate::wire::code::response;
 use crate::wire::command::{Body, Command, FRAME_BYTES_MAX, Reply, frame_length};
@@ -148,7 +149,7 @@ impl<S: Service> Connection<S> {
     pub async fn run(mut self) {
         let end = self.serve().await;
         if self.waiting.len() >= MANY_WAITING {
-            leaving_the_thread(|| self.waiting.clear());
+            blocking(|| self.waiting.clear());
         }
         if let Err(cause) = end {
             if cause.kind() == io::ErrorKind::InvalidData {

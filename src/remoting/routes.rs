@@ -14,7 +14,6 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use bytestring::ByteString;
-use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 
 use super::budget::FrameBudget;
@@ -22,6 +21,7 @@ use super::foreign::Purpose;
 use super::peer::Peer;
 use super::treatment::Treatment;
 use crate::faults::Faults;
+use crate::lifecycle::blocking;
 use crate::wire::DecodeError;
 use crate::wire::code::{LanguageCode, VERSION, request, response};
 use crate::wire::command::{Command, Reply};
@@ -191,7 +191,8 @@ impl Lane {
     }
 }
 
-type Handler<S> = Arc<dyn Fn(&Arc<S>, Command, &Arc<Peer>) -> Outcome + Send + Sync>;
+/// Decodes the header of a request, and serves it.
+pub type Handler<S> = Arc<dyn Fn(&Arc<S>, Command, &Arc<Peer>) -> Outcome + Send + Sync>;
 
 /// Length from which on a body may take long to decode. It does not count for sends, whose bodies are messages.
 const LARGE_BODY_BYTES: usize = 32 << 10;
@@ -313,6 +314,20 @@ impl<S: Send + Sync + 'static> Routes<S> {
         self
     }
 
+    /// Lets `around` serve every request that is routed so far; it gets the lane and the handler.
+    #[must_use]
+    pub fn around(
+        mut self,
+        around: impl Fn(Lane, &Handler<S>, &Arc<S>, Command, &Arc<Peer>) -> Outcome + Copy + Send + Sync + 'static,
+    ) -> Self {
+        for (_, route) in &mut self.table {
+            let (lane, handler) = (route.lane, route.handler.clone());
+            route.handler =
+                Arc::new(move |state, command, peer| around(lane, &handler, state, command, peer));
+        }
+        self
+    }
+
     /// Removes codes from the table, for a port that serves fewer.
     #[must_use]
     pub fn without(mut self, codes: &[i32]) -> Self {
@@ -379,24 +394,15 @@ fn aside<S: Send + Sync + 'static>(
     peer: &Arc<Peer>,
 ) -> Outcome {
     if let Ok(_place) = LARGE.try_acquire() {
-        return leaving_the_thread(|| handler(state, command, peer));
+        return blocking(|| handler(state, command, peer));
     }
     let (handler, state, peer) = (handler.clone(), state.clone(), peer.clone());
     Outcome::later(async move {
         let place = LARGE.acquire().await;
-        let outcome = leaving_the_thread(|| handler(&state, command, &peer));
+        let outcome = blocking(|| handler(&state, command, &peer));
         drop(place);
         outcome.answer().await
     })
-}
-
-/// Runs `work` in this task and lets another thread take over this one's other tasks, unless the runtime has only one
-/// thread.
-pub(super) fn leaving_the_thread<T>(work: impl FnOnce() -> T) -> T {
-    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
-        _ => work(),
-    }
 }
 
 /// Refuses a request whose lane is full, as `NettyRemotingAbstract.processRequestCommand` does when a thread pool is
