@@ -23,6 +23,7 @@ use crate::ha::master::Master;
 use crate::ha::slave::Replica;
 use crate::lifecycle::Lifecycle;
 use crate::namesrv::{FirstSight, Neighbour};
+use crate::raft::Member;
 use crate::remoting::treatment::Treatment;
 use crate::remoting::{Answer, Peer, Purpose, Service};
 pub use crate::store::persist;
@@ -33,6 +34,7 @@ use crate::wire::command::Command;
 pub mod client;
 mod consume_stats;
 pub(crate) mod delay;
+pub mod dledger;
 pub mod doctor;
 pub mod event;
 mod faulty;
@@ -127,6 +129,8 @@ pub struct BrokerOptions {
     pub strict_topics: bool,
     /// Says what the next start thinks of a changed configuration file.
     pub next_start: NextStart,
+    /// Its part in a Raft group, whose store it is built on.
+    pub member: Option<Arc<Member>>,
 }
 
 /// A running broker.
@@ -200,15 +204,17 @@ impl Broker {
         unique_key_prefix[6..].copy_from_slice(&fastrand::u32(..).to_be_bytes());
         let ha_options = ha_options(&keys);
         let gap_bytes = i64::from(keys.ha_max_gap_not_in_sync);
-        let role = Role::new(&keys, || {
-            let master = keys.ha_master_address.clone();
-            let fixed = master.is_some();
-            let replica = Replica::new(store.clone(), clock.clone(), ha_options, master);
-            Slave::new(Arc::new(replica), fixed)
-        });
-        if role.is_slave() {
-            store.forbid_puts(Some("this broker is a slave"));
-        }
+        let role = match &options.member {
+            Some(member) => Role::of(member.clone()),
+            None if keys.broker_role == keys::BrokerRole::Slave => {
+                store.forbid_puts(Some("this broker is a slave"));
+                let master = keys.ha_master_address.clone();
+                let fixed = master.is_some();
+                let replica = Replica::new(store.clone(), clock.clone(), ha_options, master);
+                Role::Slave(Arc::new(Slave::new(Arc::new(replica), fixed)))
+            }
+            None => Role::Master,
+        };
         let broker = Self {
             ha: Arc::new(Master::new(store.clone(), clock.clone(), faults.clone(), ha_options, gap_bytes)),
             role,
@@ -244,8 +250,8 @@ impl Broker {
             requests: requests::Requests::default(),
             snapshots: snapshot::Snapshots::default(),
             registration: Arc::new(Registration::new(options.name_servers)),
-            topics_saving: Saving::default(),
-            saving: Saving::default(),
+            topics_saving: Saving::new(options.member.clone()),
+            saving: Saving::new(options.member),
             resending: Mutex::default(),
             copying: RwLock::default(),
             address: ArcSwap::from_pointee(options.address),
@@ -265,15 +271,21 @@ impl Broker {
             faults,
             store,
         };
-        if !broker.is_slave() && broker.keys().is_explicit("defaultTopicQueueNums") {
-            // topics.json still has the number of queues from an earlier start.
-            broker.topics.set_default_queue_nums(broker.keys().default_topic_queue_nums);
+        if !broker.is_slave() {
+            broker.follow_default_queue_nums();
         }
         if let Some(saved) = persist::load(&broker.config_dir.join(OFFSETS_FILE))? {
             broker.offsets.restore(saved);
         }
         broker.adopt_topics_of_the_store(PhysicalOffset(0));
         Ok(Arc::new(broker))
+    }
+
+    /// Applies `defaultTopicQueueNums` if it is set: the table still has the number of queues from an earlier start.
+    fn follow_default_queue_nums(&self) {
+        if self.keys().is_explicit("defaultTopicQueueNums") {
+            self.topics.set_default_queue_nums(self.keys().default_topic_queue_nums);
+        }
     }
 
     /// Adds topics that have messages in the log from `from` on but no configuration, because a crash came before
@@ -322,23 +334,19 @@ impl Broker {
             timers.arrived(arrivals);
             pop.log.arrived(arrivals);
         }));
-        if let Some(slave) = self.slave() {
-            slave.start(self, life);
-        } else {
-            // Only a master delivers messages that are due; a slave gets them with its master's log.
-            pop::revive::start(self, life);
-            life.spawn_until_cancelled("delay levels", delay::schedule::run(self.clone()));
-            if self.timers.is_enabled() {
-                life.spawn_until_cancelled("timers", delay::timer::run(self.clone()));
+        match &self.role {
+            Role::Master => self.start_master(life),
+            Role::Slave(slave) => slave.start(self, life),
+            Role::Member { member, .. } => {
+                life.spawn_until_cancelled(
+                    "role in the group",
+                    dledger::run(self.clone(), member.clone(), life.clone()),
+                );
             }
         }
         let (saving, broker) = (self.saving.clone(), self.clone());
         life.thread("save config", move || saving.run(|last| broker.save_changed(last)))?;
         Registration::start(self, life);
-        self.load_transactions();
-        if !self.is_slave() {
-            life.spawn_until_cancelled("check transactions", transaction::check::run(self.clone()));
-        }
         let broker = self.clone();
         life.spawn_until_cancelled("housekeeping", async move {
             loop {
@@ -353,6 +361,17 @@ impl Broker {
             }
         });
         Ok(())
+    }
+
+    /// Starts the tasks that store messages when they are due; a slave gets these with its master's log.
+    fn start_master(self: &Arc<Self>, life: &Lifecycle) {
+        pop::revive::start(self, life);
+        life.spawn_until_cancelled("delay levels", delay::schedule::run(self.clone()));
+        if self.timers.is_enabled() {
+            life.spawn_until_cancelled("timers", delay::timer::run(self.clone()));
+        }
+        self.load_transactions();
+        life.spawn_until_cancelled("check transactions", transaction::check::run(self.clone()));
     }
 
     /// Serves slaves that connect to this socket.
@@ -371,6 +390,9 @@ impl Broker {
         self.stopping.store(true, Ordering::SeqCst);
         self.events.stopping(self.clock.now_ms());
         Registration::farewell(self, life).await;
+        if let Some(member) = self.member() {
+            self.leave_group(member).await;
+        }
         self.hold.wake_all();
     }
 
@@ -387,10 +409,13 @@ impl Broker {
     }
 
     /// Returns why messages are not taken now, in words for a person; `None` when they are. A slave takes messages only
-    /// from its master, so for it only a stop counts.
+    /// from its master, so for it only a stop counts, and in a Raft group that there is no leader.
     pub(crate) fn unready_reason(&self) -> Option<String> {
         if self.is_stopping() {
             return Some("the server is stopping".to_owned());
+        }
+        if let Some(member) = self.member().filter(|_| self.is_slave() && !self.hears_master()) {
+            return Some(member.status().to_string());
         }
         if self.is_slave() || self.store.is_writeable() {
             return None;
@@ -460,11 +485,6 @@ impl Broker {
         self.keys().broker_cluster_name.clone()
     }
 
-    /// Returns the broker's id; 0 is the master.
-    pub fn id(&self) -> i64 {
-        self.keys().broker_id
-    }
-
     /// Returns the address that slaves dial.
     pub(crate) fn ha_address(&self) -> String {
         let keys = self.keys();
@@ -513,13 +533,13 @@ impl Broker {
             (GROUPS_FILE, self.groups.save()),
             (OFFSETS_FILE, self.offsets.save(&self.config_dir.join(OFFSETS_FILE), &self.store)),
             // A slave delivers nothing itself, so it has no progress of its own to save.
-            (DELAYS_FILE, if self.is_slave() { Ok(false) } else { self.schedule.save(&self.store) }),
+            (DELAYS_FILE, if self.slave().is_some() { Ok(false) } else { self.schedule.save(&self.store) }),
             (FILTERS_FILE, self.consumer_filters.save()),
             (REQUEST_MODES_FILE, self.pop.modes.save()),
             (ORDERS_FILE, self.pop.orders.save(self.clock.now_ms())),
         ]);
-        if !self.is_slave()
-            && let Err(cause) = self.timers.save(self, last && self.is_stopping())
+        if self.slave().is_none()
+            && let Err(cause) = self.timers.save(self, last && self.is_stopping() && !self.is_slave())
         {
             unsaved.insert(TIMERS_FILE, cause.to_string());
         }
@@ -559,7 +579,7 @@ impl Service for Broker {
 impl Neighbour for Broker {
     fn first_sight(&self, topic: &str, peer: &Peer) -> Option<FirstSight> {
         let keys = self.keys();
-        if !keys.auto_create_topic_enable || self.is_stopping() {
+        if !keys.auto_create_topic_enable || self.is_stopping() || self.has_lost_lease() {
             return None;
         }
         if self.strict_topics {

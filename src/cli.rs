@@ -32,6 +32,7 @@ mod message;
 mod mqadmin;
 mod mqproxy;
 mod offset;
+pub mod raft;
 pub mod read;
 mod record;
 mod replication;
@@ -94,6 +95,8 @@ pub enum Command {
     Clock(ClockArgs),
     /// Show the progress of slaves, pause or delay replication, stop and start the master or the slave
     Replication(ReplicationArgs),
+    /// Show a Raft group, add or remove a member, or let another one lead
+    Raft(raft::RaftArgs),
     /// Serve the console's page for a cluster elsewhere, of Apache RocketMQ or rmq-lite
     Console(ConsoleArgs),
     /// List, show, make, change or delete topics
@@ -261,6 +264,7 @@ pub fn main() -> ExitCode {
             Command::Store(args) => store::run(&args),
             Command::Demo(args) => demo::run(&args),
             Command::Replication(args) => client_runtime(replication::replication(args)),
+            Command::Raft(args) => client_runtime(raft::raft(args)),
             Command::Env(args) => client_runtime(instance::env(args)),
             Command::Bench(args) => bench::run(&args).unwrap_or_else(|cause| {
                 eprintln!("rmq-lite: {cause:#}");

@@ -12,7 +12,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 mod advertise;
+mod beside;
 mod derived;
+pub mod dledger;
 mod error;
 pub mod keys;
 pub mod properties;
@@ -74,6 +76,8 @@ pub struct Choices {
     pub slave: bool,
     /// Port of the slave; 0 is any free one.
     pub slave_port: Option<u16>,
+    /// A Raft group of so many brokers instead of one broker.
+    pub raft: Option<usize>,
     /// Address given to clients.
     pub advertise: Option<Advertise>,
     /// Name of the server.
@@ -123,6 +127,8 @@ pub struct Settings {
     pub broker_port: u16,
     /// The slave beside the broker, when one was asked for.
     pub slave: Option<SlaveSettings>,
+    /// The other members, when the broker is the first of a Raft group in this process.
+    pub members: Option<Vec<SlaveSettings>>,
     /// Port of the console; `None` when there is none.
     pub web_port: Option<u16>,
     /// What other machines may change over HTTP.
@@ -186,7 +192,7 @@ impl std::fmt::Debug for WebChanges {
     }
 }
 
-/// A slave in the same process as its master.
+/// A slave in the same process as its master, or a further member of a Raft group there.
 #[derive(Clone, Debug)]
 pub struct SlaveSettings {
     /// Its port; the fast port is two below, the replication port one above.
@@ -263,9 +269,10 @@ impl Settings {
         if role != Role::NameServer {
             warnings.extend(broker.resolve()?);
         }
+        let members = beside::members(&choices, &mut broker, &place, files, &mut warnings)?;
         let slave = match role {
             Role::Everything if choices.slave => {
-                Some(slave(&choices, &broker, &place, files, &mut warnings)?)
+                Some(beside::slave(&choices, &broker, &place, files, &mut warnings)?)
             }
             _ => None,
         };
@@ -294,6 +301,7 @@ impl Settings {
             namesrv_port: namesrv.listen_port as u16,
             broker_port,
             slave,
+            members,
             web_port,
             grpc_port,
             web_changes: choices.web_changes.clone(),
@@ -322,6 +330,11 @@ impl Settings {
             (None, Some(Origin::File { path, .. })) => path.clone(),
             (None, _) => updates_of(&self.broker),
         }
+    }
+
+    /// Returns the brokers of the process beside the first.
+    pub fn further_brokers(&self) -> impl Iterator<Item = &SlaveSettings> {
+        self.slave.iter().chain(self.members.iter().flatten())
     }
 
     fn check_ports(&self) -> Result<(), SettingsError> {
@@ -578,57 +591,6 @@ fn place(
     Ok(Place { name, data_dir, ephemeral: choices.ephemeral })
 }
 
-/// Derives a slave's settings from its master's and from what administrators changed at the slave.
-fn slave(
-    choices: &Choices,
-    master: &BrokerKeys,
-    place: &Place,
-    files: Files<'_>,
-    warnings: &mut Vec<String>,
-) -> Result<SlaveSettings, SettingsError> {
-    if master.broker_role == keys::BrokerRole::Slave {
-        return Err(SettingsError::SlaveOfSlave);
-    }
-    let mut keys = master.clone();
-    keys.store_path_root_dir = place.data_dir.join("slave").to_string_lossy().into_owned();
-    let own = updates_of(&keys);
-    if let Some(mut changed) = files.changed_before(&own)?.filter(|_| !choices.ephemeral) {
-        let stronger =
-            |key: &str| matches!(master.origin(key), Some(Origin::Flag(_) | Origin::Environment(_)));
-        changed.entries.retain(|entry| !stronger(&entry.key));
-        warnings.extend(keys.apply(&changed, &own)?);
-    }
-    // Such a slave is there to be looked at. Clients still read from the master while it is there, because the slave's
-    // answers send them back to it.
-    if !keys.is_explicit("slaveReadEnable") {
-        keys.slave_read_enable = true;
-    }
-    keys.broker_role = keys::BrokerRole::Slave;
-    keys.broker_id = 1;
-    keys.store_path_root_dir = place.data_dir.join("slave").to_string_lossy().into_owned();
-    for own in [
-        &mut keys.store_path_commit_log,
-        &mut keys.store_path_consume_queue,
-        &mut keys.store_path_index,
-        &mut keys.store_checkpoint,
-        &mut keys.abort_file,
-    ] {
-        *own = None;
-    }
-    keys.ha_master_address = None;
-    keys.ha_listen_port = 0;
-    let usual = match master.listen_port as u16 {
-        0 => 0,
-        port => port.checked_add(SLAVE_PORT_ABOVE).unwrap_or(0),
-    };
-    let port = choices.slave_port.unwrap_or(usual);
-    keys.listen_port = port.into();
-    Ok(SlaveSettings { port, keys })
-}
-
-/// How far a slave's port is above its master's, as in Apache's examples.
-const SLAVE_PORT_ABOVE: u16 = 100;
-
 /// Does the same as [`place`] for a NameServer or a broker alone, which keeps its files where Apache keeps them.
 fn place_alone(
     machine: &Machine,
@@ -641,9 +603,10 @@ fn place_alone(
         if machine.home.is_none() && !broker.is_explicit("storePathRootDir") {
             return Err(SettingsError::NoHome("set storePathRootDir in the file or with --set"));
         }
-        let usual = match broker.broker_id {
-            0 => broker.broker_name.clone(),
-            id => format!("{}-{id}", broker.broker_name),
+        let usual = match (broker.broker_id, &broker.dledger_self_id) {
+            (_, Some(id)) if broker.enable_dledger_commit_log => format!("{}-{id}", broker.broker_name),
+            (0, _) => broker.broker_name.clone(),
+            (id, _) => format!("{}-{id}", broker.broker_name),
         };
         let name = choices.name.clone().unwrap_or(usual);
         return Ok(Place { name, data_dir: broker.store_root().to_owned(), ephemeral: false });

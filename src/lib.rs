@@ -16,6 +16,7 @@ pub mod remoting;
 pub mod store;
 
 pub mod ha;
+pub mod raft;
 
 pub mod broker;
 pub mod namesrv;

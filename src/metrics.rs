@@ -21,6 +21,7 @@ use crate::broker::name;
 use crate::broker::name::normal_topic;
 use crate::broker::outstanding::Outstanding;
 use crate::ha::master::SlaveView;
+use crate::raft::{PeerStatus, Status};
 use crate::remoting::Routes;
 use crate::wire::body::heartbeat::ConsumeType;
 use crate::wire::code;
@@ -268,6 +269,9 @@ fn replication(sheet: &mut Sheet<'_>, broker: &Broker) {
     sheet.gauge("rocketmq_ha_sent_per_second", help, Some(Unit::Bytes), one(sent));
     let paused = i64::from(broker.ha.throttling().paused);
     sheet.gauge("rocketmq_ha_paused", "Whether replication is held back by order", None, one(paused));
+    if let Some(member) = broker.member() {
+        group(sheet, &member.status());
+    }
     if let Some(slave) = broker.slave() {
         let connected = i64::from(slave.replica.is_connected());
         sheet.gauge(
@@ -277,6 +281,36 @@ fn replication(sheet: &mut Sheet<'_>, broker: &Broker) {
             one(connected),
         );
     }
+}
+
+/// A Raft group, for which Apache has none either.
+fn group(sheet: &mut Sheet<'_>, status: &Status) {
+    for (name, help, value) in [
+        ("rocketmq_raft_term", "The latest term", status.term),
+        ("rocketmq_raft_elections", "Leaders that the group has had", status.elections),
+        ("rocketmq_raft_committed_index", "Last entry that a majority has", status.committed_index),
+        ("rocketmq_raft_applied_index", "Last entry whose messages can be read", status.applied_index),
+    ] {
+        sheet.gauge(name, help, None, one(value as i64));
+    }
+    let of = |look: &dyn Fn(&PeerStatus) -> Option<i64>| {
+        let row = |peer: &PeerStatus| Some((vec![("member", peer.id.clone())], look(peer)?));
+        status.members.iter().filter_map(row).collect::<Vec<_>>()
+    };
+    let leads = of(&|peer| Some((status.leader.as_ref() == Some(&peer.id)).into()));
+    sheet.gauge("rocketmq_raft_leader", "Whether a member leads", None, leads);
+    sheet.gauge(
+        "rocketmq_raft_voter",
+        "Whether a member counts for a majority",
+        None,
+        of(&|peer| Some(peer.votes.into())),
+    );
+    sheet.gauge(
+        "rocketmq_raft_lag",
+        "Log that a member has not confirmed",
+        Some(Unit::Bytes),
+        of(&|peer| peer.lag_bytes),
+    );
 }
 
 fn one(value: i64) -> [(Labels, i64); 1] {

@@ -93,12 +93,22 @@ impl Proxy {
     }
 
     fn broker(&self) -> Result<Arc<Broker>, Failure> {
-        (self.broker)().ok_or_else(|| {
-            Failure::new(
-                v2::Code::InternalServerError,
-                "the broker is stopped; rmq-lite replication start master",
-            )
-        })
+        let stopped = "no master runs; `rmq-lite replication` shows why, and starts one";
+        let broker = (self.broker)().ok_or_else(|| Failure::new(v2::Code::InternalServerError, stopped))?;
+        if broker.has_lost_lease() {
+            return Err(Failure::new(v2::Code::InternalServerError, broker.not_leader().remark));
+        }
+        Ok(broker)
+    }
+
+    /// Makes a call that stores something, and waits until a majority has that if the broker is in a Raft group.
+    async fn committed<T>(&self, call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+        let broker = (self.broker)().filter(|broker| broker.member().is_some());
+        let done = call.await?;
+        if let Some(broker) = broker {
+            broker.committed().await?;
+        }
+        Ok(done)
     }
 }
 
@@ -165,7 +175,9 @@ impl MessagingService for Arc<Proxy> {
         &self,
         request: Request<v2::AckMessageRequest>,
     ) -> Result<Response<v2::AckMessageResponse>, Status> {
-        let outcome = async { receipt::ack_message(self, &Caller::of(&request)?, request.get_ref()) }.await;
+        let outcome = self
+            .committed(async { receipt::ack_message(self, &Caller::of(&request)?, request.get_ref()) })
+            .await;
         Ok(Response::new(outcome.unwrap_or_else(|failure| v2::AckMessageResponse {
             status: status(failure),
             entries: Vec::new(),
@@ -177,7 +189,8 @@ impl MessagingService for Arc<Proxy> {
         request: Request<v2::ForwardMessageToDeadLetterQueueRequest>,
     ) -> Result<Response<v2::ForwardMessageToDeadLetterQueueResponse>, Status> {
         let caller = Caller::of(&request);
-        let outcome = async { receipt::forward(self, &caller?, request.get_ref()).await }.await;
+        let outcome =
+            self.committed(async { receipt::forward(self, &caller?, request.get_ref()).await }).await;
         Ok(Response::new(v2::ForwardMessageToDeadLetterQueueResponse {
             status: outcome.map_or_else(status, |()| done()),
         }))
@@ -217,7 +230,9 @@ impl MessagingService for Arc<Proxy> {
         &self,
         request: Request<v2::EndTransactionRequest>,
     ) -> Result<Response<v2::EndTransactionResponse>, Status> {
-        let outcome = async { send::end_transaction(self, &Caller::of(&request)?, request.get_ref()) }.await;
+        let outcome = self
+            .committed(async { send::end_transaction(self, &Caller::of(&request)?, request.get_ref()) })
+            .await;
         Ok(Response::new(v2::EndTransactionResponse { status: outcome.map_or_else(status, |()| done()) }))
     }
 
@@ -245,9 +260,11 @@ impl MessagingService for Arc<Proxy> {
         &self,
         request: Request<v2::ChangeInvisibleDurationRequest>,
     ) -> Result<Response<v2::ChangeInvisibleDurationResponse>, Status> {
-        let outcome =
-            async { receipt::change_invisible_duration(self, &Caller::of(&request)?, request.get_ref()) }
-                .await;
+        let outcome = self
+            .committed(async {
+                receipt::change_invisible_duration(self, &Caller::of(&request)?, request.get_ref())
+            })
+            .await;
         Ok(Response::new(match outcome {
             Ok(receipt_handle) => v2::ChangeInvisibleDurationResponse { status: done(), receipt_handle },
             // Clients keep the handle of the answer whatever its status says.
@@ -262,7 +279,9 @@ impl MessagingService for Arc<Proxy> {
         &self,
         request: Request<v2::RecallMessageRequest>,
     ) -> Result<Response<v2::RecallMessageResponse>, Status> {
-        let outcome = async { send::recall_message(self, &Caller::of(&request)?, request.get_ref()) }.await;
+        let outcome = self
+            .committed(async { send::recall_message(self, &Caller::of(&request)?, request.get_ref()) })
+            .await;
         answer!(outcome, RecallMessageResponse { message_id })
     }
 

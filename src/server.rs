@@ -14,12 +14,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
-use tokio::sync::oneshot;
 
-use crate::broker::reset::Kept;
 use crate::broker::snapshot::Snapshot;
 use crate::broker::{self, Broker};
 use crate::clock::Clock;
@@ -30,24 +27,24 @@ use crate::lifecycle::Lifecycle;
 use crate::namesrv::{self, NameServer, Neighbour};
 use crate::proxy::{self, Proxy, ProxyOptions};
 use crate::remoting::{Listener, Routes};
-use crate::store::{self, Leftovers};
-use crate::web::{self, Travelled, Which};
+use crate::web::{self, Which};
+use crate::{raft, store};
 
 mod broker_slot;
+mod brokers;
 pub(crate) mod http;
 mod journey;
 mod ports;
 
-use broker_slot::{BrokerSlot, Running, Shared};
+use broker_slot::{Running, Shared};
+use brokers::{BrokerSlots, build_brokers};
 use journey::Traveller;
-use ports::{BrokerSockets, Sockets, console_address, dialable, local, second};
+use ports::{Sockets, console_address, dialable, local, second};
 
 /// Time that calls get to end when the server stops.
 const DRAIN_LIMIT: Duration = Duration::from_secs(3);
 /// Time that the first registration may take before the server counts as ready without it.
 const REGISTER_LIMIT: Duration = Duration::from_secs(3);
-/// Time that a slave has to get what its master has, before messages are deleted from both.
-const SLAVE_LIMIT: Duration = Duration::from_secs(3);
 
 /// Why a server did not start; the text is one line naming the thing and the remedy.
 #[derive(Debug, thiserror::Error)]
@@ -75,6 +72,9 @@ pub enum StartError {
     /// The store cannot be opened.
     #[error(transparent)]
     Store(#[from] store::Error),
+    /// The directory is not this broker's, or Raft's files in it cannot be used.
+    #[error(transparent)]
+    Raft(#[from] raft::Error),
     /// The file with which the server is to begin cannot be read.
     #[error("cannot begin with {}: {cause}", path.display())]
     Seed {
@@ -124,6 +124,9 @@ pub struct Endpoints {
     pub broker_ha: Option<String>,
     /// Slave broker, `host:port`.
     pub slave: Option<String>,
+    /// The brokers of a Raft group in this process, `host:port` each; `broker` is the first, whoever leads.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<String>,
     /// gRPC endpoint of 5.x clients, `host:port`.
     pub grpc: Option<String>,
     /// Console, as a URL.
@@ -205,20 +208,11 @@ impl StartProgress {
     }
 }
 
-/// The slots of the brokers in this process.
-struct BrokerSlots {
-    /// The broker, whatever its role, and the slave beside it, in the order of [`Which`].
-    all: Vec<Arc<BrokerSlot>>,
-    /// Moves the clock that they all share.
-    traveller: Traveller,
-    /// Runs tasks that must finish even if the request that began them is dropped.
-    life: Lifecycle,
-}
-
 impl Server {
     /// Starts what `settings` ask for and returns when clients can use it.
     pub async fn start(settings: Settings) -> Result<Self, StartError> {
-        Self::start_telling(settings, |_| {}).await
+        // On the heap, so that the futures of callers stay small.
+        Box::pin(Self::start_telling(settings, |_| {})).await
     }
 
     /// Like [`Server::start`], and reports progress to `listener` while a store recovers, which may take long: once a
@@ -255,10 +249,15 @@ impl Server {
             progress,
         };
         let slots = build_brokers(&shared, &sockets.brokers, &faults).await?;
-        let slots = Arc::new(BrokerSlots { all: slots, traveller, life: back.clone() });
+        let slots = Arc::new(BrokerSlots {
+            all: slots,
+            is_group: settings.members.is_some(),
+            traveller,
+            life: back.clone(),
+        });
         let name_server = match &sockets.name_server {
             Some(socket) => {
-                let neighbour = slots.all.first().cloned().map(|slot| slot as Arc<dyn Neighbour>);
+                let neighbour = slots.all.first().map(|_| slots.clone() as Arc<dyn Neighbour>);
                 let mut keys = settings.namesrv.clone();
                 keys.listen_port = local(socket)?.port().into();
                 Some(NameServer::new(keys, clock.clone(), neighbour, next_start(&settings))?)
@@ -274,6 +273,7 @@ impl Server {
             broker_fast: None,
             broker_ha: None,
             slave: None,
+            members: Vec::new(),
             grpc: None,
             web: None,
             data_dir: settings.data_dir.clone(),
@@ -327,6 +327,12 @@ impl Server {
                 );
             }
         }
+        if self.slots.is_group {
+            endpoints.members = self.slots.all.iter().map(|slot| slot.addresses()[0].clone()).collect();
+            if !self.slots.elected().await {
+                tracing::warn!("the group has no leader yet; `rmq-lite raft status` says more");
+            }
+        }
         if let Some(socket) = sockets.grpc {
             endpoints.grpc = Some(dialable(local(&socket)?));
             let slots = self.slots.clone();
@@ -335,7 +341,9 @@ impl Server {
             let is_reached = settings.role == Role::Everything || settings.choices.enable_proxy;
             let advertised = settings.advertise.as_ref().filter(|_| is_reached);
             let options = ProxyOptions {
-                broker: Arc::new(move || slots.broker_of(Which::Master)),
+                broker: Arc::new(move || {
+                    slots.broker_of(Which::Master).filter(|broker| !(slots.is_group && broker.is_slave()))
+                }),
                 advertised: advertised.map(|advertise| (advertise.host.clone(), port)),
                 clock: self.clock.clone(),
             };
@@ -367,7 +375,7 @@ impl Server {
         self.endpoints.namesrv.as_deref().unwrap_or_default()
     }
 
-    /// Returns the broker, if one runs.
+    /// Returns the broker, if one runs; of a Raft group the leader, if there is one.
     pub fn broker(&self) -> Option<Arc<Broker>> {
         self.slots.broker_of(Which::Master)
     }
@@ -398,6 +406,10 @@ impl Server {
         let running = self.slots.all.iter().filter_map(|slot| slot.running());
         let running: Vec<Arc<Running>> = running.filter(|broker| broker.has_begun()).collect();
         for broker in &running {
+            // A whole group that stops has nobody to hand over to.
+            if !self.slots.is_group {
+                broker.hand_over().await;
+            }
             broker.farewell().await;
         }
         let drained = futures_util::future::join_all(running.iter().map(|broker| broker.drain()));
@@ -413,218 +425,16 @@ impl Server {
     }
 }
 
-impl BrokerSlots {
-    fn of(&self, which: Which) -> Option<&Arc<BrokerSlot>> {
-        self.all.get(which as usize)
-    }
-
-    fn broker_of(&self, which: Which) -> Option<Arc<Broker>> {
-        Some(self.of(which)?.running()?.broker.clone())
-    }
-}
-
-impl BrokerSlots {
-    async fn reset_now(&self, kept: Vec<Kept>) -> Result<i64, String> {
-        let _rest = self.traveller.rest().await;
-        if !kept.contains(&Kept::Clock) {
-            self.traveller.return_to(0).await.map_err(|cause| cause.to_string())?;
-        }
-        if !kept.contains(&Kept::Faults) {
-            for slot in &self.all {
-                slot.faults().clear();
-            }
-        }
-        let (messages, leftovers) = self.of_master(move |broker| broker.reset(&kept)).await?;
-        self.cleared(leftovers).await?;
-        Ok(messages)
-    }
-
-    async fn restore_now(&self, snapshot: Arc<Snapshot>) -> Result<(), String> {
-        let _rest = self.traveller.rest().await;
-        self.traveller.return_to(snapshot.skew_ms).await.map_err(|cause| cause.to_string())?;
-        let leftovers = self.of_master(move |broker| broker.restore(&snapshot)).await?;
-        self.cleared(leftovers).await
-    }
-
-    /// Does something to its end, also when nobody waits for it any more.
-    fn to_the_end<T: Send + 'static>(
-        &self,
-        name: &'static str,
-        work: impl Future<Output = Result<T, String>> + Send + 'static,
-    ) -> BoxFuture<'static, Result<T, String>> {
-        let (done, over) = oneshot::channel();
-        self.life.spawn(name, async move {
-            let _ = done.send(work.await);
-        });
-        Box::pin(async { over.await.unwrap_or_else(|_| Err("the server stops".to_owned())) })
-    }
-
-    /// Does something with the master on a thread that may block.
-    async fn of_master<T: Send + 'static, E: std::fmt::Display + Send + 'static>(
-        &self,
-        what: impl FnOnce(&Broker) -> Result<T, E> + Send + 'static,
-    ) -> Result<T, String> {
-        let Some(broker) = self.broker_of(Which::Master) else {
-            return Err("no broker runs in this process".to_owned());
-        };
-        let done = tokio::task::spawn_blocking(move || what(&broker)).await;
-        let done = done.unwrap_or_else(|panicked| std::panic::resume_unwind(panicked.into_panic()));
-        done.map_err(|cause| cause.to_string())
-    }
-
-    async fn cleared(&self, leftovers: Leftovers) -> Result<(), String> {
-        self.life.spawn("delete former queues", async {
-            let _ = tokio::task::spawn_blocking(|| leftovers.delete()).await;
-        });
-        // One that cannot keep up is cleared as far as it has come.
-        let _ = self.slave_has_all().await;
-        self.clear_slave().await
-    }
-
-    async fn empty_now(&self, topic: String) -> Result<i64, String> {
-        // What it gets later it would show again.
-        self.slave_has_all().await.map_err(|why| format!("{why}, so nothing was deleted"))?;
-        let emptied = move |broker: &Broker| broker.empty_topic(&topic).map_err(|refusal| refusal.remark);
-        let messages = self.of_master(emptied).await?;
-        if messages > 0 {
-            self.slave_has_all().await?;
-            self.clear_slave().await?;
-        }
-        Ok(messages)
-    }
-
-    /// Waits until the slave, if there is one, has all that the master has now; the error says why it has not.
-    async fn slave_has_all(&self) -> Result<(), String> {
-        let (Some(master), Some(_)) = (self.broker_of(Which::Master), self.of(Which::Slave)) else {
-            return Ok(());
-        };
-        let slave = self.broker_of(Which::Slave).ok_or("the slave is stopped")?;
-        let end = master.store.max_physical_offset();
-        let come = async {
-            loop {
-                let at = slave.store.dispatched_end();
-                if at >= end {
-                    return;
-                }
-                slave.store.dispatched_end_moved(at).await;
-            }
-        };
-        let come = tokio::time::timeout(SLAVE_LIMIT, come).await;
-        come.map_err(|_| "the slave does not have all messages yet".to_owned())
-    }
-
-    /// Deletes what was deleted from the master's store, also from the slave's.
-    async fn clear_slave(&self) -> Result<(), String> {
-        let (Some(master), Some(slave)) = (self.broker_of(Which::Master), self.of(Which::Slave)) else {
-            return Ok(());
-        };
-        let done = slave.clear_like(&master.store.options()).await;
-        done.map_err(|cause| format!("the slave still has the former messages: {cause}"))
-    }
-}
-
-impl web::Brokers for BrokerSlots {
-    fn has(&self, which: Which) -> bool {
-        self.of(which).is_some()
-    }
-
-    fn running(&self, which: Which) -> Option<Arc<Broker>> {
-        self.broker_of(which)
-    }
-
-    fn routes(&self) -> Vec<Arc<Routes<Broker>>> {
-        let running = self.of(Which::Master).and_then(|slot| slot.running());
-        running.map(|running| running.routes.to_vec()).unwrap_or_default()
-    }
-
-    fn stop(&self, which: Which) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            let Some(slot) = self.of(which).cloned() else { return };
-            let (done, over) = oneshot::channel();
-            self.life.spawn("stop a broker", async move {
-                slot.stop().await;
-                let _ = done.send(());
-            });
-            let _ = over.await;
-        })
-    }
-
-    fn advance(self: Arc<Self>, span: Duration) -> BoxFuture<'static, Result<Travelled, String>> {
-        let (done, over) = oneshot::channel();
-        let slots = self.clone();
-        self.life.spawn_until_cancelled("let time pass", async move {
-            let travelled = slots.traveller.advance(slots.broker_of(Which::Master), span).await;
-            let _ = done.send(travelled.map_err(|cause| cause.to_string()));
-        });
-        Box::pin(async { over.await.unwrap_or_else(|_| Err("the server stops".to_owned())) })
-    }
-
-    fn set_pace(&self, rate: f64) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async move { self.traveller.set_pace(rate).await.map_err(|cause| cause.to_string()) })
-    }
-
-    fn reset(self: Arc<Self>, kept: Vec<Kept>) -> BoxFuture<'static, Result<i64, String>> {
-        let slots = self.clone();
-        self.to_the_end("reset", async move { slots.reset_now(kept).await })
-    }
-
-    fn empty(self: Arc<Self>, topic: String) -> BoxFuture<'static, Result<i64, String>> {
-        let slots = self.clone();
-        self.to_the_end("empty a topic", async move { slots.empty_now(topic).await })
-    }
-
-    fn restore(self: Arc<Self>, snapshot: Arc<Snapshot>) -> BoxFuture<'static, Result<(), String>> {
-        let slots = self.clone();
-        self.to_the_end("restore", async move { slots.restore_now(snapshot).await })
-    }
-
-    fn start(&self, which: Which) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async move {
-            let Some(slot) = self.of(which).cloned() else {
-                return Err(format!("this server has no {which}"));
-            };
-            let (done, over) = oneshot::channel();
-            self.life.spawn("start a broker", async move {
-                let _ = done.send(slot.start().await.map_err(|cause| cause.to_string()));
-            });
-            over.await.unwrap_or_else(|_| Err("the start ended by panic; the log says more".to_owned()))
-        })
-    }
-}
-
-/// Builds the brokers that the settings ask for, each with its store, in the order of [`Which`].
-async fn build_brokers(
-    shared: &Shared,
-    sockets: &[BrokerSockets],
-    faults: &Faults,
-) -> Result<Vec<Arc<BrokerSlot>>, StartError> {
-    let settings = &shared.settings;
-    let advertised_port = settings.advertise.as_ref().and_then(|advertise| advertise.port);
-    // Failures can be ordered for the master only.
-    let mut brokers =
-        vec![(&settings.broker, settings.broker_config_path(), advertised_port, faults.clone())];
-    if let Some(slave) = &settings.slave {
-        let config_file = slave.keys.config_dir().join("broker.properties");
-        brokers.push((&slave.keys, config_file, None, Faults::default()));
-    }
-    let mut slots = Vec::new();
-    for ((keys, config_file, port, faults), sockets) in brokers.into_iter().zip(sockets) {
-        let slot = BrokerSlot::new(shared.clone(), keys.clone(), config_file, port, faults, sockets);
-        slots.push(Box::pin(slot).await?);
-    }
-    Ok(slots)
-}
-
 /// Returns what judges a changed configuration file as the next start would: by making its settings of it, and by the files
 /// of its stores.
 fn next_start(settings: &Settings) -> NextStart {
     let settings = settings.clone();
     Arc::new(move |path, text| {
         let next = settings.of_next_start(path, text).map_err(|cause| cause.to_string())?;
-        let broker = (next.role != Role::NameServer).then_some(next.broker);
-        let slave = next.slave.map(|slave| slave.keys);
+        let broker = (next.role != Role::NameServer).then(|| next.broker.clone());
+        let further = next.further_brokers().map(|further| further.keys.clone());
         let address = SocketAddr::new(next.bind, next.broker_port);
-        broker.into_iter().chain(slave).try_for_each(|keys| broker::can_start(keys, address))
+        broker.into_iter().chain(further).try_for_each(|keys| broker::can_start(keys, address))
     })
 }
 

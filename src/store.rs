@@ -36,6 +36,7 @@ mod progress;
 mod put;
 mod queue_inventory;
 mod queues;
+mod quorum;
 mod read;
 mod receipt;
 mod recover;
@@ -62,11 +63,13 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 
 pub use clear::{Leftovers, clear_like};
 pub use disk::{Disk, FileSystem, replace};
+pub(crate) use disk::{file_name, list_offsets};
 pub use dispatch::SCHEDULE_TOPIC;
 pub use error::{Error, PutError};
 pub use options::{FlushDiskType, StoreOptions};
 pub use progress::RecoveryListener;
 pub use put::QueueSlot;
+pub use quorum::{Deletion, FindBounds, LogBounds};
 pub use read::RecordFilter;
 pub use receipt::Receipt;
 pub use replica::ReplicaError;
@@ -96,6 +99,8 @@ pub struct MessageStore {
     threads: flush::Threads,
     written: replica::WrittenSignal,
     confirmed: receipt::Confirmed,
+    /// What a member of a Raft group has beside.
+    quorum: Option<quorum::Quorum>,
     /// `flush_disk_type` of the options, for the hot path.
     sync_flush: AtomicBool,
     running_flags: RunningFlags,
@@ -159,7 +164,19 @@ impl MessageStore {
         faults: Faults,
         listener: RecoveryListener<'_>,
     ) -> Result<Arc<Self>, Error> {
-        recover::open(Arc::new(Disk), options, clock, faults, listener)
+        recover::open(Arc::new(Disk), options, clock, faults, listener, None)
+    }
+
+    /// Opens the store of a member of a Raft group, which takes puts only in a term as leader.
+    pub fn open_for_member(
+        disk: Arc<dyn FileSystem>,
+        options: StoreOptions,
+        clock: Clock,
+        faults: Faults,
+        listener: RecoveryListener<'_>,
+        bounds: FindBounds<'_>,
+    ) -> Result<Arc<Self>, Error> {
+        recover::open(disk, options, clock, faults, listener, Some(bounds))
     }
 
     /// Opens the store on another file system than the operating system's.
@@ -169,7 +186,7 @@ impl MessageStore {
         clock: Clock,
         faults: Faults,
     ) -> Result<Arc<Self>, Error> {
-        recover::open(disk, options, clock, faults, &|_| {})
+        recover::open(disk, options, clock, faults, &|_| {}, None)
     }
 
     /// Marks the store as in use and starts its three threads.
@@ -270,8 +287,11 @@ impl MessageStore {
     }
 
     /// Removes every queue of a topic; new messages begin at offset 0. The old records stay in the log until its files
-    /// are deleted, but no start puts them back into queues.
+    /// are deleted, but no start puts them back into queues. In a Raft group it happens when a majority knows of it.
     pub fn delete_topic(&self, topic: &str) -> Result<(), Error> {
+        if self.quorum.is_some() {
+            return self.ask_for_deletion(topic, false);
+        }
         self.dispatch_and_wait();
         let mut dispatcher = self.hold_dispatch();
         // No put may assign offsets in a queue that is being removed. The lock fails only after a put has panicked;
@@ -302,8 +322,12 @@ impl MessageStore {
     }
 
     /// Removes queues whose messages are all gone from the log, except those of topics for which `keep` returns true;
-    /// returns how many were removed. The reference keeps system topics.
+    /// returns how many were removed. The reference keeps system topics. A member of a Raft group keeps all, because
+    /// the others would go on with offsets that begin at 0 again here.
     pub fn clean_expired_consume_queues(&self, keep: &dyn Fn(&str) -> bool) -> Result<usize, Error> {
+        if self.quorum.is_some() {
+            return Ok(0);
+        }
         self.queues.load_all()?;
         let log_min = self.log.min();
         let mut expired = Vec::new();

@@ -42,17 +42,38 @@ use problem::Problem;
 
 /// A broker of the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(try_from = "String")]
 pub enum Which {
-    /// The broker, which is a master unless its configuration says otherwise.
+    /// The broker, which is a master unless its configuration says otherwise; of a Raft group the leader.
     Master,
     /// The slave beside it.
     Slave,
+    /// A member of the Raft group of the process.
+    Member(usize),
+}
+
+impl TryFrom<String> for Which {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<Self, String> {
+        match (&*name, name.strip_prefix('n').and_then(|number| number.parse().ok())) {
+            ("master" | "leader", _) => Ok(Self::Master),
+            ("slave", _) => Ok(Self::Slave),
+            (_, Some(number)) => Ok(Self::Member(number)),
+            _ => Err(format!(
+                "there is no broker `{name:.40}`: say master or slave, in a Raft group leader or n0, n1 …"
+            )),
+        }
+    }
 }
 
 impl std::fmt::Display for Which {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(if *self == Self::Master { "master" } else { "slave" })
+        match self {
+            Self::Master => f.write_str("master"),
+            Self::Slave => f.write_str("slave"),
+            Self::Member(number) => write!(f, "n{number}"),
+        }
     }
 }
 
@@ -62,6 +83,10 @@ pub trait Brokers: Send + Sync {
     fn has(&self, which: Which) -> bool;
     /// Returns the broker, if it runs.
     fn running(&self, which: Which) -> Option<Arc<Broker>>;
+    /// Returns what each broker that is in a Raft group says of it.
+    fn members(&self) -> Vec<tokio::sync::watch::Receiver<crate::raft::Status>> {
+        Vec::new()
+    }
     /// Returns the request tables of the master, for the numbers of requests that wait.
     fn routes(&self) -> Vec<Arc<Routes<Broker>>>;
     /// Stops a broker in order; resolves when it has ended.

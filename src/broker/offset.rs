@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::persist::{self, PersistError};
@@ -35,6 +35,8 @@ pub(super) struct GroupProgress {
     resets: BTreeMap<i32, i64>,
     /// Where a restore has put the group in queues that it has not pulled since. Clients may still be before that.
     restored: BTreeMap<i32, i64>,
+    /// Whether it is as [`ConsumerOffsets::take_changed`] has last seen it.
+    is_taken: bool,
 }
 
 /// Where a pull must go on instead of where it asks.
@@ -54,6 +56,8 @@ pub struct ConsumerOffsets {
     version: AtomicU64,
     /// The version that the file has.
     saved: AtomicU64,
+    /// Whether no row was removed since [`ConsumerOffsets::take_changed`].
+    is_complete: AtomicBool,
 }
 
 impl GroupProgress {
@@ -75,10 +79,16 @@ impl ConsumerOffsets {
         self.version.fetch_add(1, Ordering::Release);
     }
 
+    fn removed(&self) {
+        self.is_complete.store(false, Ordering::Relaxed);
+        self.changed();
+    }
+
     fn with<R>(&self, group: &str, topic: &str, change: impl FnOnce(&mut GroupProgress) -> R) -> R {
         let mut groups = self.guard();
         // The names are copied only the first time.
         if let Some(progress) = groups.get_mut(group).and_then(|topics| topics.get_mut(topic)) {
+            progress.is_taken = false;
             return change(progress);
         }
         change(groups.entry(group.to_owned()).or_default().entry(topic.to_owned()).or_default())
@@ -233,7 +243,7 @@ impl ConsumerOffsets {
     /// Forgets a group.
     pub fn remove_group(&self, group: &str) {
         self.guard().remove(group);
-        self.changed();
+        self.removed();
     }
 
     /// Forgets every group's progress in a topic.
@@ -242,7 +252,7 @@ impl ConsumerOffsets {
             topics.remove(topic);
             !topics.is_empty()
         });
-        self.changed();
+        self.removed();
     }
 
     /// Sets a group's progress after a restore: its clients may still be elsewhere.
@@ -273,14 +283,14 @@ impl ConsumerOffsets {
             }
             !topics.is_empty()
         });
-        self.changed();
+        self.removed();
     }
 
     /// Gives one group the committed offsets of another in a topic.
     pub fn clone_group(&self, source: &str, target: &str, topic: &str) {
         let offsets = self.committed(source, topic);
         self.with(target, topic, |progress| progress.committed = offsets);
-        self.changed();
+        self.removed();
     }
 
     /// Returns the content for `consumerOffset.json`.
@@ -320,6 +330,29 @@ impl ConsumerOffsets {
 }
 
 impl ConsumerOffsets {
+    /// Returns the rows of [`ConsumerOffsets::snapshot`] that may have changed since the last call; `None` if some may be gone.
+    pub(super) fn take_changed(&self) -> Option<Vec<(String, BTreeMap<i32, i64>)>> {
+        self.is_complete.swap(true, Ordering::Relaxed).then(|| {
+            let mut rows = Vec::new();
+            for (group, topics) in &mut *self.guard() {
+                for (topic, progress) in topics {
+                    if !std::mem::replace(&mut progress.is_taken, true) && !progress.committed.is_empty() {
+                        rows.push((format!("{topic}@{group}"), progress.committed.clone()));
+                    }
+                }
+            }
+            rows
+        })
+    }
+
+    /// Makes these the only offsets.
+    pub(super) fn replace(&self, offset_table: BTreeMap<String, BTreeMap<i32, i64>>) {
+        let fresh = Self::default();
+        fresh.take_over(offset_table);
+        std::mem::swap(&mut *self.guard(), &mut *fresh.guard());
+        self.removed();
+    }
+
     /// Takes over a master's offsets, queue by queue; the others stay.
     pub(super) fn take_over(&self, offsets: BTreeMap<String, BTreeMap<i32, i64>>) {
         let mut changed = false;

@@ -424,8 +424,9 @@ impl Request {
             let [mut first, mut second] = retry_topics
                 .each_ref()
                 .map(|topic| broker.hold.hold_pop(topic, &self.group, -1, Arc::new(Filter::ALL)));
-            // A message that arrived just before the wait began has woken no one, so look again here.
-            if look(is_over || broker.is_stopping()) {
+            // A message that arrived just before the wait began has woken no one, so look again here; unless the
+            // broker has ceased to lead its group meanwhile.
+            if broker.has_lost_lease() || look(is_over || broker.is_stopping()) {
                 return;
             }
             let freed = broker.clock.appoint(self.free_ms(broker).unwrap_or(NEVER_MS));

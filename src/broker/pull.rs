@@ -264,10 +264,8 @@ fn check(
         )));
     }
     if broker.hears_master() && !keys.slave_read_enable {
-        return Err(Refusal::new(
-            response::SYSTEM_BUSY,
-            "[REJECTREQUEST]system busy, start flow control for a while: this broker is a slave, its master is there, \
-             and slaveReadEnable is not set",
+        return Err(super::refusal::rejected(
+            "this broker is a slave, its master is there, and slaveReadEnable is not set",
         ));
     }
     let (group, topic) = (&header.consumer_group, &header.topic);
@@ -399,12 +397,17 @@ impl Pull {
         let by_record = |record: &[u8]| self.filter.matches_record(record);
         let by_record: Option<RecordFilter<'_>> = self.filter.needs_record().then_some(&by_record);
         let (topic, queue_id, limits) = (&self.topic, self.queue_id, &self.limits);
-        match slot {
+        let mut found = match slot {
             Some(slot) => {
                 broker.store.read_in(slot, topic, queue_id, self.offset, limits, &by_code, by_record)
             }
             None => broker.store.read(topic, queue_id, self.offset, limits, &by_code, by_record),
+        };
+        if self.offset > found.max_offset && broker.member().is_some() && broker.is_slave() {
+            // The client has had from the leader what is not known to be committed here; it must not be sent back.
+            (found.status, found.next_begin_offset) = (GetMessageStatus::OffsetOverflowOne, self.offset);
         }
+        found
     }
 
     /// Answers with what a read found; the code says what the client should do next.

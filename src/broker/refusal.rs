@@ -59,8 +59,9 @@ pub(crate) fn client_body<T: DeserializeOwned>(expected: &'static str, bytes: &[
 
 /// Maps a refused put; `max_message_bytes` is named in the texts about sizes.
 pub(crate) fn put_refused(cause: &store::PutError, max_message_bytes: usize) -> Refusal {
-    use store::PutError::{CreateMappedFile, Illegal, NotWriteable, TooLong};
+    use store::PutError::{Busy, CreateMappedFile, Illegal, NotWriteable, TooLong};
     match cause {
+        Busy { why } => rejected(why),
         NotWriteable { reason } => Refusal::new(
             response::SERVICE_NOT_AVAILABLE,
             format!(
@@ -77,6 +78,21 @@ pub(crate) fn put_refused(cause: &store::PutError, max_message_bytes: usize) -> 
         ),
         CreateMappedFile(_) => Refusal::new(response::SYSTEM_ERROR, cause),
     }
+}
+
+/// Refuses a request that this broker does not serve in its present role (`NettyRequestProcessor.rejectRequest`).
+pub(crate) fn rejected(why: impl std::fmt::Display) -> Refusal {
+    Refusal::new(
+        response::SYSTEM_BUSY,
+        format!("[REJECTREQUEST]system busy, start flow control for a while: {why}"),
+    )
+}
+
+/// Answers what a Raft group has not confirmed. Not FLUSH_SLAVE_TIMEOUT, which clients count as sent.
+pub(crate) fn no_majority() -> Refusal {
+    let remark =
+        "in-sync replicas not enough: no majority of the group has confirmed it, so it may be stored or not";
+    Refusal::new(response::SYSTEM_ERROR, remark)
 }
 
 /// Refuses a message because of its content.

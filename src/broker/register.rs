@@ -244,11 +244,18 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
 async fn register(
     broker: &Broker,
     client: &Client,
-    data_version: DataVersion,
+    mut data_version: DataVersion,
     topics: Vec<Arc<TopicConfig>>,
 ) -> Result<(), String> {
     if broker.faults.strikes(FaultPoint::NameServerRegister, Event::default) {
         return Err("a fault was ordered".to_owned());
+    }
+    let mut broker_id = broker.keys().broker_id;
+    if let Some(member) = broker.member() {
+        let term = broker.leading_term();
+        // Of two that claim to be the master a NameServer believes the one with the later state: not a leader that has slept.
+        data_version.state_version = term.unwrap_or(0) as i64;
+        broker_id = term.map_or(member.follower_id(), |_| 0);
     }
     let keys = broker.keys().clone();
     let permission = keys.broker_permission;
@@ -274,7 +281,7 @@ async fn register(
         broker_addr: broker.address().registered().into(),
         cluster_name: broker.cluster().into(),
         ha_server_addr: broker.ha_address().into(),
-        broker_id: broker.id(),
+        broker_id,
         heartbeat_timeout_millis: None,
         enable_acting_master: Some(false),
         compressed: keys.compressed_register,

@@ -137,6 +137,16 @@ impl Broker {
 
     /// Adds how far slaves are, or which master a slave follows; the reference has this only in `haStatus`.
     fn add_replication(&self, table: &mut Table) {
+        if let Some(status) = self.member().map(|member| member.status()) {
+            put(table, "raftSummary", &status);
+            put(table, "raftSelfId", &status.id);
+            put(table, "raftRole", status.role);
+            put(table, "raftTerm", status.term);
+            put(table, "raftLeader", status.leader.unwrap_or_default());
+            put(table, "raftCommittedIndex", status.committed_index);
+            put(table, "raftAppliedIndex", status.applied_index);
+            put(table, "raftElections", status.elections);
+        }
         if let Some(slave) = self.slave() {
             let view = slave.replica.view();
             put(table, "haMasterAddress", view.master.unwrap_or_default());
@@ -229,6 +239,27 @@ pub(super) fn get_broker_ha_status(broker: &Arc<Broker>, _: Call<NoHeader>) -> A
             transfer_from_where: slave.sent,
             transferred_byte_in_second: slave.bytes_per_second as i64,
         });
+    }
+    if let Some(status) = broker.member().map(|member| member.status()) {
+        // Apache has no answer for a member of a group.
+        for peer in status.members.into_iter().filter(|peer| peer.id != status.id) {
+            if let Some(diff) = peer.lag_bytes {
+                let in_sync = peer.votes && peer.reachable == Some(true);
+                body.in_sync_slave_nums += i32::from(in_sync);
+                body.ha_connection_info.push(HAConnectionRuntimeInfo {
+                    addr: peer.address,
+                    diff,
+                    in_sync,
+                    slave_ack_offset: max - diff,
+                    transfer_from_where: max - diff,
+                    ..HAConnectionRuntimeInfo::default()
+                });
+            } else if Some(peer.id) == status.leader {
+                let master_addr = Some(peer.address);
+                body.ha_client_runtime_info =
+                    HAClientRuntimeInfo { master_addr, max_offset: max, ..HAClientRuntimeInfo::default() };
+            }
+        }
     }
     if let Some(slave) = broker.slave() {
         let view = slave.replica.view();

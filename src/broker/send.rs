@@ -98,6 +98,9 @@ pub(crate) async fn send(
     })?;
     let queue_offset = receipt.queue_offset.0;
     let status = if receipt.is_durable() { PutStatus::Ok } else { durable(broker, topic, receipt).await };
+    if status == PutStatus::InSyncReplicasNotEnough {
+        return Err(super::refusal::no_majority());
+    }
     if unsaved && let Some(saved) = broker.topics_saved() {
         saved.await;
     }
@@ -416,12 +419,13 @@ fn answer_when_durable(broker: &Arc<Broker>, topic: Option<&str>, receipt: Recei
     }
     let (broker, topic) = (broker.clone(), topic.map(|topic| broker.stats.topic(topic)));
     Outcome::later(async move {
-        // The message is stored in every case, so every code comes with the full header.
+        // The message is stored whatever the code, so each comes with the full header.
         let code = match durable(&broker, topic, receipt).await {
             PutStatus::Ok => response::SUCCESS,
             PutStatus::FlushDiskTimeout => response::FLUSH_DISK_TIMEOUT,
             PutStatus::FlushSlaveTimeout => response::FLUSH_SLAVE_TIMEOUT,
             PutStatus::SlaveNotAvailable => response::SLAVE_NOT_AVAILABLE,
+            PutStatus::InSyncReplicasNotEnough => return Err(super::refusal::no_majority()),
         };
         Ok(Reply { code, ..reply })
     })

@@ -336,6 +336,10 @@ pub(crate) fn end(
     let stored = Stored::of(record);
     if !header.from_transaction_check {
         refuse_late(broker, &record)?;
+    } else if broker.member().is_some() && record.property(UNIQ_KEY).is_some_and(|key| key != &*header.msg_id)
+    {
+        // The copy that was asked about was cut with a change of the leader, and another half message has its place.
+        return Err(not_found(at, "there is another half message now"));
     }
     let group = record.property(PGROUP).unwrap_or_default();
     if group != &*header.producer_group {
@@ -472,6 +476,10 @@ fn given_up_origin(record: &MessageRecord<'_>) -> Result<i64, Refusal> {
 fn read(broker: &Broker, at: i64) -> Result<Option<Bytes>, Refusal> {
     if at < 0 {
         return Ok(None);
+    }
+    if broker.store.is_uncommitted(at) {
+        // Not `None`, which would count as gone for ever.
+        return Err(not_found(at, "nothing is committed yet"));
     }
     Ok(broker.store.read_record(PhysicalOffset(at))?)
 }

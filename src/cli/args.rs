@@ -109,6 +109,9 @@ pub struct StartArgs {
     /// Also start a slave, on this port; 0 is any free one [default: 100 above the broker's]
     #[arg(long, value_name = "PORT", env = "RMQ_LITE_SLAVE_PORT")]
     pub slave_port: Option<u16>,
+    /// Start a Raft group of N brokers that elect their master, on ports 100 apart
+    #[arg(long, value_name = "N", env = "RMQ_LITE_RAFT")]
+    pub raft: Option<usize>,
 }
 
 /// The value of `--timings`.
@@ -150,6 +153,7 @@ impl StartArgs {
             web_changes: web_changes(flags.web_token, flags.web_read_only),
             slave: flags.slave || flags.slave_port.is_some(),
             slave_port: port(flags.slave_port),
+            raft: flags.raft,
             advertise: flags.advertise,
             name: flags.name,
             data_dir: flags.data_dir,
@@ -483,16 +487,16 @@ pub enum ReplicationCommand {
         /// Milliseconds, at most 600000
         ms: u64,
     },
-    /// Stop the master or the slave; its ports and data are kept
+    /// Stop a broker; its ports and data are kept
     Stop {
-        /// Which of the two
-        #[arg(value_parser = ["master", "slave"])]
+        /// master or slave; of a Raft group leader, or n0, n1 …
+        #[arg(value_parser = super::replication::which)]
         which: String,
     },
-    /// Start the master or the slave again
+    /// Start a broker again
     Start {
-        /// Which of the two
-        #[arg(value_parser = ["master", "slave"])]
+        /// master or slave; of a Raft group n0, n1 …
+        #[arg(value_parser = super::replication::which)]
         which: String,
     },
 }

@@ -133,7 +133,7 @@ fn text(endpoints: &Endpoints, runtime: &KVTable) -> String {
             ),
         ),
         ("log", format!("from {} to {}", figure("commitLogMinOffset"), figure("commitLogMaxOffset"))),
-        ("slaves", slaves),
+        runtime.table.get("raftSummary").map_or(("slaves", slaves), |group| ("group", group.clone())),
         ("disk used", known(used)),
     ];
     lines.map(|(name, value)| format!("{name:<11}{value}\n")).concat()
@@ -286,8 +286,15 @@ async fn ask(directory: &Path, clock: &Clock) -> anyhow::Result<RunningServer> {
         }
     }
     let mut runtime = KVTable::default();
-    if let Some(address) = &endpoints.broker {
-        let client = Client::connect(address, clock, &life).await.context("the broker does not listen")?;
+    let mut brokers = endpoints.broker.iter().chain(endpoints.members.iter().skip(1)).peekable();
+    // Of a Raft group the leader tells, or else any member that runs.
+    while let Some(address) =
+        brokers.next().filter(|_| runtime.table.get("raftRole").is_none_or(|role| role != "leader"))
+    {
+        let client = match Client::connect(address, clock, &life).await {
+            Err(_) if brokers.peek().is_some() || !runtime.table.is_empty() => continue,
+            client => client.context("the broker does not listen")?,
+        };
         let answer =
             client.call(Request::new(request::GET_BROKER_RUNTIME_INFO, &NoHeader), ASK_LIMIT).await?;
         if answer.code != response::SUCCESS {

@@ -183,6 +183,9 @@ fn banner(endpoints: &Endpoints, skew_ms: i64, settings: &Settings) -> String {
         let fast = endpoints.broker_fast.as_deref().unwrap_or_default();
         line("broker", &format!("{address}   ({}, fast port {fast})", settings.broker.broker_name));
     }
+    if !endpoints.members.is_empty() {
+        line("group", &format!("{}   (elect their master)", endpoints.members.join(", ")));
+    }
     if let Some(address) = &endpoints.slave {
         line("slave", &format!("{address}   (copies the broker)"));
     }

@@ -91,13 +91,15 @@ impl BrokerKeys {
 
     /// Applies the rules between keys; call it once at a start, after the last value is set.
     ///
-    /// Refuses a slave without an id, and a member of a Raft group. Returns warnings for a person.
+    /// Refuses a slave without an id, and a member of a Raft group with wrong keys. Returns warnings for a person.
     pub fn resolve(&mut self) -> Result<Vec<String>, SettingsError> {
         let mut notes = Vec::new();
         let origin = |keys: &Self, key: &str| keys.origin(key).unwrap_or(&Origin::Program).to_string();
-        if self.get("enableDLegerCommitLog").as_deref() == Some("true") {
-            // As plain masters, the members of a group would all be brokerId 0 of one name, and take messages.
-            return Err(SettingsError::Raft { origin: origin(self, "enableDLegerCommitLog") });
+        let wrong = |problem| SettingsError::Raft { origin: origin(self, "enableDLegerCommitLog"), problem };
+        if let Some(group) = self.group().map_err(wrong)? {
+            // The other members take the place of slaves, and elections that of these keys.
+            (self.broker_role, self.broker_id, self.ha_listen_port) =
+                (BrokerRole::AsyncMaster, 0, group.own.port().into());
         }
         match self.broker_role {
             BrokerRole::Slave if self.broker_id <= 0 => {

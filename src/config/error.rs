@@ -39,14 +39,13 @@ pub enum SettingsError {
         /// The id.
         id: i64,
     },
-    /// Automatic failover was asked for.
-    #[error(
-        "{origin}: enableDLegerCommitLog=true asks for automatic failover, which is not available; leave it out, and \
-make one broker of the name SYNC_MASTER and the others SLAVE with brokerId=1, 2, ..."
-    )]
+    /// The keys of a Raft group are missing or wrong.
+    #[error("{origin}: for automatic failover, {problem}")]
     Raft {
-        /// Where the key was set.
+        /// Where it was asked for.
         origin: String,
+        /// What is wrong.
+        problem: String,
     },
     /// Whoever reaches the console could change everything.
     #[error(

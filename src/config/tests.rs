@@ -317,15 +317,26 @@ fn ids() {
     assert!(settings.warnings.iter().any(|line| line.contains("brokerId=3 is taken as 0")));
 }
 
-/// Members of a Raft group are refused, because they would start as several masters of one name.
+/// A member's port is that of its peer, whatever role its file names; wrong keys are named with the remedy.
 #[test]
-fn automatic_failover_is_refused() {
-    let group =
-        "dLegerGroup=RaftNode00\ndLegerPeers=n0-127.0.0.1:40911;n1-127.0.0.1:40912\ndLegerSelfId=n0\n";
-    let error = with_file(Role::Broker, &format!("enableDLegerCommitLog=true\n{group}")).unwrap_err();
-    let error = error.to_string();
-    assert!(error.contains(":1: enableDLegerCommitLog=true asks for automatic failover"), "{error}");
-    assert!(with_file(Role::Broker, &format!("enableDLegerCommitLog=false\n{group}")).is_ok());
+fn keys_of_a_raft_group() {
+    let group = "dLegerGroup=G\ndLegerPeers=n0-my-host:40911; n7-[::1]:40912;\ndLegerSelfId=n7\n";
+    let with = |more: &str| with_file(Role::Broker, &format!("enableDLegerCommitLog=true\n{group}{more}"));
+    let keys = with("brokerRole=SLAVE\nbrokerId=-1\npreferredLeaderIds=n0;n7").unwrap().broker;
+    let found = keys.group().unwrap().unwrap();
+    assert_eq!((keys.ha_listen_port, found.own.id, &*found.peers[0].address), (40_912, 8, "my-host:40911"));
+    assert_eq!(found.preferred, ["n0", "n7"]);
+    for (more, said) in [
+        ("dLegerSelfId=n1", "dLegerSelfId must be one of the names in dLegerPeers"),
+        ("dLegerPeers=", "dLegerPeers must name 1 to 9 members"),
+        ("dLegerPeers=n7-host", "\"n7-host\" is not a letter, a number, host and port"),
+        ("dLegerPeers=node-host:1", "\"node-host:1\" is not a letter"),
+        ("dLegerPeers=n7-a:1;m7-b:1", "n7 and m7 have the same number or address"),
+    ] {
+        let error = with(more).unwrap_err().to_string();
+        assert!(error.contains(":1: for automatic failover") && error.contains(said), "{error}");
+    }
+    assert!(with("enableDLegerCommitLog=false\ndLegerPeers=x").unwrap().broker.group().unwrap().is_none());
 }
 
 /// Every refusal is one line that names the value and its origin.

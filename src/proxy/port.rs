@@ -103,6 +103,11 @@ impl Services {
                 let (messaging, connection) = (self.messaging.clone(), connection.clone());
                 intercept::call(self.proxy.clone(), broker, messaging, request, connection).map(Ok).boxed()
             }
+            Err(_) if (self.proxy.broker)().is_some_and(|broker| broker.is_slave()) => {
+                // The client connects again, and `mqproxy` leads it to the member that leads now.
+                connection.cancel();
+                self.messaging.call(request)
+            }
             _ => self.messaging.call(request),
         }
     }

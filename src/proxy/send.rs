@@ -170,6 +170,9 @@ fn entry(sent: Result<send::Sent, Failure>, message_id: &str) -> v2::SendResultE
             PutStatus::FlushDiskTimeout => unsafe_yet(Code::MasterPersistenceTimeout, "FLUSH_DISK_TIMEOUT"),
             PutStatus::FlushSlaveTimeout => unsafe_yet(Code::SlavePersistenceTimeout, "FLUSH_SLAVE_TIMEOUT"),
             PutStatus::SlaveNotAvailable => unsafe_yet(Code::HaNotAvailable, "SLAVE_NOT_AVAILABLE"),
+            PutStatus::InSyncReplicasNotEnough => {
+                unsafe_yet(Code::InternalServerError, "IN_SYNC_REPLICAS_NOT_ENOUGH")
+            }
         },
         Err(failure) => v2::SendResultEntry { status: status(failure), ..v2::SendResultEntry::default() },
     }

@@ -9,8 +9,10 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use tokio::sync::watch;
 
 use super::ports::{BrokerSockets, dialable, local};
 use super::{DRAIN_LIMIT, REGISTER_LIMIT, StartError, StartProgress, next_start, seconds, serve};
@@ -18,12 +20,16 @@ use crate::broker::register::address::Address;
 use crate::broker::{self, Broker, BrokerOptions};
 use crate::clock::Clock;
 use crate::config::Settings;
-use crate::config::keys::BrokerKeys;
+use crate::config::keys::{BrokerKeys, Timings};
 use crate::faults::Faults;
 use crate::lifecycle::Lifecycle;
-use crate::namesrv::{FirstSight, Neighbour};
-use crate::remoting::{Peer, Purpose, Routes};
+use crate::raft::{self, Member, RaftOptions, Status};
+use crate::remoting::Routes;
 use crate::store::{self, MessageStore, StoreOptions};
+
+/// Time between the heartbeats of a Raft group; and with Apache's timings, where a leader is missed after six seconds.
+const TICK: Duration = Duration::from_millis(50);
+const APACHE_TICK: Duration = Duration::from_millis(600);
 
 /// What the brokers of a server share.
 #[derive(Clone)]
@@ -51,6 +57,8 @@ pub(super) struct BrokerSlot {
     /// The ports: of clients, the fast one, of slaves.
     bound: [SocketAddr; 3],
     running: ArcSwapOption<Running>,
+    /// What the broker says of its Raft group, or said last.
+    status: ArcSwapOption<watch::Receiver<Status>>,
     /// Held during a start or a stop, so that only one runs at a time.
     turn: tokio::sync::Mutex<()>,
 }
@@ -87,6 +95,7 @@ impl BrokerSlot {
             faults,
             bound,
             running: ArcSwapOption::empty(),
+            status: ArcSwapOption::empty(),
             turn: tokio::sync::Mutex::default(),
         };
         let slot = Arc::new(slot);
@@ -107,6 +116,11 @@ impl BrokerSlot {
     /// Returns the broker, if it runs.
     pub(super) fn running(&self) -> Option<Arc<Running>> {
         self.running.load_full()
+    }
+
+    /// Returns what the broker says of its Raft group, if it is in one.
+    pub(super) fn status(&self) -> Option<watch::Receiver<Status>> {
+        self.status.load().as_deref().cloned()
     }
 
     /// Starts the broker that is stopped, on its ports and its data; does nothing when it runs.
@@ -155,6 +169,7 @@ impl BrokerSlot {
 
     async fn stop_in_turn(&self) {
         if let Some(running) = self.running() {
+            running.hand_over().await;
             running.farewell().await;
             running.drain().await;
             running.end().await;
@@ -206,7 +221,26 @@ impl BrokerSlot {
         name_servers.extend(keys.namesrv_addrs());
         let options = broker::store_options(&keys, bound);
         let listener = |line: &str| progress.tell(line);
-        let store = MessageStore::open_telling(options, clock.clone(), self.faults.clone(), &listener)?;
+        let (store, member) = if let Some(group) = keys.group().expect("the keys are resolved") {
+            let tick = if settings.timings == Timings::Apache { APACHE_TICK } else { TICK };
+            let own =
+                RaftOptions { group, tick, journal_bytes: raft::JOURNAL_BYTES, seed: fastrand::u64(..) };
+            let member = Member::open(
+                own,
+                Arc::new(store::Disk),
+                options,
+                clock.clone(),
+                self.faults.clone(),
+                &listener,
+            )?;
+            self.status.store(Some(Arc::new(member.watch())));
+            (member.store().clone(), Some(Arc::new(member)))
+        } else {
+            raft::check_directory(&options, None)?;
+            (MessageStore::open_telling(options, clock.clone(), self.faults.clone(), &listener)?, None)
+        };
+        let in_role =
+            if member.is_some() { broker::dledger::requests::of_a_member } else { std::convert::identity };
         let options = BrokerOptions {
             config_dir: keys.config_dir(),
             config_file: self.config_file.clone(),
@@ -217,11 +251,12 @@ impl BrokerSlot {
             strict_topics: settings.strict_topics,
             next_start: next_start(settings),
             keys,
+            member,
         };
         Ok(Running {
             broker: Broker::new(options, store, clock.clone(), self.faults.clone())?,
             routes: [&[][..], &broker::routes::NOT_ON_THE_FAST_PORT].map(|without| {
-                let routes = broker::routes::routes().without(without).failing(self.faults.clone());
+                let routes = in_role(broker::routes::routes()).without(without).failing(self.faults.clone());
                 Arc::new(routes.console_at(console.clone()))
             }),
             begun: AtomicBool::new(false),
@@ -237,9 +272,12 @@ impl BrokerSlot {
         let Running { broker, begun, routes: [main, fast], front, back } = &*running;
         begun.store(true, Ordering::SeqCst);
         broker.store.start(back)?;
-        broker.start(back).map_err(StartError::Thread)?;
         // Slaves are served by `back`, because a send that is being drained may still wait for their acknowledgement.
-        broker.serve_slaves(sockets.ha, back);
+        match broker.member() {
+            Some(member) => member.start(sockets.ha, || broker.rows(), back)?,
+            None => broker.serve_slaves(sockets.ha, back),
+        }
+        broker.start(back).map_err(StartError::Thread)?;
         let idle = seconds(self.keys().server_channel_max_idle_time_seconds);
         let clock = &self.shared.clock;
         serve(sockets.main, main.clone(), broker.clone(), clock, idle, front)?;
@@ -251,6 +289,13 @@ impl Running {
     /// Says whether tasks of the broker were started.
     pub(super) fn has_begun(&self) -> bool {
         self.begun.load(Ordering::SeqCst)
+    }
+
+    /// Lets another member lead, if the broker leads a Raft group.
+    pub(super) async fn hand_over(&self) {
+        if let Some(member) = self.broker.member() {
+            member.retire().await;
+        }
     }
 
     /// Unregisters from the NameServers, and lets waiting pulls answer.
@@ -280,23 +325,6 @@ impl Running {
         });
         if stopped.await.is_err() {
             tracing::error!("stopping the store failed; its next start will recover it");
-        }
-    }
-}
-
-/// Asks the broker in the slot, while there is one.
-impl Neighbour for BrokerSlot {
-    fn first_sight(&self, topic: &str, peer: &Peer) -> Option<FirstSight> {
-        self.running()?.broker.first_sight(topic, peer)
-    }
-
-    fn reachable_address(&self, broker_addr: &str, peer: &Peer) -> Option<String> {
-        self.running()?.broker.reachable_address(broker_addr, peer)
-    }
-
-    fn mistaken_at_name_server(&self, peer: &Peer, wanted: Purpose) {
-        if let Some(running) = self.running() {
-            running.broker.mistaken_at_name_server(peer, wanted);
         }
     }
 }

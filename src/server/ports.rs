@@ -47,8 +47,9 @@ impl Sockets {
             let port = settings.broker_port;
             brokers.push(BrokerSockets::bind(bind, port, &settings.broker, "--broker-port")?);
         }
-        if let Some(slave) = &settings.slave {
-            brokers.push(BrokerSockets::bind(bind, slave.port, &slave.keys, "--slave-port")?);
+        for further in settings.further_brokers() {
+            let flag = if settings.slave.is_some() { "--slave-port" } else { "--broker-port" };
+            brokers.push(BrokerSockets::bind(bind, further.port, &further.keys, flag)?);
         }
         let web = optional("console", settings.web_port, "--web-port", WEB_BACKLOG)?;
         let grpc = optional("gRPC endpoint", settings.grpc_port, "--grpc-port", GRPC_BACKLOG)?;
@@ -102,18 +103,19 @@ impl BrokerSockets {
         let backlog = keys.server_socket_backlog;
         let (fast_role, ha_role) = ("broker's fast port", "broker's replication port");
         let ha_port = u16::try_from(keys.ha_listen_port).ok().filter(|port| *port != 0);
+        let ha_flag = if keys.enable_dledger_commit_log { "dLegerPeers" } else { HA_PORT_FLAG };
         let mut tries = if port == 0 { FREE_PORT_TRIES } else { 1 };
         loop {
             let main = listen("broker", ip, port, flag, backlog)?;
             let own = local(&main)?.port();
             let fast = listen(fast_role, ip, own.wrapping_sub(2), flag, backlog);
-            let ha = listen(ha_role, ip, ha_port.unwrap_or(own.wrapping_add(1)), HA_PORT_FLAG, backlog);
+            let ha = listen(ha_role, ip, ha_port.unwrap_or(own.wrapping_add(1)), ha_flag, backlog);
             match (fast, ha) {
                 (Ok(fast), Ok(ha)) => return Ok(Self { main, fast, ha }),
                 (Err(cause), _) | (_, Err(cause)) if port != 0 => return Err(cause),
                 _ if tries == 0 => {
                     let fast = listen(fast_role, ip, 0, flag, backlog)?;
-                    let ha = listen(ha_role, ip, ha_port.unwrap_or(0), HA_PORT_FLAG, backlog)?;
+                    let ha = listen(ha_role, ip, ha_port.unwrap_or(0), ha_flag, backlog)?;
                     return Ok(Self { main, fast, ha });
                 }
                 _ => tries -= 1,

@@ -60,8 +60,11 @@ impl MessageStore {
     }
 
     /// Hides every message of one topic that could be read so far. Its queues go on with the next offset, so that readers need
-    /// not notice. Blocks for the disk once.
+    /// not notice. Blocks for the disk once. In a Raft group it happens when a majority knows of it.
     pub fn empty_topic(&self, topic: &str) -> Result<(), Error> {
+        if self.quorum.is_some() {
+            return self.ask_for_deletion(topic, true);
+        }
         let mut dispatcher = self.hold_dispatch();
         self.dispatch_held(&mut dispatcher);
         self.deleted().empty(&*self.disk, topic, self.log.min(), dispatcher.at)?;
@@ -80,6 +83,6 @@ impl MessageStore {
             record.physical_offset == at && end.is_some_and(|end| at < end)
         };
         (0..self.cleared.load(Ordering::Relaxed)).contains(&at)
-            || self.log.at(at, is_emptied).unwrap_or(false)
+            || !self.is_uncommitted(at) && self.log.at(at, is_emptied).unwrap_or(false)
     }
 }

@@ -307,6 +307,18 @@ impl Tail {
         log.written.store(at, Ordering::Release);
     }
 
+    /// Makes the log end at `end`, which lies in one of its files; returns once the rest is gone from the disk. Nobody may
+    /// read the rest meanwhile or later. After an error it must be called again before anything is appended.
+    pub(crate) fn truncate(&mut self, log: &CommitLog, end: i64) -> Result<(), Error> {
+        self.appender = None;
+        log.room.forget();
+        let appender = log.files.truncate(end)?;
+        log.room.begin(appender.file());
+        self.begin_at(log, end);
+        self.appender = Some(appender);
+        Ok(())
+    }
+
     /// Appends whole records of a log with the same layout, all in one file. Like a put it writes the first length
     /// last, so that a kill leaves all of them or none.
     pub(crate) fn append_raw(

@@ -13,7 +13,7 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use super::disk::{FileSystem, replace};
-use super::{Error, StoreOptions};
+use super::{Deletion, Error, StoreOptions};
 
 const FORMAT: &str = "rmq-lite deleted topics 1";
 /// Stands for every topic; no topic can have this name.
@@ -68,6 +68,13 @@ impl DeletedTopics {
     /// Returns the topics that were emptied, each with the byte at which the log ended then.
     pub(crate) fn emptied(&self) -> &BTreeMap<String, i64> {
         &self.emptied
+    }
+
+    /// Returns every line.
+    pub(super) fn all(&self) -> impl Iterator<Item = Deletion> {
+        [(&self.ends, false), (&self.emptied, true)].into_iter().flat_map(|(ends, keeps_queues)| {
+            ends.iter().map(move |(topic, &before)| Deletion { topic: topic.clone(), before, keeps_queues })
+        })
     }
 
     /// Returns where the log ended when the store was cleared last; 0 if it never was.

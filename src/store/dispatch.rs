@@ -335,9 +335,13 @@ impl Dispatched {
 }
 
 impl MessageStore {
-    /// Returns the end of what consumers may see: the written log, under SYNC_FLUSH the flushed one.
+    /// Returns the end of what consumers may see: the written log, under SYNC_FLUSH the flushed one, in a Raft group the
+    /// committed one.
     #[inline]
     pub(crate) fn confirmed(&self) -> i64 {
+        if let Some(quorum) = &self.quorum {
+            return quorum.committed();
+        }
         match self.flush_disk_type() {
             FlushDiskType::Async => self.log.written(),
             FlushDiskType::Sync => self.flushed.get().min(self.log.written()),

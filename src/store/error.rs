@@ -121,6 +121,12 @@ impl Error {
 /// Why a message was not stored.
 #[derive(Debug, Error)]
 pub enum PutError {
+    /// A member of a Raft group cannot take it at the moment.
+    #[error("{why}")]
+    Busy {
+        /// Why, in words for a person.
+        why: &'static str,
+    },
     /// The store accepts no messages at present: stopped, disk full, poisoned, or an injected fault.
     #[error("service not available now: {reason}")]
     NotWriteable {

@@ -283,7 +283,7 @@ fn finish(store: &MessageStore, flush_ns: u64) -> Result<usize, Error> {
     store.queues.sync_names(&waiting)?;
     store.index.flush()?;
     store.checkpoint.set(Field::Logics, timestamp);
-    store.checkpoint.set_safe(store.flushed.get());
+    store.checkpoint.set_safe(store.flushed.get().min(store.dispatched.at()));
     store.checkpoint.flush(&*store.disk)?;
     Ok(0)
 }
@@ -324,8 +324,10 @@ impl MessageStore {
         let end = self.log.written();
         if self.flushed.get() < end && self.flush_commit_log(0)? {
             self.threads.wake_flush();
+            return Ok(());
         }
-        if self.flushed.get() < end { Err(Error::Unflushed) } else { Ok(()) }
+        // The log of a member of a Raft group may have been cut meanwhile.
+        if self.flushed.get() < end.min(self.log.written()) { Err(Error::Unflushed) } else { Ok(()) }
     }
 
     /// Fails once a flush has failed.

@@ -5,7 +5,8 @@
 //!
 //! Why it is sound: bytes below `published` are never written again through any mapping while they can be read, and
 //! bytes from there on are touched only through the one [`Appender`]. This does not cover what another process does to
-//! the file; the lock file keeps other brokers away.
+//! the file; the lock file keeps other brokers away. The one exception is the uncommitted end of a Raft member's log, which
+//! may be cut and written again through a new mapping: only the task that cuts it reads it, and keeps no slice of it.
 #![allow(unsafe_code)]
 
 use std::fs::File;

@@ -195,6 +195,22 @@ impl MappedQueue {
         Ok(())
     }
 
+    /// Removes everything from `end` on, and returns a new appender of the file in which that lies. The file is mapped anew,
+    /// because what a mapping has published is never taken back.
+    pub(crate) fn truncate(&self, end: i64) -> Result<Appender, Error> {
+        let kept = end as u64 % self.file_bytes;
+        let begin = end - kept as i64;
+        self.remove_from(begin + self.file_bytes as i64)?;
+        let appender = MappedFile::map(&self.open(begin)?, 0, self.file_bytes as usize, begin, kept as usize)
+            .map_err(Error::io("map", &self.path(begin)))?;
+        self.files.rcu(|files| {
+            let before = files.iter().filter(|file| file.offset() < begin);
+            before.chain([appender.file()]).cloned().collect::<Vec<_>>()
+        });
+        self.clear_from(end)?;
+        Ok(appender)
+    }
+
     /// Opens the file that begins at `offset`, in addition to its mapping.
     pub(crate) fn open(&self, offset: i64) -> Result<File, Error> {
         let path = self.path(offset);

@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 
 use super::commit_log::looks_torn;
 use super::consume_queue::ConsumeQueue;
+use super::quorum::Quorum;
 use super::{MessageStore, NewMessage, PhysicalOffset, PhysicalOffsets, PutError, QueueOffset, Receipt};
 use crate::faults::{Event, FaultPoint};
 use crate::wire::message::{NewRecord, RecordError, body_crc, sys_flag};
@@ -175,6 +176,8 @@ impl MessageStore {
             // It was deleted since it was looked up.
             queue = Cow::Owned(queue_of()?);
         }
+        let admit = |quorum: &Quorum| quorum.admit(first.topic, self.log.written());
+        let majority = self.quorum.as_ref().map(admit).transpose()?;
         let (physical, out) = tail.reserve(&self.log, size)?;
         // Another put may have read the clock later but locked first; then its time counts. A clock that was set back
         // is followed.
@@ -213,7 +216,7 @@ impl MessageStore {
             msg_num: messages.len(),
             took_ms: 0,
             flush: self.flush_wait(first, physical + size as i64),
-            confirmation: self.confirmation_wait(first, physical + size as i64),
+            confirmation: majority.unwrap_or_else(|| self.confirmation_wait(first, physical + size as i64)),
         };
         Ok((receipt, queue))
     }

@@ -281,6 +281,9 @@ impl MessageStore {
     }
 
     fn find_record(&self, at: i64) -> Result<Option<Bytes>, Error> {
+        if self.is_uncommitted(at) {
+            return Ok(None);
+        }
         let size = self.log.at(at, |bytes| -> Result<Option<usize>, Error> {
             let Ok(record) = MessageRecord::decode(bytes) else { return Ok(None) };
             if record.physical_offset != at || !sys_flag::is_queued(record.sys_flag) {

@@ -1,7 +1,8 @@
 //! The receipt of a put: where its messages are, and the wait until they are as safe as was asked for.
 //!
 //! A message is safe once the disk has it (`SYNC_FLUSH`) and the log is confirmed beyond it. Who confirms is not known
-//! here: [`MessageStore::confirm`] moves the confirmed end, today when enough slaves have acknowledged it (`SYNC_MASTER`).
+//! here: [`MessageStore::confirm`] moves the confirmed end, when enough slaves have acknowledged it (`SYNC_MASTER`).
+//! In a Raft group it is safe once a majority has it (see `quorum`).
 //! Mirrors `GroupCommitService` and `GroupTransferService`.
 
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
@@ -42,10 +43,15 @@ impl Receipt {
     }
 
     /// Waits until the message is flushed and copied as required: for the disk at most the flush time-out, for slaves
-    /// at most theirs. Returns at once for messages that do not wait. If both fail, the result names the disk.
+    /// at most theirs. Returns at once for messages that do not wait. If both fail, the result names the disk,
+    /// unless the message may be lost.
     pub async fn durable(self) -> PutStatus {
         let (flushed, confirmed) = tokio::join!(self.flush.over(), self.confirmation.over());
-        if flushed == PutStatus::Ok { confirmed } else { flushed }
+        if flushed == PutStatus::Ok || confirmed == PutStatus::InSyncReplicasNotEnough {
+            confirmed
+        } else {
+            flushed
+        }
     }
 }
 
@@ -92,6 +98,11 @@ pub(super) enum ConfirmationWait {
     None,
     /// There are too few slaves to wait for.
     Missing,
+    /// Until the leader acknowledges more than `past`, or gives up.
+    Majority {
+        acknowledged: watch::Receiver<i64>,
+        past: i64,
+    },
     Until {
         confirmed: watch::Receiver<i64>,
         end: i64,
@@ -104,6 +115,7 @@ impl ConfirmationWait {
         match self {
             Self::None => true,
             Self::Missing => false,
+            Self::Majority { acknowledged, past } => *acknowledged.borrow() > *past,
             Self::Until { confirmed, end, .. } => *confirmed.borrow() >= *end,
         }
     }
@@ -112,6 +124,10 @@ impl ConfirmationWait {
         match self {
             Self::None => PutStatus::Ok,
             Self::Missing => PutStatus::SlaveNotAvailable,
+            Self::Majority { mut acknowledged, past } => match acknowledged.wait_for(|&at| at > past).await {
+                Ok(_) => PutStatus::Ok,
+                Err(_) => PutStatus::InSyncReplicasNotEnough,
+            },
             Self::Until { mut confirmed, end, timeout } => {
                 let reached = confirmed.wait_for(|&at| at >= end);
                 match tokio::time::timeout(timeout, reached).await {
@@ -168,7 +184,8 @@ impl MessageStore {
         if self.faults.strikes(FaultPoint::AfterAppendBeforeFlush, put) {
             return FlushWait::Failed;
         }
-        if self.flush_disk_type() == FlushDiskType::Async || !first.wait_store {
+        // A leader counts as one of the majority only when its own disk has the message.
+        if self.flush_disk_type() == FlushDiskType::Async || !first.wait_store || self.quorum.is_some() {
             return FlushWait::None;
         }
         let timeout = Duration::from_millis(self.options.load().sync_flush_timeout_ms);

@@ -29,6 +29,7 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Write;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
 use std::sync::{Arc, Mutex};
@@ -50,6 +51,7 @@ use super::mapped_queue::MappedQueue;
 use super::progress::{RecoveryListener, RecoveryProgress};
 use super::queue_inventory::{self, QueueName};
 use super::queues::Queues;
+use super::quorum::{FindBounds, LogBounds, Quorum};
 use super::receipt::Confirmed;
 use super::replica::WrittenSignal;
 use super::{Error, FlushDiskType, MessageStore, ReadCounters, RunningFlags, StoreOptions};
@@ -102,13 +104,14 @@ struct Walked {
     timestamp: i64,
 }
 
-/// Opens and recovers a store.
+/// Opens and recovers a store; with `bounds` that of a member of a Raft group.
 pub(crate) fn open(
     disk: Arc<dyn FileSystem>,
     options: StoreOptions,
     clock: Clock,
     faults: Faults,
     listener: RecoveryListener<'_>,
+    bounds: Option<FindBounds<'_>>,
 ) -> Result<Arc<MessageStore>, Error> {
     let options = options.checked()?;
     let lock = lock(&options.root.join("lock"))?;
@@ -118,7 +121,20 @@ pub(crate) fn open(
     // How much of the last file is used is not known yet.
     let ends = found.appenders.last().map_or(from, |last| last.file().offset() + last.file().len() as i64);
     let progress = RecoveryProgress::new(&clock, listener, "checking messages", from, ends);
-    let walked = found.walk(from, options.check_crc_on_recover, progress);
+    let mut walked = found.walk(from, options.check_crc_on_recover, progress);
+    let bounds = bounds.map(|of| of(walked.end));
+    if let Some(LogBounds { end, .. }) = bounds {
+        if end > walked.end || end < found.log_min || end < reached && found.last_exit.lost_nothing() {
+            let what = format!(
+                "the files in raft/ say that the log ends there, and it has bytes {} to {}; move this member's directory \
+                 away, and it gets a copy from its group",
+                found.log_min, walked.end
+            );
+            return Err(Error::Corrupt { path: options.commit_log_dir, position: end as u64, what });
+        }
+        walked.end = end;
+    }
+    let from = from.min(walked.end);
     let appender = found.cut(beginning, walked.end)?;
     let OnDisk { files, queues, index, checkpoint, deleted, last_exit, missing, log_min, .. } = found;
 
@@ -145,8 +161,11 @@ pub(crate) fn open(
         super::abort_file::mark_rebuilding(&*disk, &options.abort_file)?;
     }
     let progress = RecoveryProgress::new(&clock, listener, what, dispatched, log.written());
+    let until = bounds.map_or(walked.end, |bounds| bounds.committed.max(dispatched).max(from));
     let mut dispatcher =
-        redispatch(&options, &log, &queues, &index, &checkpoint, &deleted, dispatched, progress)?;
+        redispatch(&options, &log, &queues, &index, &checkpoint, &deleted, dispatched..until, progress)?;
+    // What is dispatched later may be of a deleted topic.
+    dispatcher.deleted_until = walked.end;
     queues.begin_behind(deleted.emptied())?;
     if dispatched < from {
         // The checkpoint guarantees these entries already.
@@ -166,6 +185,7 @@ pub(crate) fn open(
     Ok(Arc::new(MessageStore {
         written: WrittenSignal::default(),
         confirmed: Confirmed::new(options.slaves_wanted),
+        quorum: bounds.map(|_| Quorum::new(until)),
         sync_flush: AtomicBool::new(options.flush_disk_type == FlushDiskType::Sync),
         options: ArcSwap::from_pointee(options),
         clock,
@@ -569,7 +589,7 @@ fn abnormal_start(appenders: &mut [Appender], checkpoint: &Checkpoint, check_crc
     starts.iter().copied().rfind(is_vouched).or_else(|| starts.first().copied()).unwrap_or(0)
 }
 
-/// Dispatches the log from `from` to its end. Messages that are in their queue already stay there once.
+/// Dispatches a part of the log. Messages that are in their queue already stay there once.
 #[allow(clippy::too_many_arguments)]
 fn redispatch(
     options: &StoreOptions,
@@ -578,10 +598,10 @@ fn redispatch(
     index: &Index,
     checkpoint: &Checkpoint,
     deleted: &DeletedTopics,
-    from: i64,
+    Range { start, end }: Range<i64>,
     mut progress: RecoveryProgress<'_>,
 ) -> Result<Dispatcher, Error> {
-    let mut dispatcher = Dispatcher::starting_at(from);
+    let mut dispatcher = Dispatcher::starting_at(start);
     let targets = Targets {
         log,
         queues,
@@ -593,7 +613,6 @@ fn redispatch(
         deleted: Some(deleted),
         index_filled: &|end_timestamp| checkpoint.set(Field::Index, end_timestamp),
     };
-    let end = log.written();
     while dispatcher.at < end {
         dispatcher.step(&targets, end)?;
         progress.at(dispatcher.at);

@@ -202,6 +202,9 @@ impl MessageStore {
         tail.begin_at(&self.log, 0);
         self.log.forget_room();
         self.flushed.begin_at(0);
+        if let Some(quorum) = &self.quorum {
+            quorum.forget();
+        }
         (dispatcher.at, dispatcher.last_record) = (0, -1);
         self.dispatched.publish(&dispatcher);
         if let Err(error) = self.forget_messages() {

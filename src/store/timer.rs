@@ -67,7 +67,7 @@ pub struct TimerCheckpoint {
 
 /// The fields that this broker adds: every message before `next_unread` is read, and those of them that come before
 /// `delivered`, ordered by time and offset, are delivered.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct TimerProgress {
     /// The next message of the timer topic to read.
     pub next_unread: i64,

@@ -101,6 +101,8 @@ pub enum PutStatus {
     FlushSlaveTimeout,
     /// Stored here, with too few slaves to wait for (SLAVE_NOT_AVAILABLE).
     SlaveNotAvailable,
+    /// No majority of the Raft group has confirmed it, so it may be cut again (IN_SYNC_REPLICAS_NOT_ENOUGH).
+    InSyncReplicasNotEnough,
 }
 
 /// Physical offsets of the messages of one put; one message needs no allocation.

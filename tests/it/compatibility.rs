@@ -29,10 +29,7 @@ const NOT_YET: &[(&str, &str)] = &[
         "Access control (ACL)",
         "`authenticationEnabled` and `aclEnable` have no effect, with one line saying so",
     ),
-    (
-        "DLedger, controller, static topics, compaction, LMQ and lite topics, batch consume queues",
-        "not supported",
-    ),
+    ("Controller, static topics, compaction, LMQ and lite topics, batch consume queues", "not supported"),
     (
         "Metrics: histograms (`rocketmq_message_size`, `rocketmq_rpc_latency`, `rocketmq_finish_message_latency`, \
          `rocketmq_delay_message_latency`, `rocketmq_topic_create_execution_time`, \
@@ -63,6 +60,11 @@ const OTHERWISE: &[(&str, &str)] = &[
         "Timers handed to Apache",
         "`timerwheel` and `timerlog` are written at a clean stop; after a kill Apache finds the timers in their topic, and may \
          deliver again what was delivered behind the first that still waited",
+    ),
+    (
+        "DLedger mode",
+        "Apache's keys, ids and codes, but neither its wire nor its directory: no group together with Apache's brokers; tables are \
+         replicated with the messages, members can be changed, and `haStatus` is answered; see [automatic failover](failover.md)",
     ),
     (
         "Slaves",

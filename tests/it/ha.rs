@@ -210,7 +210,7 @@ async fn replication_is_held_back() {
     for (wish, detail) in [
         ("{}", "nothing is asked for"),
         (r#"{"lag_ms":600001}"#, "0 to 600000"),
-        (r#"{"stop":"namesrv"}"#, "unknown variant `namesrv`"),
+        (r#"{"stop":"namesrv"}"#, "there is no broker `namesrv`"),
         (r#"{"pause":true}"#, "unknown field `pause`"),
     ] {
         let (status, problem) = web::post(&rig.server, "/api/v1/replication", wish).await;

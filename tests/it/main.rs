@@ -7,6 +7,7 @@ mod broker_slots;
 mod cli;
 mod compatibility;
 mod console;
+mod dledger;
 mod dlq;
 mod events;
 mod faults;

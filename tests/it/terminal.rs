@@ -12,7 +12,7 @@ use crate::web;
 const PROGRAM: &str = env!("CARGO_BIN_EXE_rmq-lite");
 
 /// Runs a line as a shell does, without a terminal.
-async fn shell(server: &Server, line: &str) -> Output {
+pub async fn shell(server: &Server, line: &str) -> Output {
     let mut command = Command::new("sh");
     let path = format!("{}:/usr/bin:/bin", Path::new(PROGRAM).parent().unwrap().display());
     command.args(["-c", line]).env_clear().env("PATH", path).env("TZ", "UTC").stdin(Stdio::null());

@@ -10,7 +10,7 @@ const FLOORS: &[&[&str]] = &[
     &["config"],
     &["wire"],
     &["remoting", "store"],
-    &["ha"],
+    &["ha", "raft"],
     &["namesrv"],
     &["broker"],
     &["inspect", "proxy"],

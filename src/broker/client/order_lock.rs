@@ -85,6 +85,11 @@ impl QueueLocks {
         }
     }
 
+    /// Releases every lock.
+    pub fn clear(&self) {
+        self.guard().clear();
+    }
+
     /// Releases every lock of a client that is gone.
     pub fn release_client(&self, group: &str, client_id: &str) {
         let mut groups = self.guard();

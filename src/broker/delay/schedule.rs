@@ -87,8 +87,8 @@ pub struct Schedule {
 #[derive(Default)]
 pub(crate) struct DelayProgress {
     /// Next queue offset by level, from 1; only levels that were used.
-    offsets: BTreeMap<i32, i64>,
-    version: DataVersion,
+    pub(crate) offsets: BTreeMap<i32, i64>,
+    pub(crate) version: DataVersion,
     /// Version that the file has.
     saved: DataVersion,
     /// Whether the task must look again when each head is due.
@@ -176,6 +176,15 @@ impl Schedule {
             saved: data_version,
             cleared: false,
         };
+    }
+
+    /// Goes on from the progress of a Raft group's leader; for a member that delivers nothing at the moment.
+    pub(crate) fn replace(&self, offsets: BTreeMap<i32, i64>, now_ms: i64) {
+        let mut progress = self.lock();
+        (progress.offsets, progress.version) = (offsets, progress.version.next(now_ms));
+        for empty in &self.empty {
+            empty.store(false, Ordering::SeqCst);
+        }
     }
 
     /// Begins again where each level begins.

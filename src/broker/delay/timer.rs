@@ -36,7 +36,7 @@ use crate::broker::{Broker, fit};
 use crate::clock::Alarm;
 use crate::config::keys::BrokerKeys;
 use crate::remoting::Refusal;
-use crate::store::timer::{TimerCheckpoint, TimerFiles, WaitingTimer};
+use crate::store::timer::{TimerCheckpoint, TimerFiles, TimerProgress, WaitingTimer};
 use crate::store::{Arrival, MessageStore, NewMessage, QueueOffset, ReadLimits};
 use crate::wire::body::data_version::DataVersion;
 use crate::wire::code::response;
@@ -122,12 +122,26 @@ pub struct Timers {
 /// What waits, and what the files have of it.
 pub(crate) struct State {
     waiting: Waiting,
-    version: DataVersion,
+    pub(crate) version: DataVersion,
     /// Version that the file has; `None` while the wheel and log of the last stop still exist.
     saved: Option<DataVersion>,
+    /// The progress of a Raft group's leader, from which `waiting` is restored.
+    taken_over: Option<TimerProgress>,
+    /// Where the log ended with the last delivery.
+    delivered_until: i64,
 }
 
 impl State {
+    /// Returns what is delivered; `None` until every message from before the start is read. With `first_waiting` of an earlier
+    /// answer it need not look at every timer.
+    pub(crate) fn progress(&self, first_waiting: Option<i64>) -> Option<TimerProgress> {
+        if self.waiting.is_restored() {
+            Some(self.waiting.progress_from(first_waiting))
+        } else {
+            self.taken_over
+        }
+    }
+
     /// Returns the queue offsets of all timers that wait, in ascending order; also of those that are not read yet.
     pub(crate) fn all_waiting(&self, store: &MessageStore) -> Vec<i64> {
         let unread = self.waiting.next_unread()..store.max_offset_in_queue(TIMER_TOPIC, 0).0;
@@ -168,6 +182,8 @@ impl Timers {
                 waiting: Waiting::new(before, min, max.max(min), precision_ms),
                 version,
                 saved: None,
+                taken_over: None,
+                delivered_until: 0,
             }),
             read_all: AtomicBool::new(false),
             alarm: Alarm::default(),
@@ -197,6 +213,22 @@ impl Timers {
         self.alarm.ring();
     }
 
+    /// Goes on from the progress of a Raft group's leader; for a member that delivers nothing at the moment.
+    pub(crate) fn replace(&self, progress: TimerProgress, store: &MessageStore, now_ms: i64) {
+        let (min, max) =
+            (store.min_offset_in_queue(TIMER_TOPIC, 0).0, store.max_offset_in_queue(TIMER_TOPIC, 0).0);
+        let mut state = self.lock();
+        state.waiting =
+            Waiting::new(Before::Ours(progress, None), min, max.max(min), self.files.precision_ms);
+        (state.taken_over, state.delivered_until, state.version) =
+            (Some(progress), 0, state.version.next(now_ms));
+    }
+
+    /// Reads every message from before the start, which the task does otherwise.
+    pub(crate) fn restore(&self, store: &MessageStore, now_ms: i64) {
+        while read(&mut self.lock(), store, now_ms).1 {}
+    }
+
     /// Returns the number of timers that wait, and of messages that are not read yet.
     pub fn waiting(&self, store: &MessageStore) -> (usize, i64) {
         let max = store.max_offset_in_queue(TIMER_TOPIC, 0).0;
@@ -212,6 +244,7 @@ impl Timers {
         let first_ms = state.waiting.first_ms();
         !self.enabled
             || dispatched
+                && store.has_applied(state.delivered_until)
                 && state.waiting.next_unread() >= max
                 && first_ms.is_none_or(|first_ms| first_ms > until_ms)
     }
@@ -268,16 +301,14 @@ impl Timers {
     /// log. Also fails while a delivery is not on the disk. Blocks.
     pub(crate) fn save(&self, broker: &Broker, ends: bool) -> io::Result<()> {
         let state = self.lock();
+        let ends = ends && state.waiting.is_restored();
+        if !self.enabled || state.saved == Some(state.version) && !ends {
+            return Ok(());
+        }
         // Until every message from before the start is read, the files written then are more complete.
-        if !self.enabled || !state.waiting.is_restored() {
-            return Ok(());
-        }
-        if state.saved == Some(state.version) && !ends {
-            return Ok(());
-        }
+        let Some(progress) = state.progress(None) else { return Ok(()) };
         // An Apache broker reads wheel and log by the machine's clock, which was not moved.
         let now_ms = broker.clock.unskewed_ms();
-        let progress = state.waiting.progress();
         let mut checkpoint = self.checkpoint_of(&state, progress.first_waiting, now_ms);
         let (version, metrics) = (state.version, metrics_of(&state));
         let waiting = (ends && !state.waiting.is_empty()).then(|| state.waiting.offsets());
@@ -393,6 +424,9 @@ impl Timers {
                 Err(refusal) => {
                     tracing::warn!(remark = refusal.remark, "a timer cannot be delivered yet");
                     state.waiting.put_back(timer);
+                    if delivered > 0 {
+                        changed(&mut state, broker, now_ms);
+                    }
                     return Step::Refused;
                 }
             }
@@ -450,6 +484,7 @@ fn deliver(state: &mut State, broker: &Broker, timer: Timer, now_ms: i64) -> Res
     };
     if state.waiting.is_wanted(&record) {
         put(broker, &record, now_ms)?;
+        state.delivered_until = broker.store.max_physical_offset().0;
         broker.stats.timers(0, 1);
         if !broker.pop.log.is_for(&record) {
             broker.due.delivered();

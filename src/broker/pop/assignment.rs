@@ -6,6 +6,7 @@
 //! it is asked each time, where the reference remembers its answer for half a minute. Mirrors `QueryAssignmentProcessor`,
 //! `MessageRequestModeManager`, `TopicRouteInfoManager` and the two strategies that the reference knows.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -84,6 +85,26 @@ impl RequestModes {
             state.content.message_request_mode_map = map;
             state.changes += 1;
         }
+    }
+
+    /// Returns a number that grows with every change.
+    pub(crate) fn version(&self) -> u64 {
+        self.lock().changes
+    }
+
+    /// Returns what goes into the file.
+    pub(crate) fn snapshot(&self) -> MessageRequestModeSerializeWrapper {
+        self.lock().content.clone()
+    }
+
+    /// Makes this the whole table.
+    pub(crate) fn replace(
+        &self,
+        table: BTreeMap<String, BTreeMap<String, SetMessageRequestModeRequestBody>>,
+    ) {
+        let mut state = self.lock();
+        state.content.message_request_mode_map = table;
+        state.changes += 1;
     }
 
     /// Writes the file if it lacks a change; says whether it did. Blocks.

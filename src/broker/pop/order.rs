@@ -5,6 +5,7 @@
 //! acknowledged, so that whatever ends the wait, the next pop begins there. Mirrors `ConsumerOrderInfoManager`;
 //! `config/consumerOrderInfo.json` is its file.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -199,6 +200,23 @@ impl OrderTable {
     pub(super) fn clear_all(&self) {
         let mut state = self.lock();
         state.content.table.clear();
+        state.changes += 1;
+    }
+
+    /// Returns a number that grows with every change.
+    pub(crate) fn version(&self) -> u64 {
+        self.lock().changes
+    }
+
+    /// Returns what goes into the file.
+    pub(crate) fn snapshot(&self) -> ConsumerOrderInfoTable {
+        self.lock().content.clone()
+    }
+
+    /// Makes this the whole table.
+    pub(crate) fn replace(&self, table: BTreeMap<String, BTreeMap<i32, OrderInfo>>) {
+        let mut state = self.lock();
+        state.content.table = table;
         state.changes += 1;
     }
 

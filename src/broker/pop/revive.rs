@@ -338,7 +338,7 @@ impl ReviveLog {
     }
 
     /// Forgets every check point.
-    pub(super) fn clear(&self) {
+    pub(crate) fn clear(&self) {
         for queue in &self.queues {
             *queue.lock() = Points::default();
             queue.alarm.ring();

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 
 use crate::broker::Broker;
 use crate::broker::refusal::not_saved;
+use crate::raft::Member;
 use crate::remoting::Outcome;
 use crate::wire::command::Reply;
 
@@ -27,6 +28,7 @@ pub type Unsaved = BTreeMap<&'static str, String>;
 #[derive(Clone)]
 pub struct Saving {
     shared: Arc<Shared>,
+    member: Option<Arc<Member>>,
 }
 
 struct Shared {
@@ -57,14 +59,13 @@ struct State {
     stopped: bool,
 }
 
-impl Default for Saving {
-    fn default() -> Self {
-        let shared = Shared { state: Mutex::default(), wake: Condvar::new(), last: watch::Sender::default() };
-        Self { shared: Arc::new(shared) }
-    }
-}
-
 impl Saving {
+    /// Makes the schedule of a broker, which may be this `member` of a Raft group.
+    pub fn new(member: Option<Arc<Member>>) -> Self {
+        let shared = Shared { state: Mutex::default(), wake: Condvar::new(), last: watch::Sender::default() };
+        Self { shared: Arc::new(shared), member }
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.shared.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -84,7 +85,8 @@ impl Saving {
     }
 
     /// Asks for a write at once. The returned future resolves after the attempt, and fails with the reason if one of
-    /// these files could not be written. After [`Saving::run`] has returned it does not resolve.
+    /// these files could not be written. After [`Saving::run`] has returned it does not resolve. In a Raft group a change
+    /// counts as saved only when a majority has it, too.
     pub fn now(
         &self,
         files: &'static [&'static str],
@@ -94,7 +96,11 @@ impl Saving {
         let asked = state.asked;
         self.shared.wake.notify_one();
         let mut last = self.shared.last.subscribe();
+        let committed = self.member.as_ref().map(|member| member.committed());
         async move {
+            if let Some(committed) = committed {
+                committed.await?;
+            }
             let round = last.wait_for(|round| round.served >= asked).await;
             round.map_or_else(|_| Err("the broker has ended".to_owned()), |round| round.check(files))
         }
@@ -169,7 +175,7 @@ mod tests {
 
     /// Starts a thread that fails to write the files in the returned table, and returns the [`Saving`] that it serves.
     fn start() -> (Saving, Arc<Mutex<Unsaved>>, std::thread::JoinHandle<()>) {
-        let (saving, broken) = (Saving::default(), Arc::new(Mutex::new(Unsaved::new())));
+        let (saving, broken) = (Saving::new(None), Arc::new(Mutex::new(Unsaved::new())));
         let (writer, table) = (saving.clone(), broken.clone());
         let thread = std::thread::spawn(move || writer.run(|_| table.lock().unwrap().clone()));
         (saving, broken, thread)

@@ -120,6 +120,7 @@ impl Kit {
         let store = store.unwrap();
         let config_file = folder.path().join("broker.conf");
         let options = BrokerOptions {
+            member: None,
             config_dir: keys.config_dir(),
             keys,
             config_file: config_file.clone(),

@@ -23,7 +23,7 @@ impl Broker {
         let mut state = self.transactions.lock();
         state.started_ms = self.clock.now_ms();
         state.asleep_until_ms = i64::MAX;
-        if self.is_slave() {
+        if self.slave().is_some() {
             return;
         }
         let (half_from, op_from) =

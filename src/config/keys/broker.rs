@@ -52,7 +52,8 @@ const OWN_STORE: &str = "it tunes a detail of Apache's store that does not exist
 
 // Features that are not planned.
 const CONTROLLER: &str = "there is no controller mode: this is a broker for one machine";
-const RAFT: &str = "automatic failover is not available, and `enableDLegerCommitLog=true` stops the start";
+const RAFT: &str =
+    "a Raft group keeps its messages in the usual commit log, and always sends them in batches";
 const ACTING: &str = "a slave never acts as master here";
 const COMPACTION: &str = "compacted topics are not available";
 const LMQ: &str = "light message queues (MQTT) are not available";
@@ -137,6 +138,13 @@ key_table! {
             broker_permission: i32 = 6, limit Limit::Range(0, 7), "brokerPermission", live, WORKS, "2 may be written, 4 may be read, 6 both; limits the permission of every topic in routes";
             namesrv_addr: Option<String> = None, limit NAME_SERVERS, "namesrvAddr", restart, WORKS, "NameServers to register with, `host:port` separated by `;`; a broker started alone falls back on the environment's NAMESRV_ADDR, then on none";
             region_id: String = "DefaultRegion".into(), "regionId", live, WORKS, "region that send answers name, for message traces";
+
+            // A Raft group.
+            enable_dledger_commit_log: bool = false, "enableDLegerCommitLog", restart, WORKS, "makes the broker a member of a group that elects its master; brokerId, brokerRole, haListenPort and inSyncReplicas do not count then";
+            dledger_group: Option<String> = None, "dLegerGroup", restart, WORKS, "name of the group; unset, brokerName";
+            dledger_peers: Option<String> = None, "dLegerPeers", restart, WORKS, "the members, `n0-host:port` separated by `;`; once the group exists only their addresses count, and `rmq-lite raft` changes who belongs to it";
+            dledger_self_id: Option<String> = None, "dLegerSelfId", restart, WORKS, "which of dLegerPeers this is; as a follower it has the number plus one as its brokerId";
+            preferred_leader_id: Option<String> = None, "preferredLeaderId", restart, WORKS, "members, separated by `;`, to which a leader hands over when they have caught up";
 
             // Registration.
             register_name_server_period: i32 = 30_000, limit Limit::Range(1, i32::MAX as i64), "registerNameServerPeriod", restart, WORKS, "milliseconds between registrations when nothing changes, taken into 10000 to 60000 as by Apache";
@@ -570,11 +578,6 @@ key_table! {
             "isBrokerContainer": bool = false, CONTAINER;
             "isInBrokerContainer": bool = false, CONTAINER;
             "storePathDLedgerCommitLog": Option<String> = None, RAFT;
-            "enableDLegerCommitLog": bool = false, RAFT;
-            "dLegerGroup": Option<String> = None, RAFT;
-            "dLegerPeers": Option<String> = None, RAFT;
-            "dLegerSelfId": Option<String> = None, RAFT;
-            "preferredLeaderId": Option<String> = None, RAFT;
             "enableBatchPush": bool = false, RAFT;
             "compactionMappedFileSize": i32 = 104_857_600, COMPACTION;
             "compactionCqMappedFileSize": i32 = 10_485_760, COMPACTION;
@@ -631,6 +634,7 @@ key_table! {
             "checkTransactionMessageEnable": Option<bool> = None, OLDER;
         }
         aliases {
+            "preferredLeaderIds" => "preferredLeaderId", "it is the name that the DLedger library has for it";
             "destroyMappedFileIntervalForcibly" => "destroyMapedFileIntervalForcibly", "Apache's key is misspelt";
             "mapedFileSizeCommitLog" => "mappedFileSizeCommitLog", "its name in 4.4 and before";
             "mapedFileSizeConsumeQueue" => "mappedFileSizeConsumeQueue", "its name in 4.4 and before";

@@ -154,6 +154,7 @@ async fn send_one(
         && let Some(half) = transaction::undecided(broker, &topic, &id)
     {
         transaction::end(broker, &half, decision == Decision::Commit, call.peer.address())?;
+        broker.committed().await?;
     }
     Ok(SentMessage { id, topic, queue_offset: sent.queue_offset })
 }

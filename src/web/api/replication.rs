@@ -1,4 +1,4 @@
-//! `/replication`: how far slaves are; delays replication, and stops and starts brokers.
+//! `/replication`: how far slaves or the members of a Raft group are; delays replication, and stops and starts brokers.
 //!
 //! For teaching and tests: what senders and consumers see when a slave lags, or when master or slave is away.
 
@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::{Resource, asked};
 use crate::broker::Broker;
 use crate::ha::throttle::{LAG_MS_MAX, Throttling};
+use crate::raft::{GroupStatus, Status};
 use crate::web::problem::Problem;
 use crate::web::{Shown, Which};
 
@@ -28,6 +29,9 @@ struct Replication {
     master: Option<Slot<MasterState>>,
     /// The slave beside it, if one was asked for.
     slave: Option<Slot<SlaveState>>,
+    /// The Raft group, if the brokers are in one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    raft: Option<GroupStatus>,
 }
 
 #[derive(Serialize)]
@@ -105,8 +109,25 @@ async fn steer(
     }
     for which in [wish.stop, wish.start].into_iter().flatten() {
         if !shown.brokers.has(which) {
-            return Err(Problem::not_found(format!("no {which} belongs to this process; start has --slave")));
+            return Err(Problem::not_found(format!(
+                "no {which} belongs to this process; start has --slave and --raft"
+            )));
         }
+    }
+    if !shown.brokers.members().is_empty() && (wish.paused.is_some() || wish.lag_ms.is_some()) {
+        return Err(Problem::new(
+            StatusCode::CONFLICT,
+            "a Raft group's log is not held back; stop a member instead",
+        ));
+    }
+    let has_no_leader = || shown.broker().is_none_or(|broker| broker.is_slave());
+    if shown.brokers.has(Which::Member(0))
+        && (wish.start == Some(Which::Master) || wish.stop == Some(Which::Master) && has_no_leader())
+    {
+        return Err(Problem::new(
+            StatusCode::CONFLICT,
+            "the group has yet to elect that leader; name a member, such as n0",
+        ));
     }
     if let Some(which) = wish.stop {
         tracing::info!(%which, "stopped by order");
@@ -133,7 +154,9 @@ async fn steer(
 }
 
 fn state(shown: &Shown) -> Replication {
+    let views: Vec<_> = shown.brokers.members().iter().map(|status| status.borrow().clone()).collect();
     Replication {
+        raft: Status::of_group(&views),
         master: slot(shown, Which::Master, master_state),
         slave: slot(shown, Which::Slave, slave_state),
     }
@@ -212,7 +235,35 @@ const OPENAPI: &str = r##"{
       "required": ["master", "slave"],
       "properties": {
         "master": {"oneOf": [{"$ref": "#/components/schemas/ReplicatingMaster"}, {"type": "null"}]},
-        "slave": {"oneOf": [{"$ref": "#/components/schemas/ReplicatingSlave"}, {"type": "null"}]}
+        "slave": {"oneOf": [{"$ref": "#/components/schemas/ReplicatingSlave"}, {"type": "null"}]},
+        "raft": {"$ref": "#/components/schemas/RaftGroup"}
+      }
+    },
+    "RaftGroup": {
+      "type": "object",
+      "required": ["group", "term", "leader", "elections", "members"],
+      "properties": {
+        "group": {"type": "string"},
+        "term": {"type": "integer", "format": "int64"},
+        "leader": {"type": ["string", "null"]},
+        "elections": {"type": "integer", "format": "int64", "description": "leaders so far"},
+        "members": {"type": "array", "items": {"$ref": "#/components/schemas/RaftMember"}}
+      }
+    },
+    "RaftMember": {
+      "type": "object",
+      "required": ["id", "address", "votes", "role"],
+      "properties": {
+        "id": {"type": "string"},
+        "address": {"type": "string", "description": "its port for other members"},
+        "votes": {"type": "boolean"},
+        "role": {"type": "string", "enum": ["leader", "follower", "candidate", "learner", "removed", "failed", "away"]},
+        "reachable": {"type": ["boolean", "null"], "description": "whether it answers the leader"},
+        "lag_entries": {"type": ["integer", "null"], "format": "int64"},
+        "lag_bytes": {"type": ["integer", "null"], "format": "int64"},
+        "committed_index": {"type": ["integer", "null"], "format": "int64"},
+        "applied_index": {"type": ["integer", "null"], "format": "int64"},
+        "trouble": {"type": ["string", "null"], "description": "what keeps it from taking part"}
       }
     },
     "ReplicatingMaster": {
@@ -257,8 +308,8 @@ const OPENAPI: &str = r##"{
       "properties": {
         "paused": {"type": "boolean"},
         "lag_ms": {"type": "integer", "format": "int64", "description": "0 to 600000"},
-        "stop": {"type": "string", "enum": ["master", "slave"]},
-        "start": {"type": "string", "enum": ["master", "slave"]}
+        "stop": {"type": "string", "description": "master or slave; in a Raft group leader, or n0, n1 …"},
+        "start": {"type": "string", "description": "master or slave; in a Raft group n0, n1 …"}
       },
       "additionalProperties": false
     }

@@ -73,6 +73,7 @@ async fn take(
     if name.is_empty() || name.len() > 255 {
         return Err(Problem::bad_request("a name has 1 to 255 bytes"));
     }
+    refuse_in_a_group(&shown)?;
     let Json(kept) = of_broker(shown, move |broker| {
         let snapshot = broker.take_snapshot();
         let kept = KeptSnapshot::of(name.clone(), &snapshot);
@@ -81,6 +82,17 @@ async fn take(
     .await?;
     kept.map(Json)
         .ok_or_else(|| Problem::new(StatusCode::CONFLICT, "there are too many snapshots; delete some"))
+}
+
+/// A snapshot holds the broker still while it reads all messages, for which a group would elect another leader.
+fn refuse_in_a_group(shown: &Shown) -> Result<(), Problem> {
+    if shown.brokers.members().is_empty() {
+        return Ok(());
+    }
+    Err(Problem::new(
+        StatusCode::CONFLICT,
+        "a Raft group has no snapshots; `rmq-lite store export` reads a stopped member",
+    ))
 }
 
 /// POST /restore
@@ -132,6 +144,7 @@ async fn begin_with(State(shown): Shared, text: String) -> Found<Restored> {
 
 /// GET /export
 async fn export(State(shown): Shared) -> Result<Response, Problem> {
+    refuse_in_a_group(&shown)?;
     let Json(printed) = of_broker(shown, |broker| {
         let (snapshot, mut text) = (broker.take_snapshot(), Vec::new());
         seed::print(&snapshot, &broker.store.options().message_delay_level_ms, &mut text).map(|()| text)

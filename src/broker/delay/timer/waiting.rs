@@ -139,11 +139,12 @@ impl Waiting {
     }
 
     /// Returns the progress that a restart needs.
-    pub(super) fn progress(&self) -> TimerProgress {
+    pub(super) fn progress_from(&self, first_waiting: Option<i64>) -> TimerProgress {
         let first = self.heap.peek().map(|first| (first.0.due_ms, first.0.offset));
+        let search = || self.heap.iter().map(|timer| timer.0.offset).min();
         TimerProgress {
             next_unread: self.next_unread,
-            first_waiting: self.heap.iter().map(|timer| timer.0.offset).min().unwrap_or(self.next_unread),
+            first_waiting: first.and(first_waiting).or_else(search).unwrap_or(self.next_unread),
             delivered: first.unwrap_or_default(),
         }
     }

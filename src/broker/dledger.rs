@@ -1,0 +1,95 @@
+//! A broker that is a member of a Raft group: master while it leads, slave otherwise; mirrors `DLedgerRoleChangeHandler`.
+//!
+//! Flows in: the status of its [`Member`]. A follower keeps its tables as the group's log has them. A new leader takes them a last
+//! time, starts what only a master runs, and registers as broker 0. Clients stay connected over the change, so a new leader knows
+//! the consumers already. What the role means for requests is in [`requests`], what is replicated in [`tables`].
+
+pub mod requests;
+mod tables;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Broker;
+use crate::lifecycle::Lifecycle;
+use crate::raft::{Member, Role, Rows};
+
+/// Least time between two updates of a follower's tables.
+const FOLLOW_PAUSE: Duration = Duration::from_millis(100);
+/// Time that the tasks of a master get to end.
+const SERVICES_LIMIT: Duration = Duration::from_secs(3);
+
+/// Gives the broker the role that its member has, for as long as it runs.
+pub(super) async fn run(broker: Arc<Broker>, member: Arc<Member>, life: Lifecycle) {
+    let mut status = member.watch();
+    // The rows that the tables were made of, with their index.
+    let mut taken: Option<(u64, Rows)> = None;
+    let mut leader = None;
+    loop {
+        let now = status.borrow_and_update().clone();
+        if let Some(term) = now.may_serve {
+            lead(&broker, &member, term, life.child()).await;
+            taken = None;
+        } else if now.role != Role::Leader
+            && taken.as_ref().is_none_or(|(index, _)| *index != now.rows_index)
+            && let Some(rows) = member.rows().await
+        {
+            // Not while it hands over, when the last changes of its tables are still on their way into the log.
+            tables::take_over(&broker, &rows, taken.as_ref().map(|(_, rows)| rows));
+            taken = Some((now.rows_index, rows));
+            let _ =
+                tokio::time::timeout(FOLLOW_PAUSE, member.watch().wait_for(|now| now.may_serve.is_some()))
+                    .await;
+        }
+        if std::mem::replace(&mut leader, now.leader) != leader {
+            // Who waits here for want of a master can go to the new one.
+            broker.hold.wake_all();
+        }
+        let _ = status.changed().await;
+    }
+}
+
+/// Is the master until the term ends.
+async fn lead(broker: &Arc<Broker>, member: &Member, term: u64, services: Lifecycle) {
+    let Some(rows) = member.rows().await else { return };
+    tables::take_over(broker, &rows, None);
+    tables::begin_queues(broker, &rows);
+    broker.locks.clear();
+    if !member.serve(term, Box::new(tables::Published::new(broker.clone(), rows))).await {
+        return;
+    }
+    broker.follow_default_queue_nums();
+    broker.start_master(&services);
+    broker.role.set_leading(Some(term));
+    broker.registration.all_changed();
+    let name = member.status().id;
+    tracing::info!(member = name, term, "leads its group, as broker 0");
+
+    let _ = member.watch().wait_for(|now| now.may_serve != Some(term)).await;
+
+    broker.role.set_leading(None);
+    broker.registration.all_changed();
+    broker.hold.wake_all();
+    tracing::info!(member = name, term, "leads its group no more");
+    services.stop(SERVICES_LIMIT).await;
+    broker.pop.log.clear();
+    broker.transactions.clear(&mut broker.transactions.lock(), &broker.store);
+}
+
+impl Broker {
+    /// Returns all tables as a group replicates them; for a broker that is not started yet.
+    pub fn rows(self: &Arc<Self>) -> Rows {
+        self.timers.restore(&self.store, self.clock.now_ms());
+        tables::Published::new(self.clone(), Rows::new()).all()
+    }
+
+    /// Prepares the stop of a member: the group gets its last changes, and its own files the group's.
+    pub(super) async fn leave_group(&self, member: &Member) {
+        if member.committed().await.is_err()
+            && member.status().role != Role::Leader
+            && let Some(rows) = member.rows().await
+        {
+            tables::take_over(self, &rows, None);
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! The broker's tables as rows of the group's log: what a leader publishes, and what a member makes of it.
+//!
+//! A row is `table/name` and a JSON text. A leader's changed rows are committed together with the messages up to one end of the
+//! commit log, so it matters when each table is read: see [`Published::changes`]. Apache copies these tables every ten seconds.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::broker::Broker;
+use crate::raft::{RowChange, Rows, Tables};
+use crate::store::timer::TimerProgress;
+use crate::store::{PhysicalOffset, QueueOffset};
+use crate::wire::body::data_version::DataVersion;
+use crate::wire::body::group::SubscriptionGroupWrapper;
+use crate::wire::body::topic::{TopicConfig, TopicConfigSerializeWrapper};
+use crate::wire::fastjson;
+
+const TOPICS: &str = "topic/";
+const GROUPS: &str = "group/";
+const FORBIDDEN: &str = "forbidden/";
+const OFFSETS: &str = "offset/";
+const REQUEST_MODES: &str = "mode/";
+const ORDERS: &str = "order/";
+/// Where queues go on whose messages have all left the log; a member that came later has no other trace of them.
+const QUEUE_ENDS: &str = "end/";
+/// These two have one row, without a name.
+const DELAYS: &str = "delays/";
+const TIMERS: &str = "timers/";
+
+/// How long the first waiting timer is not searched for again, which takes a look at all of them.
+const FIRST_TIMER_MS: u64 = 1_000;
+
+/// What a leader has given to its group.
+pub(super) struct Published {
+    broker: Arc<Broker>,
+    rows: Rows,
+    changes: Vec<RowChange>,
+    versions: Versions,
+    /// The first timer that may wait, and when that was found out.
+    first_timer: Option<(i64, u64)>,
+}
+
+/// The version of each table when it was last read.
+#[derive(Default)]
+struct Versions {
+    offsets: Option<u64>,
+    orders: Option<u64>,
+    delays: Option<DataVersion>,
+    timers: Option<DataVersion>,
+    topics: Option<(DataVersion, PhysicalOffset)>,
+    groups: Option<DataVersion>,
+    modes: Option<u64>,
+}
+
+/// Notes a version, and says whether it is another one.
+fn is_new<V: PartialEq + Copy>(known: &mut Option<V>, now: V) -> bool {
+    known.replace(now) != Some(now)
+}
+
+impl Tables for Published {
+    fn changes(&mut self) -> (i64, Vec<RowChange>) {
+        let broker = self.broker.clone();
+        // Before the end of the log: an offset must not be committed without the retry or the check point that it has passed.
+        if is_new(&mut self.versions.offsets, broker.offsets.version()) {
+            match broker.offsets.take_changed() {
+                Some(changed) => self.put(OFFSETS, changed),
+                None => self.replace(OFFSETS, broker.offsets.snapshot().offset_table),
+            }
+        }
+        if is_new(&mut self.versions.orders, broker.pop.orders.version()) {
+            self.replace(ORDERS, broker.pop.orders.snapshot().table);
+        }
+        // With the end of the log: the next leader delivers exactly what this one has not.
+        let (delays, timers) = (broker.schedule.lock(), broker.timers.lock());
+        let log_end = broker.store.max_physical_offset().0;
+        if is_new(&mut self.versions.delays, delays.version) {
+            self.put(DELAYS, [(String::new(), &delays.offsets)]);
+        }
+        if is_new(&mut self.versions.timers, timers.version) {
+            let now_ms = broker.clock.tick_ms();
+            self.first_timer.take_if(|(_, found_ms)| now_ms - *found_ms > FIRST_TIMER_MS);
+            if let Some(progress) = timers.progress(self.first_timer.map(|(first, _)| first)) {
+                self.first_timer.get_or_insert((progress.first_waiting, now_ms)).0 = progress.first_waiting;
+                self.put(TIMERS, [(String::new(), progress)]);
+            }
+        }
+        drop((delays, timers));
+        // After the end of the log: a message must not be committed without its topic.
+        if is_new(
+            &mut self.versions.topics,
+            (broker.topics.data_version(), broker.store.min_physical_offset()),
+        ) {
+            let topics = broker.topics.snapshot().topic_config_table;
+            match broker.store.ends_of_expired_queues() {
+                Ok(mut ends) => {
+                    // A former leader may have deleted files that this one still has.
+                    for (topic, mut former) in read::<BTreeMap<i32, i64>>(&self.rows, QUEUE_ENDS) {
+                        former.extend(ends.remove(&topic).unwrap_or_default());
+                        ends.insert(topic, former);
+                    }
+                    ends.retain(|topic, _| topics.contains_key(topic));
+                    self.replace(QUEUE_ENDS, ends);
+                }
+                Err(cause) => {
+                    tracing::warn!("members that join now do not learn of queues without messages: {cause}");
+                }
+            }
+            self.replace(TOPICS, topics);
+        }
+        if is_new(&mut self.versions.groups, broker.groups.data_version()) {
+            let groups = broker.groups.snapshot();
+            self.replace(GROUPS, groups.subscription_group_table);
+            self.replace(FORBIDDEN, groups.forbidden_table);
+        }
+        if is_new(&mut self.versions.modes, broker.pop.modes.version()) {
+            self.replace(REQUEST_MODES, broker.pop.modes.snapshot().message_request_mode_map);
+        }
+        (log_end, std::mem::take(&mut self.changes))
+    }
+}
+
+impl Published {
+    /// Begins with the rows that the group has.
+    pub(super) fn new(broker: Arc<Broker>, rows: Rows) -> Self {
+        Self { broker, rows, changes: Vec::new(), versions: Versions::default(), first_timer: None }
+    }
+
+    /// Returns every row as it is now.
+    pub(super) fn all(mut self) -> Rows {
+        self.changes();
+        self.rows
+    }
+
+    /// Publishes those of these rows that differ.
+    fn put<T: Serialize>(&mut self, table: &str, rows: impl IntoIterator<Item = (String, T)>) {
+        for (name, value) in rows {
+            let (key, value) = (format!("{table}{name}"), fastjson::to_string(&value));
+            if self.rows.get(&key) != Some(&value) {
+                self.rows.insert(key.clone(), value.clone());
+                self.changes.push(RowChange { key, value: Some(value) });
+            }
+        }
+    }
+
+    /// Does the same, and removes the table's other rows.
+    fn replace<T: Serialize>(&mut self, table: &str, rows: BTreeMap<String, T>) {
+        let gone = of_table(&self.rows, table).filter(|(name, _)| !rows.contains_key(*name));
+        for key in gone.map(|(name, _)| format!("{table}{name}")).collect::<Vec<_>>() {
+            self.rows.remove(&key);
+            self.changes.push(RowChange { key, value: None });
+        }
+        self.put(table, rows);
+    }
+}
+
+fn of_table<'a>(rows: &'a Rows, table: &'a str) -> impl Iterator<Item = (&'a str, &'a String)> {
+    let from = rows.range::<str, _>((Bound::Included(table), Bound::Unbounded));
+    from.map_while(move |(key, value)| Some((key.strip_prefix(table)?, value)))
+}
+
+fn read<T: DeserializeOwned>(rows: &Rows, table: &str) -> BTreeMap<String, T> {
+    let row = |(name, value): (&str, &String)| {
+        let value = fastjson::from_slice(value.as_bytes());
+        let value = value.inspect_err(|cause| tracing::error!(table, name, "a row is passed over: {cause}"));
+        Some((name.to_owned(), value.ok()?))
+    };
+    of_table(rows, table).filter_map(row).collect()
+}
+
+/// Makes the broker's tables those of `rows`; with `before`, only those that differ from these.
+pub(super) fn take_over(broker: &Broker, rows: &Rows, before: Option<&Rows>) {
+    if rows.is_empty() {
+        // No leader has published any yet.
+        return;
+    }
+    let differs = |table| before.is_none_or(|before| of_table(before, table).ne(of_table(rows, table)));
+    let now_ms = broker.clock.now_ms();
+    if differs(TOPICS) {
+        // The configuration here may ask for topics of the system that the leader's does not.
+        let TopicConfigSerializeWrapper { data_version, mut topic_config_table } = broker.topics.snapshot();
+        topic_config_table.retain(|topic, _| broker.topics.is_system(topic));
+        topic_config_table.extend(read::<TopicConfig>(rows, TOPICS));
+        broker.topics.replace(TopicConfigSerializeWrapper {
+            data_version: data_version.next(now_ms),
+            topic_config_table,
+        });
+    }
+    if differs(GROUPS) || differs(FORBIDDEN) {
+        broker.groups.replace(SubscriptionGroupWrapper {
+            data_version: broker.groups.data_version().next(now_ms),
+            forbidden_table: read(rows, FORBIDDEN),
+            subscription_group_table: read(rows, GROUPS),
+        });
+    }
+    if differs(OFFSETS) {
+        broker.offsets.replace(read(rows, OFFSETS));
+    }
+    if differs(ORDERS) {
+        broker.pop.orders.replace(read(rows, ORDERS));
+    }
+    if differs(REQUEST_MODES) {
+        broker.pop.modes.replace(read(rows, REQUEST_MODES));
+    }
+    if differs(DELAYS) {
+        broker.schedule.replace(read(rows, DELAYS).remove("").unwrap_or_default(), now_ms);
+    }
+    if differs(TIMERS) {
+        let progress: TimerProgress = read(rows, TIMERS).remove("").unwrap_or_default();
+        broker.timers.replace(progress, &broker.store, now_ms);
+    }
+    broker.saving.soon();
+}
+
+/// Lets queues of which this member never had a message go on where they ended at the others.
+pub(super) fn begin_queues(broker: &Broker, rows: &Rows) {
+    for (topic, ends) in read::<BTreeMap<i32, i64>>(rows, QUEUE_ENDS) {
+        for (queue_id, end) in ends {
+            if let Err(cause) = broker.store.begin_queue_at(&topic, queue_id, QueueOffset(end)) {
+                tracing::error!(topic, queue_id, "a queue may begin at 0 again: {cause}");
+            }
+        }
+    }
+}

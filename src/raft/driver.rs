@@ -1,0 +1,304 @@
+//! The task of a member: one loop over its connections, its ticks, the puts of its broker and the work of its disk.
+//!
+//! Whatever fails ends the [`Node`] and its connections, as a crash would. The member says why, and begins again from its files
+//! when it can.
+
+use std::collections::BTreeSet;
+use std::future::poll_fn;
+use std::io;
+use std::panic::AssertUnwindSafe;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+use tokio::time::MissedTickBehavior;
+use tokio_util::sync::CancellationToken;
+
+use super::frame::Frame;
+use super::link::{self, Link};
+use super::log::DiskWork;
+use super::node::{Job, Node, Output};
+use super::{Command, Context, Error, MEMBERS_MAX, Role, Status};
+use crate::lifecycle::blocking;
+use crate::store;
+
+/// Ticks between pings, and of silence after which a connection is given up.
+const PING_TICKS: u32 = 10;
+const SILENT_TICKS_MAX: u32 = 40;
+/// Ticks after which a member that has failed tries again.
+const RETRY_TICKS: u32 = 20;
+/// Most connections that others have opened.
+const ACCEPTED_MAX: usize = 4 * MEMBERS_MAX;
+/// Most different refusals that are logged.
+const COMPLAINTS_MAX: usize = 100;
+
+/// The network and the threads of a machine, or of a simulated one.
+pub(super) trait Host {
+    type Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static;
+    /// Returns the next connection to this member, and from where it comes.
+    fn accept(&self) -> BoxFuture<'static, io::Result<(Self::Stream, String)>>;
+    fn dial(&self, address: String) -> BoxFuture<'static, io::Result<Self::Stream>>;
+    fn work(&self, work: DiskWork) -> BoxFuture<'static, Result<(), store::Error>>;
+}
+
+impl Host for Arc<TcpListener> {
+    type Stream = TcpStream;
+
+    fn accept(&self) -> BoxFuture<'static, io::Result<(TcpStream, String)>> {
+        let listener = self.clone();
+        Box::pin(async move {
+            let (stream, address) = TcpListener::accept(&listener).await?;
+            stream.set_nodelay(true)?;
+            Ok((stream, address.ip().to_string()))
+        })
+    }
+
+    fn dial(&self, address: String) -> BoxFuture<'static, io::Result<TcpStream>> {
+        Box::pin(async move {
+            let stream = TcpStream::connect(address).await?;
+            stream.set_nodelay(true)?;
+            Ok(stream)
+        })
+    }
+
+    fn work(&self, work: DiskWork) -> BoxFuture<'static, Result<(), store::Error>> {
+        Box::pin(tokio::task::spawn_blocking(work).map(|done| done.unwrap_or(Err(store::Error::Unflushed))))
+    }
+}
+
+enum Event<S> {
+    Accepted(io::Result<(S, String)>),
+    Dialed(u64, Option<(S, String)>),
+}
+
+/// A node with its connections.
+struct Driver<'a, H: Host> {
+    node: Node,
+    host: &'a H,
+    context: &'a Context,
+    links: Vec<Link<H::Stream>>,
+    connecting: FuturesUnordered<BoxFuture<'static, Event<H::Stream>>>,
+    dialing: BTreeSet<u64>,
+    working: &'a mut Working,
+    complaints: BTreeSet<String>,
+    ticks: u32,
+}
+
+type Working = FuturesUnordered<BoxFuture<'static, (Job, Result<(), store::Error>)>>;
+
+/// Takes part in the group until `stop` is cancelled.
+pub(super) async fn run<H: Host>(
+    context: Arc<Context>,
+    host: H,
+    mut commands: mpsc::Receiver<Command>,
+    stop: CancellationToken,
+) {
+    while !stop.is_cancelled() {
+        let mut working = Working::new();
+        let take_part = async {
+            let mut driver = Driver {
+                node: blocking(|| Node::open(context.clone()))?,
+                host: &host,
+                context: &context,
+                links: Vec::new(),
+                connecting: FuturesUnordered::new(),
+                dialing: BTreeSet::new(),
+                working: &mut working,
+                complaints: BTreeSet::new(),
+                ticks: 0,
+            };
+            stop.run_until_cancelled(driver.run(&mut commands)).await.transpose()?;
+            blocking(|| driver.node.stop())
+        };
+        // The library panics at what no member can have sent.
+        if let Err(cause) = AssertUnwindSafe(take_part).catch_unwind().await.unwrap_or(Err(Error::Panicked)) {
+            fail(&context, &cause);
+        }
+        let rest = async {
+            while let Some((_, result)) = working.next().await {
+                result.unwrap_or_else(|cause| context.store.poison(&cause));
+            }
+            stop.run_until_cancelled(tokio::time::sleep(context.options.tick * RETRY_TICKS)).await;
+        };
+        let refuse = async {
+            while commands.recv().await.is_some() {}
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            biased;
+            () = rest => {}
+            () = refuse => {}
+        }
+    }
+    context.tell(|last| Status { role: Role::Away, leader: None, ..last.clone() });
+}
+
+fn fail(context: &Context, cause: &Error) {
+    if let Error::Store(cause) = cause {
+        context.store.poison(cause);
+    }
+    let trouble = Some(cause.to_string());
+    context.tell(|former| {
+        if former.role != Role::Failed {
+            tracing::error!(member = former.id, "takes no part in its group until that is over: {cause}");
+        }
+        Status { role: Role::Failed, leader: None, may_serve: None, trouble, ..former.clone() }
+    });
+}
+
+impl<H: Host> Driver<'_, H> {
+    /// Returns only with an error.
+    async fn run(&mut self, commands: &mut mpsc::Receiver<Command>) -> Result<(), Error> {
+        let mut ticks = tokio::time::interval(self.context.options.tick);
+        // Ticks that were missed must not come in a burst: that would end leases early.
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        self.connecting.push(self.host.accept().map(Event::Accepted).boxed());
+        loop {
+            let (store, seen) = (&self.context.store, self.node.awaits_puts_past());
+            let mut put = pin!(seen.map(|seen| store.written_past(seen)));
+            poll_fn(|task| {
+                let mut is_news = false;
+                for at in 0..self.links.len() {
+                    if self.links[at].poll(task) {
+                        is_news = true;
+                        self.read(at)?;
+                    }
+                }
+                if let Poll::Ready(Some(event)) = self.connecting.poll_next_unpin(task) {
+                    is_news = true;
+                    self.connected(event);
+                }
+                while let Poll::Ready(Some((job, result))) = self.working.poll_next_unpin(task) {
+                    is_news = true;
+                    self.node.worked(job, result)?;
+                }
+                if ticks.poll_tick(task).is_ready() {
+                    is_news = true;
+                    self.tick()?;
+                }
+                while let Poll::Ready(Some(command)) = commands.poll_recv(task) {
+                    is_news = true;
+                    command(&mut self.node);
+                }
+                is_news = is_news || put.as_mut().as_pin_mut().is_some_and(|put| put.poll(task).is_ready());
+                if is_news { Poll::Ready(Ok::<_, Error>(())) } else { Poll::Pending }
+            })
+            .await?;
+            self.advance()?;
+            tokio::task::coop::consume_budget().await;
+        }
+    }
+
+    fn advance(&mut self) -> Result<(), Error> {
+        for closed in self.links.extract_if(.., |link| link.is_closed) {
+            closed.dialed.inspect(|id| self.node.disconnected(*id));
+        }
+        for output in self.node.advance()? {
+            match output {
+                Output::Send(to, frame) => {
+                    let fits = |link: &&mut Link<_>| {
+                        link.id() == Some(to) && link.dialed.is_none() == frame.is_response()
+                    };
+                    if let Some(link) = self.links.iter_mut().find(fits) {
+                        link.send(&frame);
+                    }
+                }
+                Output::Disconnect(id) => self.close(|link| link.id() == Some(id)),
+                Output::Work(job, work) => {
+                    self.working.push(self.host.work(work).map(move |done| (job, done)).boxed());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn close(&mut self, goes: impl Fn(&Link<H::Stream>) -> bool) {
+        self.links.iter_mut().for_each(|link| link.is_closed |= goes(link));
+    }
+
+    fn connected(&mut self, event: Event<H::Stream>) {
+        let (connection, dialed) = match event {
+            Event::Dialed(id, connection) => (connection, self.dialing.take(&id)),
+            Event::Accepted(connection) => {
+                // An error is usually a lack of descriptors: accepting again at once would spin.
+                let pause = self.context.options.tick * u32::from(connection.is_err());
+                let next = self.host.accept().map(Event::Accepted);
+                self.connecting.push(tokio::time::sleep(pause).then(|()| next).boxed());
+                if self.links.iter().filter(|link| link.dialed.is_none()).count() >= ACCEPTED_MAX {
+                    let members: BTreeSet<u64> = self.node.others().map(|(id, _)| id).collect();
+                    self.close(|link| link.dialed.or(link.id()).is_none_or(|id| !members.contains(&id)));
+                }
+                (connection.ok(), None)
+            }
+        };
+        if let Some((stream, address)) = connection {
+            self.links.push(Link::new(stream, address, dialed, self.node.hello()));
+        }
+    }
+
+    /// Gives the node the frames that a connection has brought.
+    fn read(&mut self, at: usize) -> Result<(), Error> {
+        while !self.links[at].is_closed {
+            let link = &mut self.links[at];
+            match (link.next_frame(), link.id(), link.dialed) {
+                (Ok(None), ..) => break,
+                (Ok(Some(Frame::Hello(other))), None, dialed) => {
+                    match link::check(&self.node.hello(), &other, dialed) {
+                        Ok(()) => {
+                            self.node.connected(&other, dialed.is_some())?;
+                            self.close(|former| former.id() == Some(other.id) && former.dialed == dialed);
+                            self.links[at].other = Some(other);
+                        }
+                        Err(why) => self.refuse(at, &why),
+                    }
+                }
+                (Ok(Some(frame)), Some(from), _) => self.node.receive(from, frame)?,
+                (Ok(Some(_)), None, _) => self.refuse(at, "it has not said who it is"),
+                (Err(why), ..) => self.refuse(at, &why),
+            }
+        }
+        Ok(())
+    }
+
+    fn refuse(&mut self, at: usize, why: &str) {
+        let link = &mut self.links[at];
+        link.is_closed = true;
+        let trouble = format!("the peer at {} is refused: {why}", link.address);
+        if self.complaints.len() < COMPLAINTS_MAX && self.complaints.insert(why.to_owned()) {
+            tracing::warn!(member = self.context.options.group.own.name, "{trouble}");
+        }
+        self.context
+            .tell(|former| Status { trouble: former.leader.is_none().then_some(trouble), ..former.clone() });
+    }
+
+    fn tick(&mut self) -> Result<(), Error> {
+        self.ticks = self.ticks.wrapping_add(1);
+        for link in &mut self.links {
+            link.silent_ticks += 1;
+            link.is_closed |= link.silent_ticks > SILENT_TICKS_MAX as usize;
+            if self.ticks.is_multiple_of(PING_TICKS) {
+                link.rest();
+                link.send(&Frame::Ping(()));
+                link.is_closed |=
+                    link.dialed.is_some_and(|dialed| self.node.others().all(|(id, _)| id != dialed));
+            }
+        }
+        for (id, address) in self.node.others() {
+            if self.links.iter().all(|link| link.dialed != Some(id)) && self.dialing.insert(id) {
+                let (address, limit) = (address.to_owned(), self.context.options.tick * SILENT_TICKS_MAX);
+                let dialed = tokio::time::timeout(limit, self.host.dial(address.clone()));
+                let event = move |stream: Result<io::Result<_>, _>| {
+                    Event::Dialed(id, stream.ok().and_then(Result::ok).map(|stream| (stream, address)))
+                };
+                self.connecting.push(dialed.map(event).boxed());
+            }
+        }
+        self.node.tick()
+    }
+}

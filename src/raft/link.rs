@@ -1,0 +1,148 @@
+//! One connection between two members: buffers, and the check that the other side belongs to this group.
+//!
+//! Every member dials every other one. Its requests go out on that connection and their answers come back on it, so no answer of
+//! a former process can arrive after a new one was dialed. Nothing waits for a connection: what cannot be sent, Raft sends again.
+
+use std::io;
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll};
+
+use bytes::{Buf as _, BytesMut};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
+
+use super::frame::{FRAME_BYTES_MAX, Frame, HELLO_BYTES_MAX, Hello, PREFACE};
+
+/// Room for one read.
+const READ_BYTES: usize = 64 << 10;
+/// Bytes that may wait for a member that does not read, beside the newest frame.
+const UNSENT_BYTES_MAX: usize = 128 << 20;
+
+/// A connection with another member, or with somebody who has not said yet who they are.
+pub(super) struct Link<S> {
+    stream: S,
+    /// Of the other side, for people.
+    pub address: String,
+    /// The member that was dialed; `None` if the other side has.
+    pub dialed: Option<u64>,
+    /// What the other side has said first.
+    pub other: Option<Hello>,
+    /// Ticks since something came; before the hello, since it was opened.
+    pub silent_ticks: usize,
+    pub is_closed: bool,
+    has_preface: bool,
+    read: BytesMut,
+    write: BytesMut,
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
+    pub(super) fn new(stream: S, address: String, dialed: Option<u64>, own: Hello) -> Self {
+        let (read, mut write) = (BytesMut::new(), BytesMut::from(&PREFACE[..]));
+        Frame::Hello(own).write_to(&mut write);
+        Self {
+            stream,
+            address,
+            dialed,
+            other: None,
+            silent_ticks: 0,
+            is_closed: false,
+            has_preface: false,
+            read,
+            write,
+        }
+    }
+
+    /// Returns the other member, once it has said hello.
+    pub(super) fn id(&self) -> Option<u64> {
+        self.other.as_ref().map(|other| other.id)
+    }
+
+    pub(super) fn send(&mut self, frame: &Frame) {
+        self.is_closed |= self.write.len() > UNSENT_BYTES_MAX;
+        if !self.is_closed {
+            frame.write_to(&mut self.write);
+        }
+    }
+
+    /// Frees the buffers, if they are empty.
+    pub(super) fn rest(&mut self) {
+        for buffer in [&mut self.read, &mut self.write].into_iter().filter(|buffer| buffer.is_empty()) {
+            *buffer = BytesMut::new();
+        }
+    }
+
+    /// Writes what the socket takes and reads once; says whether bytes came or the connection has ended.
+    pub(super) fn poll(&mut self, context: &mut Context<'_>) -> bool {
+        match self.transfer(context) {
+            Poll::Pending => return self.is_closed,
+            Poll::Ready(Ok(0) | Err(_)) => self.is_closed = true,
+            Poll::Ready(Ok(_)) if self.other.is_some() => self.silent_ticks = 0,
+            Poll::Ready(Ok(_)) => {}
+        }
+        true
+    }
+
+    fn transfer(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        while !self.write.is_empty()
+            && let Poll::Ready(written) = Pin::new(&mut self.stream).poll_write(context, &self.write)?
+        {
+            self.write.advance(written);
+        }
+        if self.read.capacity() - self.read.len() < READ_BYTES / 2 {
+            self.read.reserve(READ_BYTES);
+        }
+        pin!(self.stream.read_buf(&mut self.read)).poll(context)
+    }
+
+    /// Takes the next frame; the error says what is wrong with the other side.
+    pub(super) fn next_frame(&mut self) -> Result<Option<Frame>, String> {
+        if !self.has_preface {
+            match self.read.first_chunk() {
+                None => return Ok(None),
+                Some(PREFACE) => self.read.advance(PREFACE.len()),
+                Some(other) => return Err(stranger(*other).to_owned()),
+            }
+            self.has_preface = true;
+        }
+        Frame::take(&mut self.read, if self.other.is_some() { FRAME_BYTES_MAX } else { HELLO_BYTES_MAX })
+    }
+}
+
+/// Names who begins with these bytes.
+fn stranger(first: [u8; 8]) -> &'static str {
+    match first {
+        [word @ .., _] if PREFACE.starts_with(&word) => {
+            "it runs a version of rmq-lite with another Raft protocol"
+        }
+        // A length below 16 MiB, and one of the two encodings of a header.
+        [0, _, _, _, 0 | 1, ..] => {
+            "it speaks RocketMQ's remoting protocol: Apache's DLedger cannot be in one group with rmq-lite, and clients need \
+             the NameServer's port"
+        }
+        _ => "it is no member of a Raft group, and this port is for those only",
+    }
+}
+
+/// Fails with the reason if the one that says `other` cannot be in one group with this member.
+pub(super) fn check(own: &Hello, other: &Hello, dialed: Option<u64>) -> Result<(), String> {
+    Err(if other.group != own.group {
+        format!("it belongs to the group {:?}, and dLegerGroup is {:?} here", other.group, own.group)
+    } else if other.id == own.id || other.id == 0 || dialed.is_some_and(|id| id != other.id) {
+        format!(
+            "its dLegerSelfId has the number {}, which dLegerPeers does not give to it",
+            other.id.saturating_sub(1)
+        )
+    } else if other.file_bytes != own.file_bytes {
+        format!(
+            "its mappedFileSizeCommitLog is {}, and {} here; all need the same",
+            other.file_bytes, own.file_bytes
+        )
+    } else if other.identity != own.identity && other.identity != 0 && own.identity != 0 {
+        "its directory and the one here are of different groups of one name; move the foreign one away, and its member gets a \
+         copy"
+            .to_owned()
+    } else if other.members != own.members && other.identity == 0 && own.identity == 0 {
+        "its dLegerPeers names other members; a new group needs the same list everywhere".to_owned()
+    } else {
+        return Ok(());
+    })
+}

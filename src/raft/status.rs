@@ -1,0 +1,165 @@
+//! How things stand in a group, as one member sees it: for its broker, and as JSON for the command line and the console.
+
+use serde::{Deserialize, Serialize};
+
+use super::RaftOptions;
+
+/// What a member is at the moment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// It takes the messages.
+    Leader,
+    /// It copies them, and votes.
+    #[default]
+    Follower,
+    /// It hears no leader, and asks for votes.
+    Candidate,
+    /// It has to catch up before it can be elected.
+    Learner,
+    /// It does not belong to the group any more.
+    Removed,
+    /// It takes no part, for the reason in [`Status::trouble`].
+    Failed,
+    /// It does not run, or does not answer; only others say so of it.
+    Away,
+}
+
+/// The view of one member.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Status {
+    /// `dLegerGroup`.
+    pub group: String,
+    /// `dLegerSelfId`.
+    pub id: String,
+    /// What it is.
+    pub role: Role,
+    /// The latest term that it knows.
+    pub term: u64,
+    /// Who leads, if it knows.
+    pub leader: Option<String>,
+    /// Index of its last entry.
+    pub last_index: u64,
+    /// Index of the last entry that a majority is known to have.
+    pub committed_index: u64,
+    /// Index of the last entry whose messages can be read here.
+    pub applied_index: u64,
+    /// Where these messages end in the commit log.
+    pub log_ends: i64,
+    /// Leaders that the group has had.
+    pub elections: u64,
+    /// All members, itself too.
+    pub members: Vec<PeerStatus>,
+    /// What keeps it from taking part, in one line for a person.
+    pub trouble: Option<String>,
+    /// The term in which its broker may be the master, while it may.
+    #[serde(skip)]
+    pub may_serve: Option<u64>,
+    /// Changes with the tables.
+    #[serde(skip)]
+    pub rows_index: u64,
+}
+
+/// A member of the group. Only a leader knows the optional fields.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerStatus {
+    /// Its `dLegerSelfId`.
+    pub id: String,
+    /// Its port for other members, `host:port`.
+    pub address: String,
+    /// Whether it counts for a majority.
+    pub votes: bool,
+    /// Whether it answers.
+    pub reachable: Option<bool>,
+    /// Entries that it has not confirmed.
+    pub lag_entries: Option<u64>,
+    /// Their bytes in the commit log; all of the log if the leader does not know.
+    pub lag_bytes: Option<i64>,
+}
+
+/// A group, put together from what its members say.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct GroupStatus {
+    /// `dLegerGroup`.
+    pub group: String,
+    /// The latest term.
+    pub term: u64,
+    /// Who leads in it.
+    pub leader: Option<String>,
+    /// Leaders so far.
+    pub elections: u64,
+    /// In the order of their numbers.
+    pub members: Vec<MemberStatus>,
+}
+
+/// What the group says of a member, and what that says of itself; the fields are those of [`Status`].
+#[derive(Clone, Debug, Serialize)]
+#[allow(missing_docs)]
+pub struct MemberStatus {
+    #[serde(flatten)]
+    pub peer: PeerStatus,
+    pub role: Role,
+    pub committed_index: Option<u64>,
+    pub applied_index: Option<u64>,
+    pub trouble: Option<String>,
+}
+
+impl Status {
+    /// Returns the view that knows most: the leader's, if there is one.
+    pub fn best(views: &[Self]) -> Option<&Self> {
+        views.iter().max_by_key(|view| (view.role == Role::Leader, view.term, view.applied_index))
+    }
+
+    /// Puts together the views of some members; `None` without any.
+    pub fn of_group(views: &[Self]) -> Option<GroupStatus> {
+        let best = Self::best(views)?;
+        let member = |peer: &PeerStatus| {
+            let own = views.iter().find(|view| view.id == peer.id && view.role != Role::Away);
+            let heard = match peer.reachable {
+                Some(true) if peer.votes => Role::Follower,
+                Some(true) => Role::Learner,
+                _ => Role::Away,
+            };
+            MemberStatus {
+                peer: peer.clone(),
+                role: own.map_or(heard, |own| own.role),
+                committed_index: own.map(|own| own.committed_index),
+                applied_index: own.map(|own| own.applied_index),
+                trouble: own.and_then(|own| own.trouble.clone()),
+            }
+        };
+        let members = best.members.iter().map(member).collect();
+        let (group, leader) = (best.group.clone(), best.leader.clone());
+        Some(GroupStatus { group, term: best.term, leader, elections: best.elections, members })
+    }
+
+    /// Returns the view of a member that has not looked at its log yet.
+    pub(super) fn of(options: &RaftOptions) -> Self {
+        Self { group: options.group.name.clone(), id: options.group.own.name.clone(), ..Self::default() }
+    }
+}
+
+impl std::fmt::Display for Role {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// One line for a person.
+impl std::fmt::Display for Status {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { group, id, role, term, committed_index, applied_index, elections, .. } = self;
+        let leader = self.leader.as_deref().unwrap_or("nobody");
+        write!(f, "{id} is {role} in {group}: term {term}, {leader} leads, elections {elections}, ")?;
+        write!(f, "committed {committed_index}, applied {applied_index}")?;
+        for peer in self.members.iter().filter(|peer| peer.id != *id) {
+            write!(f, "; {} {}", peer.id, if peer.votes { "votes" } else { "learns" })?;
+            match (peer.reachable, peer.lag_bytes) {
+                (Some(true), Some(bytes)) => write!(f, ", {bytes} bytes behind")?,
+                (Some(false), _) => f.write_str(", away")?,
+                _ => {}
+            }
+        }
+        self.trouble.iter().try_for_each(|trouble| write!(f, "; {trouble}"))
+    }
+}
