@@ -63,6 +63,7 @@ image:
 bench: build
 	./benches/compare.sh
 	./benches/fixture.py $(BIN)
+	./benches/raft.py $(BIN)
 
 docker:
 	docker build -t rmq-lite .
