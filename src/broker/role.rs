@@ -89,6 +89,7 @@ impl Broker {
     pub(crate) fn not_leader(&self) -> Refusal {
         match self.other_leader() {
             Some(leader) => rejected(format_args!("this broker is not the leader of its group, {leader} is")),
+            None if !self.is_slave() => rejected("this broker does not hear a majority of its group"),
             None => rejected("this broker's group has no leader now"),
         }
     }

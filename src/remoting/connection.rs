@@ -103,6 +103,9 @@ pub fn open<S: Service>(
     answer_bytes_max: usize,
 ) -> io::Result<(Arc<Peer>, Connection<S>)> {
     stream.set_nodelay(true)?;
+    if routes.resets_when_killed {
+        stream.set_zero_linger()?;
+    }
     // A connection without a limit on what it writes has none on our requests either.
     let outbox_bytes_max = if answer_bytes_max == usize::MAX { usize::MAX } else { OUTBOX_BYTES_MAX };
     let (peer, outbox) = Peer::new(address, stream.local_addr()?, outbox_bytes_max, &clock);
@@ -148,6 +151,11 @@ impl<S: Service> Connection<S> {
     /// Serves the peer until it goes, breaks the protocol, or is closed.
     pub async fn run(mut self) {
         let end = self.serve().await;
+        if self.routes.resets_when_killed {
+            // A reset would drop the last answers.
+            #[allow(deprecated, reason = "only a close that lingers blocks")]
+            let _ = self.stream.set_linger(None);
+        }
         if self.waiting.len() >= MANY_WAITING {
             blocking(|| self.waiting.clear());
         }

@@ -220,6 +220,7 @@ pub struct Routes<S> {
     /// Address of the console, for clients that speak HTTP to this port.
     pub(super) console: Option<String>,
     pub(super) faults: Faults,
+    pub(super) resets_when_killed: bool,
 }
 
 /// How many requests of a lane may wait at once.
@@ -247,6 +248,7 @@ impl<S: Send + Sync + 'static> Routes<S> {
             unfinished: FrameBudget::of_process(),
             console: None,
             faults: Faults::default(),
+            resets_when_killed: false,
         }
     }
 
@@ -254,6 +256,14 @@ impl<S: Send + Sync + 'static> Routes<S> {
     #[must_use]
     pub fn failing(mut self, faults: Faults) -> Self {
         self.faults = faults;
+        self
+    }
+
+    /// Has the system reset the connections if the process is killed. Java clients notice that at once; after an ordinary close
+    /// they wait for their answers until the time is over, 30 s for a pull.
+    #[must_use]
+    pub fn resetting_when_killed(mut self) -> Self {
+        self.resets_when_killed = true;
         self
     }
 

@@ -7,7 +7,6 @@
 use std::sync::Arc;
 
 use crate::broker::Broker;
-use crate::broker::refusal::rejected;
 use crate::header;
 use crate::remoting::routes::{Handler, Lane};
 use crate::remoting::{Call, Outcome, Peer, Refusal, Routes};
@@ -52,7 +51,7 @@ header! {
 
 /// Makes the request table of a member of that of a plain broker.
 pub fn of_a_member(routes: Routes<Broker>) -> Routes<Broker> {
-    routes.around(serve).on(STEER_GROUP, Lane::Admin, steer_group)
+    routes.around(serve).on(STEER_GROUP, Lane::Admin, steer_group).resetting_when_killed()
 }
 
 fn serve(
@@ -75,7 +74,7 @@ fn serve(
     } else if (lane == Lane::Read || matches!(code, request::QUERY_CONSUMER_OFFSET | request::LOCK_BATCH_MQ))
         && broker.has_lost_lease()
     {
-        return Outcome::Now(Err(rejected("this broker does not hear a majority of its group")));
+        return Outcome::Now(Err(broker.not_leader()));
     }
     if !stores {
         return handler(broker, command, peer);
