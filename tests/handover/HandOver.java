@@ -36,7 +36,8 @@ import org.apache.rocketmq.remoting.protocol.header.PopMessageRequestHeader;
 
 /**
  * One directory, handed from rmq-lite to a real Apache RocketMQ and back: after a clean stop of each with small files, after
- * kill -9 of each with Apache's usual file sizes. {@code HandOver <rmq-lite> <oracle/apache>}, see run.sh.
+ * kill -9 of each with Apache's usual file sizes. And that of a member of a Raft group, handed to Apache in both ways.
+ * {@code HandOver <rmq-lite> <oracle/apache>}, see run.sh.
  */
 @SuppressWarnings("deprecation")
 public final class HandOver extends Scene {
@@ -55,7 +56,7 @@ public final class HandOver extends Scene {
     private final int broker;
 
     private HandOver(String lite, String apache, boolean kill) throws Exception {
-        super("handover-", 10, 0, 2, 4, 5);
+        super("handover-", 10, 0, 2, 4, 5, 102, 104, 105, 202, 204, 205);
         this.lite = lite;
         this.apache = apache;
         this.kill = kill;
@@ -65,15 +66,21 @@ public final class HandOver extends Scene {
     public static void main(String[] args) throws Exception {
         int status = 0;
         for (boolean kill : new boolean[] {false, true}) {
-            HandOver handOver = new HandOver(args[0], args[1], kill);
-            try {
-                handOver.run();
-            } catch (Throwable e) {
-                status = 1;
-                e.printStackTrace();
-                handOver.showLogs();
-            } finally {
-                handOver.close();
+            for (boolean member : new boolean[] {false, true}) {
+                HandOver handOver = new HandOver(args[0], args[1], kill);
+                try {
+                    if (member) {
+                        handOver.runFromRaftGroup();
+                    } else {
+                        handOver.run();
+                    }
+                } catch (Throwable e) {
+                    status = 1;
+                    e.printStackTrace();
+                    handOver.showLogs();
+                } finally {
+                    handOver.close();
+                }
             }
         }
         System.exit(status);
@@ -148,6 +155,40 @@ public final class HandOver extends Scene {
         step("rmq-lite offers again what was popped and not acknowledged, and nothing else");
         stop(last);
         step("rmq-lite serves all of it");
+    }
+
+    /** The directory of n1, which has everything from the group's log since n0 leads first, is a master's without {@code raft/}. */
+    private void runFromRaftGroup() throws Exception {
+        System.out.println("-- the same from a member of a Raft group");
+        Process group = start(lite, "group", "--raft", "3");
+        Map<String, String> before = new TreeMap<>();
+        // Again if an election comes between, as it may on a busy machine.
+        await("the group has messages", () -> {
+            send("group");
+            return true;
+        });
+        await("the group has offsets", () -> {
+            commit("Plain", 7);
+            before.putAll(snapshot("Plain"));
+            return true;
+        });
+        check(before.size() >= 68, "only " + before.size() + " messages in the group");
+        Path member = data.resolve("broker-n1");
+        // A majority need not include this member.
+        Pattern saved = Pattern.compile("\"Plain@" + GROUP + "\":\\{(\\s*\\d:7,?){4}");
+        await("n1 has the offsets", () -> saved.matcher(Files.readString(member.resolve("config/consumerOffset.json"))).find());
+        stop(group);
+        Files.move(data.resolve("broker"), work.resolve("n0"));
+        Files.move(member.resolve("raft"), work.resolve("raft"));
+        Files.move(member, data.resolve("broker"));
+        step("the group has written " + before.size() + " messages, and is gone");
+
+        start(apache, "apache");
+        checkSame(before, snapshot("Plain"), "Apache");
+        checkOffset("Plain", 7);
+        send("apache");
+        await("Apache's messages are behind the group's", () -> end("Plain") == before.size() + 68);
+        step("Apache is the master on a follower's directory, with its topic, messages and offsets");
     }
 
     // What is sent and read.
@@ -433,10 +474,11 @@ public final class HandOver extends Scene {
     // Processes.
 
     /** Starts a server on the directory, always at the same address, so that message ids stay valid. */
-    private Process start(String executable, String name) throws Exception {
+    private Process start(String executable, String name, String... flags) throws Exception {
         Path ports = work.resolve(name + ".json");
         List<String> command = new ArrayList<>(Arrays.asList(executable, "start", "--headless", "--data-dir", data.toString(),
             "--namesrv-port", Integer.toString(namesrv), "--broker-port", Integer.toString(broker), "--ports-file", ports.toString()));
+        command.addAll(Arrays.asList(flags));
         Map<String, String> keys = new TreeMap<>();
         keys.put("mappedFileSizeCommitLog", kill ? "1073741824" : "1048576");
         if (!kill) {
