@@ -1,9 +1,9 @@
 #!/bin/bash
 # Tests of rmq-lite with unmodified Apache clients: Java 5.3.3 and 4.9.8 (Maven, JDK 11 or newer), Go.
-#   RMQ_LITE_BIN=target/debug/rmq-lite tests/clients/run.sh [java-5.3.3|java-4.9.8|go|first-steps|grpc|kill-loop]...
+#   RMQ_LITE_BIN=target/debug/rmq-lite tests/clients/run.sh [java-5.3.3|java-4.9.8|go|first-steps|grpc|kill-loop|raft-kill-loop]...
 # Without arguments the three kinds of clients. first-steps runs the programs of docs/clients.md, but for those by gRPC in other
 # languages than Java, which grpc runs, with tests of what else their clients can do. kill-loop kills the server ROUNDS times (50)
-# under load. `make test` runs all of them.
+# under load, raft-kill-loop kills and stops members of a Raft group as often; SEED repeats a run. `make test` runs all of them.
 # STRICT=1: a missing tool is a failure, and so is a test that leaves itself out, unless its client lacks what it is about;
 # otherwise either is named and left out.
 set -uo pipefail
@@ -71,9 +71,12 @@ features() { # features <directory> <command...>: the tests pass; what their cli
 for part; do
     began=$SECONDS
     case $part in
-    kill-loop)
+    kill-loop | raft-kill-loop)
         { needs mvn && needs javac; } || continue
-        (cd "$here/java" && mvn -q -B test -Dtest=KillLoop -Dkill.rounds="${ROUNDS:-50}") || failed="$failed $part" ;;
+        class=KillLoop
+        [ "$part" = kill-loop ] || class=RaftKillLoop
+        (cd "$here/java" && mvn -q -B test -Dtest=$class -Dkill.rounds="${ROUNDS:-50}" ${SEED:+"-Dkill.seed=$SEED"}) ||
+            failed="$failed $part" ;;
     first-steps)
         if needs mvn && needs javac; then
             first_steps first-steps/java mvn -q -B compile exec:java

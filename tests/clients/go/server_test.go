@@ -59,14 +59,18 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+// ownHost is a loopback address that hardly anybody else has.
+func ownHost() string {
+	return fmt.Sprintf("127.%d.%d.%d", 1+rand.Intn(254), 1+rand.Intn(254), 1+rand.Intn(254))
+}
+
 // ownServer starts a server whose data survive stop, kill9 and startAgain.
 func ownServer(t *testing.T) *server {
 	t.Helper()
 	if os.Getenv("RMQ_LITE_BIN") == "" {
 		t.Skip("needs a server that the test can stop: set RMQ_LITE_BIN")
 	}
-	host := fmt.Sprintf("127.%d.%d.%d", 1+rand.Intn(254), 1+rand.Intn(254), 1+rand.Intn(254))
-	s := &server{host: host, dir: t.TempDir()}
+	s := &server{host: ownHost(), dir: t.TempDir()}
 	if err := s.launch("0", "0"); err != nil {
 		t.Fatal(err)
 	}
@@ -75,16 +79,22 @@ func ownServer(t *testing.T) *server {
 }
 
 func (s *server) launch(namesrvPort, brokerPort string) error {
-	ports := filepath.Join(s.dir, "ports.json")
-	if err := os.Remove(ports); err != nil && !os.IsNotExist(err) {
-		return err
-	}
-	args := []string{"start", "--bind", s.host, "--namesrv-port", namesrvPort, "--broker-port", brokerPort, "--grpc-port", "0", "--web-port", "0", "--ports-file", ports}
+	args := []string{"start", "--namesrv-port", namesrvPort, "--broker-port", brokerPort, "--grpc-port", "0", "--web-port", "0"}
 	if s.ephemeral {
 		args = append(args, "--ephemeral")
 	} else {
 		args = append(args, "--data-dir", filepath.Join(s.dir, "data"))
 	}
+	return s.run(args)
+}
+
+// run starts the executable with these arguments and waits until it has written its ports file.
+func (s *server) run(args []string) error {
+	ports := filepath.Join(s.dir, "ports.json")
+	if err := os.Remove(ports); err != nil && !os.IsNotExist(err) {
+		return err
+	}
+	args = append(args, "--bind", s.host, "--ports-file", ports)
 	log, err := os.OpenFile(filepath.Join(s.dir, "server.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err

@@ -43,7 +43,7 @@ import org.junit.jupiter.api.Test;
 
 /** The client of 5.x, which speaks gRPC: alone, and with clients of the remoting protocol on the other side. */
 class GrpcTest extends ClientTest {
-    private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
+    static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
     private static final int IDLE = 10_000;
 
     private final Server server = Server.shared();
@@ -77,11 +77,11 @@ class GrpcTest extends ClientTest {
             .setAwaitDuration(Duration.ofSeconds(2)).setSubscriptionExpressions(Map.of(topic, filter)).build());
     }
 
-    private static MessageBuilder to(String topic, String body) {
+    static MessageBuilder to(String topic, String body) {
         return PROVIDER.newMessageBuilder().setTopic(topic).setBody(body.getBytes(StandardCharsets.UTF_8));
     }
 
-    private static String text(MessageView message) {
+    static String text(MessageView message) {
         ByteBuffer body = message.getBody();
         return StandardCharsets.UTF_8.decode(body).toString();
     }

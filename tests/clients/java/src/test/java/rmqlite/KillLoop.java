@@ -103,7 +103,6 @@ class KillLoop extends ClientTest {
 
     /** One connection that keeps a window of sends in flight and notes what is acknowledged. */
     private static final class Producer implements AutoCloseable {
-        private static final int SEND_MESSAGE_V2 = 310;
         private static final int SYSTEM_BUSY = 2;
 
         private final Socket socket;
@@ -143,7 +142,7 @@ class KillLoop extends ClientTest {
             for (int i = 0; !closing; i++) {
                 window.acquire();
                 String body = name + i + FILLER;
-                RemotingCommand request = RemotingCommand.createRequestCommand(SEND_MESSAGE_V2, null);
+                RemotingCommand request = RemotingCommand.createRequestCommand(Raw.SEND_MESSAGE_V2, null);
                 request.addExtField("a", "kill_producer");
                 request.addExtField("b", topic);
                 request.addExtField("c", "TBW102");

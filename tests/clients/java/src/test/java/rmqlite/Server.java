@@ -63,8 +63,13 @@ final class Server implements AutoCloseable {
         this.dir = dir;
         this.ephemeral = ephemeral;
         this.flags = flags;
+        host = ephemeral ? "127.0.0.1" : ownHost();
+    }
+
+    /** A loopback address that hardly anybody else has. */
+    static String ownHost() {
         ThreadLocalRandom random = ThreadLocalRandom.current();
-        host = ephemeral ? "127.0.0.1" : "127." + random.nextInt(1, 255) + "." + random.nextInt(1, 255) + "." + random.nextInt(1, 255);
+        return "127." + random.nextInt(1, 255) + "." + random.nextInt(1, 255) + "." + random.nextInt(1, 255);
     }
 
     /** The one server that most tests of this JVM use, each with topics and groups of its own. */
@@ -375,6 +380,11 @@ final class Server implements AutoCloseable {
     void advance(String span) {
         Assumptions.assumeFalse(isApache(), "Apache's time cannot be moved");
         post("/api/v1/clock", "{\"advance\":\"" + span + "\"}", 200);
+    }
+
+    /** Whether the server's process exists, be it stopped by a signal. */
+    boolean isAlive() {
+        return process.isAlive();
     }
 
     /** Asks the server to end (SIGTERM) and waits until it has. */

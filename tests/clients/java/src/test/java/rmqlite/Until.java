@@ -2,6 +2,7 @@ package rmqlite;
 
 import java.time.Duration;
 import java.util.concurrent.Callable;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.LockSupport;
 
 /** Waiting with a bound: a condition is looked at again and again until it holds or its time is over. */
@@ -9,6 +10,16 @@ final class Until {
     private static final long PAUSE_NS = 5_000_000;
 
     private Until() {
+    }
+
+    /** Tries until an attempt gives something other than null or an exception, and returns that. */
+    static <T> T gives(String what, Duration bound, Callable<T> attempt) {
+        AtomicReference<T> given = new AtomicReference<>();
+        holds(what, bound, () -> {
+            given.set(attempt.call());
+            return given.get() != null;
+        });
+        return given.get();
     }
 
     /** Waits until the condition holds; an exception counts as "not yet" and is told when time is over. */
