@@ -35,7 +35,7 @@ func raftGroup(t *testing.T) (*server, map[string]*server) {
 		return s
 	}
 	namesrv := start("kvConfigPath", "namesrv", "--port", "0")
-	peers := fmt.Sprintf("dLegerPeers=n0-%[1]s:31911;n1-%[1]s:31912;n2-%[1]s:31913", host)
+	peers := fmt.Sprintf("dLegerPeers=n0-%[1]s:14911;n1-%[1]s:14912;n2-%[1]s:14913", host)
 	members := map[string]*server{}
 	for _, name := range []string{"n0", "n1", "n2"} {
 		members[name] = start("storePathRootDir", "broker", "-n", namesrv.Namesrv, "--set", "brokerName=raft", "--set", "listenPort=0",

@@ -111,7 +111,7 @@ class DLedgerTest extends RaftClientTest {
         Until.holds("a follower names its leader", BOUND, () -> {
             Server leader = group.leader();
             return Mqadmin.run(leader, "haStatus", "-b", group.others(leader).get(0).broker())
-                .matches("^#MasterAddr\\s+[\\d.]+:" + (31911 + group.members.indexOf(leader)));
+                .matches("^#MasterAddr\\s+[\\d.]+:" + (14911 + group.members.indexOf(leader)));
         });
         group.endLeader(End.KILL_9);
         awaitFollowersInSync(1);

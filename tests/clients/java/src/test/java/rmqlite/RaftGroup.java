@@ -55,8 +55,9 @@ final class RaftGroup implements AutoCloseable {
         for (String name : List.of("n0", "n1", "n2")) {
             Path own = Files.createDirectory(dir.resolve(name));
             String keys = Files.readString(Path.of(System.getProperty("rocketmq.home.dir"), "conf/dledger/broker-" + name + ".conf"))
-                // The peers' ports are among those that the system gives to anybody who asks for a free one.
-                .replace("127.0.0.1:409", host + ":319").replace("127.0.0.1:9876", namesrv).replace("/tmp/rmqstore", dir.toString());
+                // Below the ports that the system and the other processes of this host take when they need a free one.
+                .replace("127.0.0.1:409", host + ":149").replace("listenPort=309", "listenPort=139")
+                .replace("127.0.0.1:9876", namesrv).replace("/tmp/rmqstore", dir.toString());
             Path file = Files.writeString(own.resolve("broker.conf"), keys);
             List<String> command = new ArrayList<>(List.of("broker", "-c", file.toString(), "--bind", host));
             command.addAll(List.of(flags));
