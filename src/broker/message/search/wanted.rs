@@ -1,0 +1,117 @@
+//! What a search asks of a message, and in words why one does not match.
+
+use std::collections::BTreeMap;
+
+use memchr::memmem;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::wire::fields::shorten;
+use crate::wire::message::{MessageRecord, property_name};
+
+/// Which messages are wanted: those of a topic for which all holds that is given.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct Wanted {
+    /// The topic.
+    pub topic: String,
+    /// Its tag.
+    pub tag: Option<String>,
+    /// One of its keys, or the id that its producer gave it.
+    pub key: Option<String>,
+    /// Properties that it has, with their values.
+    #[serde(default)]
+    pub property: BTreeMap<String, String>,
+    /// Text or bytes that its body has somewhere.
+    pub body_contains: Option<String>,
+    /// A place that its body has, which is JSON, such as `order.lines[0].sku`; behind `=` the value there.
+    pub json: Option<String>,
+    /// An SQL92 expression about its properties that is true, as consumers subscribe with one.
+    pub sql: Option<String>,
+}
+
+impl Wanted {
+    /// Says what a message lacks to be wanted, in words.
+    pub(crate) fn difference(&self, record: &MessageRecord<'_>, body: &[u8]) -> Option<String> {
+        let has = |name: &str| record.property(name);
+        let shown = |value: Option<&str>| value.map_or("missing".to_owned(), |value| format!("\"{value}\""));
+        if let Some(tag) = &self.tag
+            && has(property_name::TAGS) != Some(tag)
+        {
+            return Some(format!("its tag is {}, not \"{tag}\"", shown(has(property_name::TAGS))));
+        }
+        if let Some(key) = &self.key
+            && !keys(record).any(|own| own == key)
+            && has(property_name::UNIQ_KEY) != Some(key)
+        {
+            let own: Vec<String> = keys(record).map(|own| format!("\"{own}\"")).collect();
+            let own = if own.is_empty() { "missing".to_owned() } else { own.join(", ") };
+            return Some(format!("its keys are {own}, not \"{key}\""));
+        }
+        for (name, value) in &self.property {
+            if has(name) != Some(value) {
+                return Some(format!("its property {name} is {}, not \"{value}\"", shown(has(name))));
+            }
+        }
+        if let Some(text) = &self.body_contains
+            && memmem::find(body, text.as_bytes()).is_none()
+        {
+            return Some(format!("its body of {} bytes does not contain \"{text}\"", body.len()));
+        }
+        json_difference(body, self.json.as_ref()?)
+    }
+}
+
+/// Says what a body lacks to have a place in JSON, with its value if one is wanted.
+fn json_difference(body: &[u8], wanted: &str) -> Option<String> {
+    let (place, value) = wanted.split_once('=').map_or((wanted, None), |(place, value)| (place, Some(value)));
+    let place = place.trim();
+    let Ok(body) = serde_json::from_slice::<Value>(body) else {
+        return Some("its body is no JSON".to_owned());
+    };
+    let steps = place.trim_start_matches('$').replace('[', ".").replace(']', "");
+    let mut steps = steps.split('.').filter(|step| !step.is_empty());
+    let found = steps.try_fold(&body, |at, step| match at {
+        Value::Array(all) => all.get(step.parse::<usize>().ok()?),
+        at => at.get(step),
+    });
+    let Some(found) = found else { return Some(format!("its body has no {place}")) };
+    let shown = found.as_str().map_or_else(|| found.to_string(), str::to_owned);
+    let value = value?.trim();
+    (shown != value).then(|| format!("{place} in its body is {}, not {value}", shorten(&shown)))
+}
+
+/// Returns the keys of a message.
+pub(super) fn keys<'a>(record: &MessageRecord<'a>) -> impl Iterator<Item = &'a str> {
+    record.property(property_name::KEYS).unwrap_or_default().split_whitespace()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A place in a JSON body is found with its value or without, and what is different is said.
+    #[test]
+    fn places_in_json() {
+        let body = br#"{"order": {"id": 42, "lines": [{"sku": "a b"}], "paid": true, "by": null}}"#;
+        for wanted in [
+            "order",
+            "order.id=42",
+            "$.order.id = 42",
+            "order.lines[0].sku=a b",
+            "order.lines.0.sku",
+            "order.paid=true",
+            "order.by=null",
+        ] {
+            assert_eq!(json_difference(body, wanted), None, "{wanted}");
+        }
+        for (wanted, why) in [
+            ("order.id=4", "order.id in its body is 42, not 4"),
+            ("order.lines[1]", "its body has no order.lines[1]"),
+            ("order.lines.x", "its body has no order.lines.x"),
+            ("order.id.x", "its body has no order.id.x"),
+        ] {
+            assert_eq!(json_difference(body, wanted).as_deref(), Some(why));
+        }
+        assert_eq!(json_difference(b"{", "order").as_deref(), Some("its body is no JSON"));
+    }
+}
