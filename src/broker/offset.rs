@@ -246,6 +246,14 @@ impl ConsumerOffsets {
         self.removed();
     }
 
+    /// Forgets a group's progress in one topic.
+    pub(super) fn remove(&self, group: &str, topic: &str) {
+        if let Some(topics) = self.guard().get_mut(group) {
+            topics.remove(topic);
+        }
+        self.changed();
+    }
+
     /// Forgets every group's progress in a topic.
     pub fn remove_topic(&self, topic: &str) {
         self.guard().retain(|_, topics| {

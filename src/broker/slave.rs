@@ -257,6 +257,11 @@ async fn take_offsets(
         return Ok(());
     }
     slave.copied().offsets.clone_from(&masters);
+    // What the master has deleted would look like progress made here at the next copy, and be sent back to it.
+    let deleted = before.keys().filter(|key| !masters.contains_key(*key));
+    for (topic, group) in deleted.filter_map(|key| key.split_once('@')) {
+        broker.offsets.remove(group, topic);
+    }
     let here = broker.offsets.snapshot().offset_table;
     let (taken, mut for_master) = split(&before, masters.clone(), &here);
     broker.offsets.take_over(taken);

@@ -412,3 +412,22 @@ async fn an_emptied_topic_with_a_slave() {
     assert_eq!(bodies(&call(&rig.broker, pull_request("T", 0, 1, "*", 0)).await), ["new"]);
     rig.server.stop().await;
 }
+
+/// A slave forgets the offsets of a group that its master has deleted, and so cannot bring them back.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_group_with_a_slave() {
+    let rig = pair(&[]).await;
+    assert_eq!(send(&rig.broker, "body".to_owned()).await, response::SUCCESS);
+    assert_eq!(
+        rig.ask(ask(request::GET_SUBSCRIPTIONGROUP_CONFIG, &[("group", "g")])).await.code,
+        response::SUCCESS
+    );
+    web::commit(&rig, "g", "T", 0, 1).await;
+    let (slave, offsets) = (rig.slave().await, || ask(request::GET_ALL_CONSUMER_OFFSET, &[]));
+    let has_it = |answer: &Command| std::str::from_utf8(&answer.body).unwrap().contains("T@g");
+    until("the offset", &slave, offsets, has_it).await;
+    assert_eq!(web::change(&rig.server, "DELETE", "/api/v1/groups/g", "").await.0, 200);
+    until("no offset", &slave, offsets, |answer| !has_it(answer)).await;
+    assert!(!has_it(&rig.ask(offsets()).await));
+    rig.server.stop().await;
+}
