@@ -4,5 +4,5 @@
 //! in the loop of [`due`]. Before `put` stores a message, each of the two may redirect it to the topic where it waits.
 
 mod due;
-pub(super) mod schedule;
+pub(crate) mod schedule;
 pub(crate) mod timer;

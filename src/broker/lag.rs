@@ -62,7 +62,7 @@ pub struct QueueLag {
 /// Returns the lag of a group in one queue, which holds the messages `min_offset..max_offset`. `committed` is the
 /// group's committed offset, `pulled` the end of its last pull, and `out` what it popped and has not acknowledged.
 ///
-/// A group that never committed has no lag except for popped messages. Expired messages do not count.
+/// Without `committed` there is no lag except for popped messages. Expired messages do not count.
 pub fn queue_lag(
     committed: Option<i64>,
     pulled: Option<i64>,
@@ -146,7 +146,8 @@ impl Broker {
         self.pop.log.out()
     }
 
-    /// Returns how far a group is in each queue of a topic.
+    /// Returns how far a group is in each queue of a topic. Before its first commit it is where it began to pull, and before
+    /// that at the first message, as in `mqadmin consumerProgress`.
     pub fn queue_lags(
         &self,
         popped: &InvisibleMessages,
@@ -154,12 +155,12 @@ impl Broker {
         config: &TopicConfig,
     ) -> Vec<(i32, QueueLag)> {
         let topic = &config.topic_name;
-        let committed = self.offsets.committed(group, topic);
         let of_queue = |queue_id| {
             let (min, max) = self.queue_bounds(topic, queue_id);
             let pulled = self.offsets.last_pulled(group, topic, queue_id).map(|offset| offset.0);
             let out = popped.of(group, topic, queue_id);
-            (queue_id, queue_lag(committed.get(&queue_id).copied(), pulled, out, min, max))
+            let next = self.offsets.begun(group, topic, queue_id).map_or(min, |offset| offset.0);
+            (queue_id, queue_lag(Some(next), pulled, out, min, max))
         };
         queue_ids(config).map(of_queue).collect()
     }
@@ -205,7 +206,7 @@ impl Broker {
 mod tests {
     use super::*;
 
-    /// Lag is never negative, never counts expired messages, and is zero before the first commit.
+    /// Lag is never negative, never counts expired messages, and is zero without an offset.
     #[test]
     fn lag_of_a_queue() {
         let messages = |committed, min, max| queue_lag(committed, None, None, min, max).messages;

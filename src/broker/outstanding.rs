@@ -1,7 +1,7 @@
 //! Counts the messages that a consumer group still has to finish, wherever they are.
 //!
 //! [`super::lag`] counts as Apache does: messages past the committed offset. That leaves out a failed message while it
-//! waits for its retry, and messages that a group got before its first commit. Here a group's messages are followed
+//! waits for its retry, and includes queues that a group may never read. Here a group's messages are followed
 //! through all their places: its topics, the delay levels in which retries wait, and its retry topics. Committed
 //! offsets, queue bounds, popped messages and the queues of the delay levels go in, plain numbers come out.
 
@@ -173,10 +173,12 @@ impl DelayedRetries {
         // `waiting` leaves out levels in which nothing waits; an empty range clears them here.
         let mut ranges: BTreeMap<i32, (i64, i64)> =
             known.levels.keys().map(|level| (*level, (i64::MAX, i64::MAX))).collect();
+        let skipped = broker.schedule.snapshot().skipped_table;
         let waiting = broker.schedule.waiting(&broker.store).into_iter();
         ranges.extend(waiting.map(|(level, from, end)| (level, (from, end))));
         for (level, (from, end)) in ranges {
             known.follow(&broker.store, level, from, end);
+            skipped.get(&level).into_iter().flatten().for_each(|offset| known.forget(level, *offset));
         }
         known.groups.iter().filter(|(_, count)| *count > 0).cloned().collect()
     }
@@ -213,6 +215,17 @@ impl Known {
         }
         if !state.owners.is_empty() {
             self.levels.insert(level, state);
+        }
+    }
+
+    /// Stops counting a message that was delivered early or cancelled.
+    fn forget(&mut self, level: i32, queue_offset: i64) {
+        if let Some(state) = self.levels.get_mut(&level)
+            && let Ok(at) = usize::try_from(queue_offset - state.from)
+            && let Some(owner) = state.owners.get_mut(at)
+            && let Some((_, count)) = self.groups.get_mut(std::mem::replace(owner, NOBODY) as usize)
+        {
+            *count -= 1;
         }
     }
 
@@ -275,6 +288,7 @@ mod tests {
         client.send_message("T", 1, "later", "DELAY\u{1}3\u{2}").await;
         let first = client.pull("T", 0, 0).await;
         is(left(5, 5, 0, 0), "handed out, and never committed");
+        assert_eq!(kit.broker.lags().iter().map(|lag| lag.in_flight).sum::<i64>(), 5);
         fail(&mut client, &first, "3").await;
         commit(&mut client, "T", "5").await;
         let lag: i64 = kit.broker.lags().iter().filter(|lag| lag.group == "g").map(|lag| lag.messages).sum();

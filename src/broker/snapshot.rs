@@ -113,7 +113,9 @@ impl Broker {
             }
         }
         for (level, from, end) in self.schedule.waiting_after(&still.delays, &self.store) {
-            add(SCHEDULE_TOPIC, level - 1, from, end);
+            for offset in (from..end).filter(|offset| !still.delays.is_skipped(level, *offset)) {
+                add(SCHEDULE_TOPIC, level - 1, offset, offset + 1);
+            }
         }
         for offset in still.timers.all_waiting(&self.store) {
             add(TIMER_TOPIC, 0, offset, offset + 1);

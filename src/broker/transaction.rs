@@ -190,10 +190,11 @@ impl<'a> Stored<'a> {
     }
 }
 
-/// Returns the number of undecided half messages, and the `max` of them that are due first.
-pub(super) fn first_due(broker: &Broker, max: usize) -> (usize, Vec<Half>) {
+/// Returns the number of undecided half messages, and the `max` of them that are due first behind a time and a
+/// queue offset, each with its own queue offset.
+pub(super) fn first_due(broker: &Broker, after: (i64, i64), max: usize) -> (usize, Vec<(i64, Half)>) {
     let state = broker.transactions.lock();
-    (state.table.len(), state.table.first_due(max).cloned().collect())
+    (state.table.len(), state.table.due_after(after).take(max).map(|(at, half)| (at, half.clone())).collect())
 }
 
 /// Stores a half message from `sender` in the topic where it waits for its decision (`asyncPrepareMessage`).

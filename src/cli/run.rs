@@ -252,7 +252,7 @@ fn messages(broker: &Broker) -> String {
         let wanted = Wanted { topic: topic.clone(), ..Wanted::default() };
         let mut search = Search::new(wanted, MessageState::Stored, None, 0);
         search.look(broker);
-        let steps = broker.steps(topic, search.there().map(|found| &*found.id));
+        let steps = broker.steps(search.there().map(|found| (search.topic(), &*found.id)));
         for (found, steps) in search.there().zip(steps) {
             let body: String = found.body.chars().take(BODY_SHOWN).collect();
             let tag = found.tag.as_deref().unwrap_or("none");

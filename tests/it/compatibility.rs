@@ -57,6 +57,11 @@ const OTHERWISE: &[(&str, &str)] = &[
          need Apache's proxy",
     ),
     (
+        "Retries and messages with a delay level handed to Apache",
+        "one that was delivered early or cancelled on the console is noted in `delayOffset.json`; Apache ignores that note, \
+         and delivers it at its time",
+    ),
+    (
         "Timers handed to Apache",
         "`timerwheel` and `timerlog` are written at a clean stop; after a kill Apache finds the timers in their topic, and may \
          deliver again what was delivered behind the first that still waited",

@@ -113,8 +113,17 @@ async fn tells_what_the_server_tells() {
     {
         assert_eq!(told["broker"][figure], wanted["broker"][figure], "{figure}");
     }
-    let hidden =
-        ["messages_in", "in_flight", "delayed", "last_heard_ms", "silent_ms", "subscriptions", "waiting"];
+    let hidden = [
+        "messages_out",
+        "protocol",
+        "messages_in",
+        "in_flight",
+        "delayed",
+        "last_heard_ms",
+        "silent_ms",
+        "subscriptions",
+        "waiting",
+    ];
     for list in ["brokers", "topics", "groups", "dead_letters"] {
         assert_eq!(without(told[list].clone(), &hidden), without(wanted[list].clone(), &hidden), "{list}");
     }

@@ -161,3 +161,73 @@ async fn messages_are_looked_up() {
     }
     rig.server.stop().await;
 }
+
+/// Follows a list to its end, and returns one field of each message; `next` of an answer is `after` of the next request.
+async fn pages(server: &Server, path: &str, (next, after): (&str, &str), field: &str) -> String {
+    let (mut found, mut further) = (String::new(), String::new());
+    loop {
+        let page = json(server, &format!("/api/v1/{path}{further}")).await;
+        found.extend(page["messages"].as_array().unwrap().iter().map(|it| it[field].as_str().unwrap()));
+        let Some(next) = page[next].as_str() else { return found };
+        further = format!("&{after}={next}");
+    }
+}
+
+/// All topics are searched as one, in both directions and between two times; the broker's copies are left out.
+#[tokio::test]
+async fn all_topics_are_searched() {
+    let rig = rig().await;
+    for (topic, queue_id, body) in
+        [("A", 0, "1"), ("B", 0, "2"), ("%DLQ%g", 0, "x"), ("A", 1, "3"), ("B", 0, "4")]
+    {
+        rig.send(topic, queue_id, body, "").await;
+    }
+    for (query, wanted) in [
+        ("", "1234"),
+        ("&topic=B", "24"),
+        ("&body_contains=3", "3"),
+        ("&from=2001-01-01T00:00:00Z&until=2999-01-01T00:00:00Z", "1234"),
+        ("&from=2999-01-01T00:00:00Z", ""),
+        ("&until=2001-01-01T00:00:00Z", ""),
+    ] {
+        let path = format!("messages?max=1{query}&newest=");
+        let ahead = pages(&rig.server, &format!("{path}false"), ("newer", "since"), "body").await;
+        let back = pages(&rig.server, &format!("{path}true"), ("older", "before"), "body").await;
+        assert_eq!((&*ahead, &*back.chars().rev().collect::<String>()), (wanted, wanted), "{query}");
+    }
+    for (query, status) in [("topic=C", 404), ("from=noon", 400), ("wait=1s", 400)] {
+        assert_eq!(get(&rig.server, &format!("/api/v1/messages?{query}")).await.0, status, "{query}");
+    }
+    rig.server.stop().await;
+}
+
+/// What waits is listed page by page in the order of its times, for one topic or all.
+#[tokio::test]
+async fn what_waits_has_pages() {
+    let rig = rig().await;
+    let half = "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}p\u{2}CHECK_IMMUNITY_TIME_IN_SECONDS\u{1}600";
+    for (topic, key, wait) in [
+        ("A", 3, "DELAY\u{1}18"),
+        ("B", 4, "DELAY\u{1}18"),
+        ("A", 1, "DELAY\u{1}17"),
+        ("B", 2, "TIMER_DELAY_SEC\u{1}5000"),
+        ("A", 5, half),
+        ("B", 6, half),
+        ("A", 7, half),
+    ] {
+        rig.send(topic, 0, "body", &format!("{wait}\u{2}KEYS\u{1}{key}\u{2}")).await;
+    }
+    while json(&rig.server, "/api/v1/delayed").await["total"] != 4 {
+        tokio::task::yield_now().await;
+    }
+    for (path, wanted) in [
+        ("delayed?max=1", "1234"),
+        ("delayed?max=1&topic=B", "24"),
+        ("transactions?max=2", "567"),
+        ("transactions?max=1&topic=A", "57"),
+    ] {
+        assert_eq!(pages(&rig.server, path, ("next", "after"), "keys").await, wanted, "{path}");
+    }
+    assert_eq!(get(&rig.server, "/api/v1/delayed?after=soon").await.0, 400);
+    rig.server.stop().await;
+}

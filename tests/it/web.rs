@@ -115,6 +115,10 @@ async fn figures_follow_the_messages() {
         (&2.into(), &0.into(), &0.into(), &0.into())
     );
     assert_eq!((&queues[0]["committed"], &queues[0]["lag"]), (&Value::Null, &0.into()));
+    // A queue counts before the group's first commit there.
+    rig.send("orders", 0, "four", "").await;
+    let group = json(&rig.server, "/api/v1/groups/billing").await;
+    assert_eq!((&group["lag"], &group["outstanding"]), (&3.into(), &3.into()));
     let names = json(&rig.server, "/api/v1/topics/%25DLQ%25billing").await;
     assert_eq!(names["kind"], "dead_letter");
     assert_eq!(get(&rig.server, "/api/v1/topics/nothing").await.0, 404);

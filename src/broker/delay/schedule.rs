@@ -8,12 +8,13 @@
 //! One task serves all levels and always delivers the message that is due first, so that a clock that jumps past
 //! several times delivers in their order. It sleeps until the earliest head is due, and wakes when a message enters an
 //! empty level. Progress, the next queue offset by level, is in `config/delayOffset.json`. It is written soon after a
-//! delivery, not with it: after a crash the deliveries in between are repeated, and nothing is lost.
+//! delivery, not with it: after a crash the deliveries in between are repeated, and nothing is lost. The same file
+//! names the messages that a person has had delivered early or cancelled ([`end_wait`]), until their level has passed them.
 //!
 //! Mirrors `ScheduleMessageService` and `HookUtils.transformDelayLevelMessage`, without asynchronous delivery and
 //! without a task per level that polls ten times a second.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -43,7 +44,7 @@ const BATCH_MAX: usize = 128;
 /// Redirects a message with a delay level to the schedule topic; a level above the highest counts as the highest.
 ///
 /// Refuses a level that is no number. Level 0 and below mean no delay.
-pub(crate) fn redirect(broker: &Broker, message: &mut InnerMessage) -> Result<(), Refusal> {
+pub(in crate::broker) fn redirect(broker: &Broker, message: &mut InnerMessage) -> Result<(), Refusal> {
     let Some(text) = message.property(property_name::DELAY) else { return Ok(()) };
     let asked = level(text)?;
     if asked <= 0 {
@@ -58,7 +59,7 @@ pub(crate) fn redirect(broker: &Broker, message: &mut InnerMessage) -> Result<()
 }
 
 /// Says whether a message has a delay level, in which case its timer properties do not count.
-pub(crate) fn has_level(message: &InnerMessage) -> bool {
+pub(in crate::broker) fn has_level(message: &InnerMessage) -> bool {
     message.property(property_name::DELAY).and_then(|text| level(text).ok()).is_some_and(|level| level > 0)
 }
 
@@ -88,11 +89,64 @@ pub struct Schedule {
 pub(crate) struct DelayProgress {
     /// Next queue offset by level, from 1; only levels that were used.
     pub(crate) offsets: BTreeMap<i32, i64>,
+    /// Queue offsets by level whose wait was ended by hand.
+    skipped: BTreeMap<i32, BTreeSet<i64>>,
     pub(crate) version: DataVersion,
     /// Version that the file has.
     saved: DataVersion,
     /// Whether the task must look again when each head is due.
     cleared: bool,
+}
+
+impl DelayProgress {
+    /// Says whether a message of a level was delivered early or cancelled.
+    pub(crate) fn is_skipped(&self, level: i32, queue_offset: i64) -> bool {
+        self.skipped.get(&level).is_some_and(|skipped| skipped.contains(&queue_offset))
+    }
+
+    /// Forgets skipped messages that their level has passed, or that the store does not have.
+    fn prune(&mut self, store: &MessageStore) {
+        self.skipped.retain(|level, skipped| {
+            let end = store.max_offset_in_queue(SCHEDULE_TOPIC, level.saturating_sub(1)).0;
+            let waiting = self.offsets.get(level).copied().unwrap_or(0)..end;
+            skipped.retain(|offset| waiting.contains(offset));
+            !skipped.is_empty()
+        });
+    }
+}
+
+/// Ends the wait of a message in a delay level, of a retry if `group` is told: it is never delivered, or with `deliver` now.
+/// `None` when no such message waits for `topic`. Reads the store, and may wait for it.
+pub(crate) fn end_wait(
+    broker: &Broker,
+    topic: &str,
+    id: &str,
+    group: Option<&str>,
+    deliver: bool,
+) -> Result<Option<()>, Refusal> {
+    let lives =
+        broker.timeline(Some(topic), id).into_iter().filter(|life| life.id == id && life.topic == topic);
+    let mut steps = lives.flat_map(|life| life.steps);
+    let mut progress = broker.schedule.lock();
+    let waiting = steps.find(|step| {
+        let level = step.queue_id + 1;
+        step.topic == SCHEDULE_TOPIC
+            && step.group.as_deref() == group
+            && step.queue_offset >= progress.offsets.get(&level).copied().unwrap_or(0)
+            && !progress.is_skipped(level, step.queue_offset)
+    });
+    let Some(step) = waiting else { return Ok(None) };
+    if deliver {
+        let entries =
+            broker.store.queue_entries(SCHEDULE_TOPIC, step.queue_id, QueueOffset(step.queue_offset), 1);
+        let Some(entry) = entries.first() else { return Ok(None) };
+        let bytes = broker.store.read_record(entry.physical_offset)?.unwrap_or_default();
+        let Ok(record) = MessageRecord::decode(&bytes) else { return Ok(None) };
+        deliver_one(broker, &record)?;
+    }
+    progress.skipped.entry(step.queue_id + 1).or_default().insert(step.queue_offset);
+    progress.version = progress.version.next(broker.clock.now_ms());
+    Ok(Some(()))
 }
 
 impl Schedule {
@@ -110,16 +164,19 @@ impl Schedule {
                 *offset = within;
             }
         }
+        let mut progress = DelayProgress {
+            offsets,
+            skipped: saved.skipped_table,
+            version: saved.data_version,
+            saved: saved.data_version,
+            cleared: false,
+        };
+        progress.prune(store);
         Ok(Self {
             path,
             empty: delays_ms.iter().map(|_| AtomicBool::new(false)).collect(),
             delays_ms: delays_ms.iter().map(|&delay| i64::try_from(delay).unwrap_or(i64::MAX)).collect(),
-            progress: Mutex::new(DelayProgress {
-                offsets,
-                version: saved.data_version,
-                saved: saved.data_version,
-                cleared: false,
-            }),
+            progress: Mutex::new(progress),
             alarm: Alarm::default(),
         })
     }
@@ -164,14 +221,19 @@ impl Schedule {
     /// Returns the progress as it goes into the file and to a slave.
     pub fn snapshot(&self) -> DelayOffsetSerializeWrapper {
         let progress = self.lock();
-        DelayOffsetSerializeWrapper { data_version: progress.version, offset_table: progress.offsets.clone() }
+        DelayOffsetSerializeWrapper {
+            data_version: progress.version,
+            offset_table: progress.offsets.clone(),
+            skipped_table: progress.skipped.clone(),
+        }
     }
 
     /// Takes over a master's progress, which is in the file already. A slave delivers nothing itself.
     pub(crate) fn take_over(&self, table: DelayOffsetSerializeWrapper) {
-        let DelayOffsetSerializeWrapper { data_version, offset_table } = table;
+        let DelayOffsetSerializeWrapper { data_version, offset_table, skipped_table } = table;
         *self.lock() = DelayProgress {
             offsets: offset_table,
+            skipped: skipped_table,
             version: data_version,
             saved: data_version,
             cleared: false,
@@ -192,6 +254,7 @@ impl Schedule {
         for (level, offset) in &mut progress.offsets {
             *offset = store.min_offset_in_queue(SCHEDULE_TOPIC, level - 1).0;
         }
+        progress.skipped.clear();
         (progress.version, progress.cleared) = (progress.version.next(now_ms), true);
         self.alarm.ring();
     }
@@ -251,10 +314,12 @@ impl Schedule {
         let until_ms = by_time(heads).map_or(now_ms, |(next_ms, _)| next_ms.clamp(due_ms, now_ms));
         let version = progress.version;
         let level = index as i32 + 1;
-        let offset = progress.offsets.entry(level).or_default();
+        let DelayProgress { offsets, skipped, .. } = &mut *progress;
+        let offset = offsets.entry(level).or_default();
         let before = *offset;
-        let delivered = self.deliver(broker, index, offset, now_ms, until_ms);
+        let delivered = self.deliver(broker, index, offset, skipped.get(&level), now_ms, until_ms);
         if *offset != before {
+            progress.prune(&broker.store);
             progress.version = version.next(now_ms);
             broker.saving.soon();
         }
@@ -286,7 +351,15 @@ impl Schedule {
 
     /// Delivers the messages of one level that are due until `until_ms`, at most one batch, and moves `offset` past
     /// them; says whether the store took them all.
-    fn deliver(&self, broker: &Broker, index: usize, offset: &mut i64, now_ms: i64, until_ms: i64) -> bool {
+    fn deliver(
+        &self,
+        broker: &Broker,
+        index: usize,
+        offset: &mut i64,
+        skipped: Option<&BTreeSet<i64>>,
+        now_ms: i64,
+        until_ms: i64,
+    ) -> bool {
         let queue_id = index as i32;
         let from = (*offset).max(broker.store.min_offset_in_queue(SCHEDULE_TOPIC, queue_id).0);
         let entries = broker.store.queue_entries(SCHEDULE_TOPIC, queue_id, QueueOffset(from), BATCH_MAX);
@@ -308,6 +381,9 @@ impl Schedule {
                 if record.queue_offset >= until {
                     // A read goes on behind messages that are gone.
                     break;
+                }
+                if skipped.is_some_and(|skipped| skipped.contains(&record.queue_offset)) {
+                    continue;
                 }
                 match deliver_one(broker, &record) {
                     Ok(()) => {}

@@ -249,9 +249,9 @@ impl Timers {
                 && first_ms.is_none_or(|first_ms| first_ms > until_ms)
     }
 
-    /// Returns the `max` timers that are due first: when each is due, and its queue offset.
-    pub(crate) fn first(&self, max: usize) -> Vec<(i64, i64)> {
-        let first = self.lock().waiting.first(max);
+    /// Returns the `max` of the timers meant that are due first: when each is due, and its queue offset.
+    pub(crate) fn first(&self, max: usize, is_meant: impl Fn(i64, i64) -> bool) -> Vec<(i64, i64)> {
+        let first = self.lock().waiting.first(max, |timer| is_meant(timer.due_ms, timer.offset));
         first.into_iter().map(|timer| (timer.due_ms, timer.offset)).collect()
     }
 

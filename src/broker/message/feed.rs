@@ -206,6 +206,19 @@ impl Feed {
         News { missed, happened }
     }
 
+    /// Reads once, keeps at most `max` things, and goes on with what happens from now on; says whether it has passed over
+    /// anything. So the cost does not depend on how much happens.
+    pub fn sample(&mut self, broker: &Broker, max: usize) -> (News, bool) {
+        let now = Self::new(broker, Interest::default(), None).position;
+        let mut news = self.read(broker);
+        let Position { event, log, .. } = self.position;
+        let is_behind = event < now.event || (self.interest.is_in_the_log() && log < now.log);
+        (self.position.event, self.position.log) = (event.max(now.event), log.max(now.log));
+        let is_cut = news.happened.len() > max;
+        news.happened.truncate(max);
+        (news, is_behind || is_cut)
+    }
+
     fn event(
         &mut self,
         broker: &Broker,

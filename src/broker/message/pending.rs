@@ -13,8 +13,8 @@ use crate::broker::{Broker, transaction};
 use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::message::{MessageRecord, property_name};
 
-/// Most timers that are looked at for one answer; more than that of the broker's own can stand before a user's.
-const TIMERS_LOOKED_AT_MAX: usize = 10_000;
+/// Most messages that are looked at for one answer; more than that of the broker's own timers can stand before a user's.
+const LOOKED_AT_MAX: usize = 10_000;
 /// Messages that are looked at for the next one of a kind.
 const WAITING_LOOKED_AT_MAX: usize = 1_000;
 
@@ -25,6 +25,63 @@ pub struct Pending<T> {
     pub total: usize,
     /// The first of them, in the order in which something happens to them.
     pub messages: Vec<T>,
+    /// Where the next page begins, if there is one.
+    pub next: Option<String>,
+}
+
+/// A place in a list of what waits: the time when it is due, the delay level or 0, and the queue offset.
+type Turn = (i64, i32, i64);
+
+/// Which part of such a list is wanted.
+#[derive(Clone, Debug)]
+pub struct PendingPage {
+    max: usize,
+    after: Turn,
+    topic: Option<String>,
+}
+
+impl PendingPage {
+    /// Means at most `max` messages, for one topic or all, behind a [`Pending::next`]; `None` if `after` is no such text.
+    pub fn new(max: usize, topic: Option<String>, after: Option<&str>) -> Option<Self> {
+        let first = Self { topic, ..Self::first(max) };
+        let Some(after) = after else { return Some(first) };
+        let mut parts = after.splitn(3, '_');
+        let mut next = || parts.next().unwrap_or_default();
+        Some(Self { after: (next().parse().ok()?, next().parse().ok()?, next().parse().ok()?), ..first })
+    }
+
+    fn first(max: usize) -> Self {
+        Self { max, after: (i64::MIN, 0, 0), topic: None }
+    }
+
+    /// Returns how many messages of a sorted source fill the page and show whether another one follows.
+    fn needs(&self) -> usize {
+        if self.topic.is_some() { LOOKED_AT_MAX + 1 } else { self.max.saturating_add(1) }
+    }
+
+    fn has(&self, message: &PendingMessage) -> bool {
+        self.topic.as_ref().is_none_or(|topic| *topic == message.topic)
+    }
+
+    /// Fills the page from sorted candidates, of which `read` returns those that are wanted.
+    fn fill<C, T>(
+        &self,
+        total: usize,
+        candidates: &[C],
+        turn: impl Fn(&C) -> Turn,
+        read: impl Fn(&C) -> Option<T>,
+    ) -> Pending<T> {
+        let (mut messages, mut last) = (Vec::new(), self.after);
+        for (looked_at, candidate) in candidates.iter().enumerate() {
+            if messages.len() == self.max || looked_at == LOOKED_AT_MAX.max(self.max) {
+                let (due_ms, level, queue_offset) = last;
+                return Pending { total, messages, next: Some(format!("{due_ms}_{level}_{queue_offset}")) };
+            }
+            messages.extend(read(candidate));
+            last = turn(candidate);
+        }
+        Pending { total, messages, next: None }
+    }
 }
 
 /// A message that no consumer can get yet.
@@ -111,47 +168,73 @@ impl PendingMessage {
 impl Broker {
     /// Returns the half messages that are looked at next, at most `max`. Reads the store, and may wait for it.
     pub fn half_messages(&self, max: usize) -> Pending<HalfMessage> {
-        let (total, first) = transaction::first_due(self, max);
-        let messages = first.into_iter().filter_map(|half| {
-            let bytes = self.store.read_record(PhysicalOffset(half.physical_offset)).ok()??;
-            let record = MessageRecord::decode(&bytes).ok()?;
-            Some(HalfMessage {
-                message: PendingMessage::of(&record, half.due_ms),
-                group: record.property(property_name::PGROUP).unwrap_or_default().to_owned(),
-                checks: half.check_times,
-                parked: half.parked.is_some(),
-            })
-        });
-        Pending { total, messages: messages.collect() }
+        self.page_of_halves(&PendingPage::first(max))
+    }
+
+    /// Returns any part of that list.
+    pub fn page_of_halves(&self, page: &PendingPage) -> Pending<HalfMessage> {
+        let (total, first) = transaction::first_due(self, (page.after.0, page.after.2), page.needs());
+        page.fill(
+            total,
+            &first,
+            |(queue_offset, half)| (half.due_ms, 0, *queue_offset),
+            |(_, half)| {
+                let bytes = self.store.read_record(PhysicalOffset(half.physical_offset)).ok()??;
+                let record = MessageRecord::decode(&bytes).ok()?;
+                Some(HalfMessage {
+                    message: PendingMessage::of(&record, half.due_ms),
+                    group: record.property(property_name::PGROUP).unwrap_or_default().to_owned(),
+                    checks: half.check_times,
+                    parked: half.parked.is_some(),
+                })
+                .filter(|half| page.has(&half.message))
+            },
+        )
     }
 
     /// Returns the delayed messages that are delivered next, at most `max`, retries among them. Reads the store, and
     /// may wait for it.
     pub fn delayed_messages(&self, max: usize) -> Pending<DelayedMessage> {
-        let (mut total, mut messages) = (0, Vec::new());
-        for (level, from, end) in self.schedule.waiting(&self.store) {
-            total += (end - from) as usize;
-            let queue_id = level - 1;
-            for entry in self.store.queue_entries(SCHEDULE_TOPIC, queue_id, QueueOffset(from), max) {
-                messages.extend(self.delayed(entry.physical_offset, Some(level), entry.tags_code));
+        self.page_of_delayed(&PendingPage::first(max))
+    }
+
+    /// Returns any part of that list.
+    pub fn page_of_delayed(&self, page: &PendingPage) -> Pending<DelayedMessage> {
+        let entries = |level: i32, from, count| match level {
+            0 => self.store.queue_entries(TIMER_TOPIC, 0, QueueOffset(from), count),
+            _ => self.store.queue_entries(SCHEDULE_TOPIC, level - 1, QueueOffset(from), count),
+        };
+        let timers = self.timers.first(LOOKED_AT_MAX + 1, |due_ms, offset| (due_ms, 0, offset) > page.after);
+        let mut turns: Vec<Turn> = timers.into_iter().map(|(due_ms, offset)| (due_ms, 0, offset)).collect();
+        let mut total = self.timers.count(|topic| !name::is_system_topic(topic));
+        let mut skipped = self.schedule.snapshot().skipped_table;
+        for (level, mut from, mut end) in self.schedule.waiting(&self.store) {
+            let skipped = skipped.remove(&level).unwrap_or_default();
+            total += (end - from) as usize - skipped.range(from..end).count();
+            // A level is in the order of its times.
+            while from < end {
+                let middle = from.midpoint(end);
+                if entries(level, middle, 1)
+                    .pop()
+                    .is_some_and(|it| (it.tags_code, level, middle) <= page.after)
+                {
+                    from = middle + 1;
+                } else {
+                    end = middle;
+                }
             }
+            let waiting = (from..).zip(entries(level, from, page.needs().saturating_add(skipped.len())));
+            let waiting = waiting.filter(|(offset, _)| !skipped.contains(offset));
+            turns.extend(waiting.map(|(offset, entry)| (entry.tags_code, level, offset)));
         }
-        let (timers, mut found) = (self.timers.first(TIMERS_LOOKED_AT_MAX), 0);
-        total += self.timers.count(|topic| !name::is_system_topic(topic));
-        for (due_ms, offset) in timers {
-            if found == max {
-                break;
-            }
-            let entries = self.store.queue_entries(TIMER_TOPIC, 0, QueueOffset(offset), 1);
-            let Some(entry) = entries.first() else { continue };
-            let message = self.delayed(entry.physical_offset, None, due_ms);
-            let message = message.filter(|it| !name::is_system_topic(&it.message.topic));
-            found += usize::from(message.is_some());
-            messages.extend(message);
-        }
-        messages.sort_by_key(|delayed| delayed.message.due_ms);
-        messages.truncate(max);
-        Pending { total, messages }
+        turns.sort_unstable();
+        let read = |&(due_ms, level, offset): &Turn| {
+            let at = entries(level, offset, 1).pop()?.physical_offset;
+            let delayed = self.delayed(at, (level > 0).then_some(level), due_ms)?;
+            let is_own = level == 0 && name::is_system_topic(&delayed.message.topic);
+            (!is_own && page.has(&delayed.message)).then_some(delayed)
+        };
+        page.fill(total, &turns, |turn| *turn, read)
     }
 
     /// Returns when the next message is due that waits for this, milliseconds since 1970. Reads the store, and may wait for

@@ -18,9 +18,10 @@ use super::log_order::LogOrder;
 use super::timeline::{Step, meant_for};
 use crate::broker::Broker;
 use crate::broker::filter::Filter;
-use crate::broker::name::TRANS_HALF_TOPIC;
+use crate::broker::name::{BENCHMARK_TOPIC, DLQ_PREFIX, RETRY_PREFIX, TRANS_HALF_TOPIC};
 use crate::broker::topic::queue_ids;
 use crate::store::{PhysicalOffset, QueueOffset};
+use crate::wire::body::topic::TopicConfig;
 use crate::wire::fields::shorten;
 use crate::wire::message::{MessageRecord, properties, property_name};
 
@@ -32,7 +33,7 @@ const OTHERS_MAX: usize = 5;
 pub(crate) const BODY_BYTES_MAX: usize = 16 << 20;
 /// Most messages that are found, and bytes of their bodies.
 const FOUND_MAX: (usize, usize) = (10_000, 64 << 20);
-/// Most messages that are looked at for one look back, and bytes of them.
+/// Most messages that are looked at for one page, and bytes of them.
 const LOOKED_BACK_MAX: (usize, usize) = (20_000, 256 << 20);
 /// Messages whose way is looked up at a time.
 const FOLLOWED_MAX: usize = 100;
@@ -109,8 +110,6 @@ pub struct OtherMessage {
 pub struct Before {
     /// Only messages before this offset of the commit log.
     pub offset: Option<i64>,
-    /// Only messages that were stored before this time, milliseconds since 1970.
-    pub time_ms: Option<i64>,
 }
 
 /// Follows the messages that are wanted.
@@ -128,6 +127,12 @@ pub struct Search {
     most: usize,
     /// Whether the newest of those that are there are looked for, and not the oldest; and before what.
     back: Option<Before>,
+    /// Only messages that were stored from the first time on and before the second, milliseconds since 1970.
+    times_ms: (Option<i64>, Option<i64>),
+    /// Whether a look ahead ends after [`LOOKED_BACK_MAX`], as a look back does.
+    is_bounded: bool,
+    /// Whether a look ahead has ended before the last message.
+    has_newer: bool,
     /// Where a look back has ended before it came to the first message.
     older: Option<i64>,
     /// Where the log begins that was not looked at.
@@ -159,6 +164,21 @@ impl Search {
     /// which ends at the latest after [`LOOKED_BACK_MAX`].
     pub fn limit(&mut self, most: usize, back: Option<Before>) {
         (self.most, self.back) = (most.min(FOUND_MAX.0), back);
+    }
+
+    /// Looks only at messages that were stored from one time on and before another, milliseconds since 1970.
+    pub fn between(&mut self, from_ms: Option<i64>, until_ms: Option<i64>) {
+        self.times_ms = (from_ms, until_ms);
+    }
+
+    /// Gives a look ahead the bound that a look back has.
+    pub fn bound(&mut self) {
+        self.is_bounded = true;
+    }
+
+    /// Returns where the next look ahead begins; `None` if this one came to the last message.
+    pub fn newer(&self) -> Option<i64> {
+        self.has_newer.then_some(self.read_to)
     }
 
     /// Returns where the next look back begins; `None` if there is nothing older.
@@ -203,21 +223,33 @@ impl Search {
         // What is stored from here on is left for the next look, because one queue is read before another: a message could
         // be found without an earlier one.
         let end = broker.store.dispatched_end();
-        let Some(config) = broker.topics.get(&topic) else { return };
+        let configs = topics_meant(broker, &topic);
+        if configs.is_empty() {
+            return;
+        }
         let back = self.back.take();
-        let mut messages = LogOrder::new(broker, &topic, back.is_some());
-        for queue_id in queue_ids(&config) {
-            let (min, max) = broker.queue_bounds(&topic, queue_id);
-            let known = self.next.get(&queue_id).copied().filter(|next| (min..=max).contains(next));
-            let next = known.unwrap_or_else(|| first_from(broker, &topic, queue_id, (min, max), self.since));
-            self.next.insert(queue_id, next);
-            let last = back.map_or(max, |back| back.end(broker, &topic, queue_id, (next, max)));
-            messages.add(queue_id, next..last);
+        let mut messages = LogOrder::new(broker, back.is_some());
+        for config in &configs {
+            let name = &*config.topic_name;
+            for queue_id in queue_ids(config) {
+                let (min, max) = broker.queue_bounds(name, queue_id);
+                let by_offset = |offset| first_from(broker, name, queue_id, (min, max), offset);
+                let by_time = |time_ms| broker.offset_at(name, queue_id, time_ms).clamp(min, max);
+                let known = self.next.get(&queue_id).copied();
+                let known = known.filter(|next| !topic.is_empty() && (min..=max).contains(next));
+                let next = known.unwrap_or_else(|| by_offset(self.since));
+                self.next.insert(queue_id, next);
+                let last = back.and_then(|back| back.offset).map_or(max, by_offset);
+                let (from, until) =
+                    (self.times_ms.0.map_or(min, by_time), self.times_ms.1.map_or(max, by_time));
+                messages.add(name, queue_id, next.max(from)..last.min(until));
+            }
         }
         self.read_to = end.0;
         let mut looked_at = (0, 0);
+        let is_bounded = self.is_bounded || back.is_some();
         let is_enough = |(count, bytes): (usize, usize)| {
-            back.is_some() && (count >= LOOKED_BACK_MAX.0 || bytes >= LOOKED_BACK_MAX.1)
+            is_bounded && (count >= LOOKED_BACK_MAX.0 || bytes >= LOOKED_BACK_MAX.1)
         };
         while !self.is_full()
             && !is_enough(looked_at)
@@ -240,7 +272,7 @@ impl Search {
                 let is_true = self.sql.as_ref().is_none_or(|sql| sql.matches_record(bytes));
                 self.take(&record, is_true);
             }
-            if self.is_full() {
+            if self.is_full() || is_enough(looked_at) {
                 self.read_to = at.0 + 1;
             }
         }
@@ -250,6 +282,13 @@ impl Search {
             (self.since, self.read_to) = (end.0, end.0);
             self.next.clear();
             self.found.reverse();
+        } else {
+            self.has_newer = messages.next().is_some();
+        }
+        if topic.is_empty() {
+            // The ids of queues say nothing where there are several topics.
+            self.since = self.read_to;
+            self.next.clear();
         }
     }
 
@@ -293,7 +332,7 @@ impl Search {
         open.rotate_left(from);
         open.truncate(FOLLOWED_MAX);
         self.followed = from + open.len();
-        let steps = broker.steps(&self.wanted.topic, open.iter().map(|found| &*found.id));
+        let steps = broker.steps(open.iter().map(|found| (&*self.wanted.topic, &*found.id)));
         for (found, steps) in open.into_iter().zip(steps) {
             let states = states(&steps, self.group.as_deref());
             found.state = states.last().copied().unwrap_or_default();
@@ -303,7 +342,8 @@ impl Search {
 
     /// Returns the messages that were found, each in the state in which it is by now. Reads the store, and may wait for it.
     pub fn into_found(mut self, broker: &Broker) -> Vec<FoundMessage> {
-        let steps = broker.steps(&self.wanted.topic, self.found.iter().map(|found| &*found.id));
+        let topic = Some(&*self.wanted.topic).filter(|topic| !topic.is_empty());
+        let steps = broker.steps(self.found.iter().map(|found| (topic.unwrap_or(&found.topic), &*found.id)));
         for (found, steps) in self.found.iter_mut().zip(steps) {
             found.state = present_state(&steps, self.group.as_deref());
         }
@@ -343,13 +383,17 @@ impl Broker {
     }
 }
 
-impl Before {
-    /// Returns the first offset of a queue that is not meant.
-    fn end(self, broker: &Broker, topic: &str, queue_id: i32, (min, max): (i64, i64)) -> i64 {
-        let by_offset = |offset| first_from(broker, topic, queue_id, (min, max), offset);
-        let by_time = |time_ms| broker.offset_at(topic, queue_id, time_ms).clamp(min, max);
-        self.offset.map_or(max, by_offset).min(self.time_ms.map_or(max, by_time))
+/// Returns the topic of this name; without a name all to which producers send, so that no message is found twice.
+fn topics_meant(broker: &Broker, name: &str) -> Vec<Arc<TopicConfig>> {
+    if !name.is_empty() {
+        return broker.topics.get(name).into_iter().collect();
     }
+    let has_copies = |name: &str| {
+        name.starts_with(RETRY_PREFIX)
+            || name.starts_with(DLQ_PREFIX)
+            || (broker.topics.is_system(name) && name != BENCHMARK_TOPIC)
+    };
+    broker.topics.all().into_iter().filter(|config| !has_copies(&config.topic_name)).collect()
 }
 
 /// Returns the first offset of a queue whose message was stored from `since` on.
@@ -360,7 +404,7 @@ fn first_from(
     (mut low, mut high): (i64, i64),
     since: i64,
 ) -> i64 {
-    while low < high {
+    while since > 0 && low < high {
         let middle = low + (high - low) / 2;
         let entry = broker.store.queue_entries(topic, queue_id, QueueOffset(middle), 1);
         if entry.first().is_some_and(|entry| entry.physical_offset < PhysicalOffset(since)) {
@@ -562,6 +606,28 @@ mod tests {
         any.look(&kit.broker);
         red.look(&kit.broker);
         assert_eq!((&*bodies(&any), &*bodies(&red)), ("0 1 2", "last"));
+    }
+
+    /// A page ends after a bounded number of messages in either direction, and says where the next one begins.
+    #[tokio::test]
+    async fn a_page_has_a_bound() {
+        let kit = Kit::start(&[]).await;
+        kit.broker.topics.create_in_send("TBW102", "T", 1).unwrap();
+        kit.put("T", 0, &["first"], "");
+        (0..LOOKED_BACK_MAX.0 / 500).for_each(|_| kit.put("T", 0, &["-"; 500], ""));
+        kit.put("T", 0, &["last"], "");
+        let page = |text: &str, since, back| {
+            let mut search =
+                Search::new(wanted(|it| it.body_contains = Some(text.into())), Stored, None, since);
+            search.bound();
+            search.limit(9, back);
+            search.look(&kit.broker);
+            (search.there().count(), search.newer().or(search.older()))
+        };
+        let (found, newer) = page("last", 0, None);
+        assert_eq!((found, page("last", newer.unwrap(), None)), (0, (1, None)));
+        let (found, offset) = page("first", 0, Some(Before::default()));
+        assert_eq!((found, page("first", 0, Some(Before { offset }))), (0, (1, None)));
     }
 
     /// One message is found by its id alone, wherever it is, and not by a key.

@@ -118,11 +118,22 @@ impl Broker {
         ids.into_iter().take(MESSAGES_MAX).filter_map(|id| self.timeline_of(&places, &events, id)).collect()
     }
 
-    /// Returns what happened to each of these messages of a topic, in their order; nothing for one that is gone.
-    pub(crate) fn steps<'a>(&self, topic: &str, ids: impl Iterator<Item = &'a str>) -> Vec<Vec<Step>> {
-        let (places, events) = (self.places(Some(topic)), self.events.snapshot());
-        let of = |id: &str| self.timeline_of(&places, &events, id.to_owned());
-        ids.map(|id| of(id).map_or_else(Vec::new, |timeline| timeline.steps)).collect()
+    /// Returns what happened to each of these messages, named by topic and id, in their order; nothing for one that is gone.
+    pub(crate) fn steps<'a>(&self, messages: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<Vec<Step>> {
+        let (mut places, events) = (self.places(Some("")), self.events.snapshot());
+        // Each place costs a look into the index for each message, and most groups never had a retry.
+        places.retain(|place| {
+            HIDDEN.contains(&&**place) || self.topics.get(place).is_some_and(|it| self.message_count(&it) > 0)
+        });
+        let shared = places.len();
+        let of = |(topic, id): (&str, &str)| {
+            places.truncate(shared);
+            if !places.iter().any(|place| place == topic) {
+                places.push(topic.to_owned());
+            }
+            self.timeline_of(&places, &events, id.to_owned()).map_or_else(Vec::new, |timeline| timeline.steps)
+        };
+        messages.map(of).collect()
     }
 
     /// Lists the topics under which records of a topic's messages can be, waiting ones and retries included.

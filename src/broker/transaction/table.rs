@@ -173,9 +173,10 @@ impl HalfTable {
         self.due.first().copied()
     }
 
-    /// Returns the half messages that are due first, in order, at most `max`.
-    pub(super) fn first_due(&self, max: usize) -> impl Iterator<Item = &Half> {
-        self.due.iter().take(max).filter_map(|(_, queue_offset)| self.halves.get(queue_offset))
+    /// Returns the half messages with their queue offsets in the order in which they are due, behind a time and an offset.
+    pub(super) fn due_after(&self, after: (i64, i64)) -> impl Iterator<Item = (i64, &Half)> {
+        let later = self.due.range(after..).skip_while(move |due| **due == after);
+        later.filter_map(|(_, queue_offset)| Some((*queue_offset, self.halves.get(queue_offset)?)))
     }
 
     /// Notes a record of decisions; `last_half` is the last half message that it names.

@@ -316,7 +316,7 @@ impl QueueState<'_> {
     /// Returns how many messages a group has not consumed.
     pub(super) fn lag(&self, group: &str, topic: &str) -> Option<i64> {
         let (min, max) = self.bounds.map(|bounds| (bounds.min_offset, bounds.max_offset))?;
-        Some(queue_lag(self.committed(group, topic), None, None, min, max).messages)
+        Some(queue_lag(self.committed(group, topic).or(Some(min)), None, None, min, max).messages)
     }
 
     /// Names the queue for requests.

@@ -146,6 +146,27 @@ pub(super) fn cursor(name: &str, text: Option<&str>) -> Result<i64, Problem> {
     text.map_or(Ok(0), str::parse).map_err(foreign)
 }
 
+/// Begins a search; refuses conditions that no message can meet.
+pub(super) fn search_for(
+    broker: &Broker,
+    wanted: Wanted,
+    state: MessageState,
+    group: Option<String>,
+    since: i64,
+) -> Result<Search, Problem> {
+    if let Some(key) = wanted.key.as_ref().filter(|key| key.contains(' ')) {
+        let text = format!("no message has the key \"{key}\": RocketMQ takes a space for the end of a key");
+        return Err(Problem::bad_request(text));
+    }
+    let sql = wanted.sql.as_ref().map(|sql| broker.filter_cache.compile("SQL92", sql)).transpose();
+    let sql = sql.map_err(|cause| Problem::bad_request(format!("sql: {cause}")))?;
+    let mut search = Search::new(wanted, state, group, since);
+    if let Some(sql) = sql {
+        search.filter_by(sql);
+    }
+    Ok(search)
+}
+
 /// A search that is looked at whenever something may have changed.
 pub(super) struct Watch {
     broker: Arc<Broker>,
@@ -167,17 +188,7 @@ impl Watch {
         if let Err(cause) = name::validate_topic(&wanted.topic) {
             return Err(Problem::bad_request(cause));
         }
-        if let Some(key) = wanted.key.as_ref().filter(|key| key.contains(' ')) {
-            let text =
-                format!("no message has the key \"{key}\": RocketMQ takes a space for the end of a key");
-            return Err(Problem::bad_request(text));
-        }
-        let sql = wanted.sql.as_ref().map(|sql| broker.filter_cache.compile("SQL92", sql)).transpose();
-        let sql = sql.map_err(|cause| Problem::bad_request(format!("sql: {cause}")))?;
-        let (events, mut search) = (broker.subscribe(), Search::new(wanted, state, group, since));
-        if let Some(sql) = sql {
-            search.filter_by(sql);
-        }
+        let (events, search) = (broker.subscribe(), search_for(&broker, wanted, state, group, since)?);
         let waiter = format!("await {}", NEXT.fetch_add(1, Ordering::Relaxed));
         Ok(Self { broker, search, events, waiter })
     }
@@ -249,7 +260,7 @@ impl Watch {
         let first = waiting.first().map(|first| first.id.clone());
         let (half, delayed, steps) = read(move || {
             let (half, delayed) = waiting_for(&broker, &|topic| topic == of);
-            (half, delayed, broker.steps(&of, first.iter().map(String::as_str)).concat())
+            (half, delayed, broker.steps(first.iter().map(|id| (&*of, &**id))).concat())
         })
         .await?;
         if half > 0 {

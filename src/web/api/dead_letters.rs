@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use axum::routing::{get, post};
 use serde::{Deserialize, Serialize};
 
-use super::conditions::Watch;
+use super::conditions::{Watch, cursor};
 use super::topics::last_stored_ms;
 use super::{Found, Resource, Shared, asked, broker_to_change, in_path, named, of_broker, running_broker};
 use crate::broker::message::search::{FoundMessage, MessageState, Wanted};
@@ -49,9 +49,12 @@ async fn resend(
     let group = in_path(group)?;
     let request = asked(request)?;
     let (max, alone) = (request.max.unwrap_or(usize::MAX), request.only_to_group);
-    let chosen = match request.like {
-        Some(like) => Some(like.find(running_broker(&shown)?, &group).await?),
-        None => None,
+    let (chosen, next) = match request.like {
+        Some(like) => {
+            let (letters, next) = like.find(running_broker(&shown)?, &group, request.max).await?;
+            (Some(letters), next)
+        }
+        None => (None, None),
     };
     let name = group.clone();
     let Json((resent, saved)) = of_broker(shown, move |broker| {
@@ -68,7 +71,7 @@ async fn resend(
     let unsaved =
         saved.await.err().map(|why| format!("the letters may count as open after a restart: {why}"));
     let problem = resent.stopped.map(|refusal| refusal.remark).or(unsaved);
-    Ok(Json(ResendOutcome { group, resent: resent.count, open: resent.open, problem }))
+    Ok(Json(ResendOutcome { group, resent: resent.count, open: resent.open, next, problem }))
 }
 
 /// The result of setting dead letters aside.
@@ -129,34 +132,49 @@ struct Like {
     body_contains: Option<String>,
     json: Option<String>,
     sql: Option<String>,
+    /// The `next` of an earlier answer.
+    after: Option<String>,
 }
 
 impl Like {
-    /// Finds the open dead letters of a group that are like this, the oldest first.
-    async fn find(self, broker: Arc<Broker>, group: &str) -> Result<Vec<PhysicalOffset>, Problem> {
-        let Self { tag, key, body_contains, json, sql } = self;
+    /// Finds the open dead letters of a group that are like this, the oldest first, and with `max` where the next ones are.
+    async fn find(
+        self,
+        broker: Arc<Broker>,
+        group: &str,
+        max: Option<usize>,
+    ) -> Result<(Vec<PhysicalOffset>, Option<String>), Problem> {
+        let Self { tag, key, body_contains, json, sql, after } = self;
         if [&tag, &key, &body_contains, &json, &sql].iter().all(|wish| wish.is_none()) {
             return Err(Problem::bad_request("like says nothing; without it all open letters are sent"));
         }
         let topic = name::dlq_topic(group);
         let (asked, place) = (broker.clone(), topic.clone());
-        let since = read(move || asked.first_open_letter(&place)).await?;
+        // The end stays that of the first part: a letter that fails again meanwhile is not sent twice.
+        let (since, end) = match after.as_deref().map(|after| after.split_once('-').unwrap_or_default()) {
+            Some((since, end)) => (cursor("after", Some(since))?, cursor("after", Some(end))?),
+            None => read(move || (asked.first_open_letter(&place).0, asked.store.dispatched_end().0)).await?,
+        };
         let wanted = Wanted { topic, tag, key, property: BTreeMap::new(), body_contains, json, sql };
-        let mut search = Watch::begin(broker.clone(), wanted, MessageState::Stored, None, since.0)?.search;
-        let (letters, is_full) = read(move || {
+        let mut search = Watch::begin(broker.clone(), wanted, MessageState::Stored, None, since)?.search;
+        search.limit(max.unwrap_or(usize::MAX), None);
+        let (letters, newer) = read(move || {
             search.look(&broker);
             let is_open = |letter: &&FoundMessage| {
-                letter.queue_offset >= broker.dead_letter_marks(search.topic(), letter.queue_id).1
+                letter.physical_offset < end
+                    && letter.queue_offset >= broker.dead_letter_marks(search.topic(), letter.queue_id).1
             };
             let letters = search.there().filter(is_open);
             let letters: Vec<_> = letters.map(|letter| PhysicalOffset(letter.physical_offset)).collect();
-            (letters, search.is_full())
+            (letters, search.newer().filter(|newer| *newer < end))
         })
         .await?;
-        if is_full {
-            return Err(Problem::bad_request("too many letters are like this; say more of them"));
+        if newer.is_some() && max.is_none() {
+            return Err(Problem::bad_request(
+                "too many letters are like this; say more of them, or `max` at a time",
+            ));
         }
-        Ok(letters)
+        Ok((letters, newer.map(|newer| format!("{newer}-{end}"))))
     }
 }
 
@@ -209,6 +227,9 @@ struct ResendOutcome {
     resent: usize,
     /// Letters that are still open.
     open: i64,
+    /// Where further letters may be that are like those.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
     /// Why fewer letters were sent than wanted, or why the result could not be saved.
     #[serde(skip_serializing_if = "Option::is_none")]
     problem: Option<String>,
@@ -287,6 +308,7 @@ const OPENAPI: &str = r##"{
                     "type": "object",
                     "description": "only those for which all this holds; they stay open, because all that is kept is where the open ones begin",
                     "properties": {
+                      "after": {"type": "string", "description": "the `next` of an earlier answer"},
                       "tag": {"type": "string"},
                       "key": {"type": "string", "description": "a key or the message's id"},
                       "body_contains": {"type": "string"},
@@ -311,6 +333,7 @@ const OPENAPI: &str = r##"{
                     "group": {"type": "string"},
                     "resent": {"type": "integer"},
                     "open": {"type": "integer", "description": "letters that are still open"},
+                    "next": {"type": "string", "description": "with `like` and `max`: where further such letters may be"},
                     "problem": {"type": "string", "description": "why it stopped before all that were wanted"}
                   }
                 }

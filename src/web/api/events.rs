@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Extension;
 use axum::extract::rejection::QueryRejection;
@@ -25,6 +26,10 @@ use crate::web::read;
 
 /// Listeners at a time.
 const LISTENERS_MAX: usize = 64;
+/// Most events of one sample.
+const SAMPLE_MAX: usize = 100;
+/// The pause before a sample: usually, and when the last one could not tell everything.
+const SAMPLE_PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(1));
 
 pub(super) fn resource() -> Resource {
     let places = Arc::new(Semaphore::new(LISTENERS_MAX));
@@ -39,12 +44,18 @@ struct EventsQuery {
     group: Option<String>,
     /// Kinds of events, with commas between them.
     what: Option<String>,
+    /// Whether to pass over what is more than a person can read.
+    #[serde(default)]
+    sample: bool,
 }
 
 /// One client that listens.
 struct Listener {
     broker: Arc<Broker>,
     feed: Feed,
+    wants_samples: bool,
+    /// How long events gather before they are read.
+    pause: Duration,
     /// What is sent next.
     ready: VecDeque<Result<Event, axum::Error>>,
     _place: OwnedSemaphorePermit,
@@ -72,7 +83,14 @@ async fn listen(
         let here = Event::default().id(feed.position().to_string());
         let is_new = former.is_none_or(|former| feed.follows(&former));
         let first = if is_new { Ok(here) } else { gap(here, None) };
-        Listener { broker, feed, ready: VecDeque::from([first]), _place: place }
+        Listener {
+            broker,
+            feed,
+            wants_samples: query.sample,
+            pause: PAUSES.0,
+            ready: VecDeque::from([first]),
+            _place: place,
+        }
     })
     .await?;
     Ok(Sse::new(stream::unfold(listener, next)).keep_alive(KeepAlive::default()).into_response())
@@ -101,7 +119,7 @@ async fn next(mut listener: Listener) -> Option<(Result<Event, axum::Error>, Lis
         if !is_last {
             listener.feed.more(&listener.broker).await;
             // What happens together is read together.
-            tokio::time::sleep(PAUSES.0).await;
+            tokio::time::sleep(listener.pause).await;
         }
         listener = read(move || {
             listener.read();
@@ -117,12 +135,22 @@ async fn next(mut listener: Listener) -> Option<(Result<Event, axum::Error>, Lis
 
 impl Listener {
     fn read(&mut self) {
-        let news = self.feed.read(&self.broker);
+        let (news, has_gap) = if self.wants_samples {
+            self.feed.sample(&self.broker, SAMPLE_MAX)
+        } else {
+            (self.feed.read(&self.broker), false)
+        };
         if news.missed > 0 {
             self.ready.push_back(gap(Event::default(), Some(news.missed)));
         }
         let events = news.happened.into_iter();
         self.ready.extend(events.map(|(at, event)| Event::default().id(at.to_string()).json_data(event)));
+        if has_gap {
+            self.ready.push_back(gap(Event::default().id(self.feed.position().to_string()), None));
+        }
+        if self.wants_samples {
+            self.pause = if has_gap { SAMPLE_PAUSES.1 } else { SAMPLE_PAUSES.0 };
+        }
     }
 }
 
@@ -152,6 +180,12 @@ const OPENAPI: &str = r##"{
             "description": "only such events, with commas between them: `stored,delivered`"
           },
           {
+            "name": "sample",
+            "in": "query",
+            "schema": {"type": "boolean"},
+            "description": "`true`: where more happens than a person can read, 100 events a second and a `gap` for the others"
+          },
+          {
             "name": "Last-Event-ID",
             "in": "header",
             "schema": {"type": "string"},
@@ -160,7 +194,7 @@ const OPENAPI: &str = r##"{
         ],
         "responses": {
           "200": {
-            "description": "the `data` of each event. An event of the type `gap` says in `missed` how many events the client has lost because it was too slow or away too long, whatever they were about; null after a new start of the broker",
+            "description": "the `data` of each event. An event of the type `gap` says in `missed` how many events the client has lost because it was too slow or away too long, whatever they were about; null after a new start of the broker and behind a sample",
             "content": {"text/event-stream": {"schema": {"$ref": "#/components/schemas/Happening"}}}
           }
         }

@@ -241,6 +241,8 @@ pub(super) struct Group {
     delayed: i64,
     /// Dead letters that were neither sent again nor set aside.
     dead_letters: i64,
+    /// Messages that it was given since the broker started.
+    messages_out: u64,
     topics: Vec<GroupTopic>,
 }
 
@@ -269,6 +271,7 @@ pub(super) struct Client {
     pub(super) address: String,
     language: &'static str,
     version: String,
+    protocol: &'static str,
     last_heard_ms: i64,
 }
 
@@ -280,6 +283,7 @@ impl Client {
             address: member.peer.address().to_string(),
             language: member.language.name(),
             version: code::version_name(member.version),
+            protocol: if member.peer.is_inside() { "gRPC" } else { "remoting" },
             last_heard_ms: last_heard_ms + broker.clock.skew_ms(),
         }
     }
@@ -343,14 +347,18 @@ fn group(broker: &Broker, popped: &InvisibleMessages, name: &str, left: Outstand
         })
         .collect();
     let left = if shared { left } else { Outstanding::default() };
+    let lag: i64 = topics.iter().filter_map(|topic| topic.lag).sum();
+    let figures = topics.iter().filter_map(|topic| broker.stats.known_group(name, &topic.topic));
     Group {
+        messages_out: figures.map(|stats| stats.handed_out().0).sum(),
         system: name::is_system_group(name),
         online: online.is_some(),
         members: online.as_ref().map_or(0, |online| online.members.len()),
         consume_type: online.as_ref().map(|online| online.consume_type),
         message_model: online.as_ref().map(|online| online.message_model),
-        lag: shared.then(|| topics.iter().filter_map(|topic| topic.lag).sum()),
-        outstanding: shared.then_some(left.messages),
+        lag: shared.then_some(lag),
+        // Only the lag has the queues that the group has never read.
+        outstanding: shared.then_some(left.messages.max(lag + left.delayed)),
         in_flight: left.in_flight,
         retrying: left.retrying,
         delayed: left.delayed,
@@ -561,6 +569,7 @@ const OPENAPI: &str = r##"{
           "format": "int64",
           "description": "messages that the group gave up on and that were neither sent again nor set aside"
         },
+        "messages_out": {"type": "integer", "format": "int64", "description": "given to it since the start; not from `rmq-lite console`"},
         "topics": {"type": "array", "items": {"$ref": "#/components/schemas/GroupTopic"}}
       }
     },
@@ -595,6 +604,7 @@ const OPENAPI: &str = r##"{
         "address": {"type": "string"},
         "language": {"type": "string"},
         "version": {"type": "string"},
+        "protocol": {"type": "string", "enum": ["remoting", "gRPC"], "description": "not from `rmq-lite console`"},
         "last_heard_ms": {"type": "integer", "format": "int64"}
       }
     },

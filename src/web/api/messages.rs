@@ -46,7 +46,10 @@ const WITH_FIELD: [&str; 8] = [
 ];
 
 pub(super) fn resource() -> Resource {
-    Resource { routes: vec![("/messages", post(send_messages))], openapi: OPENAPI }
+    Resource {
+        routes: vec![("/messages", post(send_messages).get(super::stored_messages::page))],
+        openapi: OPENAPI,
+    }
 }
 
 /// A message to send.
@@ -274,6 +277,29 @@ impl NewMessage {
 const OPENAPI: &str = r##"{
   "paths": {
     "/messages": {
+      "get": {
+        "summary": "One page of the messages of one topic or of all; a request looks at 20,000 at most, and `older` or `newer` says where to go on",
+        "parameters": [
+          {"$ref": "#/components/parameters/message_tag"},
+          {"$ref": "#/components/parameters/message_key"},
+          {"$ref": "#/components/parameters/message_body_contains"},
+          {"$ref": "#/components/parameters/message_json"},
+          {"$ref": "#/components/parameters/message_sql"},
+          {"$ref": "#/components/parameters/message_since"},
+          {"$ref": "#/components/parameters/message_max"},
+          {"$ref": "#/components/parameters/message_newest"},
+          {"$ref": "#/components/parameters/message_before"},
+          {"$ref": "#/components/parameters/message_from"},
+          {"$ref": "#/components/parameters/message_until"},
+          {"name": "topic", "in": "query", "schema": {"type": "string"}, "description": "all to which producers send unless told"}
+        ],
+        "responses": {
+          "200": {
+            "description": "OK",
+            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Messages"}}}
+          }
+        }
+      },
       "post": {
         "summary": "Sends one message, or a list of them in order until one is refused; a request has 64 KiB at most",
         "requestBody": {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
 use axum::extract::{Path, Query, State};
+use axum::http::StatusCode;
 use axum::routing::{get, post};
 use serde::{Deserialize, Serialize};
 
@@ -12,8 +13,9 @@ use super::conditions::{Deadline, PAUSES, span};
 use super::{
     Found, HERE, Resource, Shared, asked, broker_to_change, in_path, in_query, of_broker, running_broker,
 };
+use crate::broker::delay::schedule;
 use crate::broker::delay::timer::recall;
-use crate::broker::{Broker, DelayedMessage, HalfMessage, Pending, transaction};
+use crate::broker::{Broker, DELAYS_FILE, DelayedMessage, HalfMessage, Pending, PendingPage, transaction};
 use crate::remoting::Peer;
 use crate::web::problem::Problem;
 use crate::web::{Shown, read};
@@ -36,6 +38,10 @@ pub(super) fn resource() -> Resource {
 struct ListQuestion {
     /// Most messages of the answer, up to [`LIST_MAX`].
     max: Option<usize>,
+    /// Only messages for this topic.
+    topic: Option<String>,
+    /// The `next` of an earlier answer.
+    after: Option<String>,
     /// For how long the request waits for the first message.
     wait: Option<String>,
 }
@@ -50,7 +56,7 @@ async fn transactions(
     State(shown): Shared,
     question: Result<Query<ListQuestion>, QueryRejection>,
 ) -> Found<Pending<HalfMessage>> {
-    list(&shown, question, Broker::half_messages).await
+    list(&shown, question, Broker::page_of_halves).await
 }
 
 /// What becomes of a half message.
@@ -102,7 +108,7 @@ async fn delayed(
     State(shown): Shared,
     question: Result<Query<ListQuestion>, QueryRejection>,
 ) -> Found<Pending<DelayedMessage>> {
-    list(&shown, question, Broker::delayed_messages).await
+    list(&shown, question, Broker::page_of_delayed).await
 }
 
 /// What becomes of a delayed message.
@@ -120,6 +126,9 @@ struct Ended {
     #[serde(skip_deserializing)]
     id: String,
     topic: String,
+    /// The group whose retry is meant.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    group: Option<String>,
     end: End,
 }
 
@@ -130,26 +139,33 @@ async fn end_wait(
     wish: Result<Json<Ended>, JsonRejection>,
 ) -> Found<Ended> {
     let wish = Ended { id: in_path(id)?, ..asked(wish)? };
-    broker_to_change(&shown)?;
-    of_broker(shown, move |broker| {
-        let Ended { id, topic, end } = &wish;
+    let broker = broker_to_change(&shown)?;
+    let ended = of_broker(shown, move |broker| {
+        let Ended { id, topic, group, end } = &wish;
         let (peer, _) = Peer::inside(HERE, HERE, &broker.clock);
-        recall::end_wait(broker, &peer, topic, id, *end == End::Deliver)?.ok_or_else(|| {
-            let text = format!("no message {id} waits for {topic} until a time that its producer named");
-            Problem::not_found(text)
-        })?;
+        let deliver = *end == End::Deliver;
+        if schedule::end_wait(broker, topic, id, group.as_deref(), deliver)?.is_none()
+            && (group.is_some() || recall::end_wait(broker, &peer, topic, id, deliver)?.is_none())
+        {
+            let whom = group.as_ref().unwrap_or(topic);
+            return Err(Problem::not_found(format!("no message {id} waits for {whom}")));
+        }
         tracing::info!(topic, id, ?end, "the wait of a message was ended by hand");
         Ok(Json(wish))
-    })
-    .await?
-    .0
+    });
+    let ended = ended.await?.0?;
+    broker.saving.now(&[DELAYS_FILE]).await.map_err(|why| {
+        let text = format!("the message may wait again after a restart: {why}");
+        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+    })?;
+    Ok(ended)
 }
 
 /// Returns a list as soon as there is something in it, or when nobody waits longer.
 async fn list<T: Send + 'static>(
     shown: &Shown,
     question: Result<Query<ListQuestion>, QueryRejection>,
-    look: fn(&Broker, usize) -> Pending<T>,
+    look: fn(&Broker, &PendingPage) -> Pending<T>,
 ) -> Found<Pending<T>> {
     let question = in_query(question)?;
     let max = question.max.unwrap_or(LIST_USUALLY);
@@ -158,12 +174,18 @@ async fn list<T: Send + 'static>(
             "max is {max}, and at most {LIST_MAX} messages are listed"
         )));
     }
+    let page = PendingPage::new(max, question.topic, question.after.as_deref());
+    let page = page.ok_or_else(|| Problem::bad_request("after is not the `next` of an answer"))?;
     let deadline = Deadline::after(&shown.clock, span("wait", question.wait.as_deref(), Duration::ZERO)?);
     let broker = running_broker(shown)?;
     loop {
-        let now = broker.clone();
-        let (end, pending) = read(move || (now.store.dispatched_end(), look(&now, max))).await?;
-        if pending.total > 0 || deadline.left().is_zero() || broker.is_stopping() {
+        let (now, page) = (broker.clone(), page.clone());
+        let (end, pending) = read(move || (now.store.dispatched_end(), look(&now, &page))).await?;
+        if !pending.messages.is_empty()
+            || pending.next.is_some()
+            || deadline.left().is_zero()
+            || broker.is_stopping()
+        {
             return Ok(Json(pending));
         }
         tokio::select! {
@@ -181,7 +203,8 @@ const OPENAPI: &str = r##"{
       "get": {
         "summary": "Half messages that nobody has decided, those first that are looked at next",
         "parameters": [
-          {"$ref": "#/components/parameters/max"}, {"$ref": "#/components/parameters/wait"}
+          {"$ref": "#/components/parameters/max"}, {"$ref": "#/components/parameters/wait"},
+          {"$ref": "#/components/parameters/waiting_topic"}, {"$ref": "#/components/parameters/waiting_after"}
         ],
         "responses": {
           "200": {
@@ -222,7 +245,8 @@ const OPENAPI: &str = r##"{
       "get": {
         "summary": "Messages that are delivered later, retries among them, those first that are due next",
         "parameters": [
-          {"$ref": "#/components/parameters/max"}, {"$ref": "#/components/parameters/wait"}
+          {"$ref": "#/components/parameters/max"}, {"$ref": "#/components/parameters/wait"},
+          {"$ref": "#/components/parameters/waiting_topic"}, {"$ref": "#/components/parameters/waiting_after"}
         ],
         "responses": {
           "200": {
@@ -234,7 +258,7 @@ const OPENAPI: &str = r##"{
     },
     "/delayed/{id}": {
       "post": {
-        "summary": "Delivers a message now, or never, whose producer named its time; retries and messages with a delay level wait on",
+        "summary": "Delivers a delayed message or a retry now, or never",
         "requestBody": {
           "required": true,
           "content": {
@@ -244,6 +268,7 @@ const OPENAPI: &str = r##"{
                 "required": ["topic", "end"],
                 "properties": {
                   "topic": {"type": "string", "description": "the topic that it is meant for"},
+                  "group": {"type": "string", "description": "the group whose retry is meant"},
                   "end": {"enum": ["deliver", "cancel"], "type": "string"}
                 },
                 "additionalProperties": false
@@ -263,9 +288,10 @@ const OPENAPI: &str = r##"{
   "schemas": {
     "Transactions": {
       "type": "object",
-      "required": ["total", "messages"],
+      "required": ["total", "messages", "next"],
       "properties": {
-        "total": {"type": "integer", "description": "all that wait"},
+        "total": {"type": "integer", "description": "all that wait, for whatever topic"},
+        "next": {"type": ["string", "null"], "description": "with this as `after` a request goes on; null at the end"},
         "messages": {
           "type": "array",
           "items": {"$ref": "#/components/schemas/HalfMessage"},
@@ -299,9 +325,10 @@ const OPENAPI: &str = r##"{
     },
     "Delayed": {
       "type": "object",
-      "required": ["total", "messages"],
+      "required": ["total", "messages", "next"],
       "properties": {
-        "total": {"type": "integer", "description": "all that wait"},
+        "total": {"type": "integer", "description": "all that wait, for whatever topic"},
+        "next": {"type": ["string", "null"], "description": "with this as `after` a request goes on; null at the end"},
         "messages": {
           "type": "array",
           "items": {"$ref": "#/components/schemas/DelayedMessage"},

@@ -5,7 +5,7 @@
 
 #![allow(missing_docs)] // fields are just the Java names
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +30,9 @@ pub struct DelayOffsetSerializeWrapper {
     pub data_version: DataVersion,
     /// Delay level, from 1, to the next index in its queue.
     pub offset_table: BTreeMap<i32, i64>,
+    /// Delay level to the indexes from there on that were delivered early or cancelled. Apache has no such field, and ignores it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub skipped_table: BTreeMap<i32, BTreeSet<i64>>,
 }
 
 /// Answer to INVOKE_BROKER_TO_RESET_OFFSET (222), body of RESET_CONSUMER_CLIENT_OFFSET (220).

@@ -103,6 +103,26 @@ async fn restarts() {
     assert!(kit.clock.now_ms() < START_MS + 60_000);
 }
 
+/// A message that was delivered early or cancelled is passed over at its time, also after a restart; its neighbours are not.
+#[tokio::test]
+async fn waits_are_ended_by_hand() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    for id in ["first", "early", "never", "last"] {
+        client.send_message("T", 0, id, &format!("{}UNIQ_KEY\u{1}{id}\u{2}", delay(18))).await;
+    }
+    let end = |topic, id, group, deliver| end_wait(&kit.broker, topic, id, group, deliver).unwrap().is_some();
+    assert!(!end("U", "early", None, true) && !end("T", "early", Some("g"), true));
+    assert!(end("T", "early", None, true) && end("T", "never", None, false));
+    assert!(!end("T", "early", None, true) && !end("T", "never", None, true), "only once");
+    let kit = kit.restart(&[]).await;
+    let waiting = kit.broker.delayed_messages(9);
+    assert_eq!((waiting.total, waiting.messages.len()), (2, 2));
+    kit.clock.travel(Duration::from_secs(7200));
+    assert_eq!(bodies(&kit.records("T", 0, 3).await), ["early", "first", "last"]);
+    assert!(kit.broker.schedule.snapshot().skipped_table.is_empty());
+}
+
 /// A progress outside its queue is clamped to it, and a message with an invalid destination does not block the others.
 #[tokio::test]
 async fn broken_state_stops_nothing() {

@@ -121,10 +121,10 @@ impl Waiting {
         offsets
     }
 
-    /// Returns the timers that are due first, in order.
-    pub(super) fn first(&self, max: usize) -> Vec<Timer> {
+    /// Returns those of the timers meant that are due first, in order.
+    pub(super) fn first(&self, max: usize, is_meant: impl Fn(&Timer) -> bool) -> Vec<Timer> {
         let mut timers: Vec<_> = self.heap.iter().map(|timer| timer.0).collect();
-        timers.retain(|timer| !self.put_again.contains(&timer.offset));
+        timers.retain(|timer| is_meant(timer) && !self.put_again.contains(&timer.offset));
         if max < timers.len() {
             timers.select_nth_unstable(max);
             timers.truncate(max);

@@ -169,3 +169,15 @@ async fn back_after_a_while() {
         assert!(text.parse::<Position>().is_err(), "{text}");
     }
 }
+
+/// A sample is complete while little happens; of a flood it has the beginning, and the next one begins behind the flood.
+#[tokio::test]
+async fn samples() {
+    let kit = Kit::start(&[]).await;
+    let mut feed = Feed::new(&kit.broker, Interest::default(), None);
+    for (sent, wanted) in [(3, (3, false)), (4, (3, true)), (RECORDS_MAX + 9, (3, true)), (1, (1, false))] {
+        kit.put("T", 0, &vec!["body"; sent], "");
+        let (news, has_gap) = feed.sample(&kit.broker, 3);
+        assert_eq!((news.happened.len(), has_gap), wanted, "of {sent}");
+    }
+}

@@ -12,7 +12,7 @@ use crate::wire::message::{MessageRecord, property_name};
 /// Which messages are wanted: those of a topic for which all holds that is given.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct Wanted {
-    /// The topic.
+    /// The topic; empty for all topics of users.
     pub topic: String,
     /// Its tag.
     pub tag: Option<String>,
