@@ -64,6 +64,7 @@ bench: build
 	./benches/compare.sh
 	./benches/fixture.py $(BIN)
 	./benches/raft.py $(BIN)
+	RMQ_LITE_BIN=$(BIN) ./tests/ui/run.sh --bench
 
 docker:
 	docker build -t rmq-lite .

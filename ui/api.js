@@ -20,9 +20,9 @@
 /** @typedef {{topic: string, kind: TopicKind, subscription: string | null, lag: number | null}} GroupTopic */
 /** @typedef {{name: string, system: boolean, online: boolean, members: number, consume_type: string | null,
  *   message_model: string | null, lag: number | null, outstanding: number | null, in_flight: number, retrying: number,
- *   delayed: number, dead_letters: number, topics: GroupTopic[]}} Group */
+ *   delayed: number, dead_letters: number, messages_out?: number, topics: GroupTopic[]}} Group */
 /** @typedef {{client_id: string, address: string, language: string, version: string, last_heard_ms: number,
- *   subscriptions?: string | null}} Member */
+ *   protocol?: string, subscriptions?: string | null}} Member */
 /** @typedef {Member & {produces: string[], consumes: string[]}} ConnectedClient */
 /** @typedef {{topic: string, broker_name?: string, queue_id: number, min_offset: number, max_offset: number, committed: number | null,
  *   lag: number | null, waiting?: {id: string, stored_ms: number} | null}} GroupQueue */
@@ -38,7 +38,7 @@
 /** @typedef {{topic: string, group: string, messages: number, open: number, last_stored_ms: number | null}} DeadLetters */
 /** @typedef {{topic: string | null, letters: number, groups: string[]}} Origin */
 /** @typedef {{group: string, open: number, origins: Origin[]}} Letters */
-/** @typedef {{group: string, resent: number, open: number, problem?: string}} Resent */
+/** @typedef {{group: string, resent: number, open: number, next?: string, problem?: string}} Resent */
 /** @typedef {{at_ms: number, what: string, topic: string, queue_id: number, queue_offset: number, group: string | null,
  *   client: string | null, due_ms: number | null, times: number | null}} Step */
 /** @typedef {Step & {id: string | null, meant_for: string | null, messages: number | null}} Happening */
@@ -47,9 +47,9 @@
 /** @typedef {{id: string, offset_id: string, topic: string, broker_name?: string, queue_id: number, queue_offset: number, born_ms: number,
  *   stored_ms: number, tag: string | null, keys: string[], properties: Record<string, string>, body: string,
  *   body_encoding: 'text' | 'base64', reconsume_times: number, state: string}} Message */
-/** @typedef {{messages: Message[], cursor: string, older: string | null}} Messages */
+/** @typedef {{messages: Message[], cursor: string, older: string | null, newer?: string | null}} Messages */
 /** @typedef {{topic: string, body: string, body_encoding?: 'text' | 'base64', tag?: string, keys?: string[],
- *   properties?: Record<string, string>, delay?: string, sharding_key?: string}} NewMessage */
+ *   properties?: Record<string, string>, delay?: string, sharding_key?: string, transaction?: string}} NewMessage */
 /** @typedef {{id: string, topic: string, keys: string | null, stored_ms: number, due_ms: number}} Waiting */
 /** @typedef {Waiting & {group: string, checks: number, parked: boolean}} Half */
 /** @typedef {Waiting & {level: number | null, group: string | null, times: number}} Delayed */
@@ -63,9 +63,9 @@
  *   topics: Topic[], groups: Group[], dead_letters: DeadLetters[]}} Overview */
 
 /** How long an answer may take that waits for nothing. */
-const LIMIT_MS = 5_000;
+const LIMIT_MS = 15_000;
 /** How long the server may wait for something to happen, and how long the answer may take then. */
-const [WAIT, WAIT_LIMIT_MS] = ['10s', 20_000];
+const [WAIT, WAIT_LIMIT_MS] = ['10s', 25_000];
 
 /** Where the token is kept that a server may want from other machines, until the window is closed. */
 const TOKEN = 'token';
@@ -120,7 +120,7 @@ async function change(method, path, wish) {
 const part = encodeURIComponent;
 
 /** @param {Record<string, string | undefined>} wish */
-const query = (wish) => new URLSearchParams(Object.entries(wish).flatMap(([name, value]) => (value ? [[name, value]] : []))).toString();
+export const query = (wish) => new URLSearchParams(Object.entries(wish).flatMap(([name, value]) => (value ? [[name, value]] : []))).toString();
 
 /** Returns the overview when something has happened since this position, or now. @param {string | null} since
  * @param {AbortSignal} signal @returns {Promise<Overview>} */
@@ -139,9 +139,10 @@ export const deleteTopic = (name) => change('DELETE', `topics/${part(name)}`);
 /** Deletes a topic's messages. @param {string} name @returns {Promise<{messages: number}>} */
 export const emptyTopic = (name) => change('POST', `topics/${part(name)}/empty`, {});
 
-/** The newest messages of a topic, the newest one last. @param {string} name
- * @param {{tag?: string, key?: string, body_contains?: string, json?: string, sql?: string, before?: string, until?: string}} wish @returns {Promise<Messages>} */
-export const messages = (name, wish) => read(`topics/${part(name)}/messages?${query({...wish, newest: 'true', max: '50'})}`);
+/** A page of the messages of a topic or of all, the newest one last. @param {string} topic @param {Record<string, string>} wish
+ * @param {Overview | null} overview a cluster elsewhere is asked topic by topic @returns {Promise<Messages>} */
+export const messages = (topic, wish, overview) =>
+  read(overview?.server.cluster ? `topics/${part(topic)}/messages?${query(wish)}` : `messages?${query({...wish, topic})}`);
 
 /** @param {string} id @returns {Promise<Message & {timeline: Step[]}>} */
 export const message = (id) => read(`messages/${part(id)}`);
@@ -196,23 +197,26 @@ export const doctor = () => read('doctor');
 export const letters = (group) => read(`dead-letters/${part(group)}`);
 
 /** Sends the open dead letters of a group again, or only those like this, which stay open. @param {string} group
- * @param {boolean} alone to nobody else @param {Record<string, string>} [like] @returns {Promise<Resent>} */
-export const resend = (group, alone, like) => change('POST', `dead-letters/${part(group)}/resend`, {only_to_group: alone, like});
+ * @param {boolean} alone to nobody else @param {Record<string, string>} [like] @param {number} [max] @returns {Promise<Resent>} */
+export const resend = (group, alone, like, max) => change('POST', `dead-letters/${part(group)}/resend`, {only_to_group: alone, like, max});
 
 /** Sets the open dead letters of a group aside. @param {string} group */
 export const purge = (group) => change('POST', `dead-letters/${part(group)}/purge`, {});
 
-/** @returns {Promise<{total: number, messages: Half[]}>} */
-export const transactions = () => read('transactions');
+/** @template T @typedef {{total: number, messages: T[], next: string | null}} Pending */
+/** @typedef {{topic?: string, after?: string, max?: string}} Part */
+
+/** @param {Part} part @returns {Promise<Pending<Half>>} */
+export const transactions = (part) => read(`transactions?${query(part)}`);
 
 /** @param {Half} half @param {'commit' | 'rollback' | 'ask'} decision */
 export const decide = ({id, topic}, decision) => change('POST', `transactions/${part(id)}`, {topic, decision});
 
-/** @returns {Promise<{total: number, messages: Delayed[]}>} */
-export const delayed = () => read('delayed');
+/** @param {Part} part @returns {Promise<Pending<Delayed>>} */
+export const delayed = (part) => read(`delayed?${query(part)}`);
 
-/** Ends the wait of a message whose producer named the time. @param {Delayed} message @param {'deliver' | 'cancel'} end */
-export const endWait = ({id, topic}, end) => change('POST', `delayed/${part(id)}`, {topic, end});
+/** Ends the wait of a delayed message or a retry. @param {Delayed} message @param {'deliver' | 'cancel'} end */
+export const endWait = ({id, topic, group}, end) => change('POST', `delayed/${part(id)}`, {topic, group, end});
 
 /** Moves the clock, or changes how fast it runs. @param {object} wish @returns {Promise<Clock>} */
 export const moveClock = (wish) => change('POST', 'clock', wish);

@@ -2,6 +2,7 @@
 
 import {render} from 'preact';
 import {useEffect, useRef, useState} from 'preact/hooks';
+import {ClientsPage} from './clients.js';
 import {clientAddress, Connect} from './connect.js';
 import {span} from './format.js';
 import {GroupPage} from './groups.js';
@@ -10,7 +11,7 @@ import {LettersPage} from './letters.js';
 import {useLive} from './live.js';
 import {MessagePage, MessagesPage} from './messages.js';
 import {Copy, Dialog, html, typed} from './parts.js';
-import {FindPage, isUnused, Outside, OverviewPage} from './overview.js';
+import {FindPage, isUnused, ListPage, Outside, OverviewPage} from './overview.js';
 import {to, useRoute} from './route.js';
 import {TailPage} from './tail.js';
 import {TopicPage} from './topics.js';
@@ -22,10 +23,11 @@ import {language, say, translate} from './words.js';
 /** @typedef {import('./route.js').Route} Route */
 
 /** The pages that have a link in the frame, each with the key that leads there after `g`. @returns {[string, string, string][]} */
-const places = () => [['', 'o', say`Overview`], ['messages', 'm', say`Messages`], ['live', 'e', say`Live`], ['waiting', 'w', say`Waiting`], ['lab', 'l', say`Lab`]];
+const places = () => [['', 'o', say`Overview`], ['topics', 't', say`Topics`], ['groups', 'g', say`Groups`], ['messages', 'm', say`Messages`],
+  ['letters', 'd', say`Dead letters`], ['live', 'e', say`Live`], ['waiting', 'w', say`Waiting`], ['clients', 'c', say`Clients`], ['lab', 'l', say`Lab`]];
 
 /** The pages that only a server has, not a cluster elsewhere. */
-const OF_A_SERVER = ['live', 'waiting', 'lab'];
+const OF_A_SERVER = ['live', 'waiting', 'clients', 'lab'];
 
 const THEME = 'theme';
 const root = document.documentElement;
@@ -65,7 +67,7 @@ function App() {
       if (event.key === 'Escape' && target === box.current && isFinding()) location.hash = former.current;
       if (target.matches('input, textarea, select') || event.ctrlKey || event.metaKey || event.altKey || document.querySelector('dialog')) return;
       const place = places().find(([, letter]) => before === 'g' && letter === event.key);
-      before = event.key;
+      before = place ? '' : event.key;
       if (place) location.hash = to(place[0]);
       else if (event.key === '?') setHelping(true);
       else if (event.key === '/') {
@@ -112,11 +114,13 @@ function Page({route: {page, name, query}, live, address}) {
   if (page === 'topics' && name) return html`<${TopicPage} key=${name} name=${name} query=${query} live=${live} />`;
   if (page === 'groups' && name) return html`<${GroupPage} key=${name} name=${name} live=${live} />`;
   if (page === 'letters' && name) return html`<${LettersPage} key=${name} group=${name} query=${query} live=${live} />`;
+  if (['topics', 'groups', 'letters'].includes(page)) return html`<${ListPage} key=${page} page=${page} query=${query} live=${live} />`;
   if (page === 'messages') return name ? html`<${MessagePage} key=${name} id=${name} query=${query} live=${live} />` : html`<${MessagesPage} query=${query} live=${live} />`;
   if (page === 'find' && name.trim()) return html`<${FindPage} text=${name.trim()} live=${live} />`;
   if (live.overview?.server.cluster && OF_A_SERVER.includes(page)) return html`<${Outside} />`;
-  if (page === 'live') return html`<${TailPage} now=${live.now} />`;
-  if (page === 'waiting') return html`<${WaitingPage} live=${live} />`;
+  if (page === 'live') return html`<${TailPage} key=${query.get('topic')} topic=${query.get('topic') ?? ''} live=${live} />`;
+  if (page === 'waiting') return html`<${WaitingPage} query=${query} live=${live} />`;
+  if (page === 'clients') return html`<${ClientsPage} live=${live} />`;
   if (page === 'lab') return html`<${LabPage} live=${live} />`;
   return html`<${OverviewPage} live=${live} address=${address} />`;
 }
@@ -131,7 +135,7 @@ function Header({overview, error, address, connecting, onConnect}) {
   return html`<header>
     <${Brand} />
     <div class="who">
-      <span class=${`dot ${error ? 'bad pulse' : 'good pulse'}`} role="img" aria-label=${error ? say`no answer` : say`live`}></span>
+      <span class=${`dot ${error ? 'bad pulse' : 'good'}`} role="img" aria-label=${error ? say`no answer` : say`live`}></span>
       ${broker ? html`<span>${broker.cluster} <span class="quiet">/</span> <b>${broker.name}</b></span>
         <span class="quiet up">${say`up ${span(overview.server.now_ms - broker.started_ms)}`}</span>`
         : html`<span>${brokers.length === 0 ? say`NameServer without brokers` : say`NameServer with ${brokers.length} brokers`}</span>`}

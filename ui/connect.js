@@ -1,6 +1,6 @@
 // How to connect: shown in full while nobody has, and on demand later.
 
-import {Copy, html, Tabs} from './parts.js';
+import {Copy, html, Nothing, Tabs} from './parts.js';
 import {say} from './words.js';
 
 /** @param {import('./api.js').Overview} overview @returns {string | null} the NameServer's address as this browser's machine would dial it */
@@ -37,3 +37,11 @@ export const Connect = ({address, first}) => html`<section class="connect" aria-
   <${Copy} text=${`NAMESRV_ADDR=${address}`} />
   <${Tabs} label=${say`Client`} id="client" texts=${clients(address)} />
 </section>`;
+
+/** Says that there is nothing yet, and which command changes that; without one, how clients find the server.
+ * @param {{overview: import('./api.js').Overview | null, command?: string, children?: any}} props */
+export function NothingYet({overview, command, children}) {
+  const address = overview && clientAddress(overview);
+  return html`<${Nothing}><span>${children}</span>${address && html`<span class="next">${say`Try:`}
+    <${Copy} text=${!command ? `NAMESRV_ADDR=${address}` : `rmq-lite ${command} -n ${address.includes(';') ? `'${address}'` : address}`} /></span>`}<//>`;
+}

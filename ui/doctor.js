@@ -1,30 +1,34 @@
 // What clients do that cannot work, with what to do about it; nothing while all is well. Notes stay folded.
 
 import * as api from './api.js';
-import {useFresh} from './live.js';
-import {Badge, html} from './parts.js';
+import {pauseAfter, useFresh} from './live.js';
+import {Badge, Folded, html} from './parts.js';
 import {say} from './words.js';
 
 /** @typedef {import('./api.js').Finding} Finding */
 
-/** Looking costs the server more than figures do, and few of these things pass. */
-const PERIOD_MS = 10_000;
+/** Looking costs the server more than figures do, and few of these things pass: it is done once in so many pauses. */
+const PAUSES = 10;
 
-/** @param {{now: number, about?: string}} props `about` names the topic or group that is meant, if not all are */
-export function Doctor({now, about}) {
-  const {value} = useFresh(api.doctor, Math.floor(now / PERIOD_MS));
+/** Findings that are shown before one asks for the others. */
+const SHOWN = 5;
+
+/** @param {{overview: api.Overview | null, about?: string}} props `about` names the topic or group that is meant, if not all are */
+export function Doctor({overview, about}) {
+  const {value} = useFresh(api.doctor, Math.floor(performance.now() / (PAUSES * pauseAfter(overview))));
   // A subject is such as "group billing, topic orders".
   const isMeant = (/** @type {Finding} */ {subject}) => !about || subject.split(', ').some((part) => part.endsWith(` ${about}`));
   const findings = (value?.findings ?? []).filter(isMeant);
   if (findings.length === 0) return null;
   const notes = findings.filter(({severity}) => severity === 'note');
   const others = findings.filter(({severity}) => severity !== 'note');
-  const folded = notes.length > 0 && html`<details><summary>${notes.length === 1 ? say`1 note of the doctor` : say`${notes.length} notes of the doctor`}</summary>
-    <${Findings} findings=${notes} /></details>`;
+  const folded = notes.length > 0 && html`<${Folded} label=${notes.length === 1 ? say`1 note of the doctor` : say`${notes.length} notes of the doctor`}>
+    <${Findings} findings=${notes} /><//>`;
   if (others.length === 0) return html`<div class="notes">${folded}</div>`;
   return html`<section class="panel found" aria-labelledby="doctor">
     <h2 id="doctor">${say`What looks wrong`}</h2>
-    <${Findings} findings=${others} />
+    <${Findings} findings=${others.slice(0, SHOWN)} />
+    ${others.length > SHOWN && html`<${Folded} label=${say`Show ${others.length - SHOWN} more`}><${Findings} findings=${others.slice(SHOWN)} /><//>`}
     ${folded}
   </section>`;
 }
@@ -35,9 +39,9 @@ const withCode = (text) => text.split('`').map((part, at) => (at % 2 ? html`<cod
 /** @param {{findings: Finding[]}} props */
 function Findings({findings}) {
   const severity = {error: say`error`, warning: say`warning`, note: say`note`};
-  return html`<table><thead class="offscreen"><tr><th scope="col">${say`How bad`}</th><th scope="col">${say`What`}</th></tr></thead>
+  return html`<table class="cards"><thead class="offscreen"><tr><th scope="col">${say`How bad`}</th><th scope="col">${say`What`}</th></tr></thead>
     <tbody>${findings.map((one) => html`<tr key=${`${one.id} ${one.subject}`}>
       <td class="what"><${Badge} tone=${one.severity === 'error' ? 'bad' : one.severity === 'warning' ? 'warn' : ''}>${severity[one.severity]}<//></td>
-      <td class="finding">${one.detail}<span class="under">${withCode(one.remedy)}</span></td>
+      <td class="finding" lang="en">${one.detail}<span class="under">${withCode(one.remedy)}</span></td>
     </tr>`)}</tbody></table>`;
 }

@@ -49,3 +49,6 @@ const day = new Intl.DateTimeFormat(language, {month: 'short', day: 'numeric'});
 
 /** The time of day to the millisecond, with the day if it is another one. @param {number} at @param {number} now both in milliseconds since 1970 */
 export const clock = (at, now) => (day.format(at) === day.format(now) ? time.format(at) : `${day.format(at)}, ${time.format(at)}`);
+
+/** What kind of client it is, and where. @param {import('./api.js').Member} client */
+export const clientKind = ({language, version, protocol, address}) => [`${language.toLowerCase()} ${version.replace(/^V(\d+)_(\d+)_/, '$1.$2.')}`, protocol, address].filter(Boolean).join(', ');

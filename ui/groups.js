@@ -2,8 +2,9 @@
 
 import {useEffect, useState} from 'preact/hooks';
 import * as api from './api.js';
+import {NothingYet} from './connect.js';
 import {Doctor} from './doctor.js';
-import {ago, brief, clock, count, queueName, rate, span} from './format.js';
+import {ago, brief, clientKind, clock, count, queueName, rate, span} from './format.js';
 import {useFresh} from './live.js';
 import {Badge, Dialog, html, Nothing, Online, Panel, Problem, Sure, Table, tally, typed, useAction} from './parts.js';
 import {to} from './route.js';
@@ -24,21 +25,24 @@ export function Lag({lag}) {
   return html`<span class=${tone}>${count(lag)}</span>`;
 }
 
-/** @param {{groups: Group[], total: number}} props */
-export function Groups({groups, total}) {
+/** @param {{groups: Group[], total: number, rates: Map<string, number>, overview: api.Overview}} props */
+export function Groups({groups, total, rates, overview}) {
   /** @type {import('./parts.js').Column<Group>[]} */
   const columns = [
     {label: say`Group`, of: (group) => group.name,
       cell: (group) => html`<${Online} online=${group.online} /><a href=${to('groups', group.name)}>${group.name}</a><${Marks} group=${group} />`},
     {label: say`Clients`, of: (group) => group.members, number: true, wide: true,
       cell: (group) => (group.members ? count(group.members) : html`<span class="quiet">${say`offline`}</span>`)},
+    {label: say`Out/s`, of: (group) => rates.get(group.name) ?? 0, number: true, wide: true,
+      cell: (group) => html`<span class=${rates.get(group.name) ? '' : 'quiet'}>${group.messages_out === undefined ? '–' : rate(rates.get(group.name) ?? 0)}</span>`},
     {label: say`Outstanding`, of: (group) => group.outstanding ?? -1, number: true,
       title: say`Messages that the group has yet to finish: not consumed, in flight, or waiting for a retry`,
       cell: (group) => html`<${Lag} lag=${group.outstanding} />${parts(group).length > 0 && html`<span class="under">${parts(group).join(', ')}</span>`}`},
   ];
   return html`<${Panel} id="groups" title=${say`Consumer groups`} tally=${tally(groups.length, total)}>
-    ${groups.length === 0 ? html`<${Nothing}>${total === 0 ? say`No consumer has been here yet.` : say`No group matches.`}<//>`
-      : html`<${Table} caption=${say`Consumer groups`} rows=${groups} id=${(/** @type {Group} */ group) => group.name} columns=${columns} sort=${[2, true]} />`}
+    ${total === 0 ? html`<${NothingYet} overview=${overview} command="consume my-topic --group my-group">${say`No consumer has been here yet.`}<//>`
+      : groups.length === 0 ? html`<${Nothing}>${say`No group matches.`}<//>`
+      : html`<${Table} caption=${say`Consumer groups`} rows=${groups} id=${(/** @type {Group} */ group) => group.name} columns=${columns} sort=${[3, true]} />`}
   <//>`;
 }
 
@@ -60,7 +64,7 @@ function Marks({group, alone}) {
 }
 
 /** The page of one group. @param {{name: string, live: Live}} props */
-export function GroupPage({name, live: {overview, trends, now}}) {
+export function GroupPage({name, live: {overview, groupRates, trends, now}}) {
   const {value, error, again} = useFresh(() => api.group(name), overview, name);
   const locks = useFresh(() => api.locks(overview), overview);
   const [open, setOpen] = useState('');
@@ -78,6 +82,8 @@ export function GroupPage({name, live: {overview, trends, now}}) {
   });
   const canMove = value.outstanding !== null && value.topics.length > 0;
   const left = parts(value);
+  const pace = groupRates.get(name) ?? 0;
+  if (pace > 0) left.push(say`${rate(pace)}/s out`);
   const trend = trends.get(name) ?? 0;
   if (value.outstanding && trend >= 1) left.push(say`done in ${span((value.outstanding / trend) * 1000)} at this pace`);
   if (value.outstanding && trend <= -1) left.push(say`${rate(-trend)} more each second`);
@@ -96,7 +102,7 @@ export function GroupPage({name, live: {overview, trends, now}}) {
     ${undo && html`<p class="banner good" role="status">${say`The offsets in ${undo.topic} were reset.`}
       <button type="button" class="plain" disabled=${busy} onClick=${back}>${say`Undo`}</button></p>`}
     <${Problem} problem=${problem || (error ?? '')} />
-    ${!overview?.server.cluster && html`<${Doctor} now=${now} about=${name} />`}
+    ${!overview?.server.cluster && html`<${Doctor} overview=${overview} about=${name} />`}
     <div class="panels">
       <${Panel} id="progress" title=${say`Progress`} tally=${value.outstanding !== null && (left.length > 0
         ? say`${count(value.outstanding)} outstanding, ${left.join(', ')}` : say`${count(value.outstanding)} outstanding`)}><${Progress} group=${value} locks=${locks.value ?? []} now=${now} /><//>
@@ -104,7 +110,7 @@ export function GroupPage({name, live: {overview, trends, now}}) {
         ? html`<${Nothing}>${say`None is connected.`}<//>` : html`${wishes.size > 1 && html`<p class="inside">${say`They do not subscribe to the same, so messages get lost.`}</p>`}<table>
         <thead><tr><th scope="col">${say`Client`}</th><th scope="col" class="number">${say`Heard`}</th></tr></thead>
         <tbody>${value.clients.map((client) => html`<tr key=${client.client_id + client.address}>
-          <td><button type="button" class="link" onClick=${() => setOpen(client.client_id)}>${client.client_id}</button><span class="under">${client.language.toLowerCase()} ${client.version}, ${client.address}</span>
+          <td><button type="button" class="link" onClick=${() => setOpen(client.client_id)}>${client.client_id}</button><span class="under">${clientKind(client)}</span>
             ${wishes.size > 1 && client.subscriptions && html`<${Badge} tone="bad">${client.subscriptions}<//>`}</td>
           <td class="number">${ago(client.last_heard_ms, now)}</td></tr>`)}</tbody>
       </table>`}<//>
@@ -177,8 +183,8 @@ function Client({group, client, outside, onClose}) {
     ${!value ? html`<${Nothing} error=${error} />` : html`
       <ul>${value.queues.map((queue) => html`<li key=${`${queue.topic} ${queue.queue_id}`}>${
         say`${queue.topic}, queue ${queue.queue_id}: has ${count(queue.messages)} messages`}</li>`)}</ul>
-      ${value.threads && html`<details><summary>${say`Its threads`}</summary><pre>${value.threads}</pre></details>`}
-      <details><summary>${say`Settings`}</summary><pre>${Object.entries(value.properties).map(([name, value]) => `${name}=${value}`).join('\n')}</pre></details>`}<//>`;
+      ${value.threads && html`<details><summary>${say`Its threads`}</summary><pre tabindex="0">${value.threads}</pre></details>`}
+      <details><summary>${say`Settings`}</summary><pre tabindex="0">${Object.entries(value.properties).map(([name, value]) => `${name}=${value}`).join('\n')}</pre></details>`}<//>`;
 }
 
 /** Asks where a group is to go on, and shows beforehand what that means. */
@@ -188,10 +194,13 @@ function Move({group, onClose, onMoved}) {
   const [queue, setQueue] = useState('');
   const [where, setWhere] = useState('begin');
   const [time, setTime] = useState('');
+  const [offset, setOffset] = useState('');
   const [queues, setQueues] = useState(/** @type {MovedOffset[] | null} */ (null));
   const {busy, problem, run} = useAction();
-  const to = where === 'time' ? time && new Date(time).toISOString() : where;
-  const wish = {topic, to, queue_id: queue === '' ? undefined : Number(queue)};
+  const to = where === 'time' ? time && new Date(time).toISOString() : where === 'offset' ? offset : where;
+  const meant = group.queues.filter((one) => one.topic === topic && (queue === '' || one.queue_id === Number(queue)));
+  const wish = where === 'offset' ? {topic, offsets: Object.fromEntries(meant.map((one) => [queueName(one), Number(offset)]))}
+    : {topic, to, queue_id: queue === '' ? undefined : Number(queue)};
   useEffect(() => {
     let isMeant = true;
     setQueues(null);
@@ -215,10 +224,14 @@ function Move({group, onClose, onMoved}) {
       ${group.topics.map((one) => html`<option key=${one.topic} value=${one.topic}>${one.topic}</option>`)}</select></label>
     <label>${say`Queue`}<select value=${queue} onChange=${(/** @type {Event} */ event) => setQueue(typed(event))}><option value="">${say`all`}</option>
       ${[...new Set(group.queues.filter((one) => one.topic === topic).map((one) => one.queue_id))].map((id) => html`<option key=${id} value=${id}>${id}</option>`)}</select></label>
-    <p class="column">${choice('begin', say`At the first message`)} ${choice('end', say`After the last message`)} ${choice('time', say`At the first message stored from then on`)}</p>
+    <p class="column">${choice('begin', say`At the first message`)} ${choice('end', say`After the last message`)} ${choice('time', say`At the first message stored from then on`)}
+      ${choice('offset', say`At an offset`)}</p>
+    ${where === 'offset' && html`<label>${say`Offset`}<input type="number" min="0" value=${offset}
+      onInput=${(/** @type {InputEvent} */ event) => setOffset(typed(event))} /></label>`}
     ${where === 'time' && html`<label>${say`Time`}<input type="datetime-local" step="1" value=${time}
       onInput=${(/** @type {InputEvent} */ event) => setTime(typed(event))} /></label>`}
-    ${queues && html`<p role="status">${again > 0 && say`${count(again)} messages come again. `}${skipped > 0 && say`${count(skipped)} messages are skipped. `}
+    ${queues && html`<p role="status">${again === 1 ? say`1 message comes again. ` : again > 0 && say`${count(again)} messages come again. `}
+      ${skipped === 1 ? say`1 message is skipped. ` : skipped > 0 && say`${count(skipped)} messages are skipped. `}
       ${again + skipped === 0 && say`The group stays where it is.`}</p>`}
     <${Problem} problem=${problem} />
     <p class="choices"><button type="button" class="plain main-choice" disabled=${busy || !queues} onClick=${move}>${say`Go on there`}</button>

@@ -1,7 +1,7 @@
 // Messages as they stand in their queues: a lane for each, coloured by what is to keep them in order.
 
 import * as api from './api.js';
-import {queueName} from './format.js';
+import {clock, queueName, span} from './format.js';
 import {useFresh} from './live.js';
 import {html} from './parts.js';
 import {to} from './route.js';
@@ -18,9 +18,17 @@ const orderedBy = ({properties, keys}) => properties.__SHARDINGKEY ?? keys[0] ??
 /** A colour for each text, the same everywhere; names that hardly differ get colours that do. @param {string} text */
 const hue = (text) => ([...text].reduce((sum, letter) => (sum * 31 + (letter.codePointAt(0) ?? 0)) % 9973, 7) * 137) % 360;
 
-/** @param {{messages: Message[], topic: string, overview: api.Overview | null}} props the newest message first */
-export function Lanes({messages, topic, overview}) {
-  const locks = useFresh(() => api.locks(overview), overview);
+/** The locks on the queues of a topic, each with the message that its group has to finish first. @param {string} topic @param {api.Overview | null} overview */
+async function locksOf(topic, overview) {
+  const locks = (await api.locks(overview)).filter((lock) => lock.topic === topic);
+  const groups = await Promise.all([...new Set(locks.map((lock) => lock.group))].map(api.group));
+  return locks.map((lock) => ({...lock, waiting: groups.find(({name}) => name === lock.group)?.queues
+    .find((queue) => queue.topic === topic && queue.queue_id === lock.queue_id)?.waiting}));
+}
+
+/** @param {{messages: Message[], topic: string, overview: api.Overview | null, now: number}} props the newest message first */
+export function Lanes({messages, topic, overview, now}) {
+  const locks = useFresh(() => locksOf(topic, overview), overview, topic);
   /** @type {Map<string, Message[]>} */
   const lanes = new Map();
   /** @type {Map<string, Set<string>>} */
@@ -32,14 +40,16 @@ export function Lanes({messages, topic, overview}) {
     if (by) places.set(by, (places.get(by) ?? new Set()).add(queue));
   }
   const spread = [...places].filter(([, queues]) => queues.size > 1);
-  const owner = (/** @type {number} */ queue_id) => locks.value?.find((lock) => lock.topic === topic && lock.queue_id === queue_id);
   return html`<div class="inside">
     ${spread.length > 0 && html`<p class="banner warn" role="status">${spread.length === 1
       ? say`${spread[0][0]} is in ${spread[0][1].size} queues, so its messages have no order.`
       : say`${spread[0][0]} and ${spread.length - 1} others are in several queues, so their messages have no order.`}</p>`}
     ${[...lanes].toSorted(([one], [other]) => one.localeCompare(other, undefined, {numeric: true})).map(([queue, lane]) => {
-      const lock = owner(lane[0].queue_id);
-      return html`<div class="lane" key=${queue}><h3>${say`Queue ${queue}`}${lock && html` <span class="quiet">${say`in order, by ${lock.client_id}`}</span>`}</h3>
+      const held = (locks.value ?? []).filter((lock) => lock.queue_id === lane[0].queue_id);
+      return html`<div class="lane" key=${queue}><h3>${say`Queue ${queue}`}</h3>
+        ${held.map(({group, client_id, expires_ms, waiting}) => html`<p key=${group} class="under"><a href=${to('groups', group)}>${group}</a>${
+          ' · '}${say`in order, by ${client_id} until ${clock(expires_ms, now)}`}${
+          waiting && html` · <a href=${to('messages', waiting.id)}>${say`the next one waits for ${span(now - waiting.stored_ms)}`}</a>`}</p>`)}
         <ol>${lane.map((message) => html`<li key=${message.offset_id}><a class=${`chip ${message.state}`} style=${{'--hue': hue(orderedBy(message))}}
           href=${to('messages', message.id)}>${(orderedBy(message) || message.body || message.id).slice(0, LABEL)}${
             message.tag && html` <span>${message.tag}</span>`}</a></li>`)}</ol></div>`;

@@ -1,9 +1,9 @@
 // Dead letters: which groups have some, and the page of one group's letters, which can be sent again or set aside.
 
-import {useEffect, useState} from 'preact/hooks';
+import {useEffect, useRef, useState} from 'preact/hooks';
 import * as api from './api.js';
+import {Browser, conditions} from './browser.js';
 import {ago, count} from './format.js';
-import {Browser} from './messages.js';
 import {Dialog, html, Nothing, Panel, Problem, Sure, Table, tally, useAction} from './parts.js';
 import {to} from './route.js';
 import {say} from './words.js';
@@ -30,8 +30,23 @@ export function DeadLetterQueues({queues, total, now}) {
   <//>`;
 }
 
-/** How the fields of the search are called in its address, and where letters are chosen. */
-const FIELDS = {tag: 'tag', key: 'key', body: 'body_contains', json: 'json', sql: 'sql'};
+/** Letters that are sent again with one request. */
+const BATCH = 500;
+
+/**
+ * Sends letters again in batches, and tells after each how many have gone.
+ * @param {string} group @param {boolean} alone @param {Record<string, string> | undefined} like
+ * @param {number} most letters that fail again at once would otherwise never end @param {(sent: number) => void} tell
+ */
+async function resend(group, alone, like, most, tell) {
+  for (let sent = 0; sent < most;) {
+    const {resent, next, problem} = await api.resend(group, alone, like, Math.min(BATCH, most - sent));
+    tell(sent += resent);
+    if (problem) throw new Error(problem);
+    if (like ? !next : resent === 0) return;
+    if (next) like = {...like, after: next};
+  }
+}
 
 /** The page of a group's dead letters. @param {{group: string, query: URLSearchParams, live: Live}} props */
 export function LettersPage({group, query, live: {overview, now}}) {
@@ -39,9 +54,9 @@ export function LettersPage({group, query, live: {overview, now}}) {
   const [problem, setProblem] = useState('');
   const queue = overview?.dead_letters.find((queue) => queue.group === group);
   if (!queue) return html`<${Panel} id="letters" title=${say`Dead letters of ${group}`}><${Nothing}>${say`None. No group has given up on a message.`}<//><//>`;
-  const like = Object.fromEntries(Object.entries(FIELDS).flatMap(([name, field]) => (query.get(name) ? [[field, query.get(name) ?? '']] : [])));
-  // What was stored before a time cannot be chosen.
-  const canChoose = queue.open > 0 && !query.get('until') && Object.keys(like).length > 0 && !overview?.server.cluster;
+  const like = conditions(query);
+  // Letters cannot be chosen by their time.
+  const canChoose = queue.open > 0 && !like.from && !like.until && Object.keys(like).length > 0 && !overview?.server.cluster;
   const letters = queue.open === 1 ? say`the open letter` : say`the ${count(queue.open)} open letters`;
   const end = (/** @type {string} */ why) => {
     setOpen('');
@@ -53,7 +68,7 @@ export function LettersPage({group, query, live: {overview, now}}) {
         <button type="button" class="plain" onClick=${() => setOpen('aside')}>${say`Set aside`}</button>
         ${canChoose && html`<button type="button" class="plain" onClick=${() => setOpen('some')}>${say`Send those looked for`}</button>`}</p>`}</div>
     <${Problem} problem=${problem} />
-    ${open === 'again' && html`<${SendAgain} group=${group} letters=${letters} onEnd=${end} />`}
+    ${open === 'again' && html`<${SendAgain} group=${group} letters=${letters} open=${queue.open} onEnd=${end} />`}
     ${open === 'some' && html`<${SendSome} group=${group} like=${like} onClose=${() => end('')} />`}
     ${open === 'aside' && html`<${Sure} title=${say`Set ${letters} of ${group} aside?`} does=${say`Set aside`} work=${() => api.purge(group)} onClose=${() => end('')}>
       <p>${say`They stay here until they expire, and nobody is reminded of them any more.`}</p><//>`}
@@ -62,14 +77,16 @@ export function LettersPage({group, query, live: {overview, now}}) {
 }
 
 /** Asks who is to get dead letters again: everybody who reads the topics they came from, or their group alone. */
-/** @param {{group: string, letters: string, onEnd: (problem: string) => void}} props */
-function SendAgain({group, letters, onEnd}) {
+/** @param {{group: string, letters: string, open: number, onEnd: (problem: string) => void}} props */
+function SendAgain({group, letters, open, onEnd}) {
+  const total = useRef(open);
   const [found, setFound] = useState(/** @type {api.Letters | null} */ (null));
+  const [sent, setSent] = useState(0);
   const {busy, run} = useAction();
+  if (!busy) total.current = open;
   useEffect(() => { api.letters(group).then(setFound, (/** @type {Error} */ {message}) => onEnd(message)); }, []);
   const send = (/** @type {boolean} */ alone) => run(async () => {
-    const said = await api.resend(group, alone).catch((/** @type {Error} */ {message}) => ({problem: message}));
-    onEnd(said.problem ?? '');
+    onEnd(await resend(group, alone, undefined, total.current, setSent).then(() => '', (/** @type {Error} */ {message}) => message));
   });
   const known = found?.origins.filter((origin) => origin.topic !== null) ?? [];
   const lost = found?.origins.find((origin) => origin.topic === null)?.letters ?? 0;
@@ -79,6 +96,7 @@ function SendAgain({group, letters, onEnd}) {
       groups.length === 0 ? say`Sent there, nobody gets them, for no group reads it.`
         : say`Sent there, these groups get them once more: ${html`<b>${groups.join(', ')}</b>`}.`}</p>`)}
     ${lost > 0 && html`<p>${say`${count(lost)} without a topic of origin can go to ${group} only.`}</p>`}
+    ${busy && html`<p role="status"><progress max=${total.current} value=${sent}></progress> ${say`${count(sent)} were sent again.`}</p>`}
     <p class="choices">
       <button type="button" class="plain" disabled=${busy} onClick=${() => send(true)}>${say`Send to ${group} only`}</button>
       ${known.length > 0 && html`<button type="button" class="plain" disabled=${busy} onClick=${() => send(false)}>${
@@ -91,14 +109,10 @@ function SendAgain({group, letters, onEnd}) {
 function SendSome({group, like, onClose}) {
   const [sent, setSent] = useState(/** @type {number | null} */ (null));
   const {busy, problem, run} = useAction();
-  const send = (/** @type {boolean} */ alone) => run(async () => {
-    const said = await api.resend(group, alone, like);
-    setSent(said.resent);
-    if (said.problem) throw new Error(said.problem);
-  });
+  const send = (/** @type {boolean} */ alone) => run(() => resend(group, alone, like, Infinity, setSent));
   return html`<${Dialog} title=${say`Send the open letters that this search finds?`} onClose=${onClose}>
     <ul>${Object.entries(like).map(([field, value]) => html`<li key=${field}><code>${field}: ${value}</code></li>`)}</ul>
-    <p>${sent === null ? say`They stay open: whoever sends all of ${group} later sends these once more.` : say`${count(sent)} were sent again.`}</p>
+    <p role="status">${busy && html`<progress></progress> `}${sent === null ? say`They stay open: whoever sends all of ${group} later sends these once more.` : say`${count(sent)} were sent again.`}</p>
     <${Problem} problem=${problem} />
     <p class="choices">${sent === null && html`<button type="button" class="plain" disabled=${busy} onClick=${() => send(true)}>${say`Send to ${group} only`}</button>
       <button type="button" class="plain" disabled=${busy} onClick=${() => send(false)}>${say`Send to where they came from`}</button>`}

@@ -7,19 +7,20 @@ import {say} from './words.js';
 /** @typedef {import('./api.js').Overview} Overview */
 /** @typedef {{in: number, out: number}} Rates messages per second */
 /** @typedef {{overview: Overview | null, error: string | null, rates: Rates, history: Rates[],
- *   topicRates: Map<string, number>, trends: Map<string, number>, news: News[], now: number}} Live `now` is the server's clock, and goes on
+ *   topicRates: Map<string, number>, groupRates: Map<string, number>, trends: Map<string, number>, news: News[], now: number}} Live `now` is the server's clock, and goes on
  *   between two answers */
 /** @typedef {{at_ms: number, what: 'made' | 'deleted' | 'members' | 'dead', name: string, count: number}} News what has changed from one look to the next */
 /** @typedef {{at: number, overview: Overview}} Sample */
 
 const INTERVAL_MS = 1000;
 /** Thousands of topics cost the server some time to look at; with this pause for each it is less than 2 % of a core. */
-const EACH_MS = 1;
-/** @param {Overview | undefined} overview */
-const pauseAfter = (overview) => Math.max(INTERVAL_MS, overview ? (overview.topics.length + overview.groups.length) * EACH_MS : 0);
+const EACH_MS = 2;
+/** @param {Overview | null | undefined} overview */
+export const pauseAfter = (overview) => Math.max(INTERVAL_MS, overview ? (overview.topics.length + overview.groups.length) * EACH_MS : 0);
 /** How long it takes until a change of one's own is shown. */
 const SOON_MS = 50;
-const HISTORY = 60;
+/** Seconds of which the rates are kept. */
+export const HISTORY = 60;
 const NEWS_MAX = 8;
 /** How long something is news. */
 export const NEWS_MS = 60_000;
@@ -29,7 +30,7 @@ const WINDOW = 3;
 /** @returns {Live} */
 export function useLive() {
   const [live, setLive] = useState(/** @type {Live} */ ({
-    overview: null, error: null, rates: {in: 0, out: 0}, history: [], topicRates: new Map(), trends: new Map(), news: [], now: 0,
+    overview: null, error: null, rates: {in: 0, out: 0}, history: [], topicRates: new Map(), groupRates: new Map(), trends: new Map(), news: [], now: 0,
   }));
   useEffect(() => {
     /** @type {Sample | null} */
@@ -43,9 +44,11 @@ export function useLive() {
     /** Whether something was changed from here. */
     let isSoon = false;
     let ended = false;
+    let next = 0;
 
     const ask = async () => {
       if (asking || ended || document.visibilityState === 'hidden') return;
+      clearTimeout(next);
       asking = new AbortController();
       try {
         const overview = await api.overview(position, asking.signal);
@@ -69,7 +72,7 @@ export function useLive() {
         }
       }
       asking = null;
-      if (!ended) setTimeout(ask, isSoon ? SOON_MS : pauseAfter(latest?.overview));
+      if (!ended) next = setTimeout(ask, isSoon ? SOON_MS : pauseAfter(latest?.overview));
       isSoon = false;
     };
 
@@ -83,10 +86,10 @@ export function useLive() {
       // A server that does not answer has nothing to tell: its counters stand still.
       const isNew = last?.overview !== overview;
       if (isNew || at - latest.at > 2 * pause) samples = [...samples, {at: isNew ? latest.at : at, overview}].slice(-WINDOW - 1);
-      const {rates, topicRates, trends} = measure(samples);
+      const {rates, topicRates, groupRates, trends} = measure(samples);
       const now = Math.round(overview.server.now_ms + (at - latest.at) * overview.server.scale);
       setLive((before) => ({
-        ...before, overview, error: before.overview ? before.error : null, rates, topicRates, trends, now,
+        ...before, overview, error: before.overview ? before.error : null, rates, topicRates, groupRates, trends, now,
         history: samples.length > 1 ? [...before.history, rates].slice(-HISTORY) : before.history,
       }));
     };
@@ -94,8 +97,9 @@ export function useLive() {
     // Not everything that one can change here is an event for the server.
     const changed = () => {
       position = null;
-      isSoon = true;
-      asking?.abort();
+      isSoon = asking !== null;
+      if (asking) asking.abort();
+      else ask();
     };
     const visible = () => (document.visibilityState === 'hidden' ? asking?.abort() : ask());
     const timer = setInterval(tick, INTERVAL_MS);
@@ -150,7 +154,9 @@ function measure(samples) {
     const former = left.get(name) ?? outstanding ?? 0;
     return [name, seconds > 0 ? (former - (outstanding ?? 0)) / seconds : 0];
   }));
-  return {rates, topicRates, trends};
+  const given = new Map(first.overview.groups.map((group) => [group.name, group.messages_out]));
+  const groupRates = new Map(last.overview.groups.map(({name, messages_out = 0}) => [name, per(messages_out, given.get(name) ?? messages_out)]));
+  return {rates, topicRates, groupRates, trends};
 }
 
 /**

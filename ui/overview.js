@@ -1,14 +1,16 @@
-// The first page: the server at a glance, what looks wrong, topics, groups and dead letters; and the page of a search.
+// The first page: the server at a glance, what looks wrong, topics, groups and dead letters; each of these lists as a
+// page; and the page of a search.
 
 import {useState} from 'preact/hooks';
 import * as api from './api.js';
+import {Chart} from './chart.js';
 import {Connect} from './connect.js';
 import {Doctor} from './doctor.js';
 import {brief, bytes, clock, count, rate} from './format.js';
 import {Groups} from './groups.js';
 import {DeadLetterQueues} from './letters.js';
 import {NEWS_MS, useFresh} from './live.js';
-import {Badge, html, Nothing, Panel, Spark, Tile} from './parts.js';
+import {Badge, html, Narrow, Nothing, Panel, Tile} from './parts.js';
 import {to} from './route.js';
 import {Steps} from './timeline.js';
 import {Topics} from './topics.js';
@@ -32,14 +34,28 @@ export const Outside = () => html`<p class="notes quiet">${say`This cluster is a
 
 /** @param {{live: Live, address: string | null}} props */
 export function OverviewPage({live, address}) {
-  const {overview, now} = live;
+  const {overview, history} = live;
   if (!overview) return null;
   const first = isUnused(overview);
   return html`${overview.broker && html`<${Glance} live=${live} />`}
     ${address && first && html`<${Connect} address=${address} first />`}
-    ${overview.server.cluster ? html`<${Outside} />` : overview.broker && !first && html`<${Doctor} now=${now} />`}
-    <${Recently} live=${live} />
+    ${overview.server.cluster ? html`<${Outside} />` : overview.broker && !first && html`<${Doctor} overview=${overview} />`}
+    ${!first && html`<div class="panels even"><${Panel} id="traffic" title=${say`Messages per second`}><${Chart} history=${history} /><//>
+      <${Brokers} brokers=${overview.brokers} />${!overview.server.cluster && html`<${Recently} live=${live} />`}</div>`}
     <${Lists} live=${live} part="" />`;
+}
+
+/** Every broker that the NameServer knows. @param {{brokers: api.RegisteredBroker[]}} props */
+const Brokers = ({brokers}) => html`<${Panel} id="brokers" title=${say`Brokers`} tally=${brokers.length}><table>
+  <thead><tr><th scope="col">${say`Name`}</th><th scope="col" class="number">${say`Role`}</th></tr></thead>
+  <tbody>${brokers.map(({cluster, name, id, address}) => html`<tr key=${address}><td title=${cluster}>${name}<span class="under">${address}</span></td>
+    <td class="number">${id !== null && html`<${Badge} tone=${id === 0 ? 'good' : ''}>${id === 0 ? say`master` : say`slave ${id}`}<//>`}</td></tr>`)}</tbody></table><//>`;
+
+/** One of the lists alone. @param {{page: string, query: URLSearchParams, live: Live}} props */
+export function ListPage({page, query, live}) {
+  const part = query.get('with') ?? '';
+  return html`<div class="filter"><${Narrow} atOnce label=${say`Only with`} value=${part}
+    onText=${(/** @type {string} */ text) => location.replace(to(page, '', {with: text}))} /></div><${Lists} live=${live} part=${part} only=${page} />`;
 }
 
 /** What has changed in the last minute while the page was open. @param {{live: Live}} props */
@@ -52,24 +68,26 @@ function Recently({live: {news, now}}) {
     if (what === 'dead') return number === 1 ? say`${link} has given up on a message.` : say`${link} has given up on ${count(number)} messages.`;
     return number === 0 ? say`${link} has no member any more.` : number === 1 ? say`${link} has 1 member now.` : say`${link} has ${count(number)} members now.`;
   };
-  return recent.length > 0 && html`<${Panel} id="recent" title=${say`In the last minute`}><ul class="recent">
+  return html`<${Panel} id="recent" title=${say`In the last minute`}>${recent.length === 0 && html`<${Nothing}>${say`Nothing so far.`}<//>`}<ul class="recent">
     ${recent.map((one) => html`<li key=${`${one.at_ms} ${one.what} ${one.name}`}><span class="quiet">${clock(one.at_ms, now)}</span> ${told(one)}</li>`)}</ul><//>`;
 }
 
-/** Topics, groups and dead letters whose name has this part. @param {{live: Live, part: string}} props */
-function Lists({live: {overview, topicRates, now}, part}) {
+/** Topics, groups and dead letters whose name has this part. @param {{live: Live, part: string, only?: string}} props */
+function Lists({live: {overview, topicRates, groupRates, now}, part, only}) {
   const [system, setSystem] = useState(false);
   if (!overview) return null;
   const topics = overview.topics.filter((topic) => system || isOwn(topic));
   const groups = overview.groups.filter((group) => system || !group.system);
   const has = (/** @type {string[]} */ ...texts) => texts.some((text) => text.toLowerCase().includes(part.toLowerCase()));
-  return html`<div class="panels">
-      <${Topics} topics=${topics.filter((topic) => has(topic.name))} total=${topics.length} rates=${topicRates} />
-      <div class="column">
-        <${Groups} groups=${groups.filter((group) => has(group.name, ...group.topics.map((topic) => topic.topic)))} total=${groups.length} />
-        <${DeadLetterQueues} queues=${overview.dead_letters.filter((queue) => has(queue.group))} total=${overview.dead_letters.length} now=${now} />
-      </div>
-    </div>
+  /** @type {Record<string, any>} */
+  const lists = {
+    topics: html`<${Topics} topics=${topics.filter((topic) => has(topic.name))} total=${topics.length} rates=${topicRates} overview=${overview} />`,
+    groups: html`<${Groups} groups=${groups.filter((group) => has(group.name, ...group.topics.map((topic) => topic.topic)))} total=${groups.length}
+      rates=${groupRates} overview=${overview} />`,
+    letters: html`<${DeadLetterQueues} queues=${overview.dead_letters.filter((queue) => has(queue.group))} total=${overview.dead_letters.length} now=${now} />`,
+  };
+  if (only === 'letters') return lists.letters;
+  return html`${only ? lists[only] : html`<div class="panels">${lists.topics}<div class="column">${lists.groups}${lists.letters}</div></div>`}
     <label class="toggle below"><input type="checkbox" checked=${system} onChange=${() => setSystem(!system)} />
       <span>${say`Show system, retry and dead letter topics`}</span></label>`;
 }
@@ -87,7 +105,7 @@ export function FindPage({text, live}) {
 }
 
 /** @param {{live: Live}} props */
-function Glance({live: {overview, rates, history}}) {
+function Glance({live: {overview, rates}}) {
   const replication = useFresh(async () => (overview?.server.cluster ? null : api.replication()), overview);
   const slaves = replication.value?.master?.slaves ?? [];
   const apart = slaves.filter((slave) => !slave.in_sync);
@@ -104,10 +122,8 @@ function Glance({live: {overview, rates, history}}) {
   const late = own.filter((group) => group.outstanding).length;
   const behind = late === 0 ? say`nobody is behind` : late === 1 ? say`1 group is behind` : say`${late} groups are behind`;
   return html`<div class="tiles">
-    <${Tile} label=${say`In`} value=${`${rate(rates.in)}/s`} note=${say`${brief(broker.messages_in)} since start`}>
-      <${Spark} values=${history.map((one) => one.in)} tone="in" /><//>
-    <${Tile} label=${say`Out`} value=${`${rate(rates.out)}/s`} note=${say`${brief(broker.messages_out)} since start`}>
-      <${Spark} values=${history.map((one) => one.out)} tone="out" /><//>
+    <${Tile} label=${say`In`} value=${`${rate(rates.in)}/s`} note=${say`${brief(broker.messages_in)} since start`} />
+    <${Tile} label=${say`Out`} value=${`${rate(rates.out)}/s`} note=${say`${brief(broker.messages_out)} since start`} />
     <${Tile} label=${say`Messages`} value=${brief(stored)} note=${say`${bytes(store.log_bytes)} in the log`} />
     <${Tile} label=${say`Outstanding`} value=${brief(outstanding)} tone=${outstanding > 0 ? 'warn' : ''}
       note=${failed > 0 ? say`${behind}, ${brief(failed)} failed before` : behind} />

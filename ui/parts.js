@@ -7,8 +7,9 @@ import {say} from './words.js';
 
 export const html = htm.bind(h);
 
-/** Rows shown before one has to ask for more; so many are also made beyond those in view. */
-const ROWS_FIRST = 100;
+/** Rows shown before one has to ask for more; a long table makes three times as many, around those in view. */
+const ROWS_FIRST = 50;
+const names = new Intl.Collator();
 
 /** Copies a text; pages that were not loaded from localhost may not use the clipboard the modern way. */
 /** @param {string} text */
@@ -39,26 +40,18 @@ export function Copy({text, children}) {
   </button>`;
 }
 
-/** @param {{values: number[], tone: string}} props */
-export function Spark({values, tone}) {
-  const top = Math.max(1, ...values);
-  // A young line comes in from the right.
-  const places = Math.max(values.length, 20);
-  const x = (/** @type {number} */ at) => ((places - values.length + at) * 100) / (places - 1);
-  const points = values.map((value, at) => `${x(at).toFixed(1)},${(27 - (value / top) * 25).toFixed(1)}`);
-  if (values.length < 2) return html`<svg class="spark" aria-hidden="true"></svg>`;
-  const area = `M${x(0).toFixed(1)},28 L${points.join(' L')} L100,28 Z`;
-  return html`<svg class=${`spark ${tone}`} viewBox="0 0 100 28" preserveAspectRatio="none" aria-hidden="true">
-    <path class="area" d=${area} /><polyline class="line" points=${points.join(' ')} />
-  </svg>`;
+/** What is made only when somebody unfolds it. @param {{label: any, open?: boolean, children?: any}} props */
+export function Folded({label, open = false, children}) {
+  const [isOpen, setOpen] = useState(open);
+  const toggle = (/** @type {Event} */ event) => setOpen(/** @type {HTMLDetailsElement} */ (event.target).open);
+  return html`<details open=${isOpen} onToggle=${toggle}><summary>${label}</summary>${isOpen && children}</details>`;
 }
 
-/** @param {{label: string, value: any, note?: any, tone?: string, children?: any}} props */
-export const Tile = ({label, value, note, tone = '', children}) => html`<div class=${`tile ${tone}`}>
+/** @param {{label: string, value: any, note?: any, tone?: string}} props */
+export const Tile = ({label, value, note, tone = ''}) => html`<div class=${`tile ${tone}`}>
   <div class="tile-label">${label}</div>
   <div class="tile-value">${value}</div>
   <div class="tile-note">${note}</div>
-  ${children}
 </div>`;
 
 /** Says by colour, and by name to who cannot see it, whether a group is online. @param {{online: boolean}} props */
@@ -92,17 +85,11 @@ export function Table({rows, id, columns, sort, caption}) {
   const {of} = columns[by];
   const compare = (/** @type {R} */ one, /** @type {R} */ other) => {
     const [a, b] = [of(one), of(other)];
-    const order = typeof a === 'number' && typeof b === 'number' ? a - b : String(a).localeCompare(String(b));
-    return (down ? -order : order) || id(one).localeCompare(id(other));
+    const order = typeof a === 'number' && typeof b === 'number' ? a - b : names.compare(String(a), String(b));
+    return (down ? -order : order) || names.compare(id(one), id(other));
   };
   const sorted = [...rows].sort(compare);
-  const body = useRef(/** @type {HTMLTableSectionElement | null} */ (null));
-  const inView = useInView(body, all);
-  const first = Math.min(inView.first, Math.max(0, sorted.length - ROWS_FIRST));
-  const shown = sorted.slice(first, first + (all ? 3 : 1) * ROWS_FIRST);
-  const below = all ? Math.max(0, sorted.length - first - shown.length) : 0;
-  /** Takes the room of rows that are not made. @param {string} key @param {number} count */
-  const room = (key, count) => (count > 0 ? html`<tr key=${key} class="room" aria-hidden="true"><td colspan=${columns.length} style=${{height: `${count * inView.height}px`}}></td></tr>` : null);
+  const shown = all ? sorted : sorted.slice(0, ROWS_FIRST);
   const classes = (/** @type {Column<R>} */ column) =>
     `${column.number ? 'number' : ''} ${column.wide ? 'wide' : ''}`;
   const head = columns.map((column, at) => {
@@ -111,14 +98,29 @@ export function Table({rows, id, columns, sort, caption}) {
     return html`<th scope="col" class=${classes(column)} aria-sort=${state} title=${column.title}>
       <button type="button" class="sort" onClick=${click}>${column.label}</button></th>`;
   });
-  const made = shown.map((row, place) => html`<tr key=${id(row)} aria-rowindex=${first + place + 2}>${columns.map((column, at) => {
+  const made = (/** @type {R} */ row, /** @type {number} */ place) => html`<tr key=${id(row)} aria-rowindex=${place + 2}>${columns.map((column, at) => {
     const content = column.cell ? column.cell(row) : column.of(row);
     return at > 0 ? html`<td class=${classes(column)}>${content}</td>` : html`<th scope="row">${content}</th>`;
-  })}</tr>`);
+  })}</tr>`;
   return html`<table class="main" aria-rowcount=${sorted.length + 1}><caption class="offscreen">${caption}</caption>
-      <thead><tr>${head}</tr></thead><tbody ref=${body}>${room('above', first)}${made}${room('below', below)}</tbody></table>
+      <thead><tr>${head}</tr></thead><${Rows} rows=${shown} make=${made} /></table>
     ${!all && shown.length < sorted.length && html`<button type="button" class="more" onClick=${() => setAll(true)}>
       ${say`Show ${sorted.length - shown.length} more`}</button>`}`;
+}
+
+/**
+ * The body of a table that may be very long: only rows near those in view are made.
+ * @template R
+ * @param {{rows: R[], make: (row: R, place: number) => any}} props
+ */
+export function Rows({rows, make}) {
+  const body = useRef(/** @type {HTMLTableSectionElement | null} */ (null));
+  const inView = useInView(body, rows.length > 3 * ROWS_FIRST);
+  const first = Math.min(inView.first, Math.max(0, rows.length - 3 * ROWS_FIRST));
+  const made = rows.slice(first, first + 3 * ROWS_FIRST).map((row, at) => make(row, first + at));
+  /** Takes the room of rows that are not made. @param {string} key @param {number} count */
+  const room = (key, count) => (count > 0 ? html`<tr key=${key} class="room" aria-hidden="true"><td style=${{height: `${count * inView.height}px`}}></td></tr>` : null);
+  return html`<tbody ref=${body}>${room('above', first)}${made}${room('below', rows.length - first - made.length)}</tbody>`;
 }
 
 /**
@@ -129,13 +131,15 @@ function useInView(body, isLong) {
   const [view, setView] = useState({first: 0, height: 0});
   useEffect(() => {
     if (!isLong) return undefined;
+    // Measured once: with another height the same place on the page would mean other rows.
+    let height = 0;
     const look = () => {
-      const rows = [...body.current?.querySelectorAll('tr:not(.room)') ?? []];
+      const rows = [...body.current?.querySelectorAll(':scope > tr:not(.room)') ?? []];
       if (!body.current || rows.length === 0) return;
-      const height = (rows[rows.length - 1].getBoundingClientRect().bottom - rows[0].getBoundingClientRect().top) / rows.length;
+      height ||= (rows[rows.length - 1].getBoundingClientRect().bottom - rows[0].getBoundingClientRect().top) / rows.length;
       const above = Math.floor(-body.current.getBoundingClientRect().top / height / ROWS_FIRST) - 1;
       const first = Math.max(0, above) * ROWS_FIRST;
-      setView((before) => (before.first === first && before.height > 0 ? before : {first, height}));
+      setView((before) => (before.first === first && before.height === height ? before : {first, height}));
     };
     look();
     addEventListener('scroll', look, {passive: true});
@@ -157,7 +161,7 @@ export const tally = (count, of) => (count === of ? `${count}` : say`${count} of
 export const Facts = ({facts}) => html`<dl class="facts">${facts.filter(([, value]) => value !== null && value !== undefined && value !== '')
   .map(([name, value]) => html`<div key=${name}><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
 
-/** Texts of which one is shown. @param {{label: string, id: string, texts: [string, string][]}} props */
+/** Texts of which one is shown. @param {{label: string, id: string, texts: [string, any][]}} props */
 export function Tabs({label, id, texts}) {
   const [wanted, setChosen] = useState(0);
   const chosen = Math.min(wanted, texts.length - 1);
@@ -173,7 +177,7 @@ export function Tabs({label, id, texts}) {
         aria-selected=${at === chosen} aria-controls=${`${id}-text`} tabindex=${at === chosen ? 0 : -1}
         onClick=${() => setChosen(at)}>${name}</button>`)}
     </div>
-    <pre id=${`${id}-text`} role="tabpanel" aria-labelledby=${`${id}-${chosen}`} tabindex="0">${texts[chosen][1]}</pre>`;
+    <div class="code" id=${`${id}-text`} role="tabpanel" aria-labelledby=${`${id}-${chosen}`} tabindex="0">${texts[chosen][1]}</div>`;
 }
 
 /** @param {{title: any, onClose: () => void, children?: any}} props */
@@ -245,6 +249,11 @@ export function save(name, things) {
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
 }
+
+/** A field that narrows a list. @param {{label: string, value: string, onText: (text: string) => void, atOnce?: boolean}} props
+ * `atOnce`: with each letter, and not only when the text is complete */
+export const Narrow = ({label, value, onText, atOnce}) => html`<label><span>${label}</span><input defaultValue=${value} autocomplete="off" spellcheck=${false}
+  ...${{[atOnce ? 'onInput' : 'onChange']: (/** @type {Event} */ event) => onText(typed(event).trim())}} /></label>`;
 
 /** Text of an input event. @param {Event} event */
 export const typed = (event) => /** @type {HTMLInputElement} */ (event.target).value;

@@ -9,7 +9,7 @@ import {say} from './words.js';
 /** @typedef {import('./api.js').Message} Message */
 
 /** Properties that clients or the broker give to a message, and that have no place in a new one. */
-const NOT_OWN = /^(CLUSTER|CONSUME_START_TIME|DELAY|DLQ_.*|INSTANCE_ID|KEYS|MAX_OFFSET|MIN_OFFSET|MSG_REGION|ORIGIN_MESSAGE_ID|PGROUP|REAL_QID|REAL_TOPIC|RECONSUME_TIME|RETRY_TOPIC|TAGS|TIMER_.*|TRACE_ON|TRAN_MSG|TRANSACTION_.*|UNIQ_KEY|WAIT|__.*)$/;
+const NOT_OWN = /^(CLUSTER|CONSUME_START_TIME|DELAY|DLQ_.*|INSTANCE_ID|KEYS|MAX_OFFSET|MAX_RECONSUME_TIMES|MIN_OFFSET|MSG_REGION|ORIGIN_MESSAGE_ID|PGROUP|REAL_QID|REAL_TOPIC|RECONSUME_TIME|RETRY_TOPIC|TAGS|TIMER_.*|TRACE_ON|TRAN_MSG|TRANSACTION_.*|UNIQ_KEY|WAIT|__.*)$/;
 
 /** The properties that its producer chose. @param {Message} message */
 const ownProperties = ({properties}) => Object.entries(properties).filter(([name]) => !NOT_OWN.test(name));
@@ -18,7 +18,7 @@ const ownProperties = ({properties}) => Object.entries(properties).filter(([name
 export function Send({topic, message, onClose}) {
   const isBinary = message?.body_encoding === 'base64';
   const [wish, setWish] = useState({
-    topic, body: message?.body ?? '', tag: message?.tag ?? '', keys: message?.keys.join(' ') ?? '', delay: '',
+    topic, body: message?.body ?? '', tag: message?.tag ?? '', keys: message?.keys.join(' ') ?? '', delay: '', transaction: '',
     sharding_key: message?.properties.__SHARDINGKEY ?? '',
     properties: message ? ownProperties(message).map(([name, value]) => `${name}=${value}`).join('\n') : '',
   });
@@ -35,7 +35,7 @@ export function Send({topic, message, onClose}) {
       const {messages} = await api.send({
         topic: wish.topic.trim(), body: wish.body, body_encoding: isBinary ? 'base64' : 'text', tag: wish.tag || undefined,
         keys: wish.keys.split(/\s+/).filter(Boolean), delay: wish.delay || undefined, sharding_key: wish.sharding_key || undefined,
-        properties: Object.fromEntries(properties),
+        transaction: wish.transaction || undefined, properties: Object.fromEntries(properties),
       });
       setSent(messages[0].id);
     });
@@ -52,6 +52,9 @@ export function Send({topic, message, onClose}) {
       ${text('body', isBinary ? say`Body, in base64` : say`Body`, 6)}
       <div class="pair">${field('tag', say`Tag`)} ${field('keys', say`Keys, with spaces between`)}</div>
       <div class="pair">${field('delay', say`Delay`, {placeholder: '10s'})} ${field('sharding_key', say`Ordered by`)}</div>
+      <label>${say`Transaction`}<select value=${wish.transaction} onChange=${(/** @type {Event} */ event) => setWish({...wish, transaction: typed(event)})}>
+        ${[['', say`none`], ['pending', say`left undecided`], ['commit', say`committed`], ['rollback', say`rolled back`]]
+          .map(([value, name]) => html`<option key=${value} value=${value}>${name}</option>`)}</select></label>
       ${text('properties', say`Properties, one name=value a line`, 2)}
       <${Problem} problem=${problem} />
       ${sent && html`<p role="status">${say`Sent: ${html`<a href=${to('messages', sent)}>${sent}</a>`}`}</p>`}

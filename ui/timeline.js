@@ -13,6 +13,9 @@ export const TONES = {
   'rolled back': 'warn', 'given up': 'bad', dead: 'bad',
 };
 
+/** The server names port 0 for what it does on behalf of its HTTP API. @param {string | null} client */
+const isByHand = (client) => !!client?.endsWith(':0');
+
 /** What is not plain. @returns {Record<string, string>} */
 const hints = () => ({
   'offset passed': say`The group goes on behind this message: it was consumed, skipped, or sent back before`,
@@ -24,11 +27,13 @@ export const named = (what) => ({
   sent: say`sent`, half: say`half`, checked: say`checked`, committed: say`committed`, 'rolled back': say`rolled back`, rolled_back: say`rolled back`,
   'given up': say`given up`, delayed: say`delayed`, stored: say`stored`, delivered: say`delivered`, filtered: say`filtered`,
   consumed: say`consumed`, 'offset passed': say`offset passed`, failed: say`failed`, retry: say`retry`, retried: say`retried`, dead: say`dead`,
+  'consumer joined': say`consumer joined`, 'consumer left': say`consumer left`, 'producer joined': say`producer joined`,
+  'producer left': say`producer left`, stopping: say`stopping`,
 }[what] ?? what);
 
 /** @param {{steps: Step[], now: number}} props */
 export function Steps({steps, now}) {
-  return html`<${Scale} steps=${steps} /><${Sequence} steps=${steps} /><table class="steps"><thead class="offscreen"><tr><th scope="col">${say`Time`}</th>
+  return html`<${Scale} steps=${steps} /><${Sequence} steps=${steps} /><table class="steps cards"><thead class="offscreen"><tr><th scope="col">${say`Time`}</th>
       <th scope="col" class="wide">${say`Later by`}</th><th scope="col">${say`What`}</th><th scope="col">${say`Who and when`}</th>
       <th scope="col" class="wide">${say`Where`}</th></tr></thead>
     <tbody>${steps.map((step, at) => html`<tr key=${at}>
@@ -51,35 +56,37 @@ function Scale({steps}) {
   </svg>`;
 }
 
-/** Between which two of those in [`Sequence`] a step of a transaction goes. @type {Record<string, [number, number]>} */
-const WAYS = {
-  half: [0, 1], checked: [1, 0], committed: [0, 1], 'rolled back': [0, 1], stored: [1, 2], delivered: [2, 3], consumed: [3, 2],
-  'offset passed': [3, 2], failed: [3, 2], retry: [2, 3],
-};
+/** The arrows of each step between the places of [`Sequence`]. The broker does not see the local transaction: what became of it
+ * follows from the decision. @returns {Record<string, [from: number, to: number, label?: string][]>} */
+const arrows = () => ({
+  half: [[1, 2], [1, 0, say`begins`]], checked: [[2, 1]], committed: [[0, 1, say`done`], [1, 2], [2, 3, say`noted`]],
+  'rolled back': [[0, 1, say`failed`], [1, 2], [2, 3, say`noted`]], stored: [[2, 4]], delivered: [[4, 5]], consumed: [[5, 4]],
+  'offset passed': [[5, 4]], failed: [[5, 4]], retry: [[4, 5]],
+});
 
 /** How a transaction goes to and fro; the table of steps says the same in words. @param {{steps: Step[]}} props */
 function Sequence({steps}) {
   if (!steps.some(({what}) => what === 'half')) return null;
-  const drawn = steps.filter(({what}) => WAYS[what]);
-  const places = [say`Producer`, say`Half messages`, say`Topic`, say`Consumers`];
+  const drawn = steps.flatMap(({what, client}) => (arrows()[what] ?? [])
+    // A decision by hand says nothing about the local transaction.
+    .filter(([from, to]) => (from > 0 && to > 0) || !isByHand(client))
+    .map(([from, to, label = named(what)]) => ({what, from, to, label})));
+  const places = [say`Local transaction`, say`Producer`, say`Half messages`, say`Decisions (op)`, say`Topic`, say`Consumers`];
   return html`<div class="sequence" aria-hidden="true">
     ${places.map((place, at) => html`<b key=${place} style=${{gridColumn: `${2 * at + 1} / span 2`}}>${place}</b>
       <i style=${{gridColumn: `${2 * at + 2}`, gridRow: `2 / span ${drawn.length}`}}></i>`)}
-    ${drawn.map(({what}, at) => {
-      const [from, to] = WAYS[what];
-      return html`<span key=${at} class=${`${to < from ? 'back' : ''} ${TONES[what] ?? ''}`}
-        style=${{gridColumn: `${2 * Math.min(from, to) + 2} / ${2 * Math.max(from, to) + 2}`, gridRow: `${at + 2}`}}>${named(what)}</span>`;
-    })}</div>`;
+    ${drawn.map(({what, from, to, label}, at) => html`<span key=${at} class=${`${to < from ? 'back' : ''} ${TONES[what] ?? ''}`}
+      style=${{gridColumn: `${2 * Math.min(from, to) + 2} / ${2 * Math.max(from, to) + 2}`, gridRow: `${at + 2}`}}>${label}</span>`)}</div>`;
 }
 
 /** Who is concerned by a step, and when. @param {Step} step @param {number} now */
 export function about({what, group, client, due_ms, times}, now) {
-  const tries = (/** @type {number} */ number) => (what === 'checked'
+  const tries = (/** @type {number} */ number) => (['checked', 'committed', 'rolled back'].includes(what)
     ? number === 1 ? say`asked once` : say`asked ${count(number)} times`
     : number === 1 ? say`consumed in vain once` : say`consumed in vain ${count(number)} times`);
   return [
     group && html`<b><a href=${to('groups', group)}>${group}</a></b>`,
-    client && html`<span class="quiet">${what === 'sent' ? say`by ${client}` : client}</span>`,
+    client && html`<span class="quiet">${isByHand(client) ? say`over HTTP` : what === 'sent' ? say`by ${client}` : client}</span>`,
     times !== null && times > 0 && tries(times),
     due_ms !== null && (due_ms > now ? say`due ${clock(due_ms, now)}, in ${span(due_ms - now)}` : say`due ${clock(due_ms, now)}`),
   ].filter(Boolean).map((part, at) => [at > 0 && ' · ', part]);

@@ -2,11 +2,12 @@
 
 import {useState} from 'preact/hooks';
 import * as api from './api.js';
+import {Browser} from './browser.js';
+import {NothingYet} from './connect.js';
 import {Doctor} from './doctor.js';
 import {Lag} from './groups.js';
 import {ago, brief, count, queueName, rate} from './format.js';
 import {useFresh} from './live.js';
-import {Browser} from './messages.js';
 import {Badge, Dialog, html, Nothing, Online, Panel, Problem, Sure, Table, tally, typed, useAction} from './parts.js';
 import {to} from './route.js';
 import {Send} from './send.js';
@@ -17,8 +18,8 @@ import {say} from './words.js';
 
 const TYPES = ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION', 'MIXED'];
 
-/** @param {{topics: Topic[], total: number, rates: Map<string, number>}} props */
-export function Topics({topics, total, rates}) {
+/** @param {{topics: Topic[], total: number, rates: Map<string, number>, overview: api.Overview}} props */
+export function Topics({topics, total, rates, overview}) {
   const [making, setMaking] = useState(false);
   /** @type {import('./parts.js').Column<Topic>[]} */
   const columns = [
@@ -33,7 +34,8 @@ export function Topics({topics, total, rates}) {
   ];
   return html`<${Panel} id="topics" title=${say`Topics`} tally=${tally(topics.length, total)}
     tools=${html`<button type="button" class="plain" onClick=${() => setMaking(true)}>${say`New topic`}</button>`}>
-    ${topics.length === 0 ? html`<${Nothing}>${total === 0 ? say`No topics yet.` : say`No topic matches.`}<//>` : html`
+    ${total === 0 ? html`<${NothingYet} overview=${overview} command="send my-topic hello">${say`No topics yet.`}<//>`
+      : topics.length === 0 ? html`<${Nothing}>${say`No topic matches.`}<//>` : html`
     <${Table} caption=${say`Topics`} rows=${topics} id=${(/** @type {Topic} */ topic) => topic.name} columns=${columns} sort=${[0, false]} />`}
     ${making && html`<${Settings} onClose=${() => setMaking(false)} />`}
   <//>`;
@@ -73,7 +75,7 @@ export function TopicPage({name, query, live: {overview, now, topicRates}}) {
         ${value.kind !== 'system' && value.messages > 0 && !overview?.server.cluster && button('empty', say`Empty`)}
         ${value.kind !== 'system' && button('delete', say`Delete`)}</p></div>
     <${Problem} problem=${error ?? ''} />
-    ${!overview?.server.cluster && html`<${Doctor} now=${now} about=${name} />`}
+    ${!overview?.server.cluster && html`<${Doctor} overview=${overview} about=${name} />`}
     ${open === 'send' && html`<${Send} topic=${name} onClose=${close} />`}
     ${open === 'settings' && html`<${Settings} topic=${value} onClose=${close} />`}
     ${open === 'empty' && html`<${Sure} title=${say`Empty ${name}?`} does=${say`Empty`} onClose=${close} work=${() => api.emptyTopic(name)}>
@@ -93,7 +95,7 @@ export function TopicPage({name, query, live: {overview, now, topicRates}}) {
           <td class="number wide">${ago(queue.last_stored_ms, now)}</td></tr>`)}</tbody>
       </table><//>
       <${Panel} id="readers" title=${say`Groups`} tally=${value.groups.length}>${value.groups.length === 0
-        ? html`<${Nothing}>${say`No group reads this topic.`}<//>` : html`<table>
+        ? html`<${NothingYet} overview=${overview} command=${`consume '${name}' --group my-group`}>${say`No group reads this topic.`}<//>` : html`<table>
         <thead><tr><th scope="col">${say`Group`}</th><th scope="col" class="number">${say`Lag`}</th></tr></thead>
         <tbody>${value.groups.map((group) => html`<tr key=${group.group}>
           <td><${Online} online=${group.online} /><a href=${to('groups', group.group)}>${group.group}</a></td>

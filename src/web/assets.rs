@@ -15,7 +15,7 @@ static UI: Dir<'static> = include_dir!("$CARGO_MANIFEST_DIR/ui");
 
 /// SHA-256 of the import map between its script tags in `ui/index.html`, in base64: the only inline script that
 /// the Content-Security-Policy lets run.
-pub(super) const IMPORT_MAP_SHA256: &str = "jujrgMOBmjUkrkj1wqQNqzw0bHuhGtrVI5Hw+AFIodE=";
+pub(super) const IMPORT_MAP_SHA256: &str = "eaj53se8P10O/0QDYDZuEZtEhEL6t6sjgTegTk42THk=";
 
 /// Answers a request for a file of the console; `/` is `index.html`.
 pub(super) async fn file(request: Request) -> Response {

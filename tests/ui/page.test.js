@@ -1,141 +1,25 @@
 // The console in a real browser, against a real server: what a person would see and do.
 
 import assert from 'node:assert/strict';
-import {execFile, spawn} from 'node:child_process';
-import {copyFile, mkdtemp, mkdir, readdir, readFile, rm} from 'node:fs/promises';
+import {spawn} from 'node:child_process';
+import {readdir, readFile} from 'node:fs/promises';
 import {createServer} from 'node:http';
-import {connect} from 'node:net';
-import {tmpdir} from 'node:os';
-import {join} from 'node:path';
+import {connect, createServer as listen} from 'node:net';
 import {after, before, test} from 'node:test';
-import {promisify} from 'node:util';
-import {chromium} from 'playwright-core';
+import {gzipSync} from 'node:zlib';
+import {
+  begin, BIN, change, client, complaints, context, end, inspect, open, panel, ports, press, row, send, shoot, stop, told, until, visit, weight,
+} from './kit.js';
 import {said} from './said.js';
 
-const BIN = process.env.RMQ_LITE_BIN;
-const FLAGS = ['--no-sandbox', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking',
-  '--disable-component-update', '--disable-sync'];
-/** Reached only when something is broken. */
-const LIMIT_MS = 15_000;
+before(() => begin());
+after(end);
 
-const run = promisify(execFile);
-let place;
-let server;
-let ports;
-let browser;
-let context;
-const complaints = [];
-
-/** Starts the executable and waits for its ports file's JSON on stdout. */
-async function start() {
-  const file = join(place, 'ports.json');
-  server = spawn(BIN, ['start', '--ephemeral', '--namesrv-port', '0', '--broker-port', '0', '--web-port', '0',
-    '--ports-file', file, '--json'], {stdio: ['ignore', 'pipe', 'inherit'], env: {...process.env, TMPDIR: place}});
-  await new Promise((resolve, reject) => {
-    server.stdout.once('data', resolve);
-    server.once('exit', (code) => reject(new Error(`the server ended with ${code}`)));
-  });
-  server.removeAllListeners('exit');
-  ports = JSON.parse(await readFile(file, 'utf8'));
+/** Presses a button, and returns the file that it saves. */
+async function saved(page, name) {
+  const [download] = await Promise.all([page.waitForEvent('download'), press(page, name)]);
+  return readFile(await download.path(), 'utf8');
 }
-
-async function stop() {
-  if (server.exitCode !== null) return server.exitCode;
-  const ended = new Promise((resolve) => server.once('exit', resolve));
-  server.kill('SIGTERM');
-  return ended;
-}
-
-const send = (topic, messages) => run(BIN, ['bench', 'producer', '-n', ports.namesrv, '--topic', topic,
-  '--messages', String(messages), '--connections', '1', '--json']);
-
-/** Opens a connection to the broker and returns how to send requests on it; answers are only waited for. */
-async function client() {
-  const [host, port] = ports.broker.split(':');
-  const socket = connect(Number(port), host);
-  await new Promise((resolve, reject) => socket.once('connect', resolve).once('error', reject));
-  const call = (code, extFields, body = '') => {
-    const header = Buffer.from(JSON.stringify({code, language: 'JAVA', version: 479, opaque: 1, flag: 0, extFields}));
-    const lengths = Buffer.alloc(8);
-    lengths.writeUInt32BE(4 + header.length + Buffer.byteLength(body));
-    lengths.writeUInt32BE(header.length, 4);
-    socket.write(Buffer.concat([lengths, header, Buffer.from(body)]));
-    return new Promise((resolve) => socket.once('data', resolve));
-  };
-  const group = ([groupName, topic]) => ({
-    groupName, consumeType: 'CONSUME_PASSIVELY', messageModel: 'CLUSTERING', consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
-    unitMode: false, subscriptionDataSet: [{topic, subString: '*', subVersion: 1, expressionType: 'TAG', tagsSet: [], codeSet: []}],
-  });
-  /** Says who it is: a member of these groups, each with its topic. */
-  const subscribe = (groups) => call(34, {}, JSON.stringify({
-    clientID: 'desk@1', producerDataSet: [], consumerDataSet: Object.entries(groups).map(group),
-  }));
-  return {call, subscribe, close: () => socket.destroy()};
-}
-
-/** Opens a page of the console. `language` other than English needs a context of its own. */
-async function open({hash = '', width, scheme, language} = {}) {
-  const own = language && await browser.newContext({locale: language, viewport: {width: 1280, height: 800}});
-  const page = await (own ?? context).newPage();
-  if (width) await page.setViewportSize({width, height: 800});
-  if (scheme) await page.emulateMedia({colorScheme: scheme});
-  page.setDefaultTimeout(LIMIT_MS);
-  page.on('pageerror', (error) => complaints.push(error.message));
-  // What the server refuses is said on the page; the browser notes it, too.
-  page.on('console', (line) => { if (line.type() === 'error' && !/status of 4\d\d/.test(line.text())) complaints.push(line.text()); });
-  await page.goto(`${ports.web}/${hash}`);
-  await page.locator('nav').waitFor();
-  return page;
-}
-
-/** Asks the server to change something. */
-async function change(method, path, wish) {
-  const answer = await fetch(`${ports.web}/api/v1/${path}`, {method, headers: {'Content-Type': 'application/json'}, body: JSON.stringify(wish)});
-  assert.equal(answer.status, 200, `${method} ${path}`);
-  return answer.json();
-}
-
-/** Returns what axe finds wrong with a page for people who see, hear or move otherwise. The page's policy lets no foreign script
- * in, so it comes by the debugger. */
-async function judge(page) {
-  const axe = await readFile(new URL(import.meta.resolve('axe-core/axe.min.js')), 'utf8');
-  const debug = await page.context().newCDPSession(page);
-  await debug.send('Runtime.evaluate', {expression: axe});
-  const {result} = await debug.send('Runtime.evaluate', {
-    expression: 'axe.run().then(({violations}) => JSON.stringify(violations))', awaitPromise: true, returnByValue: true,
-  });
-  await debug.detach();
-  return JSON.parse(result.value);
-}
-
-/** What the server tells. */
-const told = async (path) => (await fetch(`${ports.web}/api/v1/${path}`)).json();
-
-async function shoot(page, name) {
-  const file = join(place, `${name}.png`);
-  await page.screenshot({path: file, fullPage: true});
-  if (process.env.KEEP_SHOTS) {
-    await mkdir(process.env.KEEP_SHOTS, {recursive: true});
-    await copyFile(file, join(process.env.KEEP_SHOTS, `${name}.png`));
-  }
-}
-
-const panel = (page, id) => page.locator(`section[aria-labelledby="${id}"]`);
-const row = (page, id, name) => panel(page, id).locator('tbody tr', {has: page.getByRole('link', {name, exact: true})});
-
-before(async () => {
-  place = await mkdtemp(join(tmpdir(), 'rmq-lite-ui-'));
-  await start();
-  browser = await chromium.launch({executablePath: process.env.CHROMIUM, headless: true, args: FLAGS});
-  context = await browser.newContext({locale: 'en-US', viewport: {width: 1280, height: 800}});
-  await context.grantPermissions(['clipboard-read', 'clipboard-write']);
-});
-
-after(async () => {
-  await browser?.close();
-  if (server) await stop();
-  await rm(place, {recursive: true, force: true});
-});
 
 test('an empty server shows how to connect', async () => {
   const page = await open();
@@ -149,7 +33,9 @@ test('an empty server shows how to connect', async () => {
   assert.equal(await page.getByText('SCHEDULE_TOPIC_XXXX').count(), 0, 'system topics are hidden');
   await page.getByLabel('Show system').check();
   await page.getByRole('link', {name: 'SCHEDULE_TOPIC_XXXX'}).waitFor();
-  await shoot(page, 'empty');
+  await page.getByLabel('Show system').uncheck();
+  await page.getByText(`rmq-lite send my-topic hello -n ${ports.namesrv}`).waitFor();
+  assert.deepEqual(await inspect(page, 'empty'), []);
   await page.close();
 });
 
@@ -216,6 +102,7 @@ test('messages appear without a reload, and one search finds everything', async 
   assert.equal(counts.reduce((sum, text) => sum + Number(text.replaceAll(',', '')), 0), 1200);
   // The newest come first, and more on request.
   const listed = panel(page, 'messages').locator('tbody tr');
+  await listed.first().waitFor();
   assert.equal(await listed.count(), 50);
   await page.getByRole('button', {name: 'Look further back'}).click();
   await listed.nth(99).waitFor();
@@ -432,8 +319,8 @@ test('a message is found by its key, and its steps come as they happen', async (
 test('what happens is told as it happens', async () => {
   const page = await open({hash: '#/live', scheme: 'light'});
   const lines = panel(page, 'tail').locator('tbody tr');
-  // The page may need a moment to listen.
-  while (await lines.count() === 0) await change('POST', 'messages', {topic: 'payments', body: 'live', keys: ['live-1']});
+  await page.getByText('listening').waitFor();
+  await change('POST', 'messages', {topic: 'payments', body: 'live', keys: ['live-1']});
   await lines.first().getByText('stored').waitFor();
   await shoot(page, 'live');
   await lines.first().getByRole('link', {name: /^[0-9A-F]{32}$/}).click();
@@ -452,13 +339,14 @@ test('what waits is decided by hand, or by the clock', async () => {
   await half('pay-1').getByRole('button', {name: 'Commit'}).click();
   await half('pay-1').waitFor({state: 'detached'});
   await half('pay-2').getByRole('button', {name: 'Roll back'}).click();
+  await press(page.getByRole('dialog', {name: 'Roll back pay-2?'}), 'Roll back');
   await half('pay-2').waitFor({state: 'detached'});
   const bodies = async () => (await told('topics/payments/messages')).messages.map(({body}) => body);
   assert.deepEqual(await bodies(), ['one']);
   const {messages: [{id}]} = await told('topics/payments/messages');
   const way = await open({hash: `#/messages/${id}`, scheme: 'light'});
   await way.locator('.sequence').waitFor();
-  assert.deepEqual(await way.locator('.sequence span').allTextContents(), ['half', 'committed', 'stored']);
+  assert.deepEqual(await way.locator('.sequence span').allTextContents(), ['half', 'begins', 'committed', 'noted', 'stored']);
   await shoot(way, 'transaction');
   await way.close();
   for (const key of ['pay-4', 'pay-5']) await change('POST', 'messages', {topic: 'payments', body: key, keys: [key], delay: '2h'});
@@ -486,15 +374,18 @@ test('what waits is decided by hand, or by the clock', async () => {
   assert.equal((await told('faults')).faults.length, 1);
   await page.getByRole('button', {name: 'Remove busy'}).click();
   await page.getByRole('button', {name: 'Remove busy'}).waitFor({state: 'detached'});
+  await visit(page, '#/clients');
   await page.getByRole('button', {name: 'Listen'}).click();
   const desk = await client();
   await panel(page, 'frames').getByText('Nothing so far.').waitFor();
   await desk.subscribe({counter: 'orders'});
   await panel(page, 'connected').locator('tr', {hasText: 'desk@1'}).getByRole('link', {name: 'counter'}).waitFor();
   const asked = panel(page, 'frames').getByText('GET_MAX_OFFSET');
-  while (await asked.count() === 0) await desk.call(30, {topic: 'orders', queueId: '0'});
+  await until('a request is listed', () => desk.call(30, {topic: 'orders', queueId: '0'}).then(() => asked.count()));
   await panel(page, 'frames').getByText('topic=orders').first().waitFor();
   await panel(page, 'frames').getByText('SUCCESS').first().waitFor();
+  await press(page, 'Pause');
+  assert.match(await saved(page, /^Save these/), /"request":"GET_MAX_OFFSET"/);
   desk.close();
   await page.close();
 });
@@ -504,52 +395,136 @@ test('what others have written is only ever text', async () => {
   const {messages: [{id}]} = await change('POST', 'messages', {
     topic: 'hostile', body: hostile, tag: hostile.replaceAll(' ', ''), keys: ['<b>key</b>'], properties: {[hostile]: hostile},
   });
-  for (const hash of ['#/topics/hostile', `#/messages/${id}`, `#/find/${id}`, `#/find/${encodeURIComponent(hostile)}`, '#/topics/%ff']) {
-    const page = await open({hash});
-    await page.locator('main .panel').first().waitFor();
+  const desk = await client();
+  await desk.subscribe({watchers: 'hostile'}, hostile);
+  const page = await open();
+  for (const hash of ['#/clients', '#/groups/watchers', '#/messages', '#/topics/hostile', `#/messages/${id}`, `#/find/${id}`, `#/find/${encodeURIComponent(hostile)}`, '#/topics/%ff']) {
+    await visit(page, hash);
+    if (!hash.endsWith('%ff')) await page.getByText(hostile).first().waitFor();
     assert.equal(await page.title(), 'rmq-lite');
     assert.equal(await page.locator('main img, main script').count(), 0);
-    await page.close();
   }
+  desk.close();
+  await page.close();
   await change('DELETE', 'topics/hostile');
 });
 
-test('every page is fit for everybody, in both languages and both lights, on a desk and in the hand', async () => {
-  const {messages: [{id}]} = await told('topics/orders/messages?max=1');
-  const pages = ['', '#/topics/orders', '#/topics/orders?view=lanes', '#/groups/billing', '#/letters/billing', '#/messages', `#/messages/${id}`, '#/live', '#/waiting', '#/lab', '#/find/orders'];
-  const looks = [{language: 'en-US', scheme: 'light', width: 1280}, {language: 'zh-CN', scheme: 'dark', width: 360}, {language: 'en-US', scheme: 'dark', width: 360}];
-  for (const look of looks) {
-    const page = await open(look);
-    assert.equal(await page.locator('html').getAttribute('lang'), look.language === 'zh-CN' ? 'zh-CN' : 'en');
-    for (const hash of pages) {
-      await page.goto(`${ports.web}/${hash}`);
-      await page.locator('main .panel').first().waitFor();
-      // Until everything is there that was asked for.
-      await page.waitForFunction(() => ![...document.querySelectorAll('.nothing')].some(({textContent}) => textContent === '…'));
-      const [content, window] = await page.evaluate(() => [document.documentElement.scrollWidth, innerWidth]);
-      assert.ok(content <= window, `${hash}: ${content} px of content in ${window} px`);
-      const violations = await judge(page);
-      assert.deepEqual(violations.map(({id, nodes}) => `${id}: ${nodes[0].html}`), [], `${hash} ${look.language} ${look.scheme}`);
-    }
-    await page.context().close();
+test('keys lead to the pages, a chosen theme stays, and all of it is light to load', async () => {
+  const page = await open({language: 'en-US', scheme: 'light'});
+  await page.locator('.chart canvas').waitFor();
+  for (const [key, name] of Object.entries({t: 'Topics', g: 'Groups', d: 'Dead letters', c: 'Clients', m: 'Messages', o: 'Overview'})) {
+    await page.keyboard.type(`g${key}`);
+    await page.locator('nav [aria-current]', {hasText: name}).waitFor();
   }
+  await page.keyboard.type('?');
+  await press(page.getByRole('dialog', {name: 'Keyboard'}), 'Close');
+  await press(page, 'Light or dark');
+  await press(page, '中文');
+  await page.locator('html[data-theme="dark"][lang="zh-CN"]').waitFor();
+  assert.ok((await weight()).packed <= 200_000);
+  await page.context().close();
 });
 
-test('a cluster elsewhere has the same pages, but for what its brokers do not tell', async () => {
+test('all topics are searched as one, and a body is shown as what it is', async () => {
+  const bodies = {packed: gzipSync('{"id": 9007199254740993, "a": {"b": {"deep": true}}}'), gbk: Buffer.from('b6a9b5a5', 'hex')};
+  for (const [topic, body] of Object.entries(bodies)) await change('POST', 'messages', {topic, tag: 'odd', body: body.toString('base64'), body_encoding: 'base64'});
+  const page = await open({hash: '#/messages?tag=odd'});
+  const first = panel(page, 'messages').locator('tbody tr').first();
+  await first.getByText('gbk').waitFor();
+  await first.getByRole('link').first().click();
+  await panel(page, 'body').getByText('订单').waitFor();
+  await panel(page, 'body').getByText('4 B, GB18030').waitFor();
+  await page.goBack();
+  await page.getByRole('link', {name: 'Oldest first'}).click();
+  await first.getByText('packed').waitFor();
+  await first.getByRole('link').first().click();
+  await panel(page, 'body').getByText('"id": 9007199254740993').waitFor();
+  assert.equal(await page.getByText('"deep"').count(), 0);
+  await page.getByText('"b": {1}').click();
+  await page.getByText('"deep": true').waitFor();
+  await page.close();
+});
+
+test('a long list goes on as one scrolls, and is exported or sent again to its end', async () => {
+  await send('%DLQ%counter', 1100);
+  const page = await open({hash: '#/letters/counter?sql=1%3D1'});
+  assert.equal(new Set((await saved(page, 'Export as JSON lines')).trim().split('\n')).size, 1100);
+  assert.match(await saved(page, 'Export as CSV'), /^\uFEFF"id","offset_id"/);
+  await press(page, 'Send those looked for');
+  await press(page, 'Send to counter only');
+  await page.getByText('1,100 were sent again.').waitFor();
+  await press(page, 'Close');
+  await press(page, 'Send again');
+  await press(page, 'Send to counter only');
+  await page.getByText('0 open of 1,100').waitFor();
+  assert.equal((await told('topics/%25RETRY%25counter')).messages, 2200);
+  await visit(page, '#/topics/invoices');
+  await press(page, 'Look further back');
+  await page.waitForFunction(() => {
+    scrollTo(0, 1e9);
+    return !document.querySelector('button.more');
+  });
+  await page.keyboard.press('End');
+  await page.getByText('0 at 0', {exact: true}).waitFor();
+  assert.equal(await panel(page, 'messages').locator('tbody tr:not(.room)').count(), 150, 'of 300');
+  await page.close();
+});
+
+test('what waits has pages', async () => {
+  await change('POST', 'messages', Array.from({length: 101}, (_, at) => ({topic: 'later', body: 'x', keys: [`later-${at}`], delay: `${60 + at}m`})));
+  const page = await open({hash: '#/waiting?topic=later'});
+  await page.getByRole('link', {name: 'Later ones'}).click();
+  await row(page, 'delayed', 'later-100').waitFor();
+  assert.equal(await panel(page, 'delayed').locator('tbody tr').count(), 1);
+  await page.close();
+});
+
+test('a stream that breaks goes on where it was', async (t) => {
+  const sockets = [];
+  let isBroken = false;
+  const relay = listen((near) => {
+    if (isBroken) return near.destroy();
+    const far = connect(Number(new URL(ports.web).port), '127.0.0.1');
+    for (const socket of [near, far]) sockets.push(socket.on('error', () => {}));
+    return near.pipe(far).pipe(near);
+  });
+  const cut = () => sockets.splice(0).forEach((socket) => socket.destroy());
+  t.after(() => relay.close() && cut());
+  await new Promise((resolve) => relay.listen(0, '127.0.0.1', resolve));
+  const page = await open({origin: `http://127.0.0.1:${relay.address().port}`, hash: '#/live?topic=relayed'});
+  // The browser notes each broken connection.
+  page.removeAllListeners('console');
+  const sent = async () => (await change('POST', 'messages', {topic: 'relayed', body: 'x'})).messages[0].id;
+  await page.getByText('listening').waitFor();
+  const earlier = await sent();
+  await page.getByText(earlier).waitFor();
+  isBroken = true;
+  cut();
+  await page.getByText('not connected').waitFor();
+  await page.getByRole('alert').waitFor();
+  const meanwhile = await sent();
+  isBroken = false;
+  await page.getByText(meanwhile).waitFor();
+  assert.deepEqual(await panel(page, 'tail').locator('tbody code').allInnerTexts(), [meanwhile, earlier]);
+  await page.getByRole('alert').waitFor({state: 'detached'});
+  await page.close();
+});
+
+test('a cluster elsewhere has the same pages, but for what its brokers do not tell', async (t) => {
   const outside = spawn(BIN, ['console', '-n', ports.namesrv, '--port', '0'], {stdio: ['ignore', 'pipe', 'inherit']});
+  t.after(() => outside.kill('SIGTERM'));
   const [line] = await new Promise((resolve) => outside.stdout.once('data', (bytes) => resolve(/http:\S+/.exec(bytes))));
   const page = await context.newPage();
   page.on('pageerror', (error) => complaints.push(error.message));
   await page.goto(line);
   await page.getByText('This cluster is asked from outside.').waitFor();
-  assert.deepEqual(await page.locator('nav a').allTextContents(), ['Overview', 'Messages']);
+  assert.deepEqual(await page.locator('nav a').allTextContents(), ['Overview', 'Topics', 'Groups', 'Messages', 'Dead letters']);
   await send('from-outside', 3);
   await row(page, 'topics', 'from-outside').getByText('3', {exact: true}).waitFor();
   await row(page, 'topics', 'from-outside').getByRole('link').click();
   await panel(page, 'messages').locator('tbody tr').nth(2).waitFor();
   await shoot(page, 'outside');
   await page.close();
-  outside.kill('SIGTERM');
 });
 
 test('a page of another origin gets nothing', async () => {
@@ -571,23 +546,11 @@ test('a page of another origin gets nothing', async () => {
   assert.equal(await attempt({}), 'blocked');
   assert.equal(await attempt({mode: 'no-cors'}), 'blocked');
   assert.equal(await attempt({method: 'POST', headers: {'Content-Type': 'application/json'}, body: '{}'}), 'blocked');
+  // Nor does one whose own name has come to mean this machine.
+  assert.equal((await page.goto(`${ports.web.replace('127.0.0.1', 'rebound.example')}/api/v1/topics`)).status(), 421);
   await page.close();
   foreign.closeAllConnections();
   await new Promise((resolve) => foreign.close(resolve));
-});
-
-test('hundreds of topics are there when one comes to them', async () => {
-  const names = Array.from({length: 450}, (_, number) => `many-${String(number).padStart(3, '0')}`);
-  while (names.length > 0) await Promise.all(names.splice(0, 30).map((name) => change('PUT', `topics/${name}`, {queues: 1})));
-  const page = await open({scheme: 'light'});
-  await panel(page, 'topics').getByRole('button', {name: /^Show \d+ more$/}).click();
-  const rows = panel(page, 'topics').locator('tbody tr:not(.room)');
-  await rows.nth(250).waitFor();
-  assert.equal(await row(page, 'topics', 'many-449').count(), 0, 'it is not made before one comes near');
-  await panel(page, 'topics').evaluate((all) => all.scrollIntoView({block: 'end'}));
-  await row(page, 'topics', 'many-449').waitFor();
-  assert.ok(await rows.count() <= 300);
-  await page.close();
 });
 
 test('nothing went wrong in the page, and a stopped server is said to be stopped', async () => {

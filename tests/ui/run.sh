@@ -1,9 +1,11 @@
 #!/bin/bash
 # Tests of the console: types of its modules, and its behaviour in a browser against a real server.
 #   RMQ_LITE_BIN=target/debug/rmq-lite tests/ui/run.sh
-# Needs Node 20 or newer with npm, and Chromium (CHROMIUM=/path/to/it when it has another name).
+# Needs Node 20 or newer with npm, and Chromium (CHROMIUM=/path/to/it when it has another name); for the Java clients Maven and a
+# JDK; for the token `unshare` and `ip`.
 # STRICT=1: a missing tool is a failure; otherwise it is named and its tests are left out.
-# KEEP_SHOTS=DIR keeps the pictures that the browser took.
+# KEEP_SHOTS=DIR keeps a picture of each page. UI_FROM_DISK=1 takes scripts and styles from ui/, so that a change needs no build.
+# With --bench it runs benches/console.mjs instead.
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 failed=
@@ -20,6 +22,7 @@ finish() {
 
 command -v node > /dev/null || { missing node; finish; }
 command -v npm > /dev/null || { missing npm; finish; }
+[ -z "${RMQ_LITE_BIN:-}" ] || RMQ_LITE_BIN=$(readlink -f "$RMQ_LITE_BIN")
 cd "$here" || exit 2
 # The lockfile names no registry: npm asks the one it is configured for.
 if ! cmp -s package-lock.json node_modules/.installed-lock 2> /dev/null; then
@@ -30,7 +33,7 @@ if ! cmp -s package-lock.json node_modules/.installed-lock 2> /dev/null; then
     fi
 fi
 
-npx --no-install tsc -p . && echo "types: ok" || failed="$failed types"
+[ "${1:-}" = --bench ] || { npx --no-install tsc -p . && echo "types: ok" || failed="$failed types"; }
 
 bin=${RMQ_LITE_BIN:-}
 [ -n "$bin" ] || bin=$(ls -t "$here"/../../target/{release,debug}/rmq-lite 2> /dev/null | head -1)
@@ -40,6 +43,17 @@ if [ -z "$bin" ] || [ ! -x "$bin" ]; then
 elif [ -z "$browser" ]; then
     missing chromium
 else
-    RMQ_LITE_BIN=$(readlink -f "$bin") CHROMIUM=$browser node --test --test-reporter=spec page.test.js || failed="$failed page"
+    export RMQ_LITE_BIN=$(readlink -f "$bin") CHROMIUM=$browser
+    [ "${1:-}" != --bench ] || exec node ../../benches/console.mjs
+    part() { # part <name> [what to run it in]...
+        "${@:2}" node --test --test-reporter=spec "$1.test.js" || failed="$failed $1"
+    }
+    # A network with nothing but its loopback device, on which the server takes one address for another machine's.
+    [ "$EUID" = 0 ] && own=-n || own=-rn
+    elsewhere() { unshare $own sh -c 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && exec "$@"' - "$@"; }
+    part page
+    part size
+    if command -v mvn > /dev/null && command -v javac > /dev/null; then part clients; else missing "Maven or a JDK"; fi
+    if elsewhere true 2> /dev/null; then part token elsewhere; else missing "a network namespace (unshare, ip)"; fi
 fi
 finish
