@@ -136,6 +136,11 @@ pub(crate) fn end_wait(
             && !progress.is_skipped(level, step.queue_offset)
     });
     let Some(step) = waiting else { return Ok(None) };
+    if broker.member().is_some() {
+        // What is skipped is not in the log, so the next leader would deliver the message all the same.
+        let remark = "in a Raft group retries and messages with a delay level wait until their time";
+        return Err(Refusal::new(response::NO_PERMISSION, remark));
+    }
     if deliver {
         let entries =
             broker.store.queue_entries(SCHEDULE_TOPIC, step.queue_id, QueueOffset(step.queue_offset), 1);
