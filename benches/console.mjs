@@ -25,7 +25,7 @@ async function during(work) {
   };
   const [first, , last] = [await look(), await work(), await look()];
   const seconds = (last.at - first.at) / 1000;
-  return {percent: (last.ticks - first.ticks) / seconds, rate: Math.round((last.messages - first.messages) / seconds)};
+  return {seconds, percent: (last.ticks - first.ticks) / seconds, rate: Math.round((last.messages - first.messages) / seconds)};
 }
 
 /** Returns the median time to the first contentful paint of a path, with an empty cache. */
@@ -65,17 +65,20 @@ async function cost(page, hash) {
   const copy = (request) => !/\/(doctor|events)|since=/.test(request.url()) && request.url().includes('/api/') && copies.push(repeat(request.url()));
   page.on('request', listen);
   await visit(page, hash);
+  let period;
   const measured = await during(async () => {
+    const began = performance.now();
     page.on('request', copy);
     await page.evaluate(() => document.dispatchEvent(new Event('changed')));
     // The page asks the doctor at every tenth look.
     if (hash === '#/') copies.push(drain(`${ports.web}/api/v1/doctor`));
     await page.waitForRequest(/overview\?since=/);
+    period = (performance.now() - began) / 1000;
     page.off('request', copy).off('request', listen);
     await Promise.all(copies);
   });
   ending.abort();
-  return measured;
+  return {...measured, period};
 }
 
 await begin();
@@ -99,7 +102,11 @@ try {
   await page.close();
   const alone = await during(() => sleep(6000));
   print('2,000 topics and 500 groups under load, no page', `${alone.percent.toFixed(1)} % of a core at ${alone.rate} messages/s`, '–');
-  for (const [name, {percent, rate}] of costs) print(`more for the page ${name}`, `${((percent - alone.percent) / COPIES).toFixed(1)} % at ${rate}/s`, '≤ 2 %');
+  for (const [name, {percent, seconds, period, rate}] of costs) {
+    // The copies may have taken longer than the page's period, to which they belong.
+    const more = (percent - alone.percent) * seconds / period / COPIES;
+    print(`more for the page ${name}`, `${more.toFixed(1)} % at ${rate}/s`, '≤ 2 %');
+  }
 } finally {
   producer?.kill();
   await end();

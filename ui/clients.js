@@ -76,7 +76,7 @@ function Frames({now}) {
         <th scope="col" class="wide">${say`Client`}</th></tr></thead>
       <tbody>${shown.map((frame, at) => html`<tr key=${shown.length - at}><td class="when">${clock(frame.at_ms, now)}</td>
         <td>${frame.request}<span class="under"><code>${header(frame)}</code></span></td>
-        <td title=${frame.answer?.remark}>${frame.answer && html`${frame.answer.code}<span class="under">${say`${frame.answer.took_ms.toFixed(1)} ms`}</span>`}</td>
-        <td class="wide">${frame.client}</td></tr>`)}</tbody></table>
+        <td class="when" title=${frame.answer?.remark}>${frame.answer && html`${frame.answer.code}<span class="under">${say`${frame.answer.took_ms.toFixed(1)} ms`}</span>`}</td>
+        <td class="when wide">${frame.client}</td></tr>`)}</tbody></table>
       <button type="button" class="more" onClick=${() => save('requests.jsonl', shown.toReversed())}>${say`Save these ${count(shown.length)}`}</button>`}<//>`;
 }

@@ -261,6 +261,7 @@ test('every page is fit for everybody, in both languages and both lights, on a d
       if (name === 'live' || name === 'clients') {
         const isListed = () => shown.locator('.listed').waitFor({timeout: 1000}).then(() => true, () => false);
         await until('a send is listed', () => java('send invoices x').then(isListed));
+        await shown.locator('[aria-pressed]').click();
       }
       faults.push(...await inspect(shown, `${look.scheme}-${look.width}-${name}`));
       if (name === 'topic' || name === 'group') {

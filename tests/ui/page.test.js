@@ -456,9 +456,10 @@ test('a long list goes on as one scrolls, and is exported or sent again to its e
   await press(page, 'Close');
   await press(page, 'Send again');
   await press(page, 'Send to counter only');
-  await page.getByText('0 open of 1,100').waitFor();
+  await page.getByText('0 open of 1,100', {exact: true}).waitFor();
   assert.equal((await told('topics/%25RETRY%25counter')).messages, 2200);
-  await visit(page, '#/topics/invoices');
+  await send('long', 300);
+  await visit(page, '#/topics/long');
   await press(page, 'Look further back');
   await page.waitForFunction(() => {
     scrollTo(0, 1e9);
