@@ -26,10 +26,11 @@ mod console;
 pub mod demo;
 mod dlq;
 mod doctor;
+mod examples;
 mod group;
 mod instance;
 mod message;
-mod mqadmin;
+pub mod mqadmin;
 mod mqproxy;
 mod offset;
 pub mod raft;
@@ -42,6 +43,7 @@ mod server_file;
 mod shell;
 mod start;
 pub mod store;
+mod terminal;
 mod topic;
 
 use args::{
@@ -142,6 +144,7 @@ pub enum Command {
 /// Describes the whole command line. What stands below a command has those of its examples that are about it.
 pub fn command() -> clap::Command {
     Cli::command().mut_subcommands(|noun| {
+        let noun = examples::added(noun);
         let examples = noun.get_after_help().map(ToString::to_string).unwrap_or_default();
         let name = noun.get_name().to_owned();
         noun.mut_subcommands(|verb| {
@@ -216,6 +219,7 @@ impl Invocation {
 
 /// Runs the program with the process's own arguments.
 pub fn main() -> ExitCode {
+    shell::complete_if_asked();
     let invocation = match Invocation::parse_from(std::env::args_os()) {
         Ok(invocation) => invocation,
         Err(message) => {
@@ -347,7 +351,11 @@ where
 /// Runs a short command that only asks a running server.
 fn client_runtime(body: impl Future<Output = anyhow::Result<ExitCode>>) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let result = runtime.map_err(anyhow::Error::from).and_then(|runtime| runtime.block_on(body));
+    exit_code(runtime.map_err(anyhow::Error::from).and_then(|runtime| runtime.block_on(body)))
+}
+
+/// Turns an error into one line and exit code 1.
+fn exit_code(result: anyhow::Result<ExitCode>) -> ExitCode {
     result.unwrap_or_else(|cause| {
         if cause.is::<OutputClosed>() {
             return ExitCode::SUCCESS;

@@ -13,5 +13,12 @@ pub(crate) mod repair;
 pub(crate) mod seed;
 pub(crate) mod sizes;
 
+/// Is told very often what is being done, how many bytes of that are done, and about how many there are.
+pub(crate) type Listener<'a> = &'a dyn Fn(&'static str, u64, u64);
+
+/// For whoever shows no progress.
+#[cfg(test)]
+pub(crate) const UNWATCHED: Listener<'static> = &|_, _, _| {};
+
 #[cfg(test)]
 pub(crate) mod tests;

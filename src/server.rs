@@ -198,13 +198,13 @@ impl Drop for Temporary {
 /// What a start is doing at the moment.
 struct StartProgress {
     text: ArcSwap<String>,
-    listener: Box<dyn Fn(&str) + Send + Sync>,
+    listener: Box<dyn Fn(&store::RecoveryLine) + Send + Sync>,
 }
 
 impl StartProgress {
-    fn tell(&self, text: &str) {
-        self.text.store(Arc::new(text.to_owned()));
-        (self.listener)(text);
+    fn tell(&self, line: &store::RecoveryLine) {
+        self.text.store(Arc::new(line.to_string()));
+        (self.listener)(line);
     }
 }
 
@@ -219,7 +219,7 @@ impl Server {
     /// second, from a thread that may block. `/readyz` says the same until then.
     pub async fn start_telling(
         settings: Settings,
-        listener: impl Fn(&str) + Send + Sync + 'static,
+        listener: impl Fn(&store::RecoveryLine) + Send + Sync + 'static,
     ) -> Result<Self, StartError> {
         let progress = Arc::new(StartProgress { text: ArcSwap::default(), listener: Box::new(listener) });
         let clock = Clock::new();

@@ -67,7 +67,7 @@ pub(crate) use disk::{file_name, list_offsets};
 pub use dispatch::SCHEDULE_TOPIC;
 pub use error::{Error, PutError};
 pub use options::{FlushDiskType, StoreOptions};
-pub use progress::RecoveryListener;
+pub use progress::{RecoveryLine, RecoveryListener};
 pub use put::QueueSlot;
 pub use quorum::{Deletion, FindBounds, LogBounds};
 pub use read::RecordFilter;

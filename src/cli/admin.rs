@@ -10,18 +10,19 @@ use std::process::ExitCode;
 use anyhow::bail;
 use axum::http::Method;
 use clap::Args;
+use console::{Alignment, measure_text_width, pad_str};
 use serde_json::Value;
 
 use super::args::NameServerOf;
 use super::console::Resources;
 use super::read::preview;
-use super::{instance, print_line};
+use super::{instance, print_line, terminal};
 
 /// Which cluster is meant, and how it is told.
 #[derive(Clone, Debug, Args)]
 pub struct AdminArgs {
-    /// NameServers, `host:port` separated by `;` [default: that of the server that runs here, else 127.0.0.1:9876]
-    #[arg(long, short = 'n', value_name = "LIST", env = "NAMESRV_ADDR", global = true)]
+    /// NameServers, `host:port` separated by `;` [default: $NAMESRV_ADDR, else the server that runs here, else 127.0.0.1:9876]
+    #[arg(long, short = 'n', value_name = "LIST", global = true)]
     pub namesrv: Option<String>,
     /// Which server's, instead.
     #[command(flatten)]
@@ -102,7 +103,8 @@ pub(super) fn rows(value: &Value) -> &[Value] {
     value.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
-/// Aligns a member of each row below each heading. Columns without any value are left out; without rows it says `none`.
+/// Aligns a member of each row below each heading. Columns without any value are left out; without rows it says `none`. If the
+/// terminal is too narrow for that, each row becomes a paragraph.
 pub(super) fn table(rows: &[Value], columns: &[(&str, &str)], none: &str) -> String {
     if rows.is_empty() {
         return format!("{none}\n");
@@ -114,13 +116,19 @@ pub(super) fn table(rows: &[Value], columns: &[(&str, &str)], none: &str) -> Str
         }
         let cells = rows.iter().map(|row| cell(member, &row[*member]));
         let cells: Vec<String> = std::iter::once((*heading).to_owned()).chain(cells).collect();
-        let width = cells.iter().map(|cell| cell.chars().count()).max().unwrap_or(0);
+        let width = cells.iter().map(|cell| measure_text_width(cell)).max().unwrap_or(0);
         let is_number = |row: &Value| row[*member].is_number() || row[*member].is_null();
         let to_the_right = !member.ends_with("_ms") && rows.iter().all(is_number);
         for (line, cell) in lines.iter_mut().zip(cells) {
-            let cell = if to_the_right { format!("{cell:>width$}") } else { format!("{cell:<width$}") };
+            let cell =
+                pad_str(&cell, width, if to_the_right { Alignment::Right } else { Alignment::Left }, None);
             *line = format!("{line}{cell}  ");
         }
+    }
+    if terminal::columns().is_some_and(|width| {
+        columns.len() > 2 && lines.iter().any(|line| measure_text_width(line.trim_end()) > width)
+    }) {
+        return rows.iter().map(|row| facts(row, columns)).collect::<Vec<_>>().join("\n");
     }
     lines.iter().flat_map(|line| [line.trim_end(), "\n"]).collect()
 }
@@ -169,6 +177,8 @@ mod tests {
         assert_eq!(table(&rows, &columns, ""), "group  lag  open\na        7  yes\nlong     -  no\n");
         assert_eq!(table(&[], &columns, "no group"), "no group\n");
         assert_eq!(facts(&rows[0], &columns), "group   a\nlag     7\nopen    yes\n");
+        let wide = [json!({"name": "订单", "lag": 1})];
+        assert_eq!(table(&wide, &columns, ""), "group  lag\n订单     1\n");
         assert_eq!(in_url("%RETRY%a/b c"), "%25RETRY%25a%2Fb%20c");
     }
 }

@@ -242,7 +242,7 @@ impl NamesrvArgs {
     about = "Start a broker alone, for joining a cluster",
     after_help = "Examples:
   rmq-lite broker -c conf/2m-2s-sync/broker-a.properties
-  rmq-lite broker -n ns1:9876;ns2:9876 --set brokerName=broker-c --set brokerIP1=192.168.0.7"
+  rmq-lite broker -n 'ns1:9876;ns2:9876' --set brokerName=broker-c --set brokerIP1=192.168.0.7"
 )]
 pub struct BrokerArgs {
     /// RocketMQ properties file, such as a broker.conf [default: none, and Apache's defaults]
@@ -455,7 +455,7 @@ pub enum ClockCommand {
 /// Flags of `replication`.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Examples, with a server that runs as start --slave:
-  rmq-lite replication               how far the slaves are
+  rmq-lite replication status        how far the slaves are
   rmq-lite replication pause         slaves get nothing more; sends under SYNC_MASTER time out
   rmq-lite replication lag 500       slaves get everything half a second later
   rmq-lite replication resume
@@ -518,10 +518,10 @@ pub(super) fn web_changes(token: Option<String>, is_read_only: bool) -> WebChang
   rmq-lite dlq resend orders-group                   every open letter, to the topic it came from
   rmq-lite dlq resend orders-group --offset 3 --to orders-by-hand
   rmq-lite dlq export orders-group --output letters.jsonl
-  rmq-lite dlq purge orders-group --delete           of an Apache cluster: -n ns1:9876")]
+  rmq-lite dlq purge orders-group --delete --yes     of an Apache cluster: -n ns1:9876")]
 pub struct DlqArgs {
-    /// NameServers, `host:port` separated by `;` [default: that of the server that runs here, else 127.0.0.1:9876]
-    #[arg(long, short = 'n', value_name = "LIST", env = "NAMESRV_ADDR", global = true)]
+    /// NameServers, `host:port` separated by `;` [default: $NAMESRV_ADDR, else the server that runs here, else 127.0.0.1:9876]
+    #[arg(long, short = 'n', value_name = "LIST", global = true)]
     pub namesrv: Option<String>,
     /// Which server's, instead.
     #[command(flatten)]
@@ -610,6 +610,9 @@ pub struct PurgeArgs {
     /// Delete the topic with all its letters, open or not; it is created again when needed
     #[arg(long)]
     pub delete: bool,
+    /// Do not ask before deleting
+    #[arg(long)]
+    pub yes: bool,
     /// Print one JSON object
     #[arg(long)]
     pub json: bool,

@@ -49,7 +49,7 @@ pub enum ClusterCommand {
     args_conflicts_with_subcommands = true,
     after_help = "Examples:
   rmq-lite broker -c conf/2m-2s-sync/broker-a.properties
-  rmq-lite broker -n ns1:9876;ns2:9876 --set brokerName=broker-c --set brokerIP1=192.168.0.7
+  rmq-lite broker -n 'ns1:9876;ns2:9876' --set brokerName=broker-c --set brokerIP1=192.168.0.7
   rmq-lite broker list                               of those that run
   rmq-lite broker show broker-a
   rmq-lite broker show broker-a --config

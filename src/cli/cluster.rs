@@ -15,10 +15,11 @@ use serde::de::DeserializeOwned;
 use crate::broker::name::TOOLS_CONSUMER_GROUP;
 use crate::broker::topic::perm;
 use crate::clock::Clock;
+use crate::config::keys::did_you_mean;
 use crate::lifecycle::Lifecycle;
 use crate::remoting::Refusal;
 use crate::remoting::client::Client;
-use crate::wire::body::group::SubscriptionGroupConfig;
+use crate::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupWrapper};
 use crate::wire::body::route::{ClusterInfo, QueueData, TopicRouteData};
 use crate::wire::body::topic::TopicList;
 use crate::wire::code::{request, response};
@@ -27,10 +28,12 @@ use crate::wire::fastjson;
 use crate::wire::fields::{Header, NoHeader};
 use crate::wire::header::offset::{
     GetMaxOffsetRequestHeader, GetMaxOffsetResponseHeader, GetMinOffsetRequestHeader,
-    QueryConsumerOffsetRequestHeader, QueryConsumerOffsetResponseHeader, UpdateConsumerOffsetRequestHeader,
+    QueryConsumerOffsetRequestHeader, QueryConsumerOffsetResponseHeader, SearchOffsetRequestHeader,
+    UpdateConsumerOffsetRequestHeader,
 };
 use crate::wire::header::pull::{PullMessageRequestHeader, PullMessageResponseHeader};
-use crate::wire::header::route::GetRouteInfoRequestHeader;
+use crate::wire::header::route::{DeleteTopicFromNamesrvRequestHeader, GetRouteInfoRequestHeader};
+use crate::wire::header::topic::DeleteTopicRequestHeader;
 
 /// Limit of one call.
 const CALL_LIMIT: Duration = Duration::from_secs(10);
@@ -41,13 +44,13 @@ const FLAG_SUBSCRIPTION: i32 = 4;
 
 /// The servers behind one NameServer.
 pub(super) struct Cluster {
-    name_servers: Vec<String>,
+    pub(super) name_servers: Vec<String>,
     clients: Mutex<BTreeMap<String, Arc<Client>>>,
     clock: Clock,
     life: Lifecycle,
 }
 
-/// One queue of a topic, and the master that has it.
+/// One queue of a topic, and the broker that serves it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Queue {
     pub(super) topic: String,
@@ -113,7 +116,7 @@ impl Cluster {
     }
 
     /// Asks the first NameServer that answers.
-    async fn ask_name_server(&self, code: i32, header: &impl Header) -> anyhow::Result<Command> {
+    pub(super) async fn ask_name_server(&self, code: i32, header: &impl Header) -> anyhow::Result<Command> {
         let mut last = anyhow::anyhow!("no NameServer is named");
         for address in self.name_servers.clone() {
             match self.call(&address, Request::new(code, header)).await {
@@ -153,6 +156,16 @@ impl Cluster {
         Ok(brokers.filter_map(|mut broker| broker.broker_addrs.remove(&0)).collect())
     }
 
+    /// Returns the consumer groups of each master, or of a slave in its place, with its address.
+    pub(super) async fn groups(&self) -> anyhow::Result<Vec<(String, SubscriptionGroupWrapper)>> {
+        let (mut groups, brokers) = (Vec::new(), self.brokers().await?.broker_addr_table.into_values());
+        for address in brokers.filter_map(|broker| broker.broker_addrs.into_values().next()) {
+            let known = self.read(&address, request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &NoHeader).await?;
+            groups.push((address, known));
+        }
+        Ok(groups)
+    }
+
     /// Returns the names of all topics.
     pub(super) async fn topics(&self) -> anyhow::Result<Vec<String>> {
         let answer = self.ask_name_server(request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER, &NoHeader).await?;
@@ -164,18 +177,71 @@ impl Cluster {
         Ok(list.topic_list.into_iter().collect())
     }
 
-    /// Returns a topic's queues on every master; none when the topic is unknown.
+    /// Does the same if the named topics are among them; the error has a near name.
+    pub(super) async fn topics_with(&self, named: &[impl AsRef<str>]) -> anyhow::Result<Vec<String>> {
+        let known = self.topics().await?;
+        if let Some(unknown) =
+            named.iter().map(AsRef::as_ref).find(|topic| known.iter().all(|known| known != topic))
+        {
+            bail!("there is no topic {unknown}{}", did_you_mean(unknown, known.iter().map(String::as_str)));
+        }
+        Ok(known)
+    }
+
+    /// Fails if one of these brokers is a slave, which would refuse a change or have it overwritten by its master.
+    pub(super) async fn ensure_masters(&self, addresses: &[String]) -> anyhow::Result<()> {
+        for (name, broker) in self.brokers().await?.broker_addr_table {
+            if broker.broker_addrs.iter().any(|(id, address)| *id != 0 && addresses.contains(address)) {
+                bail!(
+                    "the master of {name} is not running, and its slave can only be read; start the master first"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the addresses of all masters, for making something new; fails if there is none.
+    pub(super) async fn running_masters(&self) -> anyhow::Result<Vec<String>> {
+        let masters = self.all_masters().await?;
+        anyhow::ensure!(!masters.is_empty(), "no master is running; start the master first");
+        Ok(masters)
+    }
+
+    /// Deletes a topic at these masters, and its route: in one cluster, or in all.
+    pub(super) async fn delete_topic(
+        &self,
+        topic: &str,
+        masters: &[String],
+        cluster: Option<&str>,
+    ) -> anyhow::Result<()> {
+        self.ensure_masters(masters).await?;
+        for address in masters {
+            let header = DeleteTopicRequestHeader { topic: topic.into() };
+            self.ask(address, Request::new(request::DELETE_TOPIC_IN_BROKER, &header)).await?;
+        }
+        let header = DeleteTopicFromNamesrvRequestHeader {
+            topic: topic.into(),
+            cluster_name: cluster.map(Into::into),
+        };
+        self.tell_name_servers(request::DELETE_TOPIC_IN_NAMESRV, &header).await
+    }
+
+    /// Returns a topic's queues on every master, or on a slave while its master is away; none when the topic is unknown.
     pub(super) async fn queues(&self, topic: &str) -> anyhow::Result<Vec<Queue>> {
-        self.queues_of(topic, |data| data.read_queue_nums).await
+        self.queues_of(topic, |data, _| data.read_queue_nums).await
     }
 
     /// Returns those of a topic's queues that take messages; none when the topic is unknown.
     pub(super) async fn queues_to_write(&self, topic: &str) -> anyhow::Result<Vec<Queue>> {
-        self.queues_of(topic, |data| if data.perm & perm::WRITE == 0 { 0 } else { data.write_queue_nums })
-            .await
+        self.queues_of(
+            topic,
+            |data, id| if id != 0 || data.perm & perm::WRITE == 0 { 0 } else { data.write_queue_nums },
+        )
+        .await
     }
 
-    async fn queues_of(&self, topic: &str, count: fn(&QueueData) -> i32) -> anyhow::Result<Vec<Queue>> {
+    /// Returns a topic's route; `None` when the topic is unknown.
+    pub(super) async fn route(&self, topic: &str) -> anyhow::Result<Option<TopicRouteData>> {
         let header = GetRouteInfoRequestHeader {
             topic: topic.into(),
             accept_standard_json_only: Some(true),
@@ -185,16 +251,22 @@ impl Cluster {
         let answer = self.ask_name_server(request::GET_ROUTEINFO_BY_TOPIC, &header).await?;
         match answer.code {
             response::SUCCESS => {}
-            response::TOPIC_NOT_EXIST => return Ok(Vec::new()),
+            response::TOPIC_NOT_EXIST => return Ok(None),
             code => bail!("the NameServer answers {code}: {}", answer.remark.as_deref().unwrap_or_default()),
         }
-        let route: TopicRouteData =
-            fastjson::from_slice(&answer.body).context("the NameServer's route cannot be read")?;
+        fastjson::from_slice(&answer.body).map(Some).context("the NameServer's route cannot be read")
+    }
+
+    /// Returns of each broker as many queues as `count` says, given the id of its member that is asked.
+    async fn queues_of(&self, topic: &str, count: fn(&QueueData, i64) -> i32) -> anyhow::Result<Vec<Queue>> {
+        let route = self.route(topic).await?.unwrap_or_default();
         let mut queues = Vec::new();
         for data in &route.queue_datas {
             let broker = route.broker_datas.iter().find(|broker| broker.broker_name == data.broker_name);
-            let Some(address) = broker.and_then(|broker| broker.broker_addrs.get(&0)) else { continue };
-            queues.extend((0..count(data).max(0)).map(|queue_id| Queue {
+            let Some((id, address)) = broker.and_then(|broker| broker.broker_addrs.first_key_value()) else {
+                continue;
+            };
+            queues.extend((0..count(data, *id).max(0)).map(|queue_id| Queue {
                 topic: topic.to_owned(),
                 broker_name: data.broker_name.clone(),
                 address: address.clone(),
@@ -215,6 +287,15 @@ impl Cluster {
         let min = self.ask(&queue.address, Request::new(request::GET_MIN_OFFSET, &min)).await?;
         let max = self.ask(&queue.address, Request::new(request::GET_MAX_OFFSET, &max)).await?;
         Ok((offset_of(&min)?, offset_of(&max)?))
+    }
+
+    /// Returns the first message of a queue that was stored at a time or later.
+    pub(super) async fn offset_at(&self, queue: &Queue, timestamp: i64) -> anyhow::Result<i64> {
+        let (topic, queue_id) = (queue.topic.as_str().into(), queue.queue_id);
+        let header = SearchOffsetRequestHeader { topic, queue_id, timestamp, boundary_type: None };
+        offset_of(
+            &self.ask(&queue.address, Request::new(request::SEARCH_OFFSET_BY_TIMESTAMP, &header)).await?,
+        )
     }
 
     /// Returns the committed offset of the tools' group in a queue; `None` when there is none.

@@ -12,16 +12,16 @@ use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use serde::Serialize;
 
+use super::admin::confirm;
 use super::args::{DlqArgs, DlqCommand, LettersArgs, PurgeArgs, ResendArgs};
 use super::cluster::{Cluster, Queue};
 use super::instance;
 use crate::broker::name::DLQ_PREFIX;
 use crate::broker::retry::dead_letter::properties_of_resent;
+use crate::config::keys::did_you_mean;
 use crate::wire::code::request;
 use crate::wire::command::Request;
-use crate::wire::header::route::DeleteTopicFromNamesrvRequestHeader;
 use crate::wire::header::send::SendMessageRequestHeader;
-use crate::wire::header::topic::DeleteTopicRequestHeader;
 use crate::wire::message::{self, MessageRecord, property_name, sys_flag, upper_hex};
 
 /// Largest body that is shown or exported, after decompression.
@@ -90,8 +90,10 @@ async fn parts(cluster: &Cluster, group: &str, broker: Option<&str>) -> anyhow::
     let group = group.strip_prefix(DLQ_PREFIX).unwrap_or(group);
     let topic = format!("{DLQ_PREFIX}{group}");
     // The route is requested only when the topic is known, because the request itself may create a topic.
-    if !cluster.topics().await?.contains(&topic) {
-        bail!("group {group} has no dead letters: nobody knows a topic {topic}");
+    let known = cluster.topics().await?;
+    if !known.contains(&topic) {
+        let near = did_you_mean(group, known.iter().filter_map(|topic| topic.strip_prefix(DLQ_PREFIX)));
+        bail!("group {group} has no dead letters: nobody knows a topic {topic}{near}");
     }
     parts_of(cluster, &topic, broker).await
 }
@@ -109,7 +111,7 @@ async fn parts_of(cluster: &Cluster, topic: &str, broker: Option<&str>) -> anyho
     }
     if parts.is_empty() {
         let called = broker.map_or(String::new(), |broker| format!(" called {broker}"));
-        bail!("no master{called} that has {topic} is registered");
+        bail!("no broker{called} that has {topic} is registered");
     }
     Ok(parts)
 }
@@ -440,12 +442,8 @@ async fn purge(cluster: &Cluster, wish: &PurgeArgs) -> anyhow::Result<()> {
         let topic = parts[0].queue.topic.clone();
         let mut addresses: Vec<_> = parts.iter().map(|part| part.queue.address.clone()).collect();
         addresses.dedup();
-        for address in addresses {
-            let header = DeleteTopicRequestHeader { topic: topic.as_str().into() };
-            cluster.ask(&address, Request::new(request::DELETE_TOPIC_IN_BROKER, &header)).await?;
-        }
-        let header = DeleteTopicFromNamesrvRequestHeader { topic: topic.as_str().into(), cluster_name: None };
-        cluster.tell_name_servers(request::DELETE_TOPIC_IN_NAMESRV, &header).await?;
+        confirm(wish.yes, &format!("{count} dead letters of {} are deleted for good", wish.group))?;
+        cluster.delete_topic(&topic, &addresses, None).await?;
     } else {
         for part in &parts {
             cluster.set_mark(&part.queue, part.max).await?;

@@ -10,9 +10,7 @@ use serde_json::Value;
 
 use super::admin::{Admin, AdminArgs, confirm, facts, in_url, rows, table};
 use super::cluster::Cluster;
-use crate::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupWrapper};
-use crate::wire::code::request;
-use crate::wire::fields::NoHeader;
+use crate::wire::body::group::SubscriptionGroupConfig;
 
 /// Flags of `group`.
 #[derive(Clone, Debug, Args)]
@@ -110,7 +108,7 @@ pub(super) async fn group(args: GroupArgs) -> anyhow::Result<ExitCode> {
             if !configs(cluster, &group).await?.is_empty() {
                 bail!("there is a group {group} already; rmq-lite group set changes it");
             }
-            for master in cluster.all_masters().await? {
+            for master in cluster.running_masters().await? {
                 cluster.put_group(&master, &wish.applied_to(SubscriptionGroupConfig::new(&group))).await?;
             }
             show(&admin, &group).await
@@ -119,7 +117,11 @@ pub(super) async fn group(args: GroupArgs) -> anyhow::Result<ExitCode> {
             // Tells when there is none.
             admin.get(&path(&group)).await?;
             let cluster = admin.resources.cluster();
-            for (master, known) in configs(cluster, &group).await? {
+            let configs = configs(cluster, &group).await?;
+            cluster
+                .ensure_masters(&configs.iter().map(|(address, _)| address.clone()).collect::<Vec<_>>())
+                .await?;
+            for (master, known) in configs {
                 cluster.put_group(&master, &wish.applied_to(known)).await?;
             }
             show(&admin, &group).await
@@ -151,12 +153,10 @@ impl GroupWish {
     }
 }
 
-/// Returns how a group is configured, by the address of each master that has it.
+/// Returns how a group is configured, by the address of each master that has it, or of a slave in its place.
 async fn configs(cluster: &Cluster, group: &str) -> anyhow::Result<Vec<(String, SubscriptionGroupConfig)>> {
     let mut configs = Vec::new();
-    for master in cluster.all_masters().await? {
-        let mut known: SubscriptionGroupWrapper =
-            cluster.read(&master, request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &NoHeader).await?;
+    for (master, mut known) in cluster.groups().await? {
         configs.extend(known.subscription_group_table.remove(group).map(|config| (master, config)));
     }
     Ok(configs)

@@ -200,16 +200,21 @@ fn endpoint(
     Ok(of(find(&instance.dir()?)?.endpoints))
 }
 
-/// Returns the NameServers to use: that of the `server` that is selected, else those `named`, else that of the server
-/// that runs in this user's data directory, else Apache's default on this machine.
+/// Returns the NameServers to use: that of the `server` that is selected or those `named`, else those of the environment,
+/// else that of the server that runs in this user's data directory, else Apache's default on this machine.
 pub(super) fn name_servers(named: Option<String>, server: &NameServerOf) -> anyhow::Result<String> {
     let NameServerOf { name, data_dir } = server;
     if name.is_some() || data_dir.is_some() {
+        let flag = if name.is_some() { "--name" } else { "--data-dir" };
+        anyhow::ensure!(
+            named.is_none(),
+            "-n and {flag} both say which server is meant; leave one of them out"
+        );
         let server = find(&config::data_dir(name.as_deref(), data_dir.as_deref())?)?;
         return server.endpoints.namesrv.context("that server runs without a NameServer");
     }
     let told = |name| std::env::var(name).ok();
-    if let Some(named) = named.filter(|named| !named.is_empty()) {
+    if let Some(named) = named.or_else(|| told("NAMESRV_ADDR")).filter(|named| !named.is_empty()) {
         return Ok(named);
     }
     let (name, data_dir) = (told("RMQ_LITE_NAME"), told("RMQ_LITE_DATA_DIR").map(Into::into));

@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Map, Value, json};
 
 use super::admin::{Admin, AdminArgs, confirm, in_url, rows, table};
+use super::args::NameServerOf;
 use super::instance;
 use crate::clock::{Clock, parse_span};
 use crate::server::http;
@@ -103,29 +104,47 @@ pub(super) async fn offset(args: OffsetArgs) -> anyhow::Result<ExitCode> {
             admin.tell(&queues, |queues| table(rows(queues), &columns, &none)).await
         }
         OffsetCommand::Reset(wish) => {
-            // The clock of rmq-lite can be another one than this machine's.
-            let clock = match instance::web_behind(&admin.name_servers, &args.admin.server) {
-                Some(web) => http::ask(&web, "/api/v1/clock", None).await.unwrap_or_default(),
-                None => Value::Null,
-            };
-            let now_ms = clock["now_ms"].as_i64().unwrap_or_else(|| Clock::new().now_ms());
-            reset(&admin, &wish, now_ms).await
+            let to = Place::of("--to", &wish.to, &admin.name_servers, &args.admin.server).await?;
+            reset(&admin, &wish, to).await
         }
     }
 }
 
-/// Says where to, as the console's page does.
-fn place(to: &str, now_ms: i64) -> anyhow::Result<String> {
-    if to == "begin" || to == "end" || to.parse::<jiff::Timestamp>().is_ok() {
-        return Ok(to.to_owned());
+/// A place in a queue.
+#[derive(Clone, Copy)]
+pub(super) enum Place {
+    Begin,
+    End,
+    /// The first message that was stored then or later.
+    Time(jiff::Timestamp),
+    Offset(i64),
+}
+
+impl Place {
+    /// Reads the value of a flag; a span such as `2h` counts back from the time of the server that is meant.
+    pub(super) async fn of(
+        flag: &str,
+        text: &str,
+        name_servers: &str,
+        server: &NameServerOf,
+    ) -> anyhow::Result<Self> {
+        match (text, text.parse(), text.parse()) {
+            ("begin", ..) => return Ok(Self::Begin),
+            ("end", ..) => return Ok(Self::End),
+            (_, Ok(offset), _) => return Ok(Self::Offset(offset)),
+            (.., Ok(at)) => return Ok(Self::Time(at)),
+            _ => {}
+        }
+        let allowed = "say begin, end, a time such as 2027-01-01T08:00:00Z or 2h, or an offset";
+        let span = parse_span(text).ok().with_context(|| format!("{flag} {text} is no place: {allowed}"))?;
+        // The clock of rmq-lite can be another one than this machine's.
+        let clock = match instance::web_behind(name_servers, server) {
+            Some(web) => http::ask(&web, "/api/v1/clock", None).await.unwrap_or_default(),
+            None => Value::Null,
+        };
+        let now_ms = clock["now_ms"].as_i64().unwrap_or_else(|| Clock::new().now_ms());
+        Ok(Self::Time(jiff::Timestamp::from_millisecond(now_ms - span.as_millis() as i64)?))
     }
-    let span = parse_span(to).ok().with_context(|| {
-        format!(
-            "--to {to} is no place: say begin, end, a time such as 2027-01-01T08:00:00Z or 2h, or an offset"
-        )
-    })?;
-    let at_ms = now_ms - span.as_millis() as i64;
-    Ok(jiff::Timestamp::from_millisecond(at_ms)?.to_string())
 }
 
 /// Names a queue as a request does.
@@ -136,11 +155,15 @@ fn name(queue: &Value) -> String {
         .map_or_else(|| queue_id.to_string(), |broker| format!("{broker}:{queue_id}"))
 }
 
-async fn reset(admin: &Admin, wish: &ResetArgs, now_ms: i64) -> anyhow::Result<ExitCode> {
+async fn reset(admin: &Admin, wish: &ResetArgs, to: Place) -> anyhow::Result<ExitCode> {
     let (group, topic) = (&wish.group, &wish.topic);
     let path = format!("/groups/{}/offsets", in_url(group));
-    let offset: Option<i64> = wish.to.parse().ok();
-    let to = if offset.is_some() { "end".to_owned() } else { place(&wish.to, now_ms)? };
+    let (to, offset) = match to {
+        Place::Begin => ("begin".to_owned(), None),
+        Place::End => ("end".to_owned(), None),
+        Place::Time(at) => (at.to_string(), None),
+        Place::Offset(offset) => ("end".to_owned(), Some(offset)),
+    };
     let asked = json!({"topic": topic, "to": to, "dry_run": true});
     let mut preview = admin.resources.ask(Method::POST, &path, &asked).await?;
     if let Some((queues, wanted)) = preview["queues"].as_array_mut().zip(wish.queue.as_ref()) {

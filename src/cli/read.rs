@@ -4,20 +4,20 @@
 //! the group had it, so a group whose consumers run gets some of it twice.
 
 use std::collections::BTreeSet;
-use std::io::IsTerminal as _;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 use bytes::Bytes;
 use clap::Args;
 
 use super::args::NameServerOf;
 use super::cluster::{Cluster, Queue};
-use super::{instance, print_line};
+use super::offset::Place;
+use super::{instance, print_line, terminal};
 use crate::broker::filter::Filter;
 use crate::broker::message::search::{BODY_BYTES_MAX, FoundMessage, Wanted};
-use crate::broker::name::{DLQ_PREFIX, RETRY_PREFIX, TOOLS_CONSUMER_GROUP, is_system_topic, retry_topic};
+use crate::broker::name::{TOOLS_CONSUMER_GROUP, is_system_topic, retry_topic};
 use crate::clock::{Clock, parse_span};
 use crate::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupWrapper};
 use crate::wire::code::request;
@@ -53,8 +53,8 @@ pub struct Selection {
     /// Print a JSON object for each message
     #[arg(long)]
     pub json: bool,
-    /// NameServers, `host:port` separated by `;` [default: that of the server that runs here, else 127.0.0.1:9876]
-    #[arg(long, short = 'n', value_name = "LIST", env = "NAMESRV_ADDR")]
+    /// NameServers, `host:port` separated by `;` [default: $NAMESRV_ADDR, else the server that runs here, else 127.0.0.1:9876]
+    #[arg(long, short = 'n', value_name = "LIST")]
     pub namesrv: Option<String>,
     /// Which server's, instead.
     #[command(flatten)]
@@ -68,7 +68,7 @@ pub struct Selection {
   rmq-lite tail orders --last 100 --tag new
   rmq-lite tail orders -f --json | jq .body")]
 pub struct TailArgs {
-    /// The topics [default: all but retries, dead letters and those of the broker]
+    /// The topics [default: all but those of the broker, so retries and dead letters too]
     pub topics: Vec<String>,
     /// Go on with what comes, until Ctrl-C
     #[arg(long, short)]
@@ -85,6 +85,7 @@ pub struct TailArgs {
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Examples:
   rmq-lite consume orders --group billing --count 3
+  rmq-lite consume orders --group billing --from 2h  the last two hours again
   rmq-lite consume orders --group billing --peek     and leave them to others
   rmq-lite consume orders --group billing --nack     as a consumer that fails: they come again later")]
 pub struct ConsumeArgs {
@@ -99,6 +100,12 @@ pub struct ConsumeArgs {
     /// Wait so long for --count messages; then the exit code is 1
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_span)]
     pub timeout: Duration,
+    /// Begin elsewhere than the group is: `begin`, `end`, a time such as 2027-01-01T08:00:00Z or 2h (ago), or an offset in each queue
+    #[arg(long, value_name = "PLACE")]
+    pub from: Option<String>,
+    /// Commit each message that is printed; the default
+    #[arg(long, conflicts_with_all = ["peek", "nack"])]
+    pub ack: bool,
     /// Leave the messages to others
     #[arg(long, conflicts_with = "nack")]
     pub peek: bool,
@@ -152,16 +159,19 @@ impl Selection {
             json: self.json_body.clone(),
             ..Wanted::default()
         };
-        let in_colour = std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();
+        let in_colour = terminal::has_colour(&std::io::stdout());
         let filters = Filters { wanted, sql: sql.context("--sql")? };
         Ok(Printer { filters, json: self.json, in_colour })
     }
 }
 
 impl Printer {
-    fn print(&self, message: &FoundMessage) -> anyhow::Result<()> {
+    /// Prints a message of a topic, which for a retry or a dead letter is not the one that it was sent to.
+    fn print(&self, stored_in: &str, message: &FoundMessage) -> anyhow::Result<()> {
         if self.json {
-            return print_line(serde_json::to_string(message)?);
+            let mut object = serde_json::to_value(message)?;
+            object["stored_in"] = stored_in.into();
+            return print_line(object);
         }
         let at = jiff::Timestamp::from_millisecond(message.stored_ms)?.to_zoned(jiff::tz::TimeZone::system());
         // Whoever sends a message does not decide what a terminal does.
@@ -177,7 +187,7 @@ impl Printer {
             }
         };
         let body = preview(&message.body, message.body_encoding, PREVIEW_CHARS);
-        let place = format!("{}/{}@{}", message.topic, message.queue_id, message.queue_offset);
+        let place = format!("{stored_in}/{}@{}", message.queue_id, message.queue_offset);
         print_line(format_args!("{}  {place}  {tag}{keys}{body}", at.strftime("%T%.3f")))
     }
 }
@@ -210,16 +220,6 @@ impl Lane {
             records.filter(|(_, record)| record.as_ref().is_ok_and(|record| record.queue_offset >= from));
         Ok(records.map(|(bytes, _)| pulled.records.slice_ref(bytes)).collect())
     }
-}
-
-/// Returns the topics that there are, if the named ones are among them.
-async fn known_topics(cluster: &Cluster, named: &[String]) -> anyhow::Result<Vec<String>> {
-    let known = cluster.topics().await?;
-    if let Some(unknown) = named.iter().find(|topic| !known.contains(topic)) {
-        let near = crate::config::keys::did_you_mean(unknown, known.iter().map(String::as_str));
-        bail!("there is no topic {unknown}{near}");
-    }
-    Ok(known)
 }
 
 /// What `tail` reads.
@@ -257,15 +257,16 @@ impl Watched {
         Ok(lanes)
     }
 
-    /// Reads what has come to all queues, in the order in which it was stored.
-    async fn read(&mut self, printer: &Printer) -> anyhow::Result<Vec<FoundMessage>> {
+    /// Reads what has come to all queues, each with its topic, in the order in which it was stored.
+    async fn read(&mut self, printer: &Printer) -> anyhow::Result<Vec<(String, FoundMessage)>> {
         let mut come = Vec::new();
         for lane in &mut self.lanes {
             loop {
                 match lane.read(&self.cluster, TOOLS_CONSUMER_GROUP).await {
                     Ok(records) if records.is_empty() => break,
                     Ok(records) => {
-                        come.extend(records.iter().filter_map(|bytes| printer.filters.take(bytes)));
+                        let wanted = records.iter().filter_map(|bytes| printer.filters.take(bytes));
+                        come.extend(wanted.map(|message| (lane.queue.topic.clone(), message)));
                     }
                     Err(cause) if self.is_lenient => {
                         if !std::mem::replace(&mut lane.is_silent, true) {
@@ -278,7 +279,7 @@ impl Watched {
                 lane.is_silent = false;
             }
         }
-        come.sort_by_key(|message| (message.stored_ms, message.physical_offset));
+        come.sort_by_key(|(_, message)| (message.stored_ms, message.physical_offset));
         Ok(come)
     }
 }
@@ -286,10 +287,8 @@ impl Watched {
 /// `rmq-lite tail [TOPIC]…`
 pub(super) async fn tail(args: TailArgs) -> anyhow::Result<ExitCode> {
     let (cluster, printer, clock) = (args.selection.cluster()?, args.selection.printer()?, Clock::new());
-    let is_usual = |topic: &String| {
-        !is_system_topic(topic) && !topic.starts_with(RETRY_PREFIX) && !topic.starts_with(DLQ_PREFIX)
-    };
-    let known = known_topics(&cluster, &args.topics).await?;
+    let is_usual = |topic: &String| !is_system_topic(topic);
+    let known = cluster.topics_with(&args.topics).await?;
     let all = args.topics.is_empty();
     let topics = if all { known.into_iter().filter(is_usual).collect() } else { args.topics };
     let is_lenient = all || args.follow;
@@ -298,8 +297,8 @@ pub(super) async fn tail(args: TailArgs) -> anyhow::Result<ExitCode> {
     watched.add(topics, i64::try_from(looked_at).unwrap_or(i64::MAX)).await?;
     let come = watched.read(&printer).await?;
     // Of the first ones only the latest of all queues together.
-    for message in come.iter().skip(come.len().saturating_sub(args.last)) {
-        printer.print(message)?;
+    for (topic, message) in come.iter().skip(come.len().saturating_sub(args.last)) {
+        printer.print(topic, message)?;
     }
     if !args.follow {
         return Ok(ExitCode::SUCCESS);
@@ -313,8 +312,8 @@ pub(super) async fn tail(args: TailArgs) -> anyhow::Result<ExitCode> {
             let known = watched.cluster.topics().await.unwrap_or_default();
             watched.add(known.into_iter().filter(is_usual).collect(), i64::MAX).await?;
         }
-        for message in watched.read(&printer).await? {
-            printer.print(&message)?;
+        for (topic, message) in watched.read(&printer).await? {
+            printer.print(&topic, &message)?;
         }
     }
 }
@@ -322,7 +321,13 @@ pub(super) async fn tail(args: TailArgs) -> anyhow::Result<ExitCode> {
 /// `rmq-lite consume TOPIC --group GROUP`
 pub(super) async fn consume(args: ConsumeArgs) -> anyhow::Result<ExitCode> {
     let (cluster, printer, clock) = (args.selection.cluster()?, args.selection.printer()?, Clock::new());
-    known_topics(&cluster, std::slice::from_ref(&args.topic)).await?;
+    cluster.topics_with(&[&args.topic]).await?;
+    let from = match &args.from {
+        Some(text) => {
+            Some(Place::of("--from", text, &cluster.name_servers.join(";"), &args.selection.server).await?)
+        }
+        None => None,
+    };
     let until_ms = clock.now_ms() + args.timeout.as_millis() as i64;
     let (retries, mut left) = (retry_topic(&args.group), args.count);
     // Whoever reads as the group has heard where it was told to go on; who only looks must leave that to others.
@@ -338,10 +343,22 @@ pub(super) async fn consume(args: ConsumeArgs) -> anyhow::Result<ExitCode> {
             for queue in cluster.queues(topic).await? {
                 let (min, max) = cluster.bounds(&queue).await?;
                 let committed = cluster.committed(&queue, &args.group).await?;
-                let next = committed.unwrap_or(min).clamp(min.max(0), max.max(0));
-                if committed.is_none() && !args.peek {
+                let from = from.filter(|_| *topic == args.topic);
+                let next = match from {
+                    None => committed.unwrap_or(min),
+                    Some(Place::Begin) => min,
+                    Some(Place::End) => max,
+                    Some(Place::Time(at)) => cluster.offset_at(&queue, at.as_millisecond()).await?,
+                    Some(Place::Offset(offset)) => offset,
+                };
+                let next = next.clamp(min.max(0), max.max(0));
+                if (committed.is_none() || from.is_some()) && !args.peek {
                     // From now on what is in the queue counts as the group's lag.
                     make_group(&cluster, &queue.address, &args.group).await?;
+                    if from.is_some() {
+                        // Uses up an earlier reset that no consumer has heard of yet, which would overrule this.
+                        cluster.pull_for(&args.group, &queue, next).await?;
+                    }
                     cluster.commit(&queue, &args.group, next).await?;
                 }
                 lanes.push(Lane { queue, next, is_silent: false });
@@ -359,7 +376,7 @@ pub(super) async fn consume(args: ConsumeArgs) -> anyhow::Result<ExitCode> {
                     continue;
                 };
                 if let Some(message) = printer.filters.take(&bytes) {
-                    printer.print(&message)?;
+                    printer.print(&lane.queue.topic, &message)?;
                     if args.nack {
                         send_back(&cluster, &lane.queue, &args.group, &message).await?;
                     }

@@ -53,6 +53,7 @@ pub(super) async fn record(args: RecordArgs) -> anyhow::Result<ExitCode> {
     let own = OnceLock::new();
     let cannot = || format!("cannot write {}", args.file.display());
     let mut out = BufWriter::new(File::create(&args.file).with_context(cannot)?);
+    eprintln!("recording to {} until Ctrl-C", args.file.display());
     let mut count = 0;
     let lines = http::lines(&web, "/api/v1/requests", |line| {
         let Ok(mut recorded) = serde_json::from_str::<Recorded>(line) else {

@@ -15,6 +15,7 @@ use super::args::{NameServerOf, key_value};
 use super::cluster::{Cluster, Queue};
 use super::{instance, print_line};
 use crate::clock::Clock;
+use crate::config::keys::did_you_mean;
 use crate::web::api::{NewMessage, new_messages};
 use crate::wire::code::request;
 use crate::wire::command::Request;
@@ -71,8 +72,8 @@ pub struct SendArgs {
     /// At most so many messages a second
     #[arg(long, value_name = "NUMBER")]
     pub rate: Option<f64>,
-    /// NameServers, `host:port` separated by `;` [default: that of the server that runs here, else 127.0.0.1:9876]
-    #[arg(long, short = 'n', value_name = "LIST", env = "NAMESRV_ADDR")]
+    /// NameServers, `host:port` separated by `;` [default: $NAMESRV_ADDR, else the server that runs here, else 127.0.0.1:9876]
+    #[arg(long, short = 'n', value_name = "LIST")]
     pub namesrv: Option<String>,
     /// Which server's, instead.
     #[command(flatten)]
@@ -87,10 +88,14 @@ pub(super) async fn send(args: SendArgs) -> anyhow::Result<ExitCode> {
     let cluster = Cluster::behind(&instance::name_servers(args.namesrv.clone(), &args.server)?);
     let queues = cluster.queues_to_write(&args.topic).await?;
     if queues.is_empty() {
-        bail!(
-            "there is no topic {0}, or nobody may write to it; make it: rmq-lite topic create {0}",
-            args.topic
-        );
+        let (topic, known) = (&args.topic, cluster.topics().await?);
+        let brokers: Vec<_> = cluster.queues(topic).await?.into_iter().map(|queue| queue.address).collect();
+        cluster.ensure_masters(&brokers).await?;
+        if known.contains(topic) {
+            bail!("nobody may write to {topic}; rmq-lite topic set {topic} --writable true allows it");
+        }
+        let near = did_you_mean(topic, known.iter().map(String::as_str));
+        bail!("there is no topic {topic} (rmq-lite topic create {topic} makes it){near}");
     }
     let mut sender = Sender { args: &args, cluster, queues, clock: Clock::new() };
     if let Some(file) = &args.file {

@@ -1,18 +1,32 @@
 //! `completions` and `man`: the command line as shells and `man` want it, from the same source as `--help`.
+//!
+//! The script for a shell calls this program at each Tab, which asks the running server for the names of topics and groups.
 
-use std::io::Write as _;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Args;
-use clap_complete::Shell;
+use clap_complete::env::Shells;
+use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate, Shell};
+
+use super::args::NameServerOf;
+use super::cluster::Cluster;
+use super::instance;
+use crate::broker::name::{is_system_group, is_system_topic};
+
+/// The variable in which a script names its shell when it wants candidates.
+const ASKED_BY: &str = "_RMQ_LITE_COMPLETE";
+/// How long a Tab may wait for names.
+const NAMES_LIMIT: Duration = Duration::from_secs(2);
 
 /// Flags of `completions`.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Examples:
-  rmq-lite completions bash > ~/.bash_completion
-  rmq-lite completions zsh > ~/_rmq-lite             in a directory of $fpath
+  rmq-lite completions bash >> ~/.bash_completion
+  rmq-lite completions zsh >> ~/.zshrc               after compinit
   rmq-lite completions fish > ~/.config/fish/completions/rmq-lite.fish")]
 pub struct CompletionsArgs {
     /// The shell
@@ -30,15 +44,82 @@ pub struct ManArgs {
 
 /// `rmq-lite completions SHELL`
 pub(super) fn completions(args: CompletionsArgs) -> anyhow::Result<ExitCode> {
-    let mut text = Vec::new();
-    clap_complete::generate(args.shell, &mut super::command(), "rmq-lite", &mut text);
-    let mut text = String::from_utf8(text)?;
-    if args.shell == Shell::Bash {
-        // clap_complete 4.6.12 sets one name and looks for the other, because the program's has a hyphen.
-        text = text.replace("rmq__subcmd__lite", "rmq__lite");
-    }
-    std::io::stdout().write_all(text.as_bytes())?;
+    let shells = Shells::builtins();
+    let shell = shells.completer(&args.shell.to_string()).context("this shell is not supported")?;
+    shell.write_registration(ASKED_BY, "rmq-lite", "rmq-lite", "rmq-lite", &mut std::io::stdout())?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Prints the candidates for a word and ends the process, if it was started by such a script.
+pub(super) fn complete_if_asked() {
+    let mut words: Vec<_> = std::env::args_os().collect();
+    // Bash splits `-n host:1` and `--name=a` at the sign. As `-n host -n 1` and `--name= --name a` every word keeps its place, and
+    // no part is taken for an argument.
+    for at in 2..words.len() {
+        let [.., second_last, last, word] = &mut words[..=at] else { continue };
+        if word == ":" {
+            word.clone_from(second_last);
+        } else if word == "=" {
+            word.clone_from(last);
+            last.push("=");
+        }
+    }
+    let engine = CompleteEnv::with_factory(|| with_names(super::command())).var(ASKED_BY);
+    if engine
+        .try_complete(words, std::env::current_dir().ok().as_deref())
+        .unwrap_or_else(|cause| cause.exit())
+    {
+        std::process::exit(0);
+    }
+}
+
+/// Has every argument that is a topic or a group completed by the names at the server.
+fn with_names(command: clap::Command) -> clap::Command {
+    if command.get_name() == "create" {
+        return command;
+    }
+    command.mut_subcommands(with_names).mut_args(|arg| match arg.get_id().as_str() {
+        "topic" | "topics" => arg.add(ArgValueCandidates::new(|| candidates(topics))),
+        "group" => arg.add(ArgValueCandidates::new(|| candidates(groups))),
+        _ => arg,
+    })
+}
+
+/// Asks the server that the line names so far. Without an answer there are no candidates, and no error in the middle of the line.
+fn candidates(
+    names: impl AsyncFnOnce(&Cluster) -> anyhow::Result<BTreeSet<String>>,
+) -> Vec<CompletionCandidate> {
+    let words: Vec<_> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
+    // Bash splits words at these.
+    let line = words.join("\n").replace("\n:\n", ":").replace("\n=\n", "=");
+    let value = |flag| {
+        let word = line.split(['\n', '=']).skip_while(|word| *word != flag).nth(1)?;
+        Some(word.trim_matches(['"', '\'']).to_owned())
+    };
+    let ask = || {
+        let server = NameServerOf { name: value("--name"), data_dir: value("--data-dir").map(Into::into) };
+        let name_servers = instance::name_servers(value("-n").or_else(|| value("--namesrv")), &server)?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let names = runtime.block_on(async {
+            tokio::time::timeout(NAMES_LIMIT, names(&Cluster::behind(&name_servers))).await
+        });
+        // A lookup of a host's name may still block.
+        runtime.shutdown_background();
+        names?
+    };
+    ask().unwrap_or_default().into_iter().map(CompletionCandidate::new).collect()
+}
+
+async fn topics(cluster: &Cluster) -> anyhow::Result<BTreeSet<String>> {
+    Ok(cluster.topics().await?.into_iter().filter(|topic| !is_system_topic(topic)).collect())
+}
+
+async fn groups(cluster: &Cluster) -> anyhow::Result<BTreeSet<String>> {
+    let mut groups = BTreeSet::new();
+    for (_, known) in cluster.groups().await? {
+        groups.extend(known.subscription_group_table.into_keys().filter(|group| !is_system_group(group)));
+    }
+    Ok(groups)
 }
 
 /// `rmq-lite man DIR`

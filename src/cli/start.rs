@@ -7,6 +7,7 @@ use std::fs::File;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::filter::LevelFilter;
@@ -16,6 +17,7 @@ use tracing_subscriber::{Layer as _, fmt};
 
 use super::misused;
 use super::server_file::{self, Listening, OwnFiles};
+use super::terminal::{self, AboveBars, Progress};
 use crate::config::{self, Role, Settings};
 use crate::server::{Endpoints, Server, StartError};
 
@@ -85,9 +87,17 @@ impl Running {
         };
         let ports = ports_file.map(server_file::beside).transpose().map_err(|cause| unwritten(&cause))?;
         let telling = settings.clone();
-        let server =
-            Server::start_telling(settings.clone(), move |doing| server_file::tell_start(&telling, doing))
-                .await;
+        // Without a terminal the log has these lines. The server keeps its listener, and must not keep the bar.
+        let progress = terminal::has_bars().then(|| Arc::new(Progress::new()));
+        let bar = progress.as_ref().map(Arc::downgrade).unwrap_or_default();
+        let server = Server::start_telling(settings.clone(), move |line| {
+            server_file::tell_start(&telling, &line.to_string());
+            if let Some(bar) = bar.upgrade() {
+                bar.bytes(line.what, line.done_bytes, line.all_bytes);
+            }
+        });
+        let server = server.await;
+        drop(progress);
         server_file::end_start(settings);
         let server = server.map_err(|cause| match taken_by_server(&cause) {
             Some(text) => misused(&text),
@@ -239,12 +249,15 @@ fn boot_success(endpoints: &Endpoints, settings: &Settings) -> Vec<String> {
 
 /// Sends log lines to standard error, coloured on a terminal; and those of the usual level to a file, if there is one.
 pub(super) fn log_to(filter: &str, file: Option<File>) {
-    let filter = tracing_subscriber::EnvFilter::try_new(filter).unwrap_or_else(|cause| {
+    let mut filter = tracing_subscriber::EnvFilter::try_new(filter).unwrap_or_else(|cause| {
         eprintln!("rmq-lite: the log filter '{filter}' is not understood ({cause}), using info");
         tracing_subscriber::EnvFilter::new("info")
     });
-    let terminal = fmt::layer().with_target(false).with_writer(io::stderr);
-    let terminal = terminal.with_ansi(io::stderr().is_terminal()).with_filter(filter);
+    if terminal::has_bars() {
+        filter = filter.add_directive("rmq_lite::store::progress=off".parse().expect("it is a directive"));
+    }
+    let terminal = fmt::layer().with_target(false).with_writer(|| AboveBars);
+    let terminal = terminal.with_ansi(terminal::has_colour(&io::stderr())).with_filter(filter);
     let file = file.map(|file| {
         fmt::layer().with_target(false).with_writer(file).with_ansi(false).with_filter(LevelFilter::INFO)
     });

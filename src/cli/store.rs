@@ -14,11 +14,12 @@ use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 
 use super::args::Instance;
+use super::terminal::Progress;
 use crate::broker;
 use crate::clock::Clock;
 use crate::config::keys::{BrokerKeys, Origin, Timings};
 use crate::config::properties;
-use crate::inspect::{check, export, import, repair, sizes};
+use crate::inspect::{Listener, check, export, import, repair, sizes};
 use crate::store::{Error, StoreOptions, offline};
 
 mod dump;
@@ -210,17 +211,25 @@ fn hold(options: &StoreOptions, alone: bool) -> anyhow::Result<offline::Hold> {
     }
 }
 
+/// Shows how far a job is; the bar is gone before its result is printed.
+fn with_progress<T>(job: impl FnOnce(Listener<'_>) -> T) -> T {
+    let progress = Progress::new();
+    job(&|phase, done, all| progress.bytes(phase, done, all))
+}
+
 fn run_check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     let mut reports = Vec::new();
     for options in args.place.stores()? {
         let _held = hold(&options, args.repair)?;
-        let report = check::check(&options)?;
+        let report = with_progress(|listener| check::check(&options, listener))?;
         if !args.json {
             text::print_report(&report);
         }
         if args.repair && !report.clean {
             let length_is_said = args.place.keys(&options.root)?.is_explicit(LOG_LENGTH);
-            let done = repair::repair(&options, &report, length_is_said, Clock::new().now_ms())?;
+            let done = with_progress(|listener| {
+                repair::repair(&options, &report, length_is_said, Clock::new().now_ms(), listener)
+            })?;
             for step in &done.steps {
                 eprintln!("repaired: {step}");
             }
@@ -249,7 +258,9 @@ fn run_export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
         .tempfile_in(folder)
         .with_context(|| format!("cannot write to {}", folder.display()))?;
     let mut out = BufWriter::new(&mut file);
-    let done = export::export(options, &args.topic, &mut out, Clock::new().now_ms())?;
+    let done = with_progress(|listener| {
+        export::export(options, &args.topic, &mut out, Clock::new().now_ms(), listener)
+    })?;
     out.flush()?;
     drop(out);
     file.as_file().sync_all()?;
@@ -284,7 +295,8 @@ fn run_export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
 fn run_import(args: &ImportArgs) -> anyhow::Result<()> {
     let options = args.place.new_store()?;
     let mut file = File::open(&args.file).with_context(|| format!("cannot open {}", args.file.display()))?;
-    let done = import::import(&mut file, &options).with_context(|| format!("{}", args.file.display()))?;
+    let done = with_progress(|listener| import::import(&mut file, &options, listener))
+        .with_context(|| format!("{}", args.file.display()))?;
     println!(
         "{}: {} messages, and new: {} topics, {} groups, {} offsets",
         options.root.display(),

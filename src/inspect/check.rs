@@ -49,6 +49,7 @@ struct Tally {
 }
 
 struct Check<'a> {
+    listener: super::Listener<'a>,
     options: &'a StoreOptions,
     report: Report,
     queues: QueueTable,
@@ -67,7 +68,7 @@ struct Check<'a> {
 }
 
 /// Checks a whole store. Fails only on errors of the operating system.
-pub(crate) fn check(options: &StoreOptions) -> Result<Report, Error> {
+pub(crate) fn check(options: &StoreOptions, listener: super::Listener<'_>) -> Result<Report, Error> {
     let report = Report {
         root: options.root.clone(),
         clean: true,
@@ -78,6 +79,7 @@ pub(crate) fn check(options: &StoreOptions) -> Result<Report, Error> {
         bad_ranges: Vec::new(),
     };
     let mut check = Check {
+        listener,
         options,
         report,
         queues: QueueTable::load(&options.consume_queue_dir)?,
@@ -141,7 +143,9 @@ impl Check<'_> {
         let mut before_ms = 0;
         // Damage since the last message. It is the end of the log, unless another message follows.
         let mut pending: Vec<(BadRange, String, String, String)> = Vec::new();
+        let all_bytes = reader.written_bytes();
         loop {
+            (self.listener)("checking messages", at.abs_diff(self.log_min), all_bytes);
             let file = reader.file_of(at).cloned();
             let Some(file) = file else {
                 let next = reader.files().iter().map(|file| file.offset).find(|&offset| offset > at);
@@ -578,6 +582,11 @@ impl Check<'_> {
         index.for_each(|entry| {
             entries += 1;
             let physical = entry.physical_offset.0;
+            (self.listener)(
+                "checking the index",
+                physical.max(log_min).abs_diff(log_min),
+                log_end.abs_diff(log_min),
+            );
             let mut tell = |what: &str, expected: String, found: String| {
                 wrong += 1;
                 if wrong <= DETAILS_MAX {

@@ -140,6 +140,7 @@ pub(crate) fn export(
     only: &[String],
     out: &mut impl Write,
     now_ms: i64,
+    listener: super::Listener<'_>,
 ) -> anyhow::Result<Exported> {
     let is_wanted = |topic: &str| {
         if only.is_empty() { !is_system_topic(topic) } else { only.iter().any(|wanted| wanted == topic) }
@@ -176,7 +177,7 @@ pub(crate) fn export(
             }
         }
     }
-    messages(options, &known, &is_wanted, out, &mut done)?;
+    messages(options, &known, &is_wanted, out, &mut done, listener)?;
     let Exported { messages, topics, groups, offsets, .. } = done;
     put_line(out, &Line::End { messages, topics, groups, offsets })?;
     Ok(done)
@@ -188,18 +189,20 @@ fn messages(
     is_wanted: &dyn Fn(&str) -> bool,
     out: &mut impl Write,
     done: &mut Exported,
+    listener: super::Listener<'_>,
 ) -> anyhow::Result<()> {
     let mut queues = QueueTable::load(&options.consume_queue_dir)?.queues;
     let deleted = DeletedTopics::load(options);
     let mut reader = LogReader::new(list(&options.commit_log_dir)?.files, true);
     let Some(mut at) = reader.files().first().map(|file| file.offset) else { return Ok(()) };
-    let mut zeros = 0;
+    let (mut zeros, first, all_bytes) = (0, at, reader.written_bytes());
     loop {
         match reader.piece(at)? {
             Some(LogPiece::Message(record)) => {
                 // Zeros before a message are a hole; zeros at the end of the log are unused space.
                 done.bad_bytes += std::mem::take(&mut zeros);
                 at += i64::from(record.total_size);
+                listener("exporting", at.abs_diff(first), all_bytes);
                 let Some(entry) = entry_of(&record, &options.message_delay_level_ms) else { continue };
                 if !is_wanted(record.topic) {
                     done.system += u64::from(is_system_topic(record.topic));

@@ -19,6 +19,7 @@ use anyhow::{Context as _, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+use super::Listener;
 use super::export::{Line, MessageLine, VERSION};
 use crate::broker::name::{is_system_topic, validate_group, validate_kept_topic};
 use crate::broker::persist;
@@ -98,20 +99,24 @@ pub(crate) struct Imported {
 }
 
 /// Reads the file twice: to check it, and to put what it holds into the store under `options`.
-pub(crate) fn import(file: &mut File, options: &StoreOptions) -> anyhow::Result<Imported> {
+pub(crate) fn import(
+    file: &mut File,
+    options: &StoreOptions,
+    listener: Listener<'_>,
+) -> anyhow::Result<Imported> {
     let body_max = options.max_message_bytes;
     let mut plan = Plan::default();
-    for_each_line(file, body_max, |line| plan.add(line, body_max))?;
+    for_each_line(file, body_max, ("checking the file", listener), |line| plan.add(line, body_max))?;
     let existing = std::fs::read_dir(&options.root).is_ok_and(|mut listed| listed.next().is_some());
     if existing {
-        return fill(file, &plan, options);
+        return fill(file, &plan, options, listener);
     }
     // A new store takes its place when it is complete.
     let parent = options.root.parent().context("the store needs a directory of its own")?;
     std::fs::create_dir_all(parent)?;
     let building = tempfile::Builder::new().prefix(".rmq-lite-import").tempdir_in(parent)?;
     let outside = outside(options);
-    let done = fill(file, &plan, &moved(options, building.path())).inspect_err(|_| {
+    let done = fill(file, &plan, &moved(options, building.path()), listener).inspect_err(|_| {
         // What was made below `building` goes with it.
         for dir in outside {
             let _ = std::fs::remove_dir_all(dir);
@@ -156,16 +161,20 @@ fn moved(options: &StoreOptions, root: &Path) -> StoreOptions {
 fn for_each_line(
     file: &mut File,
     body_max: usize,
+    (phase, listener): (&'static str, Listener<'_>),
     mut each: impl FnMut(&Line) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     file.seek(SeekFrom::Start(0))?;
     let line_max = (body_max / 3 + 1) * 4 + LINE_OVERHEAD;
+    let (mut done_bytes, all_bytes) = (0, file.metadata()?.len());
     let mut reader = BufReader::new(file);
     let (mut bytes, mut number, mut ended) = (Vec::new(), 0, false);
     loop {
         bytes.clear();
         number += 1;
         let read = reader.by_ref().take(line_max as u64 + 1).read_until(b'\n', &mut bytes)?;
+        done_bytes += read as u64;
+        listener(phase, done_bytes, all_bytes);
         if read == 0 {
             break;
         }
@@ -360,7 +369,12 @@ pub(super) fn ready(message: &MessageLine, body_max: usize) -> anyhow::Result<Re
 }
 
 /// Puts the file's content into the store under `options`.
-fn fill(file: &mut File, plan: &Plan, options: &StoreOptions) -> anyhow::Result<Imported> {
+fn fill(
+    file: &mut File,
+    plan: &Plan,
+    options: &StoreOptions,
+    listener: Listener<'_>,
+) -> anyhow::Result<Imported> {
     let clock = Clock::new();
     let store = match MessageStore::open(options.clone(), clock.clone(), Faults::default()) {
         Err(Error::Locked { .. }) => {
@@ -388,7 +402,7 @@ fn fill(file: &mut File, plan: &Plan, options: &StoreOptions) -> anyhow::Result<
         done.renumbered += usize::from(begins != first || part.runs.len() > 1);
         firsts.insert((topic.clone(), *queue_id), begins);
     }
-    let put = for_each_line(file, options.max_message_bytes, |line| {
+    let put = for_each_line(file, options.max_message_bytes, ("importing", listener), |line| {
         let Line::Message(message) = line else { return Ok(()) };
         let ready = ready(message, options.max_message_bytes)?;
         store.put(&NewMessage {

@@ -51,6 +51,7 @@ pub(crate) fn repair(
     report: &Report,
     length_is_said: bool,
     now_ms: i64,
+    listener: super::Listener<'_>,
 ) -> anyhow::Result<Repaired> {
     if let [only] = &*list(&options.commit_log_dir)?.files
         && !length_is_said
@@ -71,7 +72,7 @@ pub(crate) fn repair(
     let mut done = Repaired { backup, steps: Vec::new() };
     right_files(options, &mut done)?;
     // Every file has its length and place now, so all remaining damage lies within single files.
-    let report = check::check(options)?;
+    let report = check::check(options, listener)?;
     let files = list(&options.commit_log_dir)?.files;
     for range in &report.bad_ranges {
         let tail = range.from >= report.figures.log_ends;

@@ -220,7 +220,7 @@ impl BrokerSlot {
         let mut name_servers: Vec<String> = name_server.iter().copied().map(dialable).collect();
         name_servers.extend(keys.namesrv_addrs());
         let options = broker::store_options(&keys, bound);
-        let listener = |line: &str| progress.tell(line);
+        let listener = |line: &_| progress.tell(line);
         let (store, member) = if let Some(group) = keys.group().expect("the keys are resolved") {
             let tick = if settings.timings == Timings::Apache { APACHE_TICK } else { TICK };
             let own =

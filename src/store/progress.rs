@@ -4,6 +4,8 @@
 //! Flows in: positions in the commit log. Flows out: lines with percentage and rate. The rate is measured in elapsed
 //! time, which no user moves.
 
+use std::fmt;
+
 use crate::clock::Clock;
 
 /// Time between two lines.
@@ -12,7 +14,28 @@ const PAUSE_NS: u64 = 1_000_000_000;
 const STEPS: u32 = 256;
 
 /// Is called with each line about the progress of a recovery, by the thread that opens the store.
-pub type RecoveryListener<'a> = &'a (dyn Fn(&str) + Send + Sync);
+pub type RecoveryListener<'a> = &'a (dyn Fn(&RecoveryLine) + Send + Sync);
+
+/// How far a pass along the log is; displayed as a line for people.
+#[derive(Clone, Copy, Debug)]
+pub struct RecoveryLine {
+    /// What the pass does.
+    pub what: &'static str,
+    /// Bytes that it has passed.
+    pub done_bytes: u64,
+    /// An estimate of all its bytes, at least 1.
+    pub all_bytes: u64,
+    elapsed_ns: u64,
+}
+
+impl fmt::Display for RecoveryLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let percent = (self.done_bytes as f64 * 100.0 / self.all_bytes as f64).min(100.0);
+        let rate = self.done_bytes as f64 * 1_000.0 / self.elapsed_ns.max(1) as f64;
+        let (done_mb, all_mb) = (self.done_bytes / 1_000_000, self.all_bytes / 1_000_000);
+        write!(f, "{}: {percent:.0} %, {done_mb} of {all_mb} MB of the log at {rate:.0} MB/s", self.what)
+    }
+}
 
 /// The progress of one pass along the log.
 pub(crate) struct RecoveryProgress<'a> {
@@ -61,12 +84,9 @@ impl<'a> RecoveryProgress<'a> {
         (self.listener)(&line);
     }
 
-    fn line(&self, at: i64, now_ns: u64) -> String {
-        let (done, all) = ((at - self.from).max(0), (self.to - self.from).max(1));
-        let percent = (done as f64 * 100.0 / all as f64).min(100.0);
-        let rate = done as f64 * 1_000.0 / (now_ns - self.began_ns).max(1) as f64;
-        let (done_mb, all_mb) = (done / 1_000_000, all / 1_000_000);
-        format!("{}: {percent:.0} %, {done_mb} of {all_mb} MB of the log at {rate:.0} MB/s", self.what)
+    fn line(&self, at: i64, now_ns: u64) -> RecoveryLine {
+        let (done_bytes, all_bytes) = ((at - self.from).max(0) as u64, (self.to - self.from).max(1) as u64);
+        RecoveryLine { what: self.what, done_bytes, all_bytes, elapsed_ns: now_ns - self.began_ns }
     }
 }
 
@@ -79,13 +99,13 @@ mod tests {
     fn lines() {
         let clock = Clock::starting_at(0);
         let heard = std::sync::Mutex::new(Vec::new());
-        let listener = |line: &str| heard.lock().unwrap().push(line.to_owned());
+        let listener = |line: &RecoveryLine| heard.lock().unwrap().push(line.to_string());
         let mut progress = RecoveryProgress::new(&clock, &listener, "checking", 1_000_000_000, 5_000_000_000);
         assert_eq!(*heard.lock().unwrap(), ["checking: 0 %, 0 of 4000 MB of the log at 0 MB/s"]);
         let began_ns = progress.began_ns;
         let line = progress.line(2_000_000_000, began_ns + 2_000_000_000);
-        assert_eq!(line, "checking: 25 %, 1000 of 4000 MB of the log at 500 MB/s");
-        assert!(progress.line(9_000_000_000, began_ns + 1).starts_with("checking: 100 %"));
+        assert_eq!(line.to_string(), "checking: 25 %, 1000 of 4000 MB of the log at 500 MB/s");
+        assert!(progress.line(9_000_000_000, began_ns + 1).to_string().starts_with("checking: 100 %"));
         progress.tell(2, began_ns + PAUSE_NS - 1);
         assert_eq!(progress.told_ns, began_ns, "not yet");
         assert_eq!(heard.lock().unwrap().len(), 1);

@@ -37,7 +37,7 @@ impl Home {
         Self(tempfile::tempdir().unwrap())
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
@@ -51,6 +51,28 @@ impl Home {
         command.args(words).current_dir(self.0.path()).env_clear();
         command.env("HOME", self.0.path()).env("TMPDIR", self.0.path()).env("PATH", "/usr/bin:/bin");
         command
+    }
+
+    /// A shell that runs a line, and finds the program by its name.
+    pub fn shell(&self, line: &str) -> Command {
+        let programs = Path::new(env!("CARGO_BIN_EXE_rmq-lite")).parent().unwrap();
+        let mut shell = self.called(Path::new("/bin/sh"), &["-c", line]);
+        shell.env("PATH", format!("{}:/usr/bin:/bin", programs.display()));
+        shell
+    }
+
+    /// Returns what a line prints that succeeds.
+    pub fn says(&self, line: &str) -> String {
+        let done = self.shell(line).output().unwrap();
+        assert!(done.status.success(), "{line}: {}{}", out(&done), err(&done));
+        out(&done)
+    }
+
+    /// Returns why a line fails.
+    pub fn refuses(&self, line: &str) -> String {
+        let done = self.shell(line).output().unwrap();
+        assert!(matches!(done.status.code(), Some(1 | 2)), "{line}: {}{}", out(&done), err(&done));
+        err(&done)
     }
 
     fn run(&self, words: &[&str]) -> Output {
@@ -67,7 +89,7 @@ impl Home {
 pub struct Started {
     child: Child,
     stdout: BufReader<ChildStdout>,
-    said: Value,
+    pub said: Value,
 }
 
 impl Started {
@@ -81,7 +103,7 @@ impl Started {
         Self { child, stdout, said }
     }
 
-    fn text(&self, name: &str) -> &str {
+    pub fn text(&self, name: &str) -> &str {
         self.said[name].as_str().unwrap_or_else(|| panic!("no {name} in {}", self.said))
     }
 
@@ -123,7 +145,7 @@ fn err(output: &Output) -> String {
 }
 
 /// Asks a server as a client does.
-async fn ask(address: &str, code: i32, fields: &[(&'static str, &str)]) -> command::Command {
+pub async fn ask(address: &str, code: i32, fields: &[(&'static str, &str)]) -> command::Command {
     let life = Lifecycle::new();
     let client = Client::connect(address, &Clock::new(), &life).await.unwrap();
     client.call(request(code, fields), LIMIT).await.unwrap()
@@ -358,7 +380,7 @@ fn bench_measures() {
     let latency = ["latency", "--rate", "800", "-t", "other"];
     let progress = bench(&latency, None);
     assert!(
-        progress.lines().count() > 0 && progress.lines().all(|line| line.contains(" msg/s  errors 0")),
+        progress.lines().count() > 0 && progress.lines().all(|line| line.contains(" msg/s, errors 0")),
         "{progress}"
     );
     assert_eq!(bench(&[&latency[..], &["--quiet"]].concat(), Some(&both)), "");

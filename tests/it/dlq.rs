@@ -128,16 +128,16 @@ async fn letters_of_brokers_that_are_away() {
     for (at, group, messages, problem) in [
         (0, "dead", Value::Null, "cannot connect to 127.0.0.1:1"),
         (1, "g", 1.into(), ""),
-        (2, "headless", Value::Null, "no master that has %DLQ%headless is registered"),
+        (2, "headless", Value::Null, "cannot connect to 127.0.0.1:3"),
     ] {
         assert_eq!((&listed[at]["group"], &listed[at]["messages"]), (&group.into(), &messages), "{listed}");
         assert!(listed[at]["problem"].as_str().unwrap_or_default().starts_with(problem), "{listed}");
     }
     let (_, text) = run(&rig, &["list"]).await;
     assert!(text.contains("\n         1          1  g\n"), "{text}");
-    assert!(text.contains("\n         ?          ?  headless (no master that has "), "{text}");
+    assert!(text.contains("\n         ?          ?  headless (cannot connect to "), "{text}");
     let (well, text) = run(&rig, &["show", "headless"]).await;
-    assert!(!well && text.contains("no master that has %DLQ%headless is registered"), "{text}");
+    assert!(!well && text.contains("cannot connect to 127.0.0.1:3"), "{text}");
     rig.server.stop().await;
 }
 
@@ -159,7 +159,7 @@ async fn exported_and_purged() {
     assert_eq!((&listed[0]["messages"], &listed[0]["open"]), (&2.into(), &0.into()));
     make_letters(&rig, "Orders", "g", &["three"]).await;
     assert_eq!(json(&rig, &["list", "--json"]).await[0]["open"], 1);
-    assert_eq!(json(&rig, &["purge", "g", "--delete", "--json"]).await["purged"], 3);
+    assert_eq!(json(&rig, &["purge", "g", "--delete", "--yes", "--json"]).await["purged"], 3);
     assert_eq!(json(&rig, &["list", "--json"]).await, serde_json::json!([]));
     make_letters(&rig, "Orders", "g", &["four"]).await;
     assert_eq!(json(&rig, &["show", "g", "--json"]).await[0]["body"], "four");
@@ -219,7 +219,7 @@ async fn refusals() {
         (&["show", "nobody"][..], "group nobody has no dead letters: nobody knows a topic %DLQ%nobody"),
         (&["resend", "g", "--offset", "7"], "there is no letter 7; those of %DLQ%g go from 0 to before 1"),
         (&["resend", "g", "--to", "SCHEDULE_TOPIC_XXXX"], "Sending message to topic[SCHEDULE_TOPIC_XXXX]"),
-        (&["resend", "g", "--broker", "other"], "no master called other that has %DLQ%g is registered"),
+        (&["resend", "g", "--broker", "other"], "no broker called other that has %DLQ%g is registered"),
     ] {
         let (well, text) = run(&rig, words).await;
         assert!(!well && text.contains(said), "{text}");

@@ -111,7 +111,7 @@ async fn a_recovery_is_seen_from_outside() {
     let settings = Settings { web_port: Some(port), ..Settings::for_test() };
     let (told, answers) = std::sync::mpsc::channel();
     let server = Server::start_telling(settings, move |line| {
-        let _ = told.send((line.to_owned(), readyz(port)));
+        let _ = told.send((line.to_string(), readyz(port)));
     });
     let server = server.await.unwrap();
     let answers: Vec<_> = answers.try_iter().collect();

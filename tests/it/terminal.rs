@@ -4,9 +4,11 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use rmq_lite::server::Server;
+use rmq_lite::wire::code::request;
 use serde_json::{Value, json};
 
-use crate::kit::Rig;
+use crate::cli::Home;
+use crate::kit::{LIMIT, Rig};
 use crate::web;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_rmq-lite");
@@ -238,51 +240,97 @@ async fn clients_and_brokers() {
     rig.server.stop().await;
 }
 
-/// The help of each of these commands ends with examples, and they work as they stand there.
+/// `consume --from` begins where it is told, also after a reset, and with `--peek` leaves the group where it is.
 #[tokio::test]
-async fn examples() {
+async fn consume_from() {
     let rig = rig().await;
-    rig.send("orders", 0, "two books", "UNIQ_KEY\u{1}7F00000100002A139A5576C3A0A80001\u{2}").await;
-    let brokers = json(&rig, "broker list").await;
-    let there = |line: &str| {
-        // What has other names here.
-        let broker = brokers[0]["name"].as_str().unwrap();
-        let cluster = brokers[0]["cluster"].as_str().unwrap();
-        line.replace("192.168.0.7@4711", "c@1").replace("broker-a", broker).replace("DefaultCluster", cluster)
+    let count =
+        async |flags: &str| text(&rig, &format!("consume orders -g billing {flags}")).await.lines().count();
+    for (from, messages) in [("begin", 40), ("end", 0), ("9", 4), ("2h", 40), ("2000-01-01T00:00:00Z", 40)] {
+        assert_eq!(count(&format!("--peek --from {from}")).await, messages, "{from}");
+    }
+    assert_eq!((count("--ack").await, count("").await), (24, 0));
+    text(&rig, "offset reset billing --topic orders --to begin --yes").await;
+    assert_eq!((count("--from 8").await, count("").await), (8, 0));
+    assert!(refusal(&rig, "consume orders -g billing --from soon").await.contains("--from soon is no place"));
+    rig.server.stop().await;
+}
+
+/// `tail` shows retries and dead letters; these are deleted only after a yes, and a misspelt group gets a near name.
+#[tokio::test]
+async fn retries_and_dead_letters() {
+    let rig = web::rig().await;
+    let nack = "consume jobs -g workers --nack --count 1";
+    for words in ["group create workers --retries 1", "send jobs poison", nack, "clock advance 1m", nack] {
+        text(&rig, words).await;
+    }
+    let all = text(&rig, "tail").await;
+    assert!(all.contains("%RETRY%workers/0@0") && all.contains("%DLQ%workers/0@0"), "{all}");
+    assert!(refusal(&rig, "dlq show worker").await.contains("did you mean workers?"));
+    let said = refusal(&rig, "dlq purge workers --delete").await;
+    assert!(said.contains("1 dead letters of workers are deleted for good; nothing was changed"), "{said}");
+    assert_eq!(json(&rig, "dlq list").await[0]["messages"], 1);
+    rig.server.stop().await;
+}
+
+/// Two flags that name a server are refused; a flag wins over a variable.
+#[test]
+fn one_server_is_meant() {
+    let home = Home::new();
+    let server = home.start(&["--name", "own", "--strict-topics"]);
+    for words in ["topic list", "send t x", "tail", "consume t -g g", "dlq list", "bench consumer", "console"]
+    {
+        let said = home.refuses(&format!("rmq-lite {words} --name own -n 127.0.0.1:1"));
+        assert!(said.contains("-n and --name both say which server is meant"), "{said}");
+    }
+    home.says("NAMESRV_ADDR=127.0.0.1:1 rmq-lite topic create orders --name own");
+    let said =
+        home.refuses(&format!("RMQ_LITE_NAME=other rmq-lite send ordres x -n {}", server.text("namesrv")));
+    assert!(said.contains("did you mean orders?"), "{said}");
+}
+
+/// While the master is stopped everything is read from the slave, and changes are refused with the reason.
+#[tokio::test]
+async fn the_slave_is_read_without_its_master() {
+    let home = Home::new();
+    let server = home.start(&["--slave"]);
+    home.says("rmq-lite group create billing && rmq-lite send orders books --key k");
+    home.says(&format!("rmq-lite bench catch-up -b {}", server.text("broker")));
+    let began = std::time::Instant::now();
+    let tables = async || {
+        let ask = async |code| crate::cli::ask(server.text("slave"), code, &[]).await.body;
+        let both =
+            [ask(request::GET_ALL_TOPIC_CONFIG).await, ask(request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG).await];
+        String::from_utf8(both.concat()).unwrap()
     };
-    let examples = async |words: &str| {
-        let help = text(&rig, &format!("{words} --help")).await;
-        let (_, examples) =
-            help.rsplit_once("\nExample").unwrap_or_else(|| panic!("{words} has none: {help}"));
-        examples.lines().skip(1).map(|line| line.trim().to_owned()).collect::<Vec<_>>()
-    };
-    let home = tempfile::tempdir().unwrap();
-    std::fs::create_dir_all(home.path().join(".config/fish/completions")).unwrap();
-    let mut count = 0;
-    let nouns = ["topic", "group", "offset", "message", "client", "cluster", "broker", "completions", "man"];
-    for noun in rmq_lite::cli::command().get_subcommands().filter(|noun| nouns.contains(&noun.get_name())) {
-        for verb in noun.get_subcommands() {
-            assert!(!examples(&format!("{} {}", noun.get_name(), verb.get_name())).await.is_empty());
-        }
-        for example in examples(noun.get_name()).await {
-            let line = example.split("   ").next().unwrap();
-            // Those with flags only start a broker.
-            if line.starts_with("rmq-lite broker -") {
-                continue;
-            }
-            let output =
-                shell(&rig.server, &format!("HOME={}; {}", home.path().display(), there(line))).await;
-            assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
-            count += 1;
+    for name in ["orders", "billing"] {
+        while !tables().await.contains(name) {
+            assert!(began.elapsed() < LIMIT, "the slave does not copy {name}");
         }
     }
-    assert!(count > 30, "only {count} examples");
-    let page =
-        std::fs::read_to_string(home.path().join(".local/share/man/man1/rmq-lite-topic-create.1")).unwrap();
-    assert!(page.contains("invoices"), "{page}");
-    let complete =
-        "COMP_WORDS=(rmq-lite topic cr); COMP_CWORD=2; _rmq__lite rmq-lite cr topic; echo $COMPREPLY";
-    let line = format!("bash -c '. {}/.bash_completion; {complete}'", home.path().display());
-    assert_eq!(shell(&rig.server, &line).await.stdout, b"create\n");
-    rig.server.stop().await;
+    home.says("rmq-lite replication stop master");
+    for words in [
+        "topic create new",
+        "topic set orders --queues 1",
+        "topic delete orders --yes",
+        "group create new",
+        "group set billing --retries 1",
+        "group delete billing --yes",
+        "offset reset billing --topic orders --to end --yes",
+        "send orders x",
+    ] {
+        let said = home.refuses(&format!("rmq-lite {words}"));
+        assert!(said.contains("start the master first"), "{words}: {said}");
+    }
+    for (words, shown) in [
+        ("topic list", "orders"),
+        ("group show billing", "retries"),
+        ("message list --topic orders --key k", "books"),
+        ("tail", "books"),
+        ("consume orders -g billing", "books"),
+        ("offset list", "billing"),
+    ] {
+        let said = home.says(&format!("rmq-lite {words}"));
+        assert!(said.contains(shown), "{words}: {said}");
+    }
 }

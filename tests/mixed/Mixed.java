@@ -134,6 +134,7 @@ public final class Mixed extends Scene {
         if (!liteIsMaster) {
             checkConsole();
             checkTerminal();
+            await("the slave has the master's log again", () -> differentLog() == null);
             await("the slave has the master's tables again", () -> differentTables() == null);
         }
         Map<String, String> served = snapshot();
@@ -143,6 +144,7 @@ public final class Mixed extends Scene {
         Map<String, String> bySlave = snapshot();
         check(served.equals(bySlave), "the slave serves something else: " + firstDifference(served, bySlave));
         checkKeys();
+        says("message list --topic Plain --key key5", "key5");
         checkOffset("Plain", 7);
         commit("Plain", 9);
         checkOffset("Plain", 9);
@@ -188,7 +190,7 @@ public final class Mixed extends Scene {
         tell("rmq-lite console shows its topics, messages and groups");
     }
 
-    /** The commands for the terminal do at an Apache master what they do at home, and leave it as it was. */
+    /** The commands for the terminal do at an Apache master what they do at home. */
     private void checkTerminal() throws Exception {
         check(JSON.parseObject(ask("topic", "show", "Plain")).getLong("messages") == end("Plain"), "topic show counts otherwise");
         check(ask("message", "list", "--topic", "Plain", "--key", "key5").contains("\"number\":\"5\""), "no message by its key");
@@ -207,7 +209,55 @@ public final class Mixed extends Scene {
         ask("offset", "reset", GROUP, "--topic", "Plain", "--to", "7", "--queue", "0", "--yes");
         checkOffset("Plain", 7);
         check(JSON.parseArray(ask("broker", "list")).size() == 2, "broker list does not know both");
-        tell("rmq-lite topic, group, offset, message and broker work there");
+        String cluster = JSON.parseArray(ask("cluster", "list")).getJSONObject(0).getString("cluster");
+        String broker = JSON.parseArray(ask("cluster", "show", cluster)).getJSONObject(0).getString("name");
+        ask("broker", "set", broker, "deleteWhen=05");
+        says("broker show " + broker + " --config", "\"deleteWhen\":\"05\"");
+        says("broker show " + broker, "putTps");
+        says("topic list", "Plain");
+        says("group list", GROUP);
+        says("offset list", GROUP);
+        says("offset show " + GROUP, "\"committed\":7");
+        checkMessagesByHand();
+        tell("rmq-lite send, consume, tail, topic, group, offset, message, dlq, client, cluster and broker work there");
+    }
+
+    /** Messages of every kind are sent, read, given up and brought home at an Apache master. */
+    private void checkMessagesByHand() throws Exception {
+        ask("topic", "create", "Typed", "--queues", "1");
+        ask("group", "create", "typist", "--retries", "0");
+        await("the topic has a route", () -> hasRoute("Typed"));
+        String id = JSON.parseObject(says("send Typed first --tag new --key k --property n=1 --order-key A", "Typed")).getString("id");
+        says("send Typed never --transaction rollback", "Typed");
+        says("send Typed decided --transaction commit", "Typed");
+        says("send Typed later --delay 1s", "Typed");
+        String all = says("consume Typed -g typist --count 3", "later");
+        check(all.contains("decided") && !all.contains("never"), all);
+        check(says("tail Typed --sql n=1", id).lines().count() == 1, "the filter lets others pass");
+        says("message show " + id, "first");
+        says("consume Typed -g typist --from 1h --tag new --count 1 --nack", id);
+        await("it is a dead letter", () -> ask("dlq", "list").contains("\"open\":1"));
+        says("dlq show typist", id);
+        says("dlq resend typist", "\"resent\":1");
+        says("consume Typed -g typist --from 3 --count 1 --peek", id);
+
+        RemotingCommand heartbeat = RemotingCommand.createRequestCommand(RequestCode.HEART_BEAT, null);
+        heartbeat.setBody("{\"clientID\":\"desk@1\",\"producerDataSet\":[{\"groupName\":\"desks\"}]}".getBytes(StandardCharsets.UTF_8));
+        RAW.invokeSync("127.0.0.1:" + masterPort, heartbeat, 10_000);
+        says("client list", "desk@1");
+        says("client show desk@1", "desks");
+        says("dlq purge typist", "\"purged\":0");
+    }
+
+    private boolean hasRoute(String topic) throws Exception {
+        return call(namesrv, RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER).getJSONArray("topicList").contains(topic);
+    }
+
+    /** Returns the JSON that a command prints, which must contain a text. */
+    private String says(String command, String text) throws Exception {
+        String told = ask(command.split(" "));
+        check(told.contains(text), command + " does not say " + text + ": " + told);
+        return told;
     }
 
     /** Returns the JSON that a command prints about this cluster. */

@@ -28,9 +28,9 @@ pub enum BenchArgs {
 /// The server to load, and the form of the result.
 #[derive(Args, Clone, Debug)]
 pub struct TargetArgs {
-    /// NameServers to ask for the broker, `host:port` separated by `;` [default: that of the server that runs here,
+    /// NameServers to ask for the broker, `host:port` separated by `;` [default: $NAMESRV_ADDR, else the server that runs here,
     /// else 127.0.0.1:9876]
-    #[arg(long, short = 'n', value_name = "LIST", env = "NAMESRV_ADDR")]
+    #[arg(long, short = 'n', value_name = "LIST")]
     pub(super) namesrv: Option<String>,
     /// Which server's, instead.
     #[command(flatten)]

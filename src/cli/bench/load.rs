@@ -1,6 +1,6 @@
 //! What all threads of one load share: the stop watch, the message budget, the counters and the result.
 //!
-//! In: limits. Out: one merged [`Outcome`], with a line of progress on stderr each second until then. A
+//! In: limits. Out: one merged [`Outcome`], with progress on stderr each second until then. A
 //! thread that fails ends with its failure in the outcome; the others go on.
 
 use std::collections::BTreeMap;
@@ -9,6 +9,7 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 use super::histogram::Histogram;
+use crate::cli::terminal::Progress;
 use crate::clock::Clock;
 
 /// Distinct remarks that are kept; more are counted together.
@@ -77,6 +78,13 @@ impl Load {
     pub(super) fn is_over(&self, now_ns: u64) -> bool {
         now_ns >= self.deadline_ns()
             || self.taken.load(Ordering::Relaxed) >= self.limit.load(Ordering::Relaxed)
+    }
+
+    /// Returns how much of the nearer limit is used up after so many messages; `None` without a limit.
+    fn part(&self, messages: u64) -> Option<f64> {
+        let limits = [(messages, self.limit.load(Ordering::Relaxed)), (self.now_ns(), self.deadline_ns())];
+        let set = limits.into_iter().filter(|(_, limit)| *limit != u64::MAX);
+        set.map(|(used, limit)| used as f64 / limit as f64).reduce(f64::max)
     }
 
     /// Adds to the counters that the progress line shows.
@@ -158,6 +166,7 @@ where
     J: FnOnce() -> Outcome + Send,
 {
     let (sender, results) = channel();
+    let progress = Progress::new();
     std::thread::scope(|scope| {
         for job in jobs {
             let sender = sender.clone();
@@ -165,7 +174,7 @@ where
         }
         drop(sender);
         let mut total = Outcome::new();
-        let (mut shown_at, mut shown) = (Duration::ZERO, 0);
+        let (mut shown_at, mut shown) = (load.epoch.elapsed(), 0);
         loop {
             let next = shown_at + Duration::from_secs(1);
             match results.recv_timeout(next.saturating_sub(load.epoch.elapsed())) {
@@ -178,7 +187,8 @@ where
                     let rate = (done - shown) as f64 / now.saturating_sub(shown_at).as_secs_f64();
                     if !quiet {
                         let failed = load.failed.load(Ordering::Relaxed);
-                        eprintln!("{:>5.0} s  {rate:>9.0} msg/s  errors {failed}", now.as_secs_f64());
+                        let detail = || format!("{} s, {rate:.0} msg/s, errors {failed}", now.as_secs());
+                        progress.show("load", load.part(done + failed), detail);
                     }
                     (shown_at, shown) = (now, done);
                 }

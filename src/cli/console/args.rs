@@ -12,15 +12,9 @@ use crate::config::WebChanges;
 #[command(after_help = "Example:
   rmq-lite console -n ns1:9876")]
 pub struct ConsoleArgs {
-    /// NameServers of the cluster, `host:port` separated by `;` [default: that of the server that runs here, else
+    /// NameServers of the cluster, `host:port` separated by `;` [default: $NAMESRV_ADDR, else the server that runs here, else
     /// 127.0.0.1:9876]
-    #[arg(
-        short = 'n',
-        long = "namesrvAddr",
-        visible_alias = "namesrv",
-        value_name = "LIST",
-        env = "NAMESRV_ADDR"
-    )]
+    #[arg(short = 'n', long = "namesrvAddr", visible_alias = "namesrv", value_name = "LIST")]
     pub namesrv_addr: Option<String>,
     /// Which server's, instead.
     #[command(flatten)]

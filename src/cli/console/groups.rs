@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::messages::find_one;
-use super::picture::{Master, Picture, QueueState};
+use super::picture::{Master, Picture, QueueState, addresses};
 use super::topics::{broker_name, known};
 use super::{Remote, Shared, overview};
 use crate::broker::name;
@@ -22,15 +22,11 @@ use crate::web::problem::Problem;
 use crate::wire::body::running::{CMResult, ConsumeMessageDirectlyResult, ConsumerRunningInfo};
 use crate::wire::code::{request, version_name};
 use crate::wire::command::Request;
-use crate::wire::fields::Header as _;
 use crate::wire::header::client::{
     ConsumeMessageDirectlyResultRequestHeader, GetConsumerRunningInfoRequestHeader,
 };
 use crate::wire::header::group::DeleteSubscriptionGroupRequestHeader;
-use crate::wire::header::offset::{
-    GetMaxOffsetResponseHeader, ResetOffsetRequestHeader, SearchOffsetRequestHeader,
-    UpdateConsumerOffsetRequestHeader,
-};
+use crate::wire::header::offset::{ResetOffsetRequestHeader, UpdateConsumerOffsetRequestHeader};
 use crate::wire::message::parse_offset_message_id;
 
 pub(super) fn routes() -> Router<Arc<Remote>> {
@@ -113,11 +109,13 @@ async fn delete(State(remote): Shared, name: Result<Path<String>, PathRejection>
             format!("{name} has {} consumers; it can be deleted when they have gone", deleted["members"]);
         return Err(Problem::new(StatusCode::CONFLICT, text));
     }
-    for master in picture.masters.iter().filter(|master| master.groups.contains(&name)) {
+    let masters = addresses(picture.masters.iter().filter(|master| master.groups.contains(&name)));
+    remote.cluster.ensure_masters(&masters).await?;
+    for address in &masters {
         let header =
             DeleteSubscriptionGroupRequestHeader { group_name: name.as_str().into(), clean_offset: true };
         let asked = Request::new(request::DELETE_SUBSCRIPTIONGROUP, &header);
-        remote.cluster.ask(&master.address, asked).await?;
+        remote.cluster.ask(address, asked).await?;
     }
     remote.pictures.changed();
     Ok(Json(deleted))
@@ -177,6 +175,9 @@ async fn move_offsets(
     if moved.is_empty() {
         return Err(Problem::bad_request(format!("{topic} has no such queue")));
     }
+    if !wish.dry_run {
+        remote.cluster.ensure_masters(&addresses(moved.iter().map(|(queue, _)| queue.master))).await?;
+    }
     let mut answer = Vec::new();
     for (queue, after) in moved {
         if !wish.dry_run {
@@ -220,30 +221,12 @@ impl OffsetsWish {
             Some("begin") => Ok(Some(begin)),
             Some("end") => Ok(Some(end)),
             Some(at) => {
-                let at = offset_at(remote, queue, &self.topic, time_ms("to", at)?).await?;
+                let at = remote.cluster.offset_at(&queue.named(&self.topic), time_ms("to", at)?).await?;
                 Ok(Some(at.clamp(begin, end)))
             }
             None => Err(Problem::bad_request("say to where: to begin, end or a time, or offsets")),
         }
     }
-}
-
-/// Returns the first message of a queue that was stored at a time or later.
-pub(super) async fn offset_at(
-    remote: &Remote,
-    queue: &QueueState<'_>,
-    topic: &str,
-    timestamp: i64,
-) -> anyhow::Result<i64> {
-    let header = SearchOffsetRequestHeader {
-        topic: topic.into(),
-        queue_id: queue.queue_id,
-        timestamp,
-        boundary_type: None,
-    };
-    let asked = Request::new(request::SEARCH_OFFSET_BY_TIMESTAMP, &header);
-    let answer = remote.cluster.ask(&queue.master.address, asked).await?;
-    Ok(GetMaxOffsetResponseHeader::decode(&answer.fields)?.offset)
 }
 
 /// Has a group go on at an offset. Brokers before 5.2 can do that only while it has no members.

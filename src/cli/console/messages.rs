@@ -15,7 +15,6 @@ use futures_util::stream::{self, StreamExt as _};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::groups::offset_at;
 use super::overview::kind;
 use super::picture::{Picture, QueueState};
 use super::topics::{broker_name, picture_with_topic};
@@ -139,7 +138,7 @@ async fn list(
             let named = queue.named(&topic);
             let (min, mut end) = remote.cluster.bounds(&named).await?;
             if let Some(until_ms) = until_ms {
-                end = end.min(offset_at(&remote, &queue, &topic, until_ms).await?);
+                end = end.min(remote.cluster.offset_at(&named, until_ms).await?);
             }
             if let Some(before) = &before {
                 let of_queue = before.get(&(named.broker_name.clone(), named.queue_id));
@@ -417,7 +416,7 @@ async fn send_one(remote: &Remote, picture: &Picture, message: &NewMessage) -> R
     let is_new = picture.masters_of(topic).next().is_none();
     // The queues of a topic that does not exist yet come with its first message.
     let mut queues: Vec<(&str, i32)> = Vec::new();
-    for master in &picture.masters {
+    for master in picture.masters.iter().filter(|master| !master.is_slave) {
         let config = master.topics.get(topic).filter(|config| config.perm & perm::WRITE != 0);
         let count =
             if is_new { NEW_TOPIC_QUEUES } else { config.map_or(0, |config| config.write_queue_nums) };

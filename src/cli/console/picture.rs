@@ -85,8 +85,14 @@ type Known<T> = BTreeMap<String, (u64, Arc<T>)>;
 /// How far each queue of a topic goes.
 type Bounds = BTreeMap<i32, TopicOffset>;
 
-/// What a master has told.
+/// Returns where these listen.
+pub(super) fn addresses<'a>(masters: impl Iterator<Item = &'a Master>) -> Vec<String> {
+    masters.map(|master| master.address.clone()).collect()
+}
+
+/// What a master has told, or one of its slaves while it is away.
 pub(super) struct Master {
+    pub(super) is_slave: bool,
     pub(super) cluster: String,
     pub(super) name: String,
     pub(super) address: String,
@@ -196,7 +202,10 @@ impl Picture {
             registered.extend(of_broker);
         }
         let former = |address: &str| before?.masters.iter().find(|master| master.address == address);
-        let asked = registered.iter().filter(|broker| broker.id == 0).map(async |broker| {
+        // The members of a broker are sorted by id, so the first is the master if there is one.
+        let firsts: Vec<_> =
+            registered.chunk_by(|one, next| one.name == next.name).map(|members| &members[0]).collect();
+        let asked = firsts.into_iter().map(async |broker| {
             let read = Master::read(cluster, broker, former(&broker.address));
             let read = tokio::time::timeout(MASTER_LIMIT, read).await;
             read.unwrap_or_else(|_| Err(anyhow::anyhow!("{} does not answer", broker.address)))
@@ -361,6 +370,7 @@ impl Master {
         }
         let producers = producers.data.into_iter().filter(|(group, _)| group != name::INNER_PRODUCERS);
         let mut master = Self {
+            is_slave: broker.id != 0,
             cluster: broker.cluster.clone(),
             name: broker.name.clone(),
             address: address.clone(),
@@ -427,7 +437,7 @@ async fn refresh(cluster: &Cluster, clock: &Clock, looked_at: &[String], masters
     open.sort_unstable();
     let wanted = open.iter().filter(|(asked_ns, ..)| *asked_ns <= 1).count();
     open.truncate(wanted + AGAIN_MAX);
-    let addresses: Vec<String> = masters.iter().map(|master| master.address.clone()).collect();
+    let addresses = addresses(masters.iter());
     let ask = async |(_, at, is_topic, name): (u64, usize, bool, String)| {
         let (asked_ns, address) = (clock.elapsed_ns().max(2), &addresses[at]);
         let detail = if is_topic {

@@ -8,16 +8,13 @@ use axum::routing::get;
 use axum::{Json, Router};
 use serde_json::{Value, json};
 
-use super::picture::{Picture, QueueState};
+use super::picture::{Picture, QueueState, addresses};
 use super::{Remote, Shared, overview};
-use crate::cli::cluster::Cluster;
 use crate::config::keys::did_you_mean;
 use crate::web::api::{Found, TopicWish, asked, in_path};
 use crate::web::problem::Problem;
 use crate::wire::code::request;
 use crate::wire::command::Request;
-use crate::wire::header::route::DeleteTopicFromNamesrvRequestHeader;
-use crate::wire::header::topic::DeleteTopicRequestHeader;
 
 pub(super) fn routes() -> Router<Arc<Remote>> {
     Router::new().route("/topics/{topic}", get(one).put(change).delete(delete))
@@ -85,7 +82,10 @@ async fn change(
     wish.check()?;
     let picture = remote.latest().await?;
     let is_new = picture.masters_of(&name).next().is_none();
-    for master in picture.masters.iter().filter(|master| is_new || master.topics.contains_key(&name)) {
+    let meant =
+        if is_new { remote.cluster.running_masters().await? } else { addresses(picture.masters_of(&name)) };
+    remote.cluster.ensure_masters(&meant).await?;
+    for master in picture.masters.iter().filter(|master| meant.contains(&master.address)) {
         let header = wish.header(&name, master.topics.get(&name));
         let asked = Request::new(request::UPDATE_AND_CREATE_TOPIC, &header);
         let changed = remote.cluster.ask(&master.address, asked).await;
@@ -101,22 +101,9 @@ async fn delete(State(remote): Shared, name: Result<Path<String>, PathRejection>
     let picture = remote.latest().await?;
     known(&picture, &name)?;
     let messages: i64 = picture.queues(&name).iter().filter_map(QueueState::messages).sum();
-    let masters = picture.masters_of(&name).map(|master| master.address.as_str());
-    let deleted = delete_at(&remote.cluster, &name, masters).await;
+    let masters = addresses(picture.masters_of(&name));
+    let deleted = remote.cluster.delete_topic(&name, &masters, None).await;
     remote.pictures.changed();
     deleted?;
     Ok(Json(json!({"topic": name, "messages": messages})))
-}
-
-async fn delete_at(
-    cluster: &Cluster,
-    topic: &str,
-    masters: impl Iterator<Item = &str>,
-) -> anyhow::Result<()> {
-    for address in masters {
-        let header = DeleteTopicRequestHeader { topic: topic.into() };
-        cluster.ask(address, Request::new(request::DELETE_TOPIC_IN_BROKER, &header)).await?;
-    }
-    let header = DeleteTopicFromNamesrvRequestHeader { topic: topic.into(), cluster_name: None };
-    cluster.tell_name_servers(request::DELETE_TOPIC_IN_NAMESRV, &header).await
 }

@@ -1,6 +1,7 @@
 //! Tests of finding a store and how long its files are.
 
 use super::*;
+use crate::inspect::UNWATCHED;
 use crate::inspect::check::tests::{damages, open, options, put, write_at};
 
 fn place(root: &Path, set: &[(&str, &str)]) -> StorePlace {
@@ -31,7 +32,7 @@ fn lengths_are_those_of_the_files() {
         (found.commit_log_file_bytes, found.consume_queue_file_bytes),
         (made.commit_log_file_bytes, made.consume_queue_file_bytes)
     );
-    let report = check::check(&found).unwrap();
+    let report = check::check(&found, UNWATCHED).unwrap();
     assert!(report.clean, "{:#?}", damages(&report));
     assert!(report.findings.iter().any(|note| note.what.contains("needs mappedFileSizeCommitLog=16384")));
     open(&found).unwrap().stop();
@@ -56,15 +57,15 @@ fn a_repair_in_doubt_is_refused() {
     let log = made.commit_log_dir.join("00000000000000000000");
     std::fs::File::options().write(true).open(&log).unwrap().set_len(1_000).unwrap();
     let found = place(dir.path(), &[]).stores().unwrap().remove(0);
-    let report = check::check(&found).unwrap();
+    let report = check::check(&found, UNWATCHED).unwrap();
     assert!(!report.clean);
     let before = crate::inspect::tests::contents(dir.path());
-    let refused = repair::repair(&found, &report, false, 0).unwrap_err().to_string();
+    let refused = repair::repair(&found, &report, false, 0, UNWATCHED).unwrap_err().to_string();
     assert!(refused.contains("--set mappedFileSizeCommitLog="), "{refused}");
     assert_eq!(crate::inspect::tests::contents(dir.path()), before);
     // With the length given, the repair keeps what can be read, in a file of that length.
-    let report = check::check(&made).unwrap();
-    let done = repair::repair(&made, &report, true, 1_700_000_000_000).unwrap();
+    let report = check::check(&made, UNWATCHED).unwrap();
+    let done = repair::repair(&made, &report, true, 1_700_000_000_000, UNWATCHED).unwrap();
     assert_eq!(std::fs::metadata(&log).unwrap().len(), made.commit_log_file_bytes);
     assert_eq!(std::fs::metadata(done.backup.join(log.file_name().unwrap())).unwrap().len(), 1_000);
     let store = open(&made).unwrap();
@@ -80,8 +81,8 @@ fn a_repair_keeps_lengths() {
     let log = made.commit_log_dir.join("00000000000000000000");
     write_at(&log, 4, b"????");
     let found = place(dir.path(), &[]).stores().unwrap().remove(0);
-    let report = check::check(&found).unwrap();
-    let done = repair::repair(&found, &report, false, 1_700_000_000_000).unwrap();
+    let report = check::check(&found, UNWATCHED).unwrap();
+    let done = repair::repair(&found, &report, false, 1_700_000_000_000, UNWATCHED).unwrap();
     assert_eq!(std::fs::metadata(&log).unwrap().len(), made.commit_log_file_bytes);
     open(&made).unwrap().stop();
     std::fs::remove_dir_all(done.backup).unwrap();

@@ -10,6 +10,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::clock::Clock;
 use crate::faults::Faults;
+use crate::inspect::UNWATCHED;
 use crate::store::{MessageStore, NewMessage, PutError, QueueOffset, ReadLimits, Receipt};
 
 const LOG_FILE: u64 = 16 << 10;
@@ -109,7 +110,7 @@ pub(crate) fn third(options: &StoreOptions) -> (u64, u64) {
 fn a_whole_store_is_clean() {
     let (_dir, options) = made();
     let before = crate::inspect::tests::contents(&options.root);
-    let report = check(&options).unwrap();
+    let report = check(&options, UNWATCHED).unwrap();
     assert!(report.clean && damages(&report).is_empty(), "{:#?}", report.findings);
     let figures = &report.figures;
     assert_eq!((figures.messages, figures.topics, figures.queues), (300, 2, 4));
@@ -132,13 +133,13 @@ fn a_killed_store_is_clean() {
     write_at(&queue, 15 * 20, &[0; 20]);
     let log = file(&options, &format!("commitlog/{:020}", end as u64 / LOG_FILE * LOG_FILE));
     write_at(&log, end as u64 % LOG_FILE, &[0, 0, 1, 0, 0xDA, 0xA3, 0x20, 0xA7, 1, 2, 3]);
-    let report = check(&options).unwrap();
+    let report = check(&options, UNWATCHED).unwrap();
     assert!(report.clean, "{:#?}", damages(&report));
     assert!(report.findings.iter().any(|finding| finding.what.contains("unfinished message")), "{report:#?}");
     let store = open(&options).unwrap();
     store.stop();
     drop(store);
-    let report = check(&options).unwrap();
+    let report = check(&options, UNWATCHED).unwrap();
     assert!(report.clean && report.figures.messages == 301, "{report:#?}");
 }
 
@@ -151,7 +152,7 @@ fn damaged_log() {
     let spoil = |offset: u64, bytes: &[u8]| {
         let good = fs::read(&path).unwrap();
         write_at(&path, at + offset, bytes);
-        let report = check(&options).unwrap();
+        let report = check(&options, UNWATCHED).unwrap();
         fs::write(&path, good).unwrap();
         report
     };
@@ -181,7 +182,7 @@ fn wrong_files() {
     let spoiled = |spoil: &dyn Fn(&StoreOptions)| {
         let (dir, options) = made();
         spoil(&options);
-        let report = check(&options).unwrap();
+        let report = check(&options, UNWATCHED).unwrap();
         // A start never panics: it refuses with one line, or serves what is there.
         if let Ok(store) = open(&options) {
             store.stop();
@@ -217,7 +218,7 @@ fn damaged_queues() {
     let spoiled = |spoil: &dyn Fn(&StoreOptions)| {
         let (_dir, options) = made();
         spoil(&options);
-        check(&options).unwrap()
+        check(&options, UNWATCHED).unwrap()
     };
     let report = spoiled(&|options| write_at(&file(options, ORDERS), 5 * 20, &[0; 20]));
     assert_finds(&report, &format!("{ORDERS}@Some(100)"), "1 entries from 5 on are zeros");
@@ -249,7 +250,7 @@ fn damaged_rest() {
     let spoiled = |spoil: &dyn Fn(&StoreOptions)| {
         let (_dir, options) = made();
         spoil(&options);
-        check(&options).unwrap()
+        check(&options, UNWATCHED).unwrap()
     };
     let index = |options: &StoreOptions| {
         let mut files: Vec<_> =
@@ -308,7 +309,7 @@ fn deleted_topics_are_no_damage() {
     )
     .unwrap();
     let noted = |wanted: &str| {
-        let report = check(&options).unwrap();
+        let report = check(&options, UNWATCHED).unwrap();
         // The other queue of Bills was not created again, and is no damage either.
         assert_eq!(damages(&report), Vec::<String>::new());
         let notes: Vec<_> = report.findings.iter().map(|finding| finding.what.as_str()).collect();
@@ -350,7 +351,7 @@ proptest! {
         if cut {
             fs::write(&options.abort_file, "1 another").unwrap();
         }
-        let _ = check(&options).unwrap();
+        let _ = check(&options, UNWATCHED).unwrap();
         if let Ok(store) = open(&options) {
             for (topic, ids) in store.topics_with_queues() {
                 for id in ids {
@@ -368,6 +369,6 @@ proptest! {
             let _ = try_put(&store, "Orders", 0, 5);
             store.stop();
         }
-        let _ = check(&options).unwrap();
+        let _ = check(&options, UNWATCHED).unwrap();
     }
 }

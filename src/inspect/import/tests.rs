@@ -3,6 +3,7 @@
 use std::io::Write as _;
 
 use super::*;
+use crate::inspect::UNWATCHED;
 use crate::inspect::check::{check, tests as kit};
 use crate::inspect::export::export;
 use crate::store::ReadLimits;
@@ -50,7 +51,7 @@ fn with_config(options: &StoreOptions) {
 
 fn exported(options: &StoreOptions) -> (File, String) {
     let mut bytes = Vec::new();
-    export(options, &[], &mut bytes, 7).unwrap();
+    export(options, &[], &mut bytes, 7, UNWATCHED).unwrap();
     let text = String::from_utf8(bytes).unwrap();
     (file(&text), text)
 }
@@ -70,13 +71,13 @@ fn a_new_store_is_the_same() {
     assert_eq!(text.lines().count(), 1 + 2 + 1 + 2 + 300 + 1);
     let to = tempfile::tempdir().unwrap();
     let fresh = kit::options(&to.path().join("store/broker"));
-    let done = import(&mut file, &fresh).unwrap();
+    let done = import(&mut file, &fresh, UNWATCHED).unwrap();
     assert_eq!(done, Imported { messages: 300, topics: 2, groups: 1, offsets: 2, renumbered: 0 });
     for (topic, queue_id) in [("Orders", 0), ("Orders", 1), ("Bills", 0), ("Bills", 1)] {
         let (old, new) = (served(&options, topic, queue_id), served(&fresh, topic, queue_id));
         assert_eq!((old.len(), &old), (75, &new), "{topic} {queue_id}");
     }
-    let report = check(&fresh).unwrap();
+    let report = check(&fresh, UNWATCHED).unwrap();
     assert!(report.clean, "{:#?}", kit::damages(&report));
     let offsets: ConsumerOffsetSerializeWrapper =
         persist::load(&fresh.root.join("config/consumerOffset.json")).unwrap().unwrap();
@@ -98,7 +99,7 @@ fn a_log_of_its_own_directory() {
         let to = tempfile::tempdir().unwrap();
         let fresh =
             StoreOptions { commit_log_dir: to.path().join(place), ..kit::options(&to.path().join("store")) };
-        assert_eq!(import(&mut file, &fresh).unwrap().messages, 300);
+        assert_eq!(import(&mut file, &fresh, UNWATCHED).unwrap().messages, 300);
         assert!(served(&fresh, "Orders", 0) == served(&options, "Orders", 0), "{place}");
         assert!(!fresh.root.join("commitlog").exists(), "{place}");
     }
@@ -118,7 +119,7 @@ fn names_that_a_broker_keeps() {
     let text = text.replace(r#""topic":"Bills""#, r#""topic":"%RETRY%g+Bills""#);
     let to = tempfile::tempdir().unwrap();
     let fresh = kit::options(&to.path().join("store"));
-    let done = import(&mut file(&text), &fresh).unwrap();
+    let done = import(&mut file(&text), &fresh, UNWATCHED).unwrap();
     assert_eq!(done, Imported { messages: 300, topics: 2, groups: 1, offsets: 2, renumbered: 0 });
     assert_eq!(served(&fresh, "%RETRY%g+Bills", 0).len(), 75);
 }
@@ -131,7 +132,7 @@ fn an_existing_store_gets_more() {
     with_config(&options);
     let (mut file, _) = exported(&options);
     let (_to, other) = kit::made();
-    let done = import(&mut file, &other).unwrap();
+    let done = import(&mut file, &other, UNWATCHED).unwrap();
     assert_eq!((done.messages, done.renumbered), (300, 4));
     let all = served(&other, "Orders", 0);
     let offsets: Vec<_> = all.iter().map(|message| message.0).collect();
@@ -140,7 +141,7 @@ fn an_existing_store_gets_more() {
     let offsets: ConsumerOffsetSerializeWrapper =
         persist::load(&other.root.join("config/consumerOffset.json")).unwrap().unwrap();
     assert_eq!(offsets.offset_table["Orders@g"], BTreeMap::from([(0, 145), (1, 80)]));
-    assert!(check(&other).unwrap().clean);
+    assert!(check(&other, UNWATCHED).unwrap().clean);
 }
 
 /// A queue whose first messages are gone keeps its offsets; one with a gap gets new ones.
@@ -175,7 +176,7 @@ fn offsets_are_kept_where_they_can_be() {
     });
     let to = tempfile::tempdir().unwrap();
     let fresh = kit::options(&to.path().join("store"));
-    let done = import(&mut file(&text), &fresh).unwrap();
+    let done = import(&mut file(&text), &fresh, UNWATCHED).unwrap();
     assert_eq!(done.renumbered, 1);
     let first: Vec<_> = served(&fresh, "Orders", 0).iter().map(|message| message.0).collect();
     assert_eq!(first, (60..75).collect::<Vec<_>>());
@@ -229,7 +230,7 @@ fn hostile_files_change_nothing() {
     for (text, words) in cases {
         let to = tempfile::tempdir().unwrap();
         let fresh = kit::options(&to.path().join("store"));
-        let refused = format!("{:#}", import(&mut file(&text), &fresh).unwrap_err());
+        let refused = format!("{:#}", import(&mut file(&text), &fresh, UNWATCHED).unwrap_err());
         assert!(refused.contains(words), "{words}: {refused}");
         assert_eq!(std::fs::read_dir(to.path()).unwrap().count(), 0, "{words}");
     }

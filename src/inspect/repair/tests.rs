@@ -2,15 +2,16 @@
 //! store, and a second check finds nothing.
 
 use super::*;
+use crate::inspect::UNWATCHED;
 use crate::inspect::check::tests::{SECOND_LOG, damages, made, open, third, write_at};
 use crate::inspect::tests::contents;
 use crate::store::{QueueOffset, ReadLimits};
 
 /// Repairs, starts the store, and returns how many messages its queues serve.
 fn repaired(options: &StoreOptions) -> (Repaired, usize) {
-    let report = check::check(options).unwrap();
+    let report = check::check(options, UNWATCHED).unwrap();
     assert!(!report.clean);
-    let done = repair(options, &report, false, 1_700_000_000_000).unwrap();
+    let done = repair(options, &report, false, 1_700_000_000_000, UNWATCHED).unwrap();
     assert!(!contents(&done.backup).is_empty());
     let store = open(options).unwrap();
     let mut served = 0;
@@ -27,7 +28,7 @@ fn repaired(options: &StoreOptions) -> (Repaired, usize) {
     }
     store.stop();
     drop(store);
-    let report = check::check(options).unwrap();
+    let report = check::check(options, UNWATCHED).unwrap();
     assert!(report.clean, "{:#?}", damages(&report));
     (done, served)
 }

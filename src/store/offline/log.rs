@@ -82,6 +82,14 @@ impl LogReader {
         &self.files
     }
 
+    /// Estimates how many bytes of the files are written, by where the file system sees the first hole of each.
+    pub fn written_bytes(&self) -> u64 {
+        let hole = |file: &DirFile| {
+            rustix::fs::seek(File::open(&file.path).ok()?, rustix::fs::SeekFrom::Hole(0)).ok()
+        };
+        self.files.iter().map(|file| hole(file).unwrap_or(file.bytes)).sum()
+    }
+
     /// Returns the file that holds the byte at `at`.
     pub fn file_of(&self, at: i64) -> Option<&DirFile> {
         self.number_of(at).map(|number| &self.files[number])
