@@ -66,6 +66,7 @@ use store::StoreArgs;
   rmq-lite start                                    a NameServer and a broker on 127.0.0.1
   rmq-lite start --ephemeral --namesrv-port 0       a throw-away server on a free port
   rmq-lite run -- mvn test                          a throw-away server around one command
+  rmq-lite mqadmin topicList                        Apache's admin tool, without a JVM
   rmq-lite broker -c broker.conf -n ns1:9876        one broker of a larger cluster"
 )]
 pub struct Cli {
@@ -171,7 +172,7 @@ pub enum Invocation {
     /// `mqnamesrv`.
     Mqnamesrv(NamesrvArgs),
     /// `mqadmin`.
-    Mqadmin(mqadmin::MqadminArgs),
+    Mqadmin(clap::ArgMatches),
     /// `mqbroker`, or `mqproxy` in local mode, which is a broker with the gRPC endpoint.
     Mqbroker(BrokerArgs),
     /// `mqproxy` in cluster mode, which serves other brokers.
@@ -199,7 +200,7 @@ impl Invocation {
         let name = words.first().map(PathBuf::from).and_then(|path| path.file_stem().map(ToOwned::to_owned));
         match name.as_deref().and_then(std::ffi::OsStr::to_str) {
             Some("mqnamesrv") => NamesrvArgs::try_parse_from(words).map(Self::Mqnamesrv),
-            Some("mqadmin") => mqadmin::MqadminArgs::try_parse_from(words).map(Self::Mqadmin),
+            Some("mqadmin") => mqadmin::parse(words).map(Self::Mqadmin),
             Some("mqbroker") => BrokerArgs::try_parse_from(apache_words(words)).map(Self::Mqbroker),
             Some("mqproxy") => BrokerArgs::try_parse_from(apache_words(words)).map(|args| {
                 // Apache's default is `cluster`.
@@ -212,6 +213,9 @@ impl Invocation {
                 }
             }),
             _ if words.get(1).is_some_and(|command| command == "broker") => own(apache_words(words)),
+            _ if words.get(1).is_some_and(|command| command == "mqadmin") => {
+                mqadmin::parse(words[1..].to_vec()).map(Self::Mqadmin)
+            }
             _ => own(words),
         }
     }

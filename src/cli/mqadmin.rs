@@ -1,166 +1,104 @@
-//! `mqadmin`: the commands of Apache's admin tool by which containers and scripts set up a broker, when the program is
-//! called by that name. Flags and the first line of the output are Apache's (`tools/command`).
+//! `mqadmin`: Apache's admin tool without a JVM, when the program is called by that name or as `rmq-lite mqadmin`.
+//!
+//! Names, flags and the layout of the output are those of 5.3.3 (`tools/command`), because scripts depend on them. Each file below
+//! `mqadmin/` has a table of commands and their code; [`elsewhere`] explains the rest. Unlike Apache's tool, a failure is one
+//! line and exit code 1, rows are sorted, and long names are not cut.
 
+use std::ffi::OsString;
 use std::process::ExitCode;
+use std::time::Duration;
 
-use anyhow::{Context as _, bail};
-use clap::{Args, Parser, Subcommand};
+use clap::error::ErrorKind;
+use clap::{Arg, ArgGroup, ArgMatches};
+use futures_util::future::LocalBoxFuture;
 
 use super::args::VERSION;
-use super::cluster::Cluster;
-use crate::wire::body::group::SubscriptionGroupConfig;
-use crate::wire::code::request;
-use crate::wire::command::Request;
-use crate::wire::fastjson;
-use crate::wire::fields::NoHeader;
-use crate::wire::header::topic::CreateTopicRequestHeader;
+use crate::clock::Clock;
 
-/// The command line of `mqadmin`.
-#[derive(Debug, Parser)]
-#[command(
-    name = "mqadmin",
-    version = VERSION,
-    about = "Set up a running broker, as Apache's mqadmin does",
-    after_help = "These are the commands that set up a broker. For all others run Apache's own mqadmin against this server, or see \
-`rmq-lite --help`.
+mod brokers;
+mod clients;
+pub mod elsewhere;
+mod flags;
+mod groups;
+mod java;
+mod messages;
+mod name_servers;
+mod offsets;
+mod tool;
+mod topics;
 
-Example:
-  mqadmin updateTopic -n localhost:9876 -c DefaultCluster -t orders"
-)]
-pub struct MqadminArgs {
-    /// What to do.
-    #[command(subcommand)]
-    command: MqadminCommand,
+use flags::{Flag, INTERVAL, ON_BROKER, ON_CLUSTER};
+use tool::Tool;
+
+/// One command of the tool.
+struct Command {
+    name: &'static str,
+    about: &'static str,
+    /// Flags with which its help ends.
+    example: &'static str,
+    flags: &'static [Flag],
+    run: for<'a> fn(&'a Tool) -> LocalBoxFuture<'a, anyhow::Result<()>>,
 }
 
-/// The commands, with Apache's names.
-#[derive(Debug, Subcommand)]
-#[command(rename_all = "camelCase")]
-#[allow(clippy::enum_variant_names)] // Apache's names
-enum MqadminCommand {
-    /// Set a key of a broker's configuration
-    UpdateBrokerConfig {
-        #[command(flatten)]
-        target: Target,
-        /// The key
-        #[arg(short = 'k', long = "key")]
-        key: String,
-        /// Its value
-        #[arg(short = 'v', long = "value")]
-        value: String,
-    },
-    /// Create a topic, or change it
-    UpdateTopic {
-        #[command(flatten)]
-        target: Target,
-        /// The topic
-        #[arg(short = 't', long = "topic")]
-        topic: String,
-        /// Queues that are read
-        #[arg(short = 'r', long = "readQueueNums", default_value_t = 8)]
-        read_queue_nums: i32,
-        /// Queues that are written
-        #[arg(short = 'w', long = "writeQueueNums", default_value_t = 8)]
-        write_queue_nums: i32,
-        /// 2 write, 4 read, 6 both
-        #[arg(short = 'p', long = "perm", default_value_t = 6)]
-        perm: i32,
-        /// Attributes, such as +message.type=FIFO
-        #[arg(short = 'a', long = "attributes", allow_hyphen_values = true)]
-        attributes: Option<String>,
-    },
-    /// Create a consumer group, or change it
-    UpdateSubGroup {
-        #[command(flatten)]
-        target: Target,
-        /// The group
-        #[arg(short = 'g', long = "groupName")]
-        group: String,
-        /// Retries before a message is a dead letter
-        #[arg(short = 'r', long = "retryMaxTimes", default_value_t = 16)]
-        retry_max_times: i32,
-        /// Whether the group may consume
-        #[arg(short = 's', long = "consumeEnable", default_value_t = true, action = clap::ArgAction::Set)]
-        consume_enable: bool,
-    },
+fn commands() -> impl Iterator<Item = &'static Command> {
+    let tables = [
+        topics::COMMANDS,
+        groups::COMMANDS,
+        offsets::COMMANDS,
+        messages::COMMANDS,
+        clients::COMMANDS,
+        brokers::COMMANDS,
+        name_servers::COMMANDS,
+    ];
+    tables.into_iter().flatten()
 }
 
-/// Which brokers are meant.
-#[derive(Debug, Args)]
-struct Target {
-    /// NameServers, host:port separated by `;` [default: $NAMESRV_ADDR, then localhost:9876]
-    #[arg(short = 'n', long = "namesrvAddr")]
-    namesrv: Option<String>,
-    /// One broker, host:port
-    #[arg(short = 'b', long = "brokerAddr", required_unless_present = "cluster")]
-    broker: Option<String>,
-    /// All masters of this cluster
-    #[arg(short = 'c', long = "clusterName", conflicts_with = "broker")]
-    cluster: Option<String>,
+/// Describes the command line of `mqadmin`.
+pub fn command() -> clap::Command {
+    let name_servers = Arg::new("namesrvAddr").short('n').long("namesrvAddr").value_name("LIST").global(true).help(
+        "NameServers, `host:port` separated by `;` [default: $NAMESRV_ADDR, then the server that runs here, then 127.0.0.1:9876]",
+    );
+    let described = commands().map(|command| {
+        let has_target = command.flags.contains(&ON_BROKER);
+        let target = ArgGroup::new("target").args([ON_BROKER.long, ON_CLUSTER.long]).required(true);
+        clap::Command::new(command.name)
+            .about(command.about)
+            .args(command.flags.iter().map(Flag::arg))
+            .groups(has_target.then_some(target))
+            .after_help(format!("Example:\n  mqadmin {} {}", command.name, command.example))
+    });
+    clap::Command::new("mqadmin")
+        .version(VERSION)
+        .about("Administer a RocketMQ cluster with the commands, flags and output of Apache's mqadmin")
+        .after_help("Apache's other commands say what to use instead.\n\nExample:\n  mqadmin topicList")
+        .subcommand_required(true)
+        .arg_required_else_help(true)
+        .arg(name_servers)
+        .subcommands(described)
 }
 
-impl Target {
-    /// Returns a way to the brokers, and their addresses.
-    async fn find(&self) -> anyhow::Result<(Cluster, Vec<String>)> {
-        let named = self.namesrv.clone().or_else(|| std::env::var("NAMESRV_ADDR").ok());
-        let cluster = Cluster::behind(&named.unwrap_or_else(|| "localhost:9876".to_owned()));
-        let brokers = match (&self.broker, &self.cluster) {
-            (Some(broker), _) => vec![broker.clone()],
-            (None, name) => cluster.masters(name.as_deref().unwrap_or_default()).await?,
-        };
-        if brokers.is_empty() {
-            bail!(
-                "[error] Make sure the specified clusterName exists or the name server connected to is correct."
-            );
+/// Reads a command line whose first word is the program's name.
+pub(super) fn parse(mut words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
+    if let Some(name) = words.iter_mut().skip(1).find(|word| *word != "help") {
+        // Apache's tool ignores the case of a command's name.
+        if let Some(known) = commands().find(|known| name.eq_ignore_ascii_case(known.name)) {
+            *name = known.name.into();
+        } else if let Some(advice) = elsewhere::advice(&name.to_string_lossy()) {
+            return Err(clap::Error::raw(ErrorKind::InvalidSubcommand, advice + "\n"));
         }
-        Ok((cluster, brokers))
     }
+    command().try_get_matches_from(words)
 }
 
-/// Carries out one command.
-pub(super) async fn mqadmin(args: MqadminArgs) -> anyhow::Result<ExitCode> {
-    let (target, request, done) = match args.command {
-        MqadminCommand::UpdateBrokerConfig { target, key, value } => {
-            let request = Request::new(request::UPDATE_BROKER_CONFIG, &NoHeader);
-            (target, request.with_body(format!("{key}={value}")), "update broker config success, {}")
-        }
-        MqadminCommand::UpdateTopic {
-            target,
-            topic,
-            read_queue_nums,
-            write_queue_nums,
-            perm,
-            attributes,
-        } => {
-            let header = CreateTopicRequestHeader {
-                topic: topic.into(),
-                default_topic: "TBW102".into(),
-                read_queue_nums,
-                write_queue_nums,
-                perm,
-                topic_filter_type: "SINGLE_TAG".into(),
-                topic_sys_flag: Some(0),
-                order: false,
-                attributes: attributes.map(Into::into),
-                force: false,
-            };
-            (target, Request::new(request::UPDATE_AND_CREATE_TOPIC, &header), "create topic to {} success.")
-        }
-        MqadminCommand::UpdateSubGroup { target, group, retry_max_times, consume_enable } => {
-            let config = SubscriptionGroupConfig {
-                consume_enable,
-                retry_max_times,
-                ..SubscriptionGroupConfig::new(&group)
-            };
-            let request = Request::new(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, &NoHeader);
-            let text = fastjson::to_string(&config);
-            (target, request.with_body(text), "create subscription group to {} success.")
-        }
-    };
-    let (cluster, brokers) = target.find().await?;
-    for broker in brokers {
-        cluster.ask(&broker, request.clone()).await.with_context(|| format!("{broker} refuses"))?;
-        println!("{}", done.replace("{}", &broker));
+/// Carries out one command, again and again if it is given an interval.
+pub(super) async fn mqadmin(mut words: ArgMatches) -> anyhow::Result<ExitCode> {
+    let (name, flags) = words.remove_subcommand().expect("a command is required");
+    let command = commands().find(|command| command.name == name).expect("only these are parsed");
+    let tool = Tool::new(command.flags, flags)?;
+    let interval = command.flags.contains(&INTERVAL).then(|| tool.given::<i32>('i')).flatten();
+    loop {
+        (command.run)(&tool).await?;
+        let Some(seconds) = interval else { return Ok(ExitCode::SUCCESS) };
+        Clock::new().sleep(Duration::from_secs(seconds.max(1) as u64)).await;
     }
-    Ok(ExitCode::SUCCESS)
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use rmq_lite::cli::mqadmin;
 use rmq_lite::wire::code::request;
 use rmq_lite::{broker, namesrv};
 
@@ -159,57 +160,6 @@ const GRPC: &[(&str, &str)] = &[
     ("SyncLiteSubscription", "UNIMPLEMENTED, as on Apache 5.3.3"),
 ];
 
-/// The commands of mqadmin 4.9.8 and 5.3.3 that are refused, and why. All others are tested in `MqadminTest` and
-/// similar classes, which check that none is missing here.
-const MQADMIN_REFUSED: &[(&[&str], &str)] = &[
-    (
-        &[
-            "createUser",
-            "updateUser",
-            "deleteUser",
-            "getUser",
-            "listUser",
-            "copyUser",
-            "createAcl",
-            "updateAcl",
-            "deleteAcl",
-            "getAcl",
-            "listAcl",
-            "copyAcl",
-            "updateAclConfig",
-            "deleteAclConfig",
-            "updateGlobalWhiteAddr",
-            "clusterAclConfigVersion",
-        ],
-        "there is no access control yet: a permission that nobody checks would only look like one",
-    ),
-    (&["resetMasterFlushOffset"], "a slave follows what its master has written, and keeps no other mark"),
-    (
-        &[
-            "getControllerConfig",
-            "updateControllerConfig",
-            "getControllerMetaData",
-            "getSyncStateSet",
-            "getBrokerEpoch",
-            "electMaster",
-            "cleanBrokerMetadata",
-        ],
-        "there is no controller: this is a broker for one machine",
-    ),
-    (&["addBroker", "removeBroker"], "there is no broker container"),
-    (&["updateStaticTopic", "remappingStaticTopic"], "static topics spread over brokers, and there is one"),
-    (
-        &["checkRocksdbCqWriteProgress", "exportMetadataInRocksDB", "rocksDBConfigToJson"],
-        "there is no RocksDB: queues and configuration are files",
-    ),
-    (&["dumpCompactionLog"], "there are no compacted topics"),
-    (
-        &["getColdDataFlowCtrInfo", "updateColdDataFlowCtrGroupConfig", "removeColdDataFlowCtrGroupConfig"],
-        "there is no control of cold reads",
-    ),
-    (&["setCommitLogReadAheadMode"], "what is read ahead is left to the operating system"),
-];
-
 fn page() -> String {
     let mut page = PREFACE.to_owned();
     page.push_str("| feature | instead |\n|---|---|\n");
@@ -221,9 +171,17 @@ fn page() -> String {
         writeln!(page, "| {feature} | {how} |").unwrap();
     }
     page.push_str("\n## mqadmin commands that are refused\n| command | reason |\n|---|---|\n");
-    for (commands, reason) in MQADMIN_REFUSED {
+    for (commands, reason) in mqadmin::elsewhere::REFUSED {
         let commands: Vec<String> = commands.iter().map(|command| format!("`{command}`")).collect();
         writeln!(page, "| {} | {reason} |", commands.join(", ")).unwrap();
+    }
+    page.push_str("\n## The built-in mqadmin\n\nThe program has these commands [under that name](terminal.md#mqadmin): ");
+    let built_in: Vec<_> =
+        mqadmin::command().get_subcommands().map(|command| format!("`{}`", command.get_name())).collect();
+    writeln!(page, "{}.\n\n| needs Apache's own tool | or instead |\n|---|---|", built_in.join(", "))
+        .unwrap();
+    for (command, instead) in mqadmin::elsewhere::INSTEAD {
+        writeln!(page, "| `{command}` | `{instead}` |").unwrap();
     }
     page.push_str("\n## Calls by gRPC\n\n| call | served |\n|---|---|\n");
     for (call, how) in GRPC {

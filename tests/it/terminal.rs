@@ -329,6 +329,7 @@ async fn the_slave_is_read_without_its_master() {
         ("tail", "books"),
         ("consume orders -g billing", "books"),
         ("offset list", "billing"),
+        ("mqadmin printMsg -t orders", "books"),
     ] {
         let said = home.says(&format!("rmq-lite {words}"));
         assert!(said.contains(shown), "{words}: {said}");

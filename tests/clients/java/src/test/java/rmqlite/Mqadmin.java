@@ -76,19 +76,19 @@ final class Mqadmin {
         return new Mqadmin("mqadmin " + String.join(" ", all), printed.toString(StandardCharsets.UTF_8));
     }
 
-    /** The names of all commands of this version. */
-    static List<String> commands() throws ReflectiveOperationException {
+    /** All commands of this version. */
+    static List<SubCommand> subCommands() throws ReflectiveOperationException {
         ONE_AT_A_TIME.lock();
         try {
             forgetCommands();
             MQAdminStartup.initCommand();
-            List<String> names = new ArrayList<>();
+            List<SubCommand> commands = new ArrayList<>();
             for (Field field : commandLists()) {
                 for (Object command : (List<?>) field.get(null)) {
-                    names.add(((SubCommand) command).commandName());
+                    commands.add((SubCommand) command);
                 }
             }
-            return names;
+            return commands;
         } finally {
             ONE_AT_A_TIME.unlock();
         }

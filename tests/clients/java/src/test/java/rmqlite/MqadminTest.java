@@ -546,7 +546,8 @@ class MqadminTest extends ClientTest {
             }
         }
         List<String> unknown = new ArrayList<>();
-        for (String command : Mqadmin.commands()) {
+        for (var subCommand : Mqadmin.subCommands()) {
+            String command = subCommand.commandName();
             if (!known.contains("\"" + command + "\"") && !known.contains("`" + command + "`")) {
                 unknown.add(command);
             }

@@ -1,0 +1,87 @@
+//! The commands of `mqadmin` about connected producers and consumers.
+
+use super::Command;
+use super::flags::Kind::Text;
+use super::flags::{GROUP, TOPIC, flag};
+use super::java::{self, Layout};
+use super::tool::Tool;
+use crate::cli::print_line;
+use crate::wire::body::connection::{Connection, ProducerConnection, ProducerInfo, ProducerTableInfo};
+use crate::wire::body::route::BrokerData;
+use crate::wire::code::{request, version_name};
+use crate::wire::fields::NoHeader;
+use crate::wire::header::client::GetProducerConnectionListRequestHeader;
+
+pub(super) const COMMANDS: &[Command] = &[
+    Command {
+        name: "consumerConnection",
+        about: "Show the members of a consumer group and what they subscribe to",
+        example: "-g billing",
+        flags: &[GROUP.called("consumerGroup"), flag('b', "brokerAddr", Text, "Ask this broker, host:port")],
+        run: |tool| Box::pin(consumers(tool)),
+    },
+    Command {
+        name: "producerConnection",
+        about: "Show the members of a producer group",
+        example: "-g shop -t orders",
+        flags: &[flag('g', "producerGroup", Text, "The producer group").required(), TOPIC],
+        run: |tool| Box::pin(producers(tool)),
+    },
+    Command {
+        name: "producer",
+        about: "List all producers that are connected to a broker",
+        example: "-b 127.0.0.1:10911",
+        flags: &[flag('b', "broker", Text, "The broker, host:port").required()],
+        run: |tool| Box::pin(all_producers(tool)),
+    },
+];
+
+async fn consumers(tool: &Tool) -> anyhow::Result<()> {
+    let brokers = match tool.given_text('b') {
+        Some(address) => {
+            vec![BrokerData { broker_addrs: [(0, address.to_owned())].into(), ..BrokerData::default() }]
+        }
+        None => tool.brokers(None).await?,
+    };
+    let group = tool.members(&brokers, tool.text('g')).await?;
+    let table = Layout("%-36s %-22s %-10s %s").head("ClientId,ClientAddr,Language,Version")?;
+    for Connection { client_id, client_addr, language, version } in &group.connection_set {
+        table.row(&[client_id, client_addr, language, &version_name(*version)])?;
+    }
+    print_line("\nBelow is subscription:")?;
+    let table = Layout("%-20s %s").head("Topic,SubExpression")?;
+    for (topic, subscription) in &group.subscription_table {
+        table.row(&[topic, &subscription.sub_string])?;
+    }
+    print_line(format_args!("\nConsumeType: {}", java::constant(group.consume_type)))?;
+    print_line(format_args!("MessageModel: {}", java::constant(group.message_model)))?;
+    print_line(format_args!("ConsumeFromWhere: {}", java::constant(group.consume_from_where)))
+}
+
+async fn producers(tool: &Tool) -> anyhow::Result<()> {
+    let brokers = tool.route(tool.text('t')).await?.broker_datas;
+    let header = GetProducerConnectionListRequestHeader { producer_group: tool.text('g').into() };
+    let group: ProducerConnection =
+        tool.read_any(&brokers, request::GET_PRODUCER_CONNECTION_LIST, &header).await?;
+    for (Connection { client_id, client_addr, language, version }, number) in
+        group.connection_set.iter().zip(1..)
+    {
+        let version = version_name(*version);
+        print_line(format_args!("{number:04}  {client_id:<32} {client_addr:<22} {language:<8} {version}"))?;
+    }
+    Ok(())
+}
+
+async fn all_producers(tool: &Tool) -> anyhow::Result<()> {
+    let all: ProducerTableInfo =
+        tool.cluster.read(tool.text('b'), request::GET_ALL_PRODUCER_INFO, &NoHeader).await?;
+    for (group, members) in all.data {
+        for ProducerInfo { client_id, remote_ip, language, version, last_update_timestamp } in members {
+            print_line(format_args!(
+                "producer group ({group}) instance : clientId={client_id},remoteIP={remote_ip}, language={language}, \
+                 version={version}, lastUpdateTimestamp={last_update_timestamp}"
+            ))?;
+        }
+    }
+    Ok(())
+}

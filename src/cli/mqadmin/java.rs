@@ -1,0 +1,76 @@
+//! Text as Apache's tool prints it: columns by `printf` layouts, maps, enums and times as Java writes them.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use serde::Serialize;
+
+use crate::cli::print_line;
+use crate::config::properties;
+
+/// Columns in the notation of `printf`, of which only `%s`, `%9s` and `%-9s` are known.
+#[derive(Clone, Copy)]
+pub(super) struct Layout<'a>(pub(super) &'a str);
+
+impl Layout<'_> {
+    /// Prints headings, which are given between commas and get a `#` each.
+    pub(super) fn head(self, headings: &str) -> anyhow::Result<Self> {
+        self.print(headings.split(',').map(|heading| format!("#{heading}"))).map(|()| self)
+    }
+
+    pub(super) fn row(self, cells: &[&dyn Display]) -> anyhow::Result<()> {
+        self.print(cells.iter().map(ToString::to_string))
+    }
+
+    fn print(self, cells: impl Iterator<Item = String>) -> anyhow::Result<()> {
+        let columns = self.0.split('%').filter_map(|column| column.split_once('s'));
+        let padded = columns.zip(cells).map(|((width, gap), cell)| {
+            let columns = width.trim_start_matches('-').parse().unwrap_or(0);
+            if width.starts_with('-') {
+                format!("{cell:<columns$}{gap}")
+            } else {
+                format!("{cell:>columns$}{gap}")
+            }
+        });
+        print_line(padded.collect::<String>())
+    }
+}
+
+/// Writes `{a=1, b=2}`.
+pub(super) fn map(entries: impl IntoIterator<Item = (impl Display, impl Display)>) -> String {
+    let entries: Vec<_> = entries.into_iter().map(|(key, value)| format!("{key}={value}")).collect();
+    format!("{{{}}}", entries.join(", "))
+}
+
+/// Writes a value, or `null`.
+pub(super) fn nullable(value: Option<impl Display>) -> String {
+    value.map_or_else(|| "null".to_owned(), |value| value.to_string())
+}
+
+/// Returns the Java name of an enum's constant.
+pub(super) fn constant(value: impl Serialize) -> String {
+    nullable(serde_json::json!(value).as_str())
+}
+
+/// Writes a local time to the second.
+pub(super) fn second(at_ms: i64) -> String {
+    let at = jiff::Timestamp::from_millisecond(at_ms).unwrap_or_default();
+    at.to_zoned(jiff::tz::TimeZone::system()).strftime("%F %T").to_string()
+}
+
+/// Writes a local time to the millisecond.
+pub(super) fn millisecond(at_ms: i64) -> String {
+    format!("{},{:03}", second(at_ms), at_ms.rem_euclid(1_000))
+}
+
+/// Reads changes of attributes, such as `+a=1,-b`; the broker judges them.
+pub(super) fn attributes(changes: &str) -> BTreeMap<String, String> {
+    let pairs = changes.split_terminator(',').map(|change| change.split_once('=').unwrap_or((change, "")));
+    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+/// Prints a server's configuration below a title.
+pub(super) fn print_config(title: &str, text: &[u8]) -> anyhow::Result<()> {
+    print_line(format_args!("============{title}============"))?;
+    properties::parse(text)?.effective().try_for_each(|one| Layout("%-50s=  %s").row(&[&one.key, &one.value]))
+}

@@ -1,0 +1,222 @@
+package rmqlite;
+
+import static org.junit.jupiter.api.Assertions.assertAll;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.function.UnaryOperator;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import org.apache.commons.cli.Option;
+import org.apache.commons.cli.Options;
+import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
+import org.apache.rocketmq.client.producer.DefaultMQProducer;
+import org.apache.rocketmq.client.producer.SendResult;
+import org.apache.rocketmq.common.message.Message;
+import org.apache.rocketmq.common.message.MessageQueue;
+import org.apache.rocketmq.tools.command.SubCommand;
+import org.junit.jupiter.api.Assumptions;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
+import org.junit.jupiter.api.io.TempDir;
+
+/** The executable under the name {@code mqadmin} beside Apache's own tool, at the same server. */
+class BuiltInMqadminTest extends ClientTest {
+    /** For rows that Apache prints in the order of a hash table. */
+    private static final UnaryOperator<String> ANY_ORDER = text -> text.lines().sorted().collect(Collectors.joining("\n"));
+    /** For rates and times, which change between two runs, and with them the padding. */
+    private static final UnaryOperator<String> ANY_RATE = text -> text.replaceAll(" *-?\\d+\\.\\d+ *", " RATE ");
+    private static final UnaryOperator<String> ANY_NUMBER = text -> text.replaceAll(" *\\d[\\d.E-]* *", " N ");
+    private static final Pattern PROPERTIES = Pattern.compile("(?<=roperties[=:] {0,20}\\{)[^}]*");
+
+    @TempDir
+    Path home;
+    private Server server;
+    private final Set<String> compared = new TreeSet<>();
+    private final List<Executable> checks = new ArrayList<>();
+
+    /** Each of Apache's commands is there with all its flags, or says what to do instead. */
+    @Test
+    void everyCommandIsThereOrExplained() throws Exception {
+        Set<String> builtIn = builtIn();
+        for (SubCommand command : Mqadmin.subCommands()) {
+            String name = command.commandName();
+            String help = new String(Program.start(home, "mqadmin", name, "-h").getInputStream().readAllBytes(), StandardCharsets.UTF_8);
+            if (!builtIn.contains(name)) {
+                checks.add(() -> assertTrue(help.contains("use `rmq-lite ") || help.contains(", because "), help));
+            } else if (!Oracle.client4()) {
+                for (Object each : command.buildCommandlineOptions(new Options()).getOptions()) {
+                    Option option = (Option) each;
+                    String letter = option.getOpt() == null ? "" : "-" + option.getOpt() + ", ";
+                    // One long name of Apache's has a blank in it.
+                    String flag = letter + "--" + option.getLongOpt().trim().replace("print msg", "printMsg") + (option.hasArg() ? " <" : "  ");
+                    checks.add(() -> assertTrue(help.contains(flag), name + " has no " + flag));
+                }
+            }
+        }
+        assertAll(checks);
+    }
+
+    /** Every built-in command prints what Apache's prints, to the blank, and what it changes is changed. */
+    @Test
+    void outputIsApaches() throws Exception {
+        Assumptions.assumeFalse(Oracle.client4(), "this client has no output in the layout of 5.3.3");
+        server = closing(Server.own("--set", "brokerName=a", "--slave", "--slave-port", "0"));
+        server.awaitSlaves(1);
+        topicsAndGroups();
+        messagesAndClients();
+        offsets();
+        servers();
+        assertAll(checks);
+        assertEquals(builtIn(), compared);
+    }
+
+    private void topicsAndGroups() throws Exception {
+        changes("updateTopic -c DefaultCluster -t orders -r 2 -w 2", "topicRoute -t orders", "\"readQueueNums\":2");
+        changes("updateTopic -c DefaultCluster -t fifo -o true -u true -a +message.type=FIFO", "updateOrderConf -m get -t fifo", "a:8");
+        changes("updateTopicPerm -c DefaultCluster -t fifo -p 6", "topicRoute -l -t fifo", "8           6");
+        ours("updateTopicPerm -b BROKER -t orders -p 4");
+        String opened = apaches("updateTopicPerm -b BROKER -t orders -p 6");
+        apaches("updateTopicPerm -b BROKER -t orders -p 4");
+        assertEquals(opened, ours("updateTopicPerm -b BROKER -t orders -p 6"));
+        Path topics = Files.writeString(home.resolve("topics.json"), "[{\"topicName\":\"listed\"}]");
+        changes("updateTopicList -b BROKER -f " + topics, "topicClusterList -t listed", "DefaultCluster");
+        ours("deleteTopic -c DefaultCluster -t listed");
+        assertFalse(apaches("topicList").contains("listed"));
+        same("deleteTopic -c DefaultCluster -t fifo");
+
+        changes("updateSubGroup -c DefaultCluster -g audit -r 3 -o true -p {\"type\":\"EXPONENTIAL\",\"exponentialRetryPolicy\":{\"max\":9000}}",
+            "getConsumerConfig -g audit", "max=9000");
+        Path groups = Files.writeString(home.resolve("groups.json"), "[{\"groupName\":\"listed\",\"retryMaxTimes\":77}]");
+        changes("updateSubGroupList -b BROKER -f " + groups, "getConsumerConfig -g listed", "77");
+        ours("setConsumeMode -b BROKER -t orders -g listed -m POP");
+        assertTrue(new String(Raw.once(server.broker(), 402).getBody(), StandardCharsets.UTF_8).contains("POP"));
+        same("setConsumeMode -c DefaultCluster -t orders -g listed -m PULL -q 2");
+        ours("deleteSubGroup -b BROKER -g listed");
+        assertFalse(server.get("/api/v1/groups").contains("listed"));
+        same("deleteSubGroup -c DefaultCluster -g listed -r true");
+    }
+
+    private void messagesAndClients() throws Exception {
+        same("sendMessage -t orders -p hello -k greeting -c old -b a -i 0", text -> text.replaceAll("[0-9A-F]{32,}", "ID"));
+        DefaultMQProducer producer = producer(server);
+        SendResult sent = producer.send(new Message("orders", "new", "order-1", "两本书".getBytes(StandardCharsets.UTF_8)), new MessageQueue("orders", "a", 1));
+        same("queryMsgByOffset -t orders -b a -i 1 -o 0 -f UTF-8");
+        DefaultMQPushConsumer consumer = newPushConsumer(server, "billing");
+        // The consumer's first heartbeat then tells of the producer, too.
+        consumer.setInstanceName(producer.getInstanceName());
+        consumer.subscribe("orders", "new || old");
+        Received received = new Received(consumer);
+        consumer.start();
+        Until.holds("all is consumed", SOON, () -> received.bodies().size() == 3);
+        received.awaitCommitted(server, "orders");
+
+        same("topicList", ANY_ORDER);
+        same("topicList -c", ANY_ORDER);
+        same("topicStatus -t orders", ANY_RATE);
+        same("statsAll -t orders", text -> text.replaceAll(" +\\d+\\.\\d\\d +\\d+\\.\\d\\d +\\d+ +\\d+", " SAMPLED"));
+        same("printMsg -t orders -s new", ANY_ORDER);
+        same("printMsgByQueue -t orders -a a -i 0 -p true -f true");
+        same("consumeMessage -t orders -b a -i 0 -o 1");
+        same("queryMsgById -t orders -i " + sent.getOffsetMsgId() + "," + sent.getMsgId());
+        same("queryMsgByUniqueKey -t orders -i " + sent.getMsgId());
+        same("queryMsgByUniqueKey -t orders -g billing -d " + consumer.buildMQClientId() + " -i " + sent.getMsgId(), ANY_NUMBER);
+        assertEquals(5, received.bodies().size());
+        same("queryMsgByKey -t orders -k greeting", ANY_ORDER);
+        same("queryCq -t orders -q 0 -i 0");
+        same("consumerConnection -g billing", ANY_ORDER);
+        same("producerConnection -t orders -g " + producer.getProducerGroup());
+        same("producer -b BROKER", text -> text.lines().filter(line -> line.contains(producer.getProducerGroup()))
+            .findFirst().orElseThrow().replaceAll("\\d+$", ""));
+        same("consumerProgress -g billing -t orders -s true", ANY_RATE);
+        same("consumerProgress", text -> ANY_ORDER.apply(text.replaceAll("(?<=CLUSTERING {6})\\d", "0")));
+        consumer.shutdown();
+    }
+
+    private void offsets() throws Exception {
+        String progress = "consumerProgress -t orders -g ";
+        same("brokerConsumeStats -b BROKER");
+        changes("resetOffsetByTime -g billing -t orders -s 2020-01-31#08:00:00:000", progress + "billing", "Diff Total: 3");
+        changes("resetOffsetByTime -g billing -t orders -s 0 -b BROKER -q 0 -o 1", progress + "billing", "Diff Total: 2");
+        changes("cloneGroupOffset -s billing -d audit -t orders", progress + "audit", "Diff Total: 2");
+        changes("skipAccumulatedMessage -g billing -t orders", progress + "billing", "Diff Total: 0");
+        // As with brokers of 4.x, the tool itself must now move a group without members.
+        changes("updateBrokerConfig -b BROKER -k useServerSideResetOffset -v false", "getBrokerConfig -c DefaultCluster",
+            String.format("%-50s=  false", "useServerSideResetOffset"));
+        ours("resetOffsetByTime -g audit -t orders -s 0");
+        changes("resetOffsetByTime -g audit -t orders -s 0", progress + "audit", "Diff Total: 3");
+    }
+
+    private void servers() throws Exception {
+        same("clusterList", ANY_RATE);
+        same("clusterList -m");
+        same("brokerStatus -b BROKER", text -> text.replaceAll("(?m)^(?!brokerVersion|boot|commitLogM|msgPut)(.*?: ).*", "$1"));
+        same("haStatus -c DefaultCluster", ANY_RATE);
+        same("cleanExpiredCQ");
+        same("cleanUnusedTopic -c DefaultCluster");
+        same("deleteExpiredCommitLog -b BROKER");
+        changes("updateNamesrvConfig -k orderMessageEnable -v true", "getNamesrvConfig", String.format("%-50s=  true", "orderMessageEnable"));
+        changes("updateKvConfig -s ORDER_TOPIC_CONFIG -k orders -v a:1", "updateOrderConf -m get -t orders", "a:1");
+        ours("deleteKvConfig -s ORDER_TOPIC_CONFIG -k orders");
+        assertFalse(ours("topicRoute -t orders").contains("a:1"));
+        same("deleteKvConfig -s ORDER_TOPIC_CONFIG -k orders");
+        // Not read back: the broker's next registration undoes it at any moment.
+        same("wipeWritePerm -b a");
+        same("addWritePerm -b a");
+    }
+
+    /** Compares a command, and another by which Apache's tool sees the effect of ours before it does the same itself. */
+    private void changes(String command, String look, String effect) throws Exception {
+        String ours = ours(command);
+        String seen = same(look, text -> ANY_ORDER.apply(text.replaceAll("TPS: .*", "")));
+        checks.add(() -> assertTrue(seen.contains(effect), command + " has no effect: " + seen));
+        compare(command, ours, apaches(command), ANY_ORDER);
+    }
+
+    private void same(String command) throws Exception {
+        same(command, UnaryOperator.identity());
+    }
+
+    private String same(String command, UnaryOperator<String> view) throws Exception {
+        return compare(command, ours(command), apaches(command), view);
+    }
+
+    private String compare(String command, String ours, String apaches, UnaryOperator<String> view) {
+        compared.add(command.split(" ")[0]);
+        checks.add(() -> assertEquals(view.apply(apaches), view.apply(ours), command));
+        return apaches;
+    }
+
+    private String ours(String command) throws Exception {
+        return normal(Program.says(home, "mqadmin", words(command + " -n " + server.namesrv())));
+    }
+
+    private String apaches(String command) {
+        return normal(Mqadmin.run(server, words(command)).output);
+    }
+
+    private String[] words(String command) {
+        return command.replace("BROKER", server.broker()).split(" ");
+    }
+
+    /** Sorts the properties of messages, and drops the end of the last line, which Apache's tool sometimes lacks. */
+    private static String normal(String text) {
+        return PROPERTIES.matcher(text.replaceAll("\n\\z", "")).replaceAll(found ->
+            Matcher.quoteReplacement(Arrays.stream(found.group().split(", ")).sorted().collect(Collectors.joining(", "))));
+    }
+
+    private Set<String> builtIn() throws Exception {
+        return Pattern.compile("(?m)^  (?!help)(\\w+)  ").matcher(Program.says(home, "mqadmin", "--help")).results()
+            .map(found -> found.group(1)).collect(Collectors.toCollection(TreeSet::new));
+    }
+}
