@@ -157,7 +157,7 @@ pub struct Broker {
     transactions: Transactions,
     pub(crate) due: unanswered::Due,
     pub(crate) stats: Stats,
-    events: Arc<event::Events>,
+    pub(crate) events: Arc<event::Events>,
     doctor: doctor::Records,
     requests: requests::Requests,
     pub(crate) snapshots: snapshot::Snapshots,

@@ -27,6 +27,7 @@ pub mod demo;
 mod dlq;
 mod doctor;
 mod examples;
+mod exercise;
 mod group;
 mod instance;
 mod message;
@@ -270,7 +271,7 @@ pub fn main() -> ExitCode {
             Command::Record(args) => client_runtime(record::record(args)),
             Command::Replay(args) => client_runtime(record::replay(args)),
             Command::Store(args) => store::run(&args),
-            Command::Demo(args) => demo::run(&args),
+            Command::Demo(args) => args.practice.as_ref().map_or_else(|| demo::run(&args), exercise::run),
             Command::Replication(args) => client_runtime(replication::replication(args)),
             Command::Raft(args) => client_runtime(raft::raft(args)),
             Command::Env(args) => client_runtime(instance::env(args)),

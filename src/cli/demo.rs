@@ -22,7 +22,7 @@ mod broadcast;
 mod clients;
 mod delay;
 mod ordered;
-mod page;
+pub(super) mod page;
 mod pop;
 mod rebalance;
 mod retry;
@@ -47,7 +47,11 @@ const HUES: [&str; 6] = ["36", "33", "35", "32", "34", "31"];
   rmq-lite demo                                      the list of lessons
   rmq-lite demo ordered                              Enter goes on
   rmq-lite demo ordered --auto --lang zh             by itself, in Chinese")]
+#[command(args_conflicts_with_subcommands = true)]
 pub struct DemoArgs {
+    /// An exercise instead of a lesson.
+    #[command(subcommand)]
+    pub practice: Option<super::exercise::Practice>,
     /// The lesson [default: list them]
     #[arg(value_enum)]
     pub lesson: Option<Lesson>,
@@ -121,10 +125,18 @@ pub enum Language {
 }
 
 /// The same in English and in Chinese.
-type Text<'a> = [&'a str; 2];
+pub(super) type Text<'a> = [&'a str; 2];
 
 impl Language {
-    fn of_environment() -> Self {
+    /// Returns a text in this language.
+    pub(super) fn say(self, [english, chinese]: Text<'_>) -> &str {
+        match self {
+            Self::En => english,
+            Self::Zh => chinese,
+        }
+    }
+
+    pub(super) fn of_environment() -> Self {
         let set = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
         let name = ["LC_ALL", "LC_MESSAGES", "LANG"].into_iter().find_map(set);
         if name.is_some_and(|name| name.starts_with("zh")) { Self::Zh } else { Self::En }
@@ -369,7 +381,8 @@ mod tests {
     /// A claim that does not hold ends the lesson, and the error names it.
     #[tokio::test]
     async fn false_claims_are_told() {
-        let args = DemoArgs { lesson: None, auto: false, fast: true, lang: Some(Language::En) };
+        let args =
+            DemoArgs { practice: None, lesson: None, auto: false, fast: true, lang: Some(Language::En) };
         let mut stage = Stage::new(&args);
         stage.claim(["Title", "标题"], ["Water is dry.", "水是干的。"]).await;
         let told = stage.found(false, ["it is", "是"]).await.unwrap_err().to_string();

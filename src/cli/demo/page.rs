@@ -18,7 +18,7 @@ pub(super) fn width(text: &str) -> usize {
 }
 
 /// Breaks a text into lines: at blanks, and between Chinese letters unless a punctuation mark would begin a line.
-pub(super) fn wrapped(text: &str, columns: usize) -> Vec<String> {
+pub(in crate::cli) fn wrapped(text: &str, columns: usize) -> Vec<String> {
     let (mut lines, mut piece) = (vec![String::new()], String::new());
     let mut letters = text.chars().peekable();
     while let Some(letter) = letters.next() {

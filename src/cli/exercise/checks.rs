@@ -1,0 +1,237 @@
+//! Whether an exercise is solved, judged by what the broker holds and what it saw clients do.
+//!
+//! A broker cannot see into a consumer, so consumers report their work to a topic. A report counts only if the broker did deliver
+//! that message to the group.
+
+use std::collections::BTreeSet;
+
+use super::seeds::{DONE, INVOICE, ORDERS, PAID_ORDER, PAYMENTS, SALES, STEPS, TRANSFERS};
+use crate::broker::Broker;
+use crate::broker::event::What;
+use crate::broker::message::timeline::Step;
+use crate::broker::name::is_system_group;
+use crate::broker::snapshot::Snapshot;
+use crate::wire::message::{MessageRecord, property_name};
+
+/// Solved, or what is wrong, in English and in Chinese.
+pub(super) type Verdict = Result<(), [String; 2]>;
+
+/// Ends a check with these texts unless the condition holds.
+macro_rules! require {
+    ($condition:expr, $english:literal, $chinese:literal) => {
+        if !$condition {
+            return Err([format!($english), format!($chinese)]);
+        }
+    };
+}
+
+/// What the learner has done so far.
+pub(super) struct Attempt<'a> {
+    broker: &'a Broker,
+    state: Snapshot,
+    /// Whether a client has consumed in a way that guarantees order.
+    is_orderly: bool,
+}
+
+impl<'a> Attempt<'a> {
+    pub(super) fn of(broker: &'a Broker, is_orderly: bool) -> Self {
+        Self { broker, state: broker.take_snapshot(), is_orderly }
+    }
+
+    fn all(&self, topic: &str) -> impl Iterator<Item = MessageRecord<'_>> {
+        let records = self.state.records.iter().filter_map(|bytes| MessageRecord::decode(bytes).ok());
+        records.filter(move |record| record.topic == topic)
+    }
+
+    fn messages(&self, topic: &str, key: &str) -> impl Iterator<Item = MessageRecord<'_>> {
+        self.all(topic).filter(move |record| record.property(property_name::KEYS).map(str::trim) == Some(key))
+    }
+
+    /// Returns the bodies of the messages with a key, fit to be printed.
+    fn bodies(&self, topic: &str, key: &str) -> Vec<String> {
+        self.messages(topic, key)
+            .map(|record| String::from_utf8_lossy(record.body).escape_debug().to_string())
+            .collect()
+    }
+
+    /// Returns the steps of these kinds on the way of the messages with a key.
+    fn steps(&self, topic: &str, key: &str, kinds: &[&str]) -> Vec<Step> {
+        let steps = self.broker.timeline(Some(topic), key).into_iter().flat_map(|timeline| timeline.steps);
+        steps.filter(|step| kinds.contains(&step.what)).collect()
+    }
+
+    /// Requires that a group was given a message, and has reported it.
+    fn handled(&self, group: &str, topic: &str, key: &str) -> Verdict {
+        let deliveries = self.steps(topic, key, &["delivered", "filtered"]);
+        let has_come = deliveries.iter().any(|step| step.group.as_deref() == Some(group));
+        require!(
+            has_come,
+            "No consumer of the group {group} has received {key}.",
+            "消费组 {group} 还没有消费者收到 {key}。"
+        );
+        let is_reported = self.messages(DONE, key).next().is_some();
+        require!(
+            is_reported,
+            "The topic {DONE} has no report with the key {key}.",
+            "Topic {DONE} 中没有 key 为 {key} 的报告。"
+        );
+        Ok(())
+    }
+
+    /// Says whether a group has committed all of a topic with one queue.
+    fn is_through(&self, group: &str, topic: &str) -> bool {
+        let next = self.state.progress.get(&format!("{topic}@{group}")).and_then(|queues| queues.get(&0));
+        self.all(topic).all(|record| next.is_some_and(|next| record.queue_offset < *next))
+    }
+
+    /// Requires that a topic has the steps of an order once, and in order.
+    fn in_order(&self, topic: &str, order: &str) -> Verdict {
+        let (found, wanted) = (self.bodies(topic, order).join(", "), STEPS.join(", "));
+        require!(
+            found == wanted,
+            "For the key {order}, {topic} has [{found}] instead of [{wanted}].",
+            "{topic} 中 key 为 {order} 的消息是 [{found}]，应为 [{wanted}]。"
+        );
+        Ok(())
+    }
+}
+
+pub(super) fn sent_in_order(attempt: &Attempt<'_>) -> Verdict {
+    for order in ORDERS {
+        let queues =
+            attempt.messages("orders", order).map(|record| record.queue_id).collect::<BTreeSet<_>>().len();
+        require!(
+            queues <= 1,
+            "The steps of order {order} are in {queues} queues, and can overtake each other.",
+            "订单 {order} 的步骤分散在 {queues} 个队列中，可能乱序。"
+        );
+        attempt.in_order("orders", order)?;
+    }
+    Ok(())
+}
+
+pub(super) fn consumed_in_order(attempt: &Attempt<'_>) -> Verdict {
+    for order in ORDERS {
+        attempt.handled("warehouse", "orders", order)?;
+        attempt.in_order(DONE, order)?;
+    }
+    require!(
+        attempt.is_orderly,
+        "The order is right by luck: the consumer has not locked its queues.",
+        "顺序正确只是碰巧：消费者没有锁定队列。"
+    );
+    Ok(())
+}
+
+pub(super) fn booked_once(attempt: &Attempt<'_>) -> Verdict {
+    for key in PAYMENTS {
+        attempt.handled("billing", "payments", key)?;
+        let times = attempt.messages(DONE, key).count();
+        require!(times == 1, "The payment {key} was booked {times} times.", "付款 {key} 被记账 {times} 次。");
+    }
+    // Until then a second booking may still come.
+    require!(
+        attempt.is_through("billing", "payments"),
+        "Right so far, but not all is committed. Clients take up to ten seconds; check again.",
+        "目前正确，但消费位点尚未全部提交。客户端最多需要十秒，请再次检查。"
+    );
+    Ok(())
+}
+
+pub(super) fn paid_order_shipped(attempt: &Attempt<'_>) -> Verdict {
+    attempt.handled("shipping", "orders", PAID_ORDER)?;
+    let events = attempt.broker.events.snapshot();
+    let mut own = events.all().filter(|(_, names)| &*names.group == "shipping");
+    let is_alone = own.all(|(event, _)| event.messages <= 1)
+        && attempt.all(DONE).count() == attempt.messages(DONE, PAID_ORDER).count();
+    require!(is_alone, "The consumer also gets orders that are not paid.", "消费者还收到了未付款的订单。");
+    Ok(())
+}
+
+pub(super) fn invoice_printed(attempt: &Attempt<'_>) -> Verdict {
+    // A letter that is sent again keeps its id; a new message with a mended body does not count.
+    let letter = attempt.all("%DLQ%printers").next().map(|letter| letter.message_id());
+    let is_back = attempt.all("invoices").any(|invoice| Some(invoice.message_id()) == letter);
+    require!(
+        is_back,
+        "{INVOICE} has not come back to the topic invoices.",
+        "{INVOICE} 还没有回到 Topic invoices。"
+    );
+    let verdict = attempt.handled("printers", "invoices", INVOICE);
+    let is_hopeful = verdict.is_ok() || attempt.steps("invoices", INVOICE, &["failed"]).is_empty();
+    require!(is_hopeful, "{INVOICE} came back and failed again.", "{INVOICE} 已重新投递，但再次消费失败。");
+    verdict
+}
+
+pub(super) fn reminder_waits(attempt: &Attempt<'_>) -> Verdict {
+    let sent = attempt.steps("reminders", "order-1", &["sent"]).len();
+    require!(
+        sent == 1,
+        "{sent} messages with the key order-1 were sent to reminders; one is wanted.",
+        "发往 reminders 且 key 为 order-1 的消息有 {sent} 条，应为 1 条。"
+    );
+    let delay_ms = attempt
+        .steps("reminders", "order-1", &["delayed"])
+        .iter()
+        .find_map(|step| Some(step.due_ms? - step.at_ms));
+    let minutes = (delay_ms.unwrap_or(0) + 30_000) / 60_000;
+    require!(
+        minutes == 30,
+        "The reminder comes after {minutes} minutes instead of 30.",
+        "提醒在 {minutes} 分钟后投递，应为 30 分钟。"
+    );
+    Ok(())
+}
+
+pub(super) fn transfers_decided(attempt: &Attempt<'_>) -> Verdict {
+    for (key, is_booked) in TRANSFERS {
+        let decision =
+            attempt.steps("transfers", key, &["committed", "rolled back"]).pop().map(|step| step.what);
+        require!(
+            decision.is_some(),
+            "No producer of the group tellers has decided about {key}.",
+            "生产者组 tellers 还没有对 {key} 作出决定。"
+        );
+        let is_committed = decision == Some("committed");
+        require!(
+            is_booked || !is_committed,
+            "{key} was committed, but nobody has paid for it.",
+            "{key} 已提交，但并没有扣款。"
+        );
+        require!(
+            is_committed || !is_booked,
+            "{key} was rolled back, but the money has left the account.",
+            "{key} 已回滚，但钱已经扣除。"
+        );
+    }
+    let events = attempt.broker.events.snapshot();
+    let answers =
+        events.all().filter(|(event, _)| matches!(event.what, What::Decided { asked: true, .. })).count();
+    require!(
+        answers >= TRANSFERS.len(),
+        "That was decided by hand; a producer is to answer the server's checks.",
+        "这是手动作出的决定；应由生产者应答服务器的回查。"
+    );
+    Ok(())
+}
+
+pub(super) fn both_services_served(attempt: &Attempt<'_>) -> Verdict {
+    for key in SALES {
+        let reports = attempt.bodies(DONE, key);
+        for service in ["stock", "mail"] {
+            require!(
+                reports.iter().any(|body| body == service),
+                "The service {service} has not reported the sale {key}.",
+                "服务 {service} 没有报告销售 {key}。"
+            );
+        }
+        let groups = attempt.steps("sales", key, &["delivered"]).into_iter().filter_map(|step| step.group);
+        let groups = groups.filter(|group| !is_system_group(group)).collect::<BTreeSet<_>>().len();
+        require!(
+            groups >= 2,
+            "The services have not received {key} independently: the server must keep the progress of each.",
+            "两个服务没有各自独立地收到 {key}：服务器必须分别保存它们的消费进度。"
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,109 @@
+//! The starting state of each exercise, as lines of a seed file.
+
+use crate::broker::topic::perm;
+use crate::inspect::export::{Line, MessageLine};
+use crate::wire::body::group::SubscriptionGroupConfig;
+use crate::wire::body::topic::TopicConfig;
+use crate::wire::message::property_name::{KEYS, PGROUP, RETRY_TOPIC, SHARDING_KEY, TAGS};
+
+/// Where a learner's consumer reports its work. It has one queue, so that reports keep their order.
+pub(super) const DONE: &str = "done";
+pub(super) const ORDERS: [&str; 3] = ["A", "B", "C"];
+pub(super) const STEPS: [&str; 4] = ["create", "pay", "ship", "finish"];
+pub(super) const PAYMENTS: [&str; 7] = ["p1", "p2", "p2", "p3", "p4", "p5", "p4"];
+pub(super) const PAID_ORDER: &str = "order-2";
+pub(super) const INVOICE: &str = "invoice-7";
+/// Each with whether it is in the books.
+pub(super) const TRANSFERS: [(&str, bool); 4] = [("t1", true), ("t2", false), ("t3", true), ("t4", false)];
+pub(super) const SALES: [&str; 4] = ["s1", "s2", "s3", "s4"];
+
+fn topic(name: &str, queues: i32) -> Line {
+    Line::Topic { config: TopicConfig::new(name, queues, perm::READ | perm::WRITE) }
+}
+
+fn message(topic: &str, queue_id: i32, body: &str, properties: &[(&str, &str)]) -> MessageLine {
+    let properties = properties.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
+    MessageLine {
+        topic: topic.to_owned(),
+        queue_id: Some(queue_id),
+        text: Some(body.to_owned()),
+        properties,
+        ..MessageLine::default()
+    }
+}
+
+/// Makes a topic and groups that begin at its start, whatever their clients would choose, and adds the messages.
+fn for_consumers(
+    name: &str,
+    queues: i32,
+    groups: &[&str],
+    messages: impl IntoIterator<Item = MessageLine>,
+) -> Vec<Line> {
+    let mut lines = vec![topic(name, queues), topic(DONE, 1)];
+    for &group in groups {
+        lines.push(Line::Group { config: SubscriptionGroupConfig::new(group) });
+        let start =
+            |queue_id| Line::Offset { topic: name.to_owned(), group: group.to_owned(), queue_id, offset: 0 };
+        lines.extend((0..queues).map(start));
+    }
+    lines.extend(messages.into_iter().map(Line::Message));
+    lines
+}
+
+pub(super) fn no_orders() -> Vec<Line> {
+    vec![topic("orders", 4)]
+}
+
+pub(super) fn orders() -> Vec<Line> {
+    let steps = |(order, queue_id)| {
+        STEPS.map(|step| message("orders", queue_id, step, &[(KEYS, order), (SHARDING_KEY, order)]))
+    };
+    for_consumers("orders", 3, &["warehouse"], ORDERS.into_iter().zip(0..).flat_map(steps))
+}
+
+pub(super) fn payments() -> Vec<Line> {
+    for_consumers(
+        "payments",
+        1,
+        &["billing"],
+        PAYMENTS.map(|key| message("payments", 0, "30", &[(KEYS, key)])),
+    )
+}
+
+pub(super) fn tagged_orders() -> Vec<Line> {
+    let orders = [("order-1", "CREATED"), (PAID_ORDER, "PAID"), ("order-3", "CANCELLED")];
+    let orders = orders.map(|(key, tag)| message("orders", 0, "two books", &[(KEYS, key), (TAGS, tag)]));
+    for_consumers("orders", 1, &["shipping"], orders)
+}
+
+pub(super) fn dead_letter() -> Vec<Line> {
+    let letter = message("%DLQ%printers", 0, "12,50", &[(KEYS, INVOICE), (RETRY_TOPIC, "invoices")]);
+    let mut lines = vec![topic(&letter.topic, 1)];
+    lines.extend(for_consumers(
+        "invoices",
+        1,
+        &["printers"],
+        [MessageLine { reconsume_times: 17, ..letter }],
+    ));
+    lines
+}
+
+pub(super) fn no_reminders() -> Vec<Line> {
+    vec![topic("reminders", 1)]
+}
+
+pub(super) fn half_messages() -> Vec<Line> {
+    let half = |(key, _)| MessageLine {
+        half: true,
+        ..message("transfers", 0, "30", &[(KEYS, key), (PGROUP, "tellers")])
+    };
+    std::iter::once(topic("transfers", 1)).chain(TRANSFERS.map(half).map(Line::Message)).collect()
+}
+
+pub(super) fn sales() -> Vec<Line> {
+    let sales = SALES
+        .into_iter()
+        .zip(0..)
+        .map(|(key, queue_id)| message("sales", queue_id, "two books", &[(KEYS, key)]));
+    for_consumers("sales", 4, &["shop", "stock", "mail"], sales)
+}

@@ -1,0 +1,8 @@
+/** The shop reminds itself of an unpaid order. */
+class Exercise {
+    static void run(Clients clients) throws Exception {
+        var message = Clients.message("reminders", "order-1", "cancel unless paid");
+        message.setDelayTimeLevel(30);
+        System.out.println(clients.producer.send(message));
+    }
+}

@@ -1,0 +1,14 @@
+import java.util.List;
+import org.apache.rocketmq.client.producer.selector.*;
+
+/** The shop tells what happens to its orders. */
+class Exercise {
+    static void run(Clients clients) throws Exception {
+        for (String order : List.of("A", "B", "C")) {
+            for (String step : List.of("create", "pay", "ship", "finish")) {
+                var message = Clients.message("orders", order, step);
+                System.out.println(clients.producer.send(message));
+            }
+        }
+    }
+}
