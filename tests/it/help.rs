@@ -1,0 +1,182 @@
+//! Every `--help` ends with examples, and each example is run by a shell as it stands there, but for hosts, ports and paths.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::Stdio;
+
+use rmq_lite::cli::mqadmin;
+use rmq_lite::wire::code::request;
+
+use crate::cli::{Home, Started};
+use crate::kit::{LIMIT, request};
+
+/// What the examples take to be there.
+const SEED: &str = r#"
+{"kind":"group","config":{"groupName":"billing"}}
+{"kind":"group","config":{"groupName":"audit"}}
+{"kind":"offset","topic":"orders","group":"billing","queueId":0,"offset":0}
+{"kind":"message","topic":"orders","text":"x","properties":[["KEYS","order-1"],["UNIQ_KEY","7F00000100002A139A5576C3A0A80001"]]}
+"#;
+const FILES: &str = r#"
+mkdir -p .config/fish/completions conf/2m-2s-sync
+echo listenPort=0 | tee broker.conf conf/2m-2s-sync/broker-a.properties bodies.txt
+echo '[{"topicName":"listed"}]' > topics.json
+echo '[{"groupName":"listed"}]' > groups.json
+touch bug.jsonl
+"#;
+/// Examples that go on until they are stopped, with what they print once they work.
+const ENDLESS: [(&str, &str); 8] = [
+    ("rmq-lite start", "is ready"),
+    ("rmq-lite namesrv", "is ready"),
+    ("rmq-lite broker -", "is ready"),
+    ("rmq-lite console", "http://"),
+    ("rmq-lite record", "Ctrl-C"),
+    ("rmq-lite tail -f", "orders"),
+    ("rmq-lite tail orders -f", "orders"),
+    ("rmq-lite demo", " "),
+];
+
+/// Returns the examples of a command and, unless it is to be `alone`, of all below it.
+fn examples(command: &clap::Command, alone: bool) -> Vec<String> {
+    let help = format!("\n{}", command.get_after_help().map(ToString::to_string).unwrap_or_default());
+    let (_, own) = help.rsplit_once("\nExample").unwrap_or_else(|| panic!("{command} has no example"));
+    let mut all: Vec<_> =
+        own.lines().skip(1).map(|line| line.trim().split("  ").next().unwrap().to_owned()).collect();
+    assert!(!all.is_empty(), "{command} has no example");
+    for example in command.get_subcommands().filter(|_| !alone).flat_map(|below| examples(below, false)) {
+        if !all.contains(&example) {
+            all.push(example);
+        }
+    }
+    all
+}
+
+/// Puts what there is here in the place of an example's hosts, ports, paths and other programs.
+fn here(example: &str, server: &Started) -> String {
+    let own_address = format!("127.{}.{}.1", fastrand::u8(1..), fastrand::u8(..));
+    let places = [
+        ("ns1:9876", server.text("namesrv")),
+        ("ns2:9876", server.text("namesrv")),
+        ("127.0.0.1:9876", server.text("namesrv")),
+        ("127.0.0.1:10911", server.text("broker")),
+        ("0.0.0.0", "127.0.0.1"),
+        ("brokerIP1=192.168.0.7", "brokerIP1=127.0.0.1 --set listenPort=0"),
+        ("--port 9876", "--port 0"),
+        ("127.0.0.1:20911", &format!("{own_address}:20911")),
+        ("--broker-port 20911", &format!("--broker-port 20911 --bind {own_address}")),
+        ("rmq-lite console", "rmq-lite console --port 0"),
+        ("--server-pid 4711", &format!("--server-pid {}", server.said["pid"])),
+        ("/var/lib/rocketmq/store", server.text("data_dir")),
+        ("/srv/", ""),
+        ("mvn test", "rmq-lite topic list"),
+        ("./integration-tests.sh --fast", "rmq-lite topic list"),
+        (" | jq .body", ""),
+    ];
+    places.iter().fold(example.to_owned(), |line, (there, here)| line.replace(there, here))
+}
+
+/// Runs the examples of one command in order, at a server of their own.
+async fn run(name: &str, examples: &[String]) {
+    let home = Home::new();
+    let message = |topic| {
+        format!(
+            r#"{{"kind":"message","topic":"{topic}","queueId":0,"text":"x","properties":[["RETRY_TOPIC","orders"]]}}"#
+        ) + "\n"
+    };
+    let letters =
+        r#"{"kind":"topic","config":{"topicName":"%DLQ%orders-group","readQueueNums":1,"writeQueueNums":1}}"#;
+    let messages = ["orders", "%DLQ%orders-group", "%DLQ%billing"].map(message).concat().repeat(4);
+    std::fs::write(home.path("seed"), format!("{SEED}{letters}\n{messages}")).unwrap();
+    home.says(FILES);
+    let further: &[&str] = match name {
+        "replication" | "bench" => &["--slave"],
+        _ => &["--seed", "seed"],
+    };
+    let server = home.start(&[&["--set", "brokerName=broker-a", "--log", "off"], further].concat());
+    let (clock, life) = (rmq_lite::clock::Clock::new(), rmq_lite::lifecycle::Lifecycle::new());
+    let client =
+        rmq_lite::remoting::client::Client::connect(server.text("broker"), &clock, &life).await.unwrap();
+    let member = r#"{"clientID":"192.168.0.7@4711","producerDataSet":[{"groupName":"shop"}],
+        "consumerDataSet":[{"groupName":"billing","consumeType":"CONSUME_ACTIVELY","subscriptionDataSet":[{"topic":"orders","subString":"*"}]}]}"#;
+    client.call(request(request::HEART_BEAT, &[]).with_body(member), LIMIT).await.unwrap();
+    if name == "store" {
+        home.says("rmq-lite stop");
+    }
+    for example in examples {
+        let line = here(example, &server);
+        let Some((_, sign)) = ENDLESS.iter().find(|(start, _)| line.starts_with(start)) else {
+            home.says(&line);
+            continue;
+        };
+        let mut shell = home.shell(&format!("exec {line} 2>&1"));
+        // A further server has data and ports of its own.
+        let other = tempfile::tempdir().unwrap();
+        if *sign == "is ready" {
+            shell
+                .env("HOME", other.path())
+                .env("RMQ_LITE_FREE_PORTS", "true")
+                .env("RMQ_LITE_BIND", "127.0.0.1");
+        }
+        let mut child = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut said = Vec::new();
+        let lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
+        let works = lines.inspect(|line| said.push(line.clone())).any(|line| line.contains(sign));
+        let _ = child.kill();
+        child.wait().unwrap();
+        let is_refusal = |line: &String| line.starts_with("error:") || line.starts_with("rmq-lite: ");
+        assert!(works && !said.last().is_some_and(is_refusal), "{line}: {said:#?}");
+    }
+}
+
+/// The program's own commands.
+#[tokio::test(flavor = "multi_thread")]
+async fn examples_work() {
+    let program = rmq_lite::cli::command();
+    run("", &examples(&program, true)).await;
+    for command in program.get_subcommands() {
+        run(command.get_name(), &examples(command, false)).await;
+    }
+}
+
+/// Those of `mqadmin`.
+#[tokio::test(flavor = "multi_thread")]
+async fn examples_of_mqadmin_work() {
+    let lines: Vec<_> =
+        examples(&mqadmin::command(), false).iter().map(|line| format!("rmq-lite {line}")).collect();
+    run("mqadmin", &lines).await;
+}
+
+/// A command of Apache's that is not built in names one of ours that exists, or a reason; bad input gets a sentence.
+#[test]
+fn mqadmin_says_what_to_do() {
+    let home = Home::new();
+    for (name, ours) in mqadmin::elsewhere::INSTEAD {
+        assert!(home.refuses(&format!("rmq-lite mqadmin {name} -x y")).contains(ours));
+        rmq_lite::cli::command().try_get_matches_from(ours.split(' ')).unwrap();
+    }
+    let _server = home.start(&[]);
+    home.says("rmq-lite mqadmin UPDATETOPIC -c DefaultCluster -t orders; echo '{' > bad.json");
+    for (words, said) in [
+        ("createUser -u a", "because there is no access control"),
+        ("topicLst", "topicList"),
+        ("updateTopic -t orders", "--clusterName"),
+        ("updateTopic -c DefaultClustr -t orders", "did you mean DefaultCluster?"),
+        ("updateTopic -c DefaultCluster -t orders -r many", "invalid value 'many'"),
+        ("updateTopicList -c DefaultCluster -f bad.json", "bad.json is no JSON array"),
+        ("topicStatus -t ordres", "there is no topic ordres; did you mean orders?"),
+        ("getConsumerConfig -g nobody", "there is no consumer group nobody"),
+        ("resetOffsetByTime -g g -t orders -s yesterday", "allowed are now, milliseconds"),
+        ("queryMsgById -t orders -i 7F00000100002A9F0000000000000000", "there is no message 7F"),
+        ("queryMsgById -t orders -i 1 -s true", "Not supported"),
+        ("printMsgByQueue -t orders -a nowhere -i 0", "no such queue"),
+        ("topicList -n 127.0.0.1:1", "no NameServer answers"),
+    ] {
+        let told = home.refuses(&format!("rmq-lite mqadmin {words}"));
+        assert!(told.contains(said), "{words}: {told}");
+    }
+}
+
+/// The man pages have the same examples.
+#[test]
+fn man_pages() {
+    assert!(Home::new().says("rmq-lite man pages && cat pages/rmq-lite-topic-create.1").contains("invoices"));
+}
