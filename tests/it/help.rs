@@ -61,6 +61,7 @@ fn here(example: &str, server: &Started) -> String {
         ("0.0.0.0", "127.0.0.1"),
         ("brokerIP1=192.168.0.7", "brokerIP1=127.0.0.1 --set listenPort=0"),
         ("--port 9876", "--port 0"),
+        ("127.0.0.1:40914", "127.0.0.1:1"),
         ("127.0.0.1:20911", &format!("{own_address}:20911")),
         ("--broker-port 20911", &format!("--broker-port 20911 --bind {own_address}")),
         ("rmq-lite console", "rmq-lite console --port 0"),
@@ -89,6 +90,7 @@ async fn run(name: &str, examples: &[String]) {
     home.says(FILES);
     let further: &[&str] = match name {
         "replication" | "bench" => &["--slave"],
+        "raft" => &["--raft", "3"],
         _ => &["--seed", "seed"],
     };
     let server = home.start(&[&["--set", "brokerName=broker-a", "--log", "off"], further].concat());
