@@ -329,7 +329,9 @@ pub(crate) fn end(
     let at = header.commit_log_offset;
     let mut state = broker.transactions.lock();
     state.table.answered(header.tran_state_table_offset);
-    let bytes = read(broker, at)?.ok_or_else(|| not_found(at, "there is no message"))?;
+    let known = state.table.get(header.tran_state_table_offset).filter(|half| half.physical_offset == at);
+    let bytes = known.map_or_else(|| read(broker, at), |half| read_half(broker, half))?;
+    let bytes = bytes.ok_or_else(|| not_found(at, "there is no message"))?;
     let record = MessageRecord::decode(&bytes).map_err(|cause| not_found(at, cause))?;
     if record.topic != TRANS_HALF_TOPIC {
         return Err(not_found(at, "the message there is no half message"));
@@ -483,6 +485,16 @@ fn read(broker: &Broker, at: i64) -> Result<Option<Bytes>, Refusal> {
         return Err(not_found(at, "nothing is committed yet"));
     }
     Ok(broker.store.read_record(PhysicalOffset(at))?)
+}
+
+/// Reads the latest copy of an undecided half message. Under SYNC_FLUSH it has no queue entry until it is on the disk, and a
+/// producer answers a check sooner than that; but the table vouches for its place as well as an entry would.
+fn read_half(broker: &Broker, half: &table::Half) -> Result<Option<Bytes>, Refusal> {
+    let at = half.physical_offset;
+    if at < broker.store.dispatched_end().0 {
+        return read(broker, at);
+    }
+    Ok(broker.store.first_record(PhysicalOffset(at), PhysicalOffset(at + 1)))
 }
 
 fn failed(remark: impl ToString) -> Refusal {

@@ -99,7 +99,7 @@ fn move_on(broker: &Broker) -> bool {
     let Some(queue_offset) = state.table.in_the_way(OPS_BEHIND_MAX) else { return false };
     let Some(half) = state.table.get(queue_offset).cloned() else { return false };
     // One that cannot be read now may be readable later.
-    let Ok(bytes) = super::read(broker, half.physical_offset) else { return false };
+    let Ok(bytes) = super::read_half(broker, &half) else { return false };
     let message = bytes.as_ref().and_then(|bytes| {
         MessageRecord::decode(bytes).and_then(|record| InnerMessage::of_record(bytes, &record)).ok()
     });
@@ -132,7 +132,7 @@ fn look_at_next(broker: &Broker) -> bool {
 
 fn look_at(broker: &Broker, state: &mut State, queue_offset: i64, now_ms: i64) -> Result<(), Refusal> {
     let Some(half) = state.table.get(queue_offset).cloned() else { return Ok(()) };
-    let bytes = super::read(broker, half.physical_offset)?;
+    let bytes = super::read_half(broker, &half)?;
     let record = bytes.as_ref().and_then(|bytes| MessageRecord::decode(bytes).ok());
     let (Some(bytes), Some(record)) = (&bytes, record) else {
         tracing::warn!(queue_offset, "a half message has left the store before it was decided");

@@ -19,6 +19,8 @@ use crate::wire::code::{request, response};
 use crate::wire::command::Command;
 use crate::wire::message::{MessageRecord, offset_message_id, parse_offset_message_id, sys_flag};
 
+mod sync_flush;
+
 const COMMIT: &str = "8";
 const ROLLBACK: &str = "12";
 
