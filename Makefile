@@ -46,7 +46,7 @@ dependencies:
 	./tests/dependencies.sh
 
 clients: build
-	RMQ_LITE_BIN=$(BIN) ./tests/clients/run.sh java-5.3.3 java-4.9.8 go first-steps grpc kill-loop raft-kill-loop
+	RMQ_LITE_BIN=$(BIN) ./tests/clients/run.sh java-5.3.3 java-4.9.8 go first-steps grpc lessons kill-loop raft-kill-loop
 
 libraries: build
 	RMQ_LITE_BIN=$(BIN) ./clients/test.sh

@@ -7,6 +7,7 @@ import {clientAddress, Connect} from './connect.js';
 import {span} from './format.js';
 import {GroupPage} from './groups.js';
 import {LabPage} from './lab.js';
+import {LessonPage} from './lessons.js';
 import {LettersPage} from './letters.js';
 import {useLive} from './live.js';
 import {MessagePage, MessagesPage} from './messages.js';
@@ -122,6 +123,7 @@ function Page({route: {page, name, query}, live, address}) {
   if (page === 'waiting') return html`<${WaitingPage} query=${query} live=${live} />`;
   if (page === 'clients') return html`<${ClientsPage} live=${live} />`;
   if (page === 'lab') return html`<${LabPage} live=${live} />`;
+  if (page === 'lessons' && !live.overview?.server.cluster) return html`<${LessonPage} name=${name} />`;
   return html`<${OverviewPage} live=${live} address=${address} />`;
 }
 

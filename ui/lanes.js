@@ -16,7 +16,7 @@ const LABEL = 24;
 const orderedBy = ({properties, keys}) => properties.__SHARDINGKEY ?? keys[0] ?? '';
 
 /** A colour for each text, the same everywhere; names that hardly differ get colours that do. @param {string} text */
-const hue = (text) => ([...text].reduce((sum, letter) => (sum * 31 + (letter.codePointAt(0) ?? 0)) % 9973, 7) * 137) % 360;
+export const hue = (text) => ([...text].reduce((sum, letter) => (sum * 31 + (letter.codePointAt(0) ?? 0)) % 9973, 7) * 137) % 360;
 
 /** The locks on the queues of a topic, each with the message that its group has to finish first. @param {string} topic @param {api.Overview | null} overview */
 async function locksOf(topic, overview) {

@@ -33,6 +33,7 @@ mod events;
 mod faults;
 mod groups;
 mod idle;
+pub(crate) mod lesson;
 mod locks;
 mod members;
 mod messages;
@@ -59,7 +60,7 @@ pub(super) struct Resource {
 }
 
 /// Everything below `/api/v1`, in the order of the document.
-pub(super) const RESOURCES: [fn() -> Resource; 20] = [
+pub(super) const RESOURCES: [fn() -> Resource; 21] = [
     overview::resource,
     topics::resource,
     groups::resource,
@@ -80,6 +81,7 @@ pub(super) const RESOURCES: [fn() -> Resource; 20] = [
     replication::resource,
     faults::resource,
     doctor::resource,
+    lesson::resource,
 ];
 
 type Shared = State<Arc<Shown>>;

@@ -1,9 +1,10 @@
 #!/bin/bash
 # Tests of rmq-lite with unmodified Apache clients: Java 5.3.3 and 4.9.8 (Maven, JDK 11 or newer), Go.
-#   RMQ_LITE_BIN=target/debug/rmq-lite tests/clients/run.sh [java-5.3.3|java-4.9.8|go|first-steps|grpc|kill-loop|raft-kill-loop]...
+#   RMQ_LITE_BIN=target/debug/rmq-lite tests/clients/run.sh [java-5.3.3|java-4.9.8|go|first-steps|grpc|lessons|kill-loop|raft-kill-loop]...
 # Without arguments the three kinds of clients. first-steps runs the programs of docs/clients.md, but for those by gRPC in other
 # languages than Java, which grpc runs, with tests of what else their clients can do. kill-loop kills the server ROUNDS times (50)
-# under load, raft-kill-loop kills and stops members of a Raft group as often; SEED repeats a run. `make test` runs all of them.
+# under load, raft-kill-loop kills and stops members of a Raft group as often; SEED repeats a run. lessons runs the snippets and
+# commands that `rmq-lite demo` prints. `make test` runs all of them.
 # STRICT=1: a missing tool is a failure, and so is a test that leaves itself out, unless its client lacks what it is about;
 # otherwise either is named and left out.
 set -uo pipefail
@@ -68,6 +69,12 @@ features() { # features <directory> <command...>: the tests pass; what their cli
     failed="$failed $1(features)"
 }
 
+python_client() { # sets $python to an environment that has the client by gRPC
+    python=$here/first-steps/python-grpc/target
+    [ -e "$python/bin/python" ] || python3 -m venv "$python"
+    "$python/bin/pip" install -q --disable-pip-version-check rocketmq-python-client==5.1.2
+}
+
 for part; do
     began=$SECONDS
     case $part in
@@ -97,9 +104,7 @@ for part; do
         fi ;;
     grpc)
         if needs python3; then
-            python=$here/first-steps/python-grpc/target
-            [ -e "$python/bin/python" ] || python3 -m venv "$python"
-            "$python/bin/pip" install -q --disable-pip-version-check rocketmq-python-client==5.1.2
+            python_client
             first_steps first-steps/python-grpc "$python/bin/python" first_steps.py
             features first-steps/python-grpc "$python/bin/python" features.py
         fi
@@ -117,6 +122,15 @@ for part; do
             first_steps first-steps/rust cargo run --locked
             features first-steps/rust cargo test --locked --test features
         fi ;;
+    lessons)
+        { needs mvn && needs javac && needs go && needs python3; } || continue
+        # With the libraries of the other parts, so that nothing is fetched or compiled twice.
+        built=$here/lessons/target examples=$here/../../examples/lessons
+        mvn -q -B -f "$here/java/pom.xml" dependency:build-classpath -Dmdep.outputFile="$built/classpath" &&
+            javac -proc:none -cp "$(< "$built/classpath")" -d "$built" "$examples"/*.java "$here/lessons/Mqadmin.java" &&
+            go -C "$here/go" build -o "$built/lessons" "$examples/lessons.go" &&
+            go -C "$here/first-steps/go-grpc" build -o "$built/pop" "$examples/pop.go" &&
+            python_client && "$python/bin/python" "$here/lessons/test.py" || failed="$failed $part" ;;
     java-*)
         { needs mvn && needs javac; } || continue
         rm -rf "$here/java/target/${part#java-}/surefire-reports"

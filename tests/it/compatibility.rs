@@ -27,6 +27,10 @@ const NOT_YET: &[(&str, &str)] = &[
         "every port takes plain and TLS connections, with a certificate that is signed by itself, as Apache's test mode",
     ),
     (
+        "`demo --bring` in place of one client within a step, or in the lessons about brokers",
+        "your client gets [one task for each other lesson](lessons.md#your-own-client)",
+    ),
+    (
         "Access control (ACL)",
         "`authenticationEnabled` and `aclEnable` have no effect, with one line saying so",
     ),

@@ -1,47 +1,72 @@
-//! The lessons of `rmq-lite demo`, each with a real process in both languages. A lesson checks its own claims.
+//! The lessons of `rmq-lite demo`, each with a real process at a pseudo-terminal, in both languages. A lesson checks its own
+//! claims. Their page is tested in `tests/ui`, their snippets and commands in `tests/clients/lessons`.
 
-use std::process::Command;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 
-/// Runs a lesson; returns its output after checking that it held and left nothing behind.
-fn lesson(name: &str, language: &str) -> String {
-    let home = tempfile::tempdir().unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_rmq-lite"));
-    command.args(["demo", name, "--fast", "--lang", language]).current_dir(&home).env_clear();
-    let ended = command.env("HOME", home.path()).env("TMPDIR", home.path()).output().unwrap();
-    let (out, err) = (String::from_utf8(ended.stdout).unwrap(), String::from_utf8(ended.stderr).unwrap());
-    assert_eq!((ended.status.code(), &*err), (Some(0), ""), "{out}");
-    assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0, "it leaves something behind");
-    assert!(!out.contains('\u{1b}'), "no colours where nobody sees them: {out}");
-    // Commands are not broken, so that they can be copied.
-    let is_text =
-        |line: &&str| !["see also", "命令"].iter().any(|label| line.trim_start().starts_with(label));
-    let columns =
-        |line: &str| line.chars().map(|letter| if letter >= '\u{2e80}' { 2 } else { 1 }).sum::<usize>();
-    for line in out.lines().filter(is_text) {
-        assert!(columns(line) <= 80, "too long: {line}");
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::pty::{Terminal, command, screen};
+
+/// The end of the question after each step.
+const ASKED: &str = "q ends";
+
+/// Runs a lesson and keeps its recording; returns what stays on the screen, after checking that every step has all its parts.
+fn lesson(name: &str, steps: usize, language: &str, columns: u16) -> String {
+    let explain = if (language == "en") == (columns == 80) { "" } else { " --explain" };
+    let mut terminal = Terminal::run(&format!("demo {name} --fast --lang {language}{explain}"), columns);
+    let (code, shown) = (terminal.end(""), terminal.screen());
+    terminal.keep(&format!("{name}-{language}-{columns}"));
+    assert_eq!(code, Some(0), "{shown}");
+    let labels = if language == "en" {
+        ["claim", "we do", "it holds", "why"]
+    } else {
+        ["论断", "做法", "成立", "原因"]
+    };
+    for label in labels.map(|label| format!("\n  {label}  ")).iter().map(|it| &**it).chain([
+        "  Java  ",
+        "  Go  ",
+        "  Python",
+        "  mqadmin ",
+    ]) {
+        assert_eq!(shown.matches(label).count(), steps, "{label} in {shown}");
     }
-    out
+    let width = |line: &str| line.chars().map(|letter| if letter >= '\u{2e80}' { 2 } else { 1 }).sum::<u16>();
+    // Also the lines that were drawn over. Commands are not broken, so that they can be copied.
+    for line in terminal.output.lines().map(screen).filter(|line| !line.contains(" mqadmin ")) {
+        assert!(width(&line) <= columns, "too long: {line}");
+    }
+    assert_eq!(shown.lines().any(|line| line.contains("Java  ") && line.ends_with("Python")), columns == 200);
+    shown
 }
 
-/// Runs a lesson in both languages; returns the English output. Each of its steps has a claim that held.
+/// Runs a lesson in both languages at both widths; returns the narrow English one.
 fn both(name: &str, steps: usize) -> String {
-    let (english, chinese) = (lesson(name, "en"), lesson(name, "zh"));
-    assert_eq!(english.matches("\n  it holds  ").count(), steps, "{english}");
-    assert_eq!(chinese.matches("\n  成立      ").count(), steps, "{chinese}");
-    english
+    for (language, columns) in [("zh", 80), ("zh", 200), ("en", 200)] {
+        lesson(name, steps, language, columns);
+    }
+    lesson(name, steps, "en", 80)
+}
+
+/// Runs a command at the server of a lesson, and returns what it prints.
+fn beside(lesson: &Terminal, line: &str) -> String {
+    let ended = command(&format!("{line} --name demo"), lesson.home.path()).output().unwrap();
+    assert!(ended.status.success(), "{line}: {ended:?}");
+    String::from_utf8(ended.stdout).unwrap()
 }
 
 /// Steps of orders are mixed up over several queues, and in order with one queue for each order, whoever consumes it.
 #[test]
 fn ordered() {
-    let told = both("ordered", 6);
+    let told = both("ordered", 7);
     assert!(told.contains("consumer-1 │ A·create C·create A·pay C·pay †"), "{told}");
 }
 
 /// No money is lost, whoever dies.
 #[test]
 fn transaction() {
-    both("transaction", 5);
+    let told = both("transaction", 5);
+    assert!(told.contains("│ op:   - ") && told.contains("│ op:   t1 t2 t3 t4 t5"), "{told}");
 }
 
 /// A message that always fails goes through all retries to the dead letters, and back.
@@ -60,7 +85,7 @@ fn delay() {
 /// Every member of a broadcast group gets every message, and nobody remembers anything for it.
 #[test]
 fn broadcast() {
-    both("broadcast", 4);
+    both("broadcast", 5);
 }
 
 /// Queues move between the members of a group, and each message still goes to one of them, or to two when its queue moves.
@@ -81,4 +106,156 @@ fn backlog() {
 #[test]
 fn pop() {
     both("pop", 5);
+}
+
+/// Each missing link loses a message, and the whole chain none.
+#[test]
+fn zero_loss() {
+    let told = both("zero-loss", 6);
+    assert!(told.contains("before cut │ p1 p2\n  after cut  │ p1\n"), "{told}");
+}
+
+/// A slave serves readers, and has all that a SYNC_MASTER has acknowledged.
+#[test]
+fn ha() {
+    let told = both("ha", 6);
+    assert!(told.contains("master     │ t1 t2 t3 t4 †\n  slave      │ t1 t2 t3\n"), "{told}");
+}
+
+/// `b` shows the step before, and the server is as it was then: a consumer that has died since lives again.
+#[test]
+fn going_back() {
+    let mut terminal = Terminal::run("demo ordered --fast --step", 80);
+    terminal.answer("", ASKED);
+    assert!(terminal.answer("b", ASKED).contains("\n1  Queues in turn"));
+    for title in ["\n2  ", "\n3  ", "\n4  A consumer dies"] {
+        assert!(terminal.answer("x\r", ASKED).contains(title));
+    }
+    assert!(!beside(&terminal, "client list").contains("consumer-1"));
+    let again = terminal.answer("b", ASKED);
+    assert!(again.contains("\n3  One consumer") && again.matches("it holds").count() == 1, "{again}");
+    assert!(beside(&terminal, "client list").contains("consumer-1"));
+    assert!(terminal.answer("\r", ASKED).contains("C·pay came again"));
+    assert_eq!(terminal.end("q"), Some(0));
+    terminal.keep("going-back");
+}
+
+/// At a terminal a message is seen waiting, then in its queue, then at its consumer, and only the last picture stays. The lesson
+/// waits for a key without being told to, and a signal leaves the terminal as it was.
+#[test]
+fn drawings_move() {
+    let mut terminal = Terminal::run("demo delay", 80);
+    let shown = terminal.answer("", ASKED);
+    let lines = terminal.output.lines().map(screen);
+    let places: Vec<_> =
+        lines.filter_map(|line| Some(line.strip_suffix("│ tea")?.trim().to_owned())).collect();
+    assert_eq!(places[..4], ["waiting", "queue 0", "queue 0", "phone"]);
+    assert!(
+        shown.contains("ms.\n  waiting    │\n  queue 0    │ tea\n  phone      │ tea\n  it holds"),
+        "{shown}"
+    );
+    kill_process(Pid::from_child(&terminal.child), Signal::INT).unwrap();
+    assert_eq!(terminal.end(""), Some(130));
+}
+
+/// `--explain` names the frames of a step, and its bytes are those in the files.
+#[test]
+fn frames_and_bytes() {
+    let mut terminal = Terminal::run("demo ordered --fast --step --explain", 200);
+    terminal.answer("", ASKED);
+    let shown = terminal.answer("\r", ASKED);
+    for text in [
+        "shop > SEND_MESSAGE_V2 (310), 12 ×",
+        "b(topic)=orders ",
+        "< SUCCESS (0)",
+        "new records: 12 × orders.",
+        "body create",
+    ] {
+        assert!(shown.contains(text), "{text} in {shown}");
+    }
+    assert!(!shown.contains("PULL_MESSAGE"), "those of the step before: {shown}");
+    let status: serde_json::Value = serde_json::from_str(&beside(&terminal, "status --json")).unwrap();
+    let store = Path::new(status["data_dir"].as_str().unwrap()).join("broker");
+    let lines: Vec<_> = shown.lines().map(str::trim).collect();
+    let mut places = Vec::new();
+    for (line, next) in lines.iter().zip(&lines[1..]) {
+        let Some((file, at)) = line.split_once(" @ ") else { continue };
+        let hex = next.split(' ').next().unwrap();
+        let mut bytes = [0; 8];
+        let opened = std::fs::File::open(store.join(file)).unwrap();
+        opened.read_exact_at(&mut bytes[8 - hex.len() / 2..], at.parse().unwrap()).unwrap();
+        assert_eq!(u64::from_str_radix(hex, 16), Ok(u64::from_be_bytes(bytes)), "{line}");
+        assert_ne!(bytes, [0; 8], "{line}");
+        places.push((file.split('/').next().unwrap(), at));
+    }
+    assert!(
+        places.iter().map(|place| place.0).eq(["commitlog", "consumequeue", "index", "index"]),
+        "{shown}"
+    );
+    assert_eq!(
+        shown.matches(&format!("physicalOffset {}\n", places[0].1)).count(),
+        3,
+        "all point to the record"
+    );
+    assert_eq!(terminal.end("q"), Some(0));
+}
+
+/// A client that does something else than was asked is told what, and may try again.
+#[test]
+fn mistakes_of_brought_clients() {
+    for (lesson, line, mistake) in [
+        ("ordered --bring producer", "send others 1 --key A", "the topic others, not to orders"),
+        ("ordered --bring producer", "send orders 1 --key \u{1b}[2J", "has the key \".[2J\""),
+        ("ordered --bring producer", "send orders 2 --key A", "Step 1 of order A was due"),
+        ("ordered --bring producer", "send orders 1 --key A --count 2", "Order A is in the queues"),
+        ("delay --bring producer", "send reminders 1 --key A", "A came at once"),
+        ("zero-loss --bring producer", "send payments 1 --key A", "A is no half message"),
+        ("transaction --bring producer", "send transfers 1 --key B --transaction commit", "B was committed"),
+        (
+            "transaction --bring producer",
+            "send transfers 1 --key C --transaction commit",
+            "before the server asked",
+        ),
+        (
+            "retry --bring consumer",
+            "consume invoices --group printers --count 3",
+            "It answered that B has succeeded",
+        ),
+    ] {
+        let mut terminal = Terminal::run(&format!("demo {lesson} --fast --step"), 200);
+        terminal.answer("", "Start your client now");
+        beside(&terminal, line);
+        let told = terminal.answer("", ASKED);
+        assert!(told.contains(mistake), "{line}: {told}");
+        assert_eq!(terminal.end("q"), Some(1));
+        assert!(terminal.screen().contains("this claim does not hold: Your "));
+    }
+    let mut terminal = Terminal::run("demo backlog --bring consumer --fast --step --lang zh", 80);
+    for (keys, group, verdict) in [("", "others", "它在组 others 里"), ("\r", "crew", "完成了任务")]
+    {
+        terminal.answer(keys, "现在请启动");
+        beside(&terminal, &format!("consume photos --group {group} --count 3"));
+        assert!(terminal.answer("", "q 退出").contains(verdict), "{}", terminal.screen());
+    }
+    assert_eq!(terminal.end("\r"), Some(0));
+    terminal.keep("bring-zh");
+}
+
+/// Without a terminal a lesson runs through in plain lines, and ends quietly when nobody reads them.
+#[test]
+fn without_a_terminal() {
+    let home = tempfile::tempdir().unwrap();
+    let plain =
+        String::from_utf8(command("demo pop --code go", home.path()).output().unwrap().stdout).unwrap();
+    assert!(plain.contains("All claims held") && !plain.contains('\u{1b}'), "{plain}");
+    assert!(plain.contains("\n  Go  ") && !plain.contains("\n  Java  "), "{plain}");
+    for line in ["demo", "demo ordered"] {
+        let (_, closed) = std::io::pipe().unwrap();
+        let ended = command(line, home.path()).stdout(closed).output().unwrap();
+        assert_eq!((ended.status.code(), &*ended.stderr), (Some(0), &b""[..]), "{line}");
+    }
+    let refused = command("demo ha --bring consumer", home.path()).output().unwrap();
+    assert_eq!(refused.status.code(), Some(2));
+    assert!(String::from_utf8(refused.stderr).unwrap().contains("has no task for a client"));
+    assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0, "it leaves something behind");
 }

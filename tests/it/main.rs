@@ -25,6 +25,7 @@ mod kit;
 mod lessons;
 mod permissions;
 mod plain;
+mod pty;
 mod race;
 mod registration;
 mod requests;

@@ -53,6 +53,7 @@ else
     elsewhere() { unshare $own sh -c 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && exec "$@"' - "$@"; }
     part page
     part size
+    part lessons
     if command -v mvn > /dev/null && command -v javac > /dev/null; then part clients; else missing "Maven or a JDK"; fi
     if elsewhere true 2> /dev/null; then part token elsewhere; else missing "a network namespace (unshare, ip)"; fi
 fi

@@ -3,8 +3,8 @@
 //! It measures by the server's clock, which moves by the time that one message takes whenever every consumer has handled one.
 //! So the figures are the same on each machine: they tell how many work at once, not how fast anything is.
 
-use super::Stage;
 use super::clients::{Consumer, Message, Producer, World, are_same};
+use super::{Snippet, Stage};
 use crate::cli::cluster::Queue;
 
 const TOPIC: &str = "photos";
@@ -33,13 +33,14 @@ impl Work {
 
     fn show(&self, stage: &Stage) {
         for (at, got) in self.got.iter().enumerate() {
-            let texts: Vec<_> = got.iter().map(|it| format!("{}·{}", it.queue.queue_id, it.key)).collect();
+            let texts: Vec<_> = got.iter().map(text).collect();
             stage.lane(&format!("consumer-{}", at + 1), texts.iter().map(|text| &**text));
         }
     }
 }
 
 pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()> {
+    stage.caption = text;
     let queues = world.topic(TOPIC, 2).await?;
     let camera = Producer::join(world, "camera", "cameras").await?;
     let pile = send(world, &camera, &queues, 'a').await?;
@@ -54,7 +55,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "一个消费者逐条处理，总耗时是每条耗时之和。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Twelve photos have piled up in two queues; 1·b is photo b in queue 1. To shrink one takes a second. The server's \
@@ -82,6 +83,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
              如果时间主要花在等待上，加线程比加机器便宜。",
         ])
         .await;
+    stage.by_hand(Snippet::Consume, &format!("topicStatus -t {TOPIC}")).await;
     stage.see("rmq-lite offset list --name demo").await;
 
     stage
@@ -89,7 +91,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             ["A second consumer", "加一个消费者"],
             ["Two consumers with a queue each need half the time.", "两个消费者各管一个队列，时间减半。"],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Another group has the same pile before it, as each group has its own offsets. It has two consumers.",
@@ -113,7 +115,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "各有各的队列，互不等待。",
         ])
         .await;
-    stage.see(&format!("mqadmin consumerProgress -n {} -g crew-of-2", world.namesrv)).await;
+    stage.by_hand(Snippet::Consume, "consumerProgress -g crew-of-2").await;
 
     stage
         .claim(
@@ -123,7 +125,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "每个队列都有了消费者之后，再加消费者没有用。",
             ],
         )
-        .await;
+        .await?;
     stage.act(["The same pile, now with four consumers.", "同样的堆积，这次四个消费者。"]).await;
     let four = work_off(world, &mut crew(world, "crew-of-4", 4, TOPIC).await?, &queues).await?;
     four.show(stage);
@@ -143,6 +145,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "一个队列同一时刻只归组内一个消费者，见 rebalance 一课。pop 一课里没有这个限制。",
         ])
         .await;
+    stage.by_hand(Snippet::Consume, &format!("allocateMQ -t {TOPIC} -i 1,2,3,4")).await;
     stage.see("rmq-lite offset show crew-of-4 --name demo").await;
 
     stage
@@ -153,7 +156,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "加队列只对新来的消息有用，对已经堆积的没有用。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "The topic gets four queues instead of two. Four consumers work off the pile. Then twelve new photos come, and they \
@@ -167,7 +170,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     let come = send(world, &camera, &more_queues, 'm').await?;
     let new = work_off(world, &mut crew_of_4, &more_queues).await?;
     old.show(stage);
-    println!();
+    stage.gap();
     new.show(stage);
     stage
         .found(
@@ -188,6 +191,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "消息发到哪个队列就留在哪个队列，生产者只会把新消息分散到四个队列。",
         ])
         .await;
+    stage.by_hand(Snippet::Send, &format!("updateTopic -c DefaultCluster -t {TOPIC} -r 4 -w 4")).await;
     stage.see("rmq-lite topic create own --queues 8 --name demo").await;
 
     stage
@@ -198,7 +202,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "把堆积的消息转发到队列更多的新 Topic，就能由更多消费者同时处理。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "A new topic has six queues. One consumer reads the pile and sends each photo on as it is, without shrinking it. Six \
@@ -243,6 +247,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
              消费者背后的数据库也要承受得住六倍的并发。",
         ])
         .await;
+    stage.by_hand(Snippet::Send, &format!("topicStatus -t {WIDE_TOPIC}")).await;
     stage.see(&format!("rmq-lite topic show {WIDE_TOPIC} --name demo")).await;
     Ok(())
 }
@@ -310,4 +315,8 @@ async fn next(consumer: &Consumer<'_>, queues: &[Queue]) -> anyhow::Result<Optio
         }
     }
     Ok(None)
+}
+
+fn text(photo: &Message) -> String {
+    format!("{}·{}", photo.queue.queue_id, photo.key)
 }

@@ -1,7 +1,7 @@
 //! Lesson `broadcast`: what it means that every member of a group gets every message.
 
-use super::Stage;
 use super::clients::{Consumer, Message, Producer, World, are_same};
+use super::{Snippet, Stage};
 use crate::broker::name::retry_topic;
 use crate::cli::cluster::Queue;
 
@@ -40,6 +40,7 @@ impl<'a> Cache<'a> {
 }
 
 pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()> {
+    stage.caption = text;
     let queues = world.topic(TOPIC, 2).await?;
     let shop = Producer::join(world, "shop", "shops").await?;
     let mut caches = Vec::new();
@@ -59,7 +60,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "广播模式下，组里每个成员都收到每条消息；集群模式下，成员分摊消息。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "A shop sends four prices to two queues. Three caches must know all of them: they are a group with \
@@ -81,7 +82,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         cache.read(&queues).await?;
     }
     show(stage, &caches);
-    println!();
+    stage.gap();
     for ((name, _), printed) in printers.iter().zip(&labels) {
         stage.lane(name, texts(printed).iter().map(|text| &**text));
     }
@@ -103,7 +104,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "广播组的成员各自读取所有队列，与其他成员无关。成员越多，副本越多，每个成员的工作并不减少。",
         ])
         .await;
-    stage.see(&format!("mqadmin consumerConnection -n {} -g {CACHES}", world.namesrv)).await;
+    stage.by_hand(Snippet::Broadcast, &format!("consumerConnection -g {CACHES}")).await;
 
     stage
         .claim(
@@ -113,7 +114,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "广播组的成员自己记录消费到哪里，服务器不知道。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Two more prices come, one in each queue. Cache 1 reads both queues, cache 2 only the first, cache 3 none. We \
@@ -157,6 +158,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
              （Java 在 ~/.rocketmq_offsets），用 consumerProgress 看不出谁落后。",
         ])
         .await;
+    stage.by_hand(Snippet::Broadcast, &format!("consumerProgress -g {PRINTERS}")).await;
     stage.see(&format!("rmq-lite offset show {PRINTERS} --name demo")).await;
 
     stage
@@ -167,7 +169,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "消费失败的消息，集群模式下会重来，广播模式下不会。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "The price of tea changes. Printer 1 is out of paper and cache 2 out of memory: both answer RECONSUME_LATER. \
@@ -217,7 +219,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
              所以客户端不会退回消息：请在返回之前自己重试。",
         ])
         .await;
-    stage.see(&format!("mqadmin topicStatus -n {} -t {}", world.namesrv, retry_topic(PRINTERS))).await;
+    stage.by_hand(Snippet::Consume, &format!("topicStatus -t %RETRY%{PRINTERS}")).await;
 
     stage
         .claim(
@@ -227,7 +229,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "广播组的成员回来后，只有位点还在，才能补上错过的消息。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Caches 2 and 3 end, and two prices change. Then both start again: cache 2 with its file of offsets, cache 3 in \
@@ -270,7 +272,52 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
              之后再用消息获知变化。",
         ])
         .await;
+    stage.by_hand(Snippet::Broadcast, &format!("consumerConnection -g {CACHES}")).await;
     stage.see("rmq-lite client list --name demo").await;
+
+    stage
+        .claim(
+            ["A group for each", "每人一个组"],
+            [
+                "A member that is a group of its own gets every message, and the server remembers how far it is.",
+                "自成一组的成员能收到每条消息，而且服务器会记住它的进度。",
+            ],
+        )
+        .await?;
+    stage
+        .act([
+            "Two tills are each an ordinary group, and have read all prices so far. Both end, two prices change, and both \
+             start again without any file.",
+            "两台收银机各自是一个普通的组，已读完此前所有价格。两者停止，其间两个价格变了，然后不带任何文件重启。",
+        ])
+        .await;
+    let run = async |name| {
+        let till = Consumer::join(world, name, name, TOPIC).await?;
+        anyhow::Ok([till.take_all(&queues[0]).await?, till.take_all(&queues[1]).await?].concat())
+    };
+    let before = [run("till-1").await?, run("till-2").await?];
+    // The drawing begins here.
+    world.trace.take_moves();
+    let missed = send(world, &shop, &queues, &[("figs", 7), ("soap", 5)]).await?;
+    let after = [run("till-1").await?, run("till-2").await?];
+    stage
+        .found(
+            are_same(&before[0], &before[1]) && after.iter().all(|got| are_same(got, &missed)),
+            [
+                "Each till got exactly the two prices that it had missed.",
+                "每台收银机恰好收到自己错过的两个价格。",
+            ],
+        )
+        .await?;
+    stage
+        .because([
+            "Every group gets every message, and has offsets and retries at the server. Clients by gRPC broadcast only in \
+             this way. Each member needs a name that stays the same.",
+            "每个组都收到每条消息，位点和重试都在服务器上。gRPC 客户端只能这样实现广播。\
+             每个成员需要一个固定不变的名字。",
+        ])
+        .await;
+    stage.by_hand(Snippet::Consume, "consumerProgress -g till-1").await;
     Ok(())
 }
 

@@ -31,10 +31,11 @@ use crate::wire::body::message_queue::MessageQueue;
 use crate::wire::code::{request, response};
 use crate::wire::command::{Command, Reply, Request};
 use crate::wire::fastjson;
-use crate::wire::fields::NoHeader;
+use crate::wire::fields::{Header, NoHeader};
 use crate::wire::header::client::{
     GetConsumerListByGroupRequestHeader, GetProducerConnectionListRequestHeader,
 };
+use crate::wire::header::offset::UpdateConsumerOffsetRequestHeader;
 use crate::wire::header::pull::PullMessageRequestHeader;
 use crate::wire::header::send::{ConsumerSendMsgBackRequestHeader, SendMessageRequestHeader};
 use crate::wire::header::topic::CreateTopicRequestHeader;
@@ -43,7 +44,11 @@ use crate::wire::message::{
     MessageRecord, append_property, parse_offset_message_id, property, property_name, sys_flag,
 };
 
+mod brokers;
 pub(super) mod pop;
+pub(super) mod trace;
+
+use trace::{Frame, Move, Trace};
 
 /// Limit of every wait; reached only when something is broken.
 const LIMIT: Duration = Duration::from_secs(20);
@@ -66,6 +71,8 @@ pub(super) struct World {
     pub(super) web: String,
     /// Address of the NameServer.
     pub(super) namesrv: String,
+    /// What its clients have done.
+    pub(super) trace: Trace,
     broker: String,
     broker_name: String,
     clock: Clock,
@@ -79,6 +86,7 @@ impl World {
             cluster: Cluster::behind(&namesrv),
             web: endpoints.web.clone().context("the server has no console")?,
             namesrv,
+            trace: Trace::default(),
             broker: endpoints.broker.clone().context("the server has no broker")?,
             broker_name: broker_name.to_owned(),
             clock: Clock::new(),
@@ -106,10 +114,7 @@ impl World {
 
     /// Reads the first message of a queue as a tool does, also of a topic that belongs to the server.
     pub(super) async fn first(&self, queue: &Queue) -> anyhow::Result<Message> {
-        let pulled = self.cluster.pull(queue, 0).await?;
-        let record = MessageRecord::decode_all(&pulled.records).next();
-        let record = record.with_context(|| format!("{} is empty", queue.topic))??;
-        Ok(Message::of(queue.clone(), &record))
+        self.messages(queue).await?.into_iter().next().with_context(|| format!("{} is empty", queue.topic))
     }
 
     /// Asks the console's interface.
@@ -143,32 +148,22 @@ impl World {
     /// Waits until the server has noticed that all producers of a group but one are gone.
     pub(super) async fn left_alone(&self, group: &str) -> anyhow::Result<()> {
         let header = GetProducerConnectionListRequestHeader { producer_group: group.into() };
-        let leaving = async {
-            loop {
-                let code = request::GET_PRODUCER_CONNECTION_LIST;
-                let online: ProducerConnection = self.cluster.read(&self.broker, code, &header).await?;
-                if online.connection_set.len() == 1 {
-                    return anyhow::Ok(());
-                }
-                self.clock.sleep(LOOK_AGAIN).await;
-            }
+        let look = async || {
+            let code = request::GET_PRODUCER_CONNECTION_LIST;
+            let online: ProducerConnection = self.cluster.read(&self.broker, code, &header).await?;
+            Ok((online.connection_set.len() == 1).then_some(()))
         };
-        let left = tokio::time::timeout(LIMIT, leaving).await;
-        left.with_context(|| format!("the server does not notice who has left {group}"))?
+        self.until(&format!("the server notices who has left {group}"), look).await
     }
 
     /// Waits until these messages can be read: the answer to a send may come a moment earlier.
     pub(super) async fn readable(&self, sent: &[Message]) -> anyhow::Result<()> {
-        let waiting = async {
-            for message in sent {
-                while self.cluster.bounds(&message.queue).await?.1 <= message.offset {
-                    self.clock.sleep(LOOK_AGAIN).await;
-                }
-            }
-            anyhow::Ok(())
-        };
-        let come = tokio::time::timeout(LIMIT, waiting).await;
-        come.context("what was sent cannot be read")?
+        for message in sent {
+            let look =
+                async || Ok((self.cluster.bounds(&message.queue).await?.1 > message.offset).then_some(()));
+            self.until("what was sent can be read", look).await?;
+        }
+        Ok(())
     }
 
     /// Names a queue of the one broker.
@@ -198,7 +193,7 @@ pub(super) struct Message {
 }
 
 impl Message {
-    fn of(queue: Queue, record: &MessageRecord<'_>) -> Self {
+    pub(super) fn of(queue: Queue, record: &MessageRecord<'_>) -> Self {
         Self {
             queue,
             offset: record.queue_offset,
@@ -255,14 +250,15 @@ impl Decision {
 }
 
 /// Passes on what the server tells.
-struct Ears(mpsc::UnboundedSender<News>);
+struct Ears(mpsc::UnboundedSender<News>, Trace);
 
 impl Service for Ears {
     fn disconnected(&self, _: &Arc<Peer>) {}
 }
 
 impl Ears {
-    fn hear(&self, news: News) -> Answer {
+    fn hear(&self, call: &Call<impl Header>, news: News) -> Answer {
+        self.1.exchanged("broker", Frame::of_request(&Request::new(call.code, &call.header)), None);
         // The client may be gone.
         let _ = self.0.send(news);
         Ok(Reply::success())
@@ -270,8 +266,8 @@ impl Ears {
 }
 
 /// NOTIFY_CONSUMER_IDS_CHANGED (40).
-fn members_changed(ears: &Arc<Ears>, _: Call<NoHeader>) -> Answer {
-    ears.hear(News::MembersChanged)
+fn members_changed(ears: &Arc<Ears>, call: Call<NoHeader>) -> Answer {
+    ears.hear(&call, News::MembersChanged)
 }
 
 /// CHECK_TRANSACTION_STATE (39): the body is the message as it was sent, the header says where its half message is now.
@@ -285,7 +281,16 @@ fn asked(ears: &Arc<Ears>, call: Call<CheckTransactionStateRequestHeader>) -> An
         queue_id: record.queue_id,
     };
     let (offset, physical_offset) = (call.header.tran_state_table_offset, call.header.commit_log_offset);
-    ears.hear(News::Asked(Message { offset, physical_offset, ..Message::of(queue, &record) }))
+    ears.hear(&call, News::Asked(Message { offset, physical_offset, ..Message::of(queue, &record) }))
+}
+
+/// An answer other than success.
+#[derive(Debug, thiserror::Error)]
+#[error("{client_id} is refused: {remark}")]
+struct Refused {
+    client_id: String,
+    code: i32,
+    remark: String,
 }
 
 /// The connection of one client.
@@ -293,6 +298,7 @@ struct Line {
     client_id: String,
     client: Arc<Client>,
     clock: Clock,
+    trace: Trace,
     news: mpsc::UnboundedReceiver<News>,
 }
 
@@ -303,14 +309,20 @@ impl Line {
         let routes = Routes::new()
             .on(request::NOTIFY_CONSUMER_IDS_CHANGED, Lane::Client, members_changed)
             .on(request::CHECK_TRANSACTION_STATE, Lane::Client, asked);
-        let ears = Arc::new(Ears(heard));
+        let ears = Arc::new(Ears(heard, world.trace.clone()));
         let client =
             Client::connect_serving(&world.broker, Arc::new(routes), ears, &world.clock, &world.life).await?;
         let (client, clock) = (Arc::new(client), world.clock.clone());
         let heartbeat = HeartbeatData { client_id: client_id.to_owned(), ..heartbeat };
         let heartbeat =
             Request::new(request::HEART_BEAT, &NoHeader).with_body(fastjson::to_string(&heartbeat));
-        let line = Self { client_id: client_id.to_owned(), client, clock: clock.clone(), news };
+        let line = Self {
+            client_id: client_id.to_owned(),
+            client,
+            clock: clock.clone(),
+            trace: world.trace.clone(),
+            news,
+        };
         line.ask(heartbeat.clone()).await?;
         // Ends with the line, which alone keeps the connection open.
         let connection = Arc::downgrade(&line.client);
@@ -325,14 +337,20 @@ impl Line {
     }
 
     async fn call(&self, request: Request) -> anyhow::Result<Command> {
-        self.client.call(request, LIMIT).await.with_context(|| format!("{} gets no answer", self.client_id))
+        let frame = Frame::of_request(&request);
+        let answer = self.client.call(request, LIMIT).await;
+        self.trace.exchanged(&self.client_id, frame, answer.as_ref().ok().map(Frame::of_answer));
+        answer.with_context(|| format!("{} gets no answer", self.client_id))
     }
 
     /// Calls the server; any other code than success is an error.
     async fn ask(&self, request: Request) -> anyhow::Result<Command> {
         let answer = self.call(request).await?;
-        let remark = answer.remark.as_deref().unwrap_or_default();
-        anyhow::ensure!(answer.code == response::SUCCESS, "{} is refused: {remark}", self.client_id);
+        let (code, remark) = (answer.code, answer.remark.as_deref().unwrap_or_default().to_owned());
+        anyhow::ensure!(
+            code == response::SUCCESS,
+            Refused { client_id: self.client_id.clone(), code, remark }
+        );
         Ok(answer)
     }
 
@@ -410,7 +428,7 @@ impl Producer {
         let asked = Request::new(request::SEND_MESSAGE_V2, &header).with_body(body.to_owned());
         let answer = self.line.ask(asked).await?;
         let field = |name| answer.fields.get(name).with_context(|| format!("the answer has no {name}"));
-        Ok(Message {
+        let message = Message {
             queue: queue.clone(),
             offset: field("queueOffset")?.parse()?,
             key: key.to_owned(),
@@ -419,7 +437,9 @@ impl Producer {
             tries: 0,
             physical_offset: parse_offset_message_id(field("msgId")?)?.1,
             properties,
-        })
+        };
+        self.line.trace.moved(Move::Sent(message.clone()));
+        Ok(message)
     }
 
     /// Tells the server what becomes of a half message.
@@ -587,20 +607,34 @@ impl<'a> Consumer<'a> {
         match answer.code {
             response::SUCCESS => {
                 let record = MessageRecord::decode_all(&answer.body).next().transpose()?;
-                Ok(record.map(|record| Message::of(queue.clone(), &record)))
+                Ok(record.map(|record| self.given(queue.clone(), &record)))
             }
             response::PULL_NOT_FOUND | response::PULL_RETRY_IMMEDIATELY => Ok(None),
             code => anyhow::bail!("a pull is refused with {code}: {}", answer.remark.unwrap_or_default()),
         }
     }
 
+    /// Notes that a record has come, and returns its message.
+    fn given(&self, queue: Queue, record: &MessageRecord<'_>) -> Message {
+        let message = Message::of(queue, record);
+        self.line.trace.moved(Move::Given(self.line.client_id.clone(), message.clone()));
+        message
+    }
+
     /// Commits that the group is done with a message and all before it.
     pub(super) async fn done(&self, message: &Message) -> anyhow::Result<()> {
-        self.world.cluster.commit(&message.queue, &self.group, message.offset + 1).await
+        let header = UpdateConsumerOffsetRequestHeader {
+            consumer_group: self.group.as_str().into(),
+            topic: message.queue.topic.as_str().into(),
+            queue_id: message.queue.queue_id,
+            commit_offset: message.offset + 1,
+        };
+        self.line.ask(Request::new(request::UPDATE_CONSUMER_OFFSET, &header)).await.map(drop)
     }
 
     /// Gives a message back that could not be consumed, so that the group gets it again later.
     pub(super) async fn send_back(&self, message: &Message) -> anyhow::Result<()> {
+        self.line.trace.moved(Move::Failed(self.line.client_id.clone(), message.clone()));
         let header = ConsumerSendMsgBackRequestHeader {
             offset: message.physical_offset,
             group: self.group.as_str().into(),

@@ -1,7 +1,7 @@
 //! Lesson `delay`: messages that come later, to the millisecond when they should.
 
-use super::Stage;
 use super::clients::{Consumer, Producer, World};
+use super::{Snippet, Stage};
 use crate::broker::name::SCHEDULE_TOPIC;
 use crate::wire::message::property_name;
 
@@ -24,7 +24,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "延时等级为 5 的消息一分钟后到达，不会提前。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "A message is sent with setDelayTimeLevel(5). The server's clock stands still and moves only when the lesson \
@@ -56,6 +56,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "共 18 个等级，从 1 秒到 2 小时。每个等级在 SCHEDULE_TOPIC_XXXX 里有自己的队列，排在最前的总是最先到期。",
         ])
         .await;
+    stage.by_hand(Snippet::DelayLevel, &format!("queryMsgByKey -t {TOPIC} -k tea")).await;
     stage.see("rmq-lite clock advance 1m --name demo").await;
 
     stage
@@ -66,7 +67,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "到期之前，延时消息不在目标 Topic 里，而在服务器内部的 Topic 里。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "A message is sent with level 18 (2 h). We count what both topics have, and let two hours pass.",
@@ -95,6 +96,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "消费者从前往后读 Topic，未到期的消息放在里面会挡路。",
         ])
         .await;
+    stage.by_hand(Snippet::DelayLevel, &format!("topicStatus -t {SCHEDULE_TOPIC}")).await;
     stage.see(&format!("curl {}/api/v1/delayed", world.web)).await;
 
     stage
@@ -105,7 +107,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "消息按到期的先后到达，而不是按发送的先后。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Three messages are sent at the same time with levels 14 (10 m), 3 (10 s) and 5 (1 m). Then an hour passes.",
@@ -140,6 +142,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "延时消息到期时才进入目标 Topic，所以延时消息和顺序消息不能兼得。",
         ])
         .await;
+    stage.by_hand(Snippet::DelayLevel, &format!("printMsg -t {TOPIC}")).await;
     stage.see(&format!("rmq-lite tail {TOPIC} --name demo")).await;
 
     stage
@@ -150,7 +153,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "消息可以指定到毫秒的投递时刻，并且准时到达。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "A message is to come in a day, an hour and 234 ms, as with setDeliverTimeMs. The clock moves to 1 ms before \
@@ -185,6 +188,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "这类消息由定时器管理，不在延时等级的队列里。Apache 的 Broker 从 5.0 开始支持，精度为一秒。",
         ])
         .await;
+    stage.by_hand(Snippet::DeliverAt, &format!("queryMsgByKey -t {TOPIC} -k call")).await;
     stage.see("rmq-lite send own call --delay 25h --name demo").await;
 
     stage
@@ -192,7 +196,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             ["Too far away", "太远的时刻"],
             ["A time more than three days away is refused.", "超过三天的投递时刻会被拒绝。"],
         )
-        .await;
+        .await?;
     stage
         .act([
             "One message is to come in three days, the other 1 s later.",
@@ -224,6 +228,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "服务器默认只保留三天的消息，上限由 timerMaxDelaySec 设定。更远的计划请放在数据库里。",
         ])
         .await;
+    stage.by_hand(Snippet::DeliverAt, "getBrokerConfig -c DefaultCluster").await;
     stage.see(&format!("curl {}/api/v1/delayed", world.web)).await;
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Lesson `ordered`: what has to be done so that the steps of an order are consumed in order, and what that costs.
 
 use super::clients::{Consumer, Message, Producer, World};
-use super::{Stage, Text};
+use super::{Snippet, Stage, Text};
 use crate::cli::cluster::Queue;
 use crate::wire::message::java_string_hash;
 
@@ -11,6 +11,7 @@ const STEPS: [Text<'_>; 4] = [["create", "创建"], ["pay", "付款"], ["ship", 
 const GROUP: &str = "delivery";
 
 pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()> {
+    stage.caption = text;
     let orders = ["A", "B", "C"];
     let shop = Producer::join(world, "shop", "shops").await?;
     // Nobody renews locks here, and none may expire while the reader thinks.
@@ -24,7 +25,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "单个队列内的消息有序；有多个队列的 Topic 整体无序。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "The orders A, B and C are created, paid, shipped and finished. A producer sends these twelve messages to \
@@ -46,7 +47,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         }
     }
     show_queues(stage, &queues, &received);
-    println!();
+    stage.gap();
     for order in orders {
         stage.lane(
             &format!("{} {order}", stage.say(["order", "订单"])),
@@ -71,7 +72,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "没有谁去比较两个队列里的消息，每个队列各读各的，快慢不一。",
         ])
         .await;
-    stage.see(&format!("mqadmin topicStatus -n {} -t orders-in-turn", world.namesrv)).await;
+    stage.by_hand(Snippet::Send, "topicStatus -t orders-in-turn").await;
 
     stage
         .claim(
@@ -81,7 +82,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "用订单号选择队列，则同一订单的所有步骤都在同一队列里，而且有序。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "The same twelve messages, now with a queue selector: hash of the order's number modulo the number of \
@@ -116,6 +117,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "业务只要求同一订单的步骤有序，一个队列就够了；其他队列可以并行。",
         ])
         .await;
+    stage.by_hand(Snippet::SendByKey, "queryMsgByKey -t orders -k A").await;
     stage.see("rmq-lite send own pay --key A --order-key A --name demo").await;
 
     stage
@@ -126,7 +128,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "顺序消费者锁住的队列，同组的其他消费者拿不到。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Two consumers join a group. The first asks the server for the lock of queue 1, the second for those of \
@@ -157,6 +159,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "组成员变化时，两个消费者可能都以为某个队列归自己，由服务器上的锁来裁决。",
         ])
         .await;
+    stage.by_hand(Snippet::Orderly, &format!("consumerConnection -g {GROUP}")).await;
     stage.see(&format!("curl {}/api/v1/locks", world.web)).await;
 
     stage
@@ -167,7 +170,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "消费者宕机后，队列的锁转给另一个消费者，顺序不变。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "The first consumer finishes three messages of queue 1 and dies with the fourth in its hands. The second one \
@@ -222,7 +225,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
              Apache 的 Broker 最多保留一分钟。",
         ])
         .await;
-    stage.see(&format!("mqadmin consumerProgress -n {} -g {GROUP}", world.namesrv)).await;
+    stage.by_hand(Snippet::Orderly, &format!("consumerProgress -g {GROUP}")).await;
 
     stage
         .claim(
@@ -232,7 +235,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "消费失败的消息只堵住自己的队列，不影响别的队列。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Orders D, E and F come. Whenever D is to be paid, the consumer answers SUSPEND_CURRENT_QUEUE_A_MOMENT.",
@@ -282,7 +285,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "跳过它就会破坏顺序，所以消费者反复重试同一条，默认间隔一秒。",
         ])
         .await;
-    stage.see(&format!("mqadmin consumerProgress -n {} -g {GROUP}", world.namesrv)).await;
+    stage.by_hand(Snippet::Orderly, &format!("consumerProgress -g {GROUP}")).await;
 
     stage
         .claim(
@@ -292,7 +295,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "该消息一旦成功，队列从原处继续，仍然有序。",
             ],
         )
-        .await;
+        .await?;
     stage.act(["The third try to pay D succeeds.", "第三次处理 D 的付款，成功。"]).await;
     while within(&queues[0], &handled).count() < within(&queues[0], &sent).count() {
         handled.push(consume(&second, &queues[0]).await?);
@@ -312,7 +315,53 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "顺序消费默认无限重试，永远不会成功的消息会永远堵住队列：请设置 maxReconsumeTimes，让它进入死信队列。",
         ])
         .await;
+    stage.by_hand(Snippet::Orderly, &format!("consumerProgress -g {GROUP}")).await;
     stage.see("rmq-lite doctor --name demo").await;
+
+    stage
+        .claim(
+            ["One order for all", "全局有序"],
+            [
+                "With a single queue all messages are in order, and only one consumer works.",
+                "只有一个队列时，所有消息都有序，但只有一个消费者在工作。",
+            ],
+        )
+        .await?;
+    stage
+        .act([
+            "The twelve messages of A, B and C go to a topic with one queue. Two consumers ask for its lock.",
+            "把 A、B、C 的 12 条消息发往只有一个队列的 Topic，两个消费者都申请它的锁。",
+        ])
+        .await;
+    let queues = world.topic("orders-global", 1).await?;
+    let sent = send_by_order(stage, &shop, &queues, &["A", "B", "C"]).await?;
+    world.readable(&sent).await?;
+    let (mut auditors, mut got) = (Vec::new(), Vec::new());
+    for name in ["auditor-1", "auditor-2"] {
+        let auditor = Consumer::join(world, name, "auditors", "orders-global").await?;
+        let has_lock = auditor.lock(&queues).await? == [0];
+        let taken = if has_lock { Some(texts(&auditor.take_all(&queues[0]).await?)) } else { None };
+        stage.lane(name, taken.iter().flatten().map(|text| &**text));
+        got.push(taken);
+        auditors.push(auditor);
+    }
+    stage
+        .found(
+            got == [Some(texts(&sent)), None],
+            [
+                "The first got all twelve exactly as they were sent. The second was refused the lock.",
+                "第一个完全按发送顺序收到 12 条消息；第二个拿不到锁。",
+            ],
+        )
+        .await?;
+    stage
+        .because([
+            "One queue is on one broker and has one consumer, and one failing message stops everything. Ask for order \
+             only among the messages that need it.",
+            "一个队列只在一个 Broker 上，只有一个消费者，一条消息失败就全部停下。所以只对确有需要的消息要求顺序。",
+        ])
+        .await;
+    stage.by_hand(Snippet::Orderly, "topicStatus -t orders-global").await;
     Ok(())
 }
 

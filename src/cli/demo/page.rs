@@ -1,11 +1,127 @@
-//! How a lesson looks: lines of at most 80 columns, also with Chinese letters, and drawings made of them.
+//! How a lesson looks at a terminal: lines that fit its width, also with Chinese letters, and drawings made of them.
 //!
-//! Takes texts and returns lines without colours. Nothing here knows what is taught.
+//! Takes parts of a step and returns lines. Nothing here knows what is taught.
 
-/// Columns of a line.
-pub(super) const COLUMNS: usize = 80;
+use crate::web::api::lesson::{Lane, Part, Row, Tone};
+
+/// Columns of a sequence at least; of a sequence or a text at most, because longer lines are hard to read.
+const COLUMNS: (usize, usize) = (80, 120);
 /// Columns left of the first and right of the last lifeline of a sequence.
 const MARGIN: usize = 10;
+/// Columns of the word in front of a text, and the blanks around it.
+const LABEL_COLUMNS: usize = 12;
+/// Columns of the name of a lane, unless one is longer.
+const LANE_COLUMNS: usize = 10;
+/// Colours of orders and the like, as numbers of terminals; those that are easy to read.
+const HUES: [&str; 6] = ["36", "33", "35", "32", "34", "31"];
+
+/// Makes lines for one terminal.
+#[derive(Clone, Copy)]
+pub(super) struct Page {
+    pub(super) columns: usize,
+    pub(super) in_colour: bool,
+}
+
+impl Page {
+    pub(super) fn lines(self, part: &Part) -> Vec<String> {
+        let room = |columns: usize| columns.saturating_sub(LABEL_COLUMNS).max(20);
+        match part {
+            Part::Text { label, tone, text } => {
+                self.labelled(*tone, label, wrapped(text, room(self.columns.min(COLUMNS.1))))
+            }
+            Part::Command { label, text } => {
+                // Rather to the left than broken by the terminal.
+                if width(text) > room(self.columns) {
+                    return vec![format!("  {}", self.painted(Tone::Plain, label)), format!("    {text}")];
+                }
+                self.labelled(Tone::Plain, label, [text.clone()])
+            }
+            Part::Listing { label, lines } => {
+                let broken = lines.iter().flat_map(|line| {
+                    let pieces = wrapped(line, room(self.columns) - 4).into_iter().enumerate();
+                    pieces.map(|(at, piece)| if at == 0 { piece } else { format!("    {piece}") })
+                });
+                self.labelled(Tone::Plain, label, broken)
+            }
+            Part::Code { snippets } => self.code(snippets),
+            Part::Lanes { lanes } => self.lanes(lanes),
+            Part::Sequence { actors, rows } => {
+                sequence(actors, rows, self.columns.clamp(COLUMNS.0, COLUMNS.1))
+            }
+        }
+    }
+
+    pub(super) fn painted(self, tone: Tone, text: &str) -> String {
+        let colour = match tone {
+            Tone::Plain => "2",
+            Tone::Strong => "1",
+            Tone::Good => "32",
+            Tone::Bad => "31",
+        };
+        self.coloured(colour, text)
+    }
+
+    fn coloured(self, colour: &str, text: &str) -> String {
+        if self.in_colour { format!("\u{1b}[{colour}m{text}\u{1b}[0m") } else { text.to_owned() }
+    }
+
+    fn labelled(self, tone: Tone, label: &str, lines: impl IntoIterator<Item = String>) -> Vec<String> {
+        let mut front = self.painted(tone, &padded(&format!("  {label}"), LABEL_COLUMNS));
+        lines
+            .into_iter()
+            .map(|line| std::mem::replace(&mut front, padded("", LABEL_COLUMNS)) + &line)
+            .collect()
+    }
+
+    /// Puts snippets side by side if there is room for that, else one below the other.
+    fn code(self, snippets: &[(String, String)]) -> Vec<String> {
+        let columns = |code: &str| code.lines().map(width).max().unwrap_or(0) + 3;
+        let together: usize = snippets.iter().map(|(_, code)| columns(code)).sum();
+        if snippets.len() == 1 || LABEL_COLUMNS + together > self.columns {
+            let lines = |(name, code): &(String, String)| {
+                self.labelled(Tone::Plain, name, code.lines().map(str::to_owned))
+            };
+            return snippets.iter().flat_map(lines).collect();
+        }
+        let height = snippets.iter().map(|(_, code)| code.lines().count()).max().unwrap_or(0);
+        let mut lines = vec![padded("", LABEL_COLUMNS); 1 + height];
+        for (name, code) in snippets {
+            let cells = std::iter::once(&**name).chain(code.lines()).chain(std::iter::repeat(""));
+            for (line, cell) in lines.iter_mut().zip(cells) {
+                line.push_str(&padded(cell, columns(code)));
+            }
+        }
+        lines[0] = self.painted(Tone::Plain, lines[0].trim_end());
+        lines.iter().map(|line| line.trim_end().to_owned()).collect()
+    }
+
+    fn lanes(self, lanes: &[Lane]) -> Vec<String> {
+        let names = lanes.iter().map(|lane| width(&lane.name)).fold(LANE_COLUMNS, usize::max);
+        let start = |name: &str| (format!("  {} │", padded(name, names)), names + 4);
+        let mut lines = Vec::new();
+        for lane in lanes {
+            let (mut line, mut used) = start(&lane.name);
+            for item in &lane.items {
+                if used + 1 + width(item) > self.columns {
+                    lines.push(line);
+                    (line, used) = start("");
+                }
+                let kind = item.split('·').next().unwrap_or_default();
+                let hue = HUES[kind.bytes().map(usize::from).sum::<usize>() % HUES.len()];
+                line = line + " " + &self.coloured(hue, item);
+                used += 1 + width(item);
+            }
+            lines.push(line);
+        }
+        lines
+    }
+}
+
+fn padded(text: &str, columns: usize) -> String {
+    let mut line = text.to_owned();
+    fill(&mut line, columns, ' ');
+    line
+}
 
 /// Letters that take two columns. It is not the whole table of Unicode, but enough for our texts.
 fn is_wide(letter: char) -> bool {
@@ -27,11 +143,12 @@ pub(in crate::cli) fn wrapped(text: &str, columns: usize) -> Vec<String> {
             let is_between = (is_wide(letter) || is_wide(*next)) && *next != ' ';
             letter == ' ' || (is_between && letter != '（' && !"，。、；：？！）".contains(*next))
         });
-        if !may_break {
+        // A word that is longer than a line is broken anywhere.
+        if !may_break && width(&piece) < columns {
             continue;
         }
         let line = lines.last_mut().expect("there is one from the beginning");
-        if width(line) + width(piece.trim_end()) > columns {
+        if !line.is_empty() && width(line) + width(piece.trim_end()) > columns {
             line.truncate(line.trim_end().len());
             lines.push(std::mem::take(&mut piece));
         } else {
@@ -41,12 +158,9 @@ pub(in crate::cli) fn wrapped(text: &str, columns: usize) -> Vec<String> {
     lines
 }
 
-/// One line of a sequence: who does something to whom; the same number twice is a note beside that one.
-pub(super) type Row = (usize, usize, String);
-
 /// Draws who says what to whom: a lifeline for each of `actors`, and the rows from top to bottom.
-pub(super) fn sequence(actors: &[&str], rows: &[Row]) -> Vec<String> {
-    let gap = (COLUMNS - 2 * MARGIN) / (actors.len() - 1).max(1);
+fn sequence(actors: &[String], rows: &[Row], columns: usize) -> Vec<String> {
+    let gap = (columns - 2 * MARGIN) / (actors.len() - 1).max(1);
     let place = |actor: usize| MARGIN + actor * gap;
     let mut head = String::new();
     for (at, name) in actors.iter().enumerate() {
@@ -105,7 +219,7 @@ mod tests {
     #[test]
     fn arrows_meet_lifelines() {
         let rows = [(0, 1, "half".to_owned()), (1, 1, "半消息".to_owned()), (2, 0, "提交".to_owned())];
-        let lines = sequence(&["producer", "server", "消费者"], &rows);
+        let lines = sequence(&["producer", "server", "消费者"].map(str::to_owned), &rows, 80);
         let place = |line: &str, wanted: char| {
             let found = line.char_indices().filter(|(_, letter)| *letter == wanted);
             found.map(|(at, _)| width(&line[..at])).collect::<Vec<_>>()

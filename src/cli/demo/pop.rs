@@ -1,8 +1,8 @@
 //! Lesson `pop`: consumers that are lent messages instead of queues.
 
-use super::Stage;
 use super::clients::pop::Popped;
 use super::clients::{Consumer, Producer, World};
+use super::{Snippet, Stage};
 
 const TOPIC: &str = "calls";
 const GROUP: &str = "agents";
@@ -24,7 +24,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "用 Pop 消费时，多个消费者可以同时从同一个队列取消息。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "A topic has a single queue. Three calls come, and each of three agents pops one. Nobody has finished yet.",
@@ -59,6 +59,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
              5.x 的 gRPC 客户端就是这样工作的；Java 的 remoting 客户端在 setClientRebalance(false) 且该组设为 POP 模式后也是如此。",
         ])
         .await;
+    stage.by_hand(Snippet::Pop, &format!("consumerConnection -g {GROUP}")).await;
     stage
         .see(&format!(
             "NAMESRV_ADDR={} mqadmin setConsumeMode -c DefaultCluster -t {TOPIC} -g own -m POP",
@@ -74,7 +75,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "处理得慢的消息不会堵住后面的，其间别人也收不到它。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Ann has much to say. Agents 2 and 3 finish their calls and acknowledge them. Two more calls come; they take them, \
@@ -111,6 +112,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "每条消息单独确认。而按队列消费时只有一个已提交的位点，它越不过还在处理的消息。",
         ])
         .await;
+    stage.by_hand(Snippet::Pop, &format!("consumerProgress -g {GROUP}")).await;
     stage.see(&format!("rmq-lite offset show {GROUP} --name demo")).await;
 
     stage
@@ -121,7 +123,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "没有按时确认的消息会重来，谁先来取就给谁。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Agent 1 dies in the middle of Ann's call. It was lent for 60 s. The other two ask after 59.999 s, and agent 3 once \
@@ -153,6 +155,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "不需要谁发现客服 1 已经不在：借出的时间到了而已。Apache 的 Broker 会再晚一到几秒。重试 16 次后，消息进入死信队列。",
         ])
         .await;
+    stage.by_hand(Snippet::Pop, &format!("printMsg -t %RETRY%{GROUP}_{TOPIC}")).await;
     stage.see("rmq-lite clock advance 1m --name demo").await;
 
     stage
@@ -163,7 +166,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "消费者需要更久时可以延长时间，消息继续不可见。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Agent 2 pops Finn's call, and after 50 s asks for another 120 s. Agent 3 asks for calls 60 s after the pop, and \
@@ -198,6 +201,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "这就是 changeInvisibleDuration。5.x 的推模式消费者不用自己要求：只要它还在，服务器就会自动续期。",
         ])
         .await;
+    stage.by_hand(Snippet::Extend, &format!("queryMsgByKey -t {TOPIC} -k Finn")).await;
     stage.see(&format!("rmq-lite message list --topic {TOPIC} --name demo")).await;
 
     stage
@@ -205,7 +209,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             ["Too late", "确认得太晚"],
             ["An acknowledgement that comes too late counts for nothing.", "太晚的确认不算数。"],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Agent 2 pops Gus's call and forgets the time. After 60 s agent 3 gets the call, too. Now agent 2 acknowledges, and \
@@ -244,6 +248,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "确认只针对某一次投递，由凭证（receipt）标明。所以不可见时间要长于处理时间，并且消费要幂等。",
         ])
         .await;
+    stage.by_hand(Snippet::Pop, &format!("topicStatus -t %RETRY%{GROUP}_{TOPIC}")).await;
     stage.see(&format!("rmq-lite group show {GROUP} --name demo")).await;
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Lesson `rebalance`: how the members of a group share the queues of a topic, and what happens when one comes or goes.
 
-use super::Stage;
 use super::clients::{Consumer, Message, Producer, World, are_same};
+use super::{Snippet, Stage};
 use crate::cli::cluster::Queue;
 
 const TOPIC: &str = "parcels";
@@ -25,6 +25,7 @@ impl<'a> Driver<'a> {
 }
 
 pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()> {
+    stage.caption = text;
     let queues = world.topic(TOPIC, 4).await?;
     let depot = Producer::join(world, "depot", "depots").await?;
     let mut drivers = vec![Driver::join(world, "driver-1").await?];
@@ -37,7 +38,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "组里只有一个消费者时，它收到所有队列的消息。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "A topic has four queues, and each gets two parcels. 3·1 is the parcel with offset 1 in queue 3. There is one \
@@ -61,7 +62,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "组内分配的是队列，而不是单条消息。只有一个成员时，不用分。",
         ])
         .await;
-    stage.see(&format!("mqadmin consumerProgress -n {} -g {GROUP}", world.namesrv)).await;
+    stage.by_hand(Snippet::Consume, &format!("consumerProgress -g {GROUP}")).await;
 
     stage
         .claim(
@@ -71,7 +72,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "新成员接管一部分队列，每条消息仍然只给一个成员。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Driver 2 joins the group. Then each queue gets two more parcels.",
@@ -100,6 +101,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
              大家用同样的列表、同样的算法，结果自然一致。",
         ])
         .await;
+    stage.by_hand(Snippet::Consume, &format!("consumerConnection -g {GROUP}")).await;
     stage.see(&format!("rmq-lite group show {GROUP} --name demo")).await;
 
     stage
@@ -110,7 +112,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "成员比队列多时，多出来的成员收不到消息。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Three more drivers join, so that there are five for four queues.",
@@ -141,6 +143,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "一个队列同一时刻只归组内一个消费者。所以队列数至少要等于将来可能需要的消费者数。不过空闲的成员可以随时顶上。",
         ])
         .await;
+    stage.by_hand(Snippet::Consume, &format!("allocateMQ -t {TOPIC} -i 1,2,3,4,5")).await;
     stage.see("rmq-lite topic create own --queues 8 --name demo").await;
 
     stage
@@ -151,7 +154,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "成员宕机后，其他成员接管它的队列，它没处理完的消息会重来。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Each queue gets two parcels. Driver 1 delivers one and dies with the second in its hands. Then the others share \
@@ -196,7 +199,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
              AllocateMessageQueueConsistentHash 移动得少一些。",
         ])
         .await;
-    stage.see(&format!("mqadmin consumerConnection -n {} -g {GROUP}", world.namesrv)).await;
+    stage.by_hand(Snippet::Consume, &format!("consumerConnection -g {GROUP}")).await;
 
     stage
         .claim(
@@ -206,7 +209,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "消息正在处理时队列转移，这条消息会被两个成员收到。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Nobody dies this time. Driver 2 is on its way with the first of two parcels when driver 1 comes back and gets \
@@ -240,6 +243,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "新主人从已提交的位点开始，而失去队列的成员不再为它提交位点。所以不只是宕机，每次发布都可能带来重复：消费必须幂等。",
         ])
         .await;
+    stage.by_hand(Snippet::Consume, &format!("consumerProgress -g {GROUP}")).await;
     stage.see("rmq-lite demo ordered").await;
     Ok(())
 }

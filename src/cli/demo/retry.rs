@@ -1,7 +1,7 @@
 //! Lesson `retry`: what becomes of a message that no consumer can handle, and how it gets another chance.
 
-use super::Stage;
 use super::clients::{Consumer, Message, Producer, World};
+use super::{Snippet, Stage};
 use crate::broker::name::{dlq_topic, retry_topic};
 use crate::wire::message::property_name;
 
@@ -28,7 +28,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "消费失败的消息 10 秒后重来，不会堵住其他消息。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Two invoices are to be printed. The first has a bad page, and the consumer answers RECONSUME_LATER. The \
@@ -61,7 +61,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "消费者把消息退回，服务器延时后把副本放进该组自己的重试 Topic，其他组不受影响。",
         ])
         .await;
-    stage.see(&format!("mqadmin topicStatus -n {} -t {}", world.namesrv, retries.topic)).await;
+    stage.by_hand(Snippet::Consume, &format!("topicStatus -t %RETRY%{GROUP}")).await;
 
     stage
         .claim(
@@ -71,7 +71,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "共重试 16 次，间隔从 10 秒增加到 2 小时。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "The bad invoice fails each time. After each failure the clock moves to the next retry.",
@@ -105,6 +105,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "现在失败，等数据库恢复后也许就会成功；失败得越久，频繁重试越没有意义。",
         ])
         .await;
+    stage.by_hand(Snippet::Consume, &format!("printMsg -t %RETRY%{GROUP}")).await;
     stage.see("rmq-lite clock advance 2h --name demo").await;
 
     stage
@@ -115,7 +116,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "最后一次重试失败后，消息进入死信队列，消费者不会再收到它。",
             ],
         )
-        .await;
+        .await?;
     stage.act(["It fails once more. Then a day passes.", "再失败一次，然后过去一天。"]).await;
     fail(&printer, again).await?;
     world.travel("advance", "24h").await?;
@@ -133,6 +134,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "有毒的消息不能一直占用消费者，但也不能丢。",
         ])
         .await;
+    stage.by_hand(Snippet::Consume, &format!("topicStatus -t %DLQ%{GROUP}")).await;
     stage.see("rmq-lite dlq list --name demo").await;
 
     stage
@@ -143,7 +145,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "死信就是完整的消息，并且记得自己的来处。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act(["We read the group's dead letter topic, as a tool does.", "像工具那样读取该组的死信 Topic。"])
         .await;
@@ -169,6 +171,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "死信 Topic 的名字是 %DLQ% 加组名。它是普通的 Topic，消息保留到过期为止，默认三天。",
         ])
         .await;
+    stage.by_hand(Snippet::Consume, &format!("printMsg -t %DLQ%{GROUP}")).await;
     stage.see(&format!("rmq-lite dlq show {GROUP} --name demo")).await;
 
     stage
@@ -179,7 +182,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "重新发送的死信会像普通消息一样被消费。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "The printer is repaired, and the dead letters of the group are sent again.",
@@ -205,6 +208,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "先查明原因再重发，否则同样的 17 次失败会重来一遍。",
         ])
         .await;
+    stage.by_hand(Snippet::Send, &format!("queryMsgByKey -t {TOPIC} -k bad")).await;
     stage.see(&format!("rmq-lite dlq resend {GROUP} --name demo")).await;
     Ok(())
 }

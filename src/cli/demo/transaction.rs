@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::clients::{Consumer, Decision, Message, Producer, World};
-use super::page::{Row, sequence};
-use super::{Stage, Text};
+use super::{Snippet, Stage, Text};
+use crate::broker::name::{TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC};
 use crate::cli::cluster::Queue;
+use crate::web::api::lesson::Row;
+use crate::wire::message::property_name::REAL_TOPIC;
 
 /// What Anna and Ben have together.
 const SUM: i64 = 200;
@@ -75,12 +77,28 @@ impl Play<'_> {
         Ok(half)
     }
 
-    /// Notes what is in the half topic without a decision at this moment, and returns it.
+    /// Notes what the half topic and the op topic hold at this moment, and returns the transfers without a decision.
     async fn look(&mut self, stage: &Stage) -> anyhow::Result<Vec<String>> {
-        let there = self.world.undecided().await?;
-        let text = if there.is_empty() { stage.say(["empty", "空"]).to_owned() } else { there.join(" ") };
-        self.add(stage, SERVER, SERVER, [&format!("half topic: {text}"), &format!("半消息: {text}")]);
-        Ok(there)
+        let undecided = self.world.undecided().await?;
+        let read = async |topic| self.world.messages(&self.world.queue(topic, 0)).await;
+        // A record is in its queue a moment after it is stored.
+        let both = async || {
+            let (mut halves, ops) = (read(TRANS_HALF_TOPIC).await?, read(TRANS_OP_HALF_TOPIC).await?);
+            // The reader may have sent some, too.
+            halves.retain(|half| half.property(REAL_TOPIC) == TOPIC);
+            // A record of the op topic lists offsets in the half topic.
+            let is_named = |half: &&Message| {
+                ops.iter().flat_map(|op| op.body.split(',')).any(|it| it.parse() == Ok(half.offset))
+            };
+            let decided: BTreeSet<_> = halves.iter().filter(is_named).map(|half| half.key.clone()).collect();
+            let all: BTreeSet<_> = halves.into_iter().map(|half| half.key).collect();
+            Ok(all.difference(&decided).eq(&undecided).then_some([("half:", all), ("op:", decided)]))
+        };
+        for (topic, keys) in self.world.until("the op topic names what is decided", both).await? {
+            let keys = if keys.is_empty() { "-".to_owned() } else { Vec::from_iter(keys).join(" ") };
+            self.add(stage, SERVER, SERVER, [&format!("{topic:<5} {keys}"); 2]);
+        }
+        Ok(undecided)
     }
 
     fn pay(&mut self, stage: &Stage, transfer: &str, amount: i64) -> Decision {
@@ -119,6 +137,7 @@ impl Play<'_> {
         let (asked, ()) = tokio::try_join!(answering, self.world.travel("advance_to_next", "check"))?;
         self.add(stage, SERVER, place, [&format!("{}?", asked.0), &format!("回查 {}", asked.0)]);
         self.add(stage, place, SERVER, asked.1.name());
+        self.look(stage).await?;
         Ok(asked)
     }
 
@@ -140,10 +159,7 @@ impl Play<'_> {
 
     /// Draws what has happened, and forgets it.
     fn draw(&mut self, stage: &Stage, actors: &[Text<'_>]) {
-        let names: Vec<_> = actors.iter().map(|name| stage.say(*name)).collect();
-        for line in sequence(&names, &std::mem::take(&mut self.rows)) {
-            println!("{line}");
-        }
+        stage.sequence(actors, std::mem::take(&mut self.rows));
     }
 }
 
@@ -167,7 +183,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "生产者提交之前，谁也收不到半消息。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Anna and Ben have 100 each. Anna sends Ben 30: a half message first, then the money leaves her account, then \
@@ -193,10 +209,12 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     stage
         .because([
             "A half message is stored in a topic of the server's own, RMQ_SYS_TRANS_HALF_TOPIC. The commit copies it to \
-             the topic it is meant for.",
-            "半消息存放在服务器内部的 Topic RMQ_SYS_TRANS_HALF_TOPIC 里，提交时才复制到目标 Topic。",
+             the topic it is meant for, and notes in RMQ_SYS_TRANS_OP_HALF_TOPIC that it is decided.",
+            "半消息存放在服务器内部的 Topic RMQ_SYS_TRANS_HALF_TOPIC 里，提交时才复制到目标 Topic，\
+             并在 RMQ_SYS_TRANS_OP_HALF_TOPIC 里记下它已了结。",
         ])
         .await;
+    stage.by_hand(Snippet::Transaction, &format!("printMsg -t {TOPIC}")).await;
     stage.see("rmq-lite send own 30 --transaction commit --name demo").await;
 
     stage
@@ -207,7 +225,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "回滚的半消息永远不会到达消费者。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Anna wants to send 500, which she does not have. So the teller rolls back.",
@@ -234,6 +252,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "服务器只记下这条半消息已处理；日志只追加，不修改。",
         ])
         .await;
+    stage.by_hand(Snippet::Transaction, &format!("topicStatus -t {TRANS_HALF_TOPIC}")).await;
     stage.see("rmq-lite send own 500 --transaction rollback --name demo").await;
 
     stage
@@ -241,7 +260,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             ["Not known yet", "状态未知"],
             ["If the producer does not decide, the server asks it.", "生产者迟迟不决定，服务器会来回查。"],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Anna sends 20. The money is taken, but the teller answers \"unknown\". Then the clock moves to the server's \
@@ -275,6 +294,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "服务器无从知道生产者的数据库里发生了什么，只能回查，默认最多 15 次。",
         ])
         .await;
+    stage.by_hand(Snippet::Check, &format!("printMsg -t {TRANS_OP_HALF_TOPIC}")).await;
     stage.see(&waiting).await;
 
     stage
@@ -285,7 +305,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "生产者在提交前宕机，服务器会问同组的另一个生产者。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Anna sends 40. Teller 1 takes the money and dies before the commit. Teller 2 has never heard of t4, but has \
@@ -299,7 +319,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     drop(first);
     world.left_alone(TELLERS).await?;
     play.add(stage, TELLER, TELLER, ["† dies", "† 宕机"]);
-    let undecided = play.look(stage).await?;
+    let undecided = world.undecided().await?;
     let on_the_way = SUM - play.accounts.sum();
     let asked = play.answer(stage, OTHER, &mut second).await?;
     play.credit(stage, OTHER + 1).await?;
@@ -323,7 +343,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "回查的对象是生产者组，而不是发送者本身。所以答案必须来自全组共享的数据，不能只在某个进程的内存里。",
         ])
         .await;
-    stage.see(&format!("mqadmin producerConnection -n {} -g {TELLERS} -t {TOPIC}", world.namesrv)).await;
+    stage.by_hand(Snippet::Check, &format!("producerConnection -g {TELLERS} -t {TOPIC}")).await;
 
     stage
         .claim(
@@ -333,7 +353,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
                 "生产者在本地事务之前宕机，消息会被回滚。",
             ],
         )
-        .await;
+        .await?;
     stage
         .act([
             "Anna sends 50. This time teller 2 dies right after the half message, and teller 3 is asked.",
@@ -346,7 +366,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     world.left_alone(TELLERS).await?;
     play.add(stage, TELLER, TELLER, ["† dies", "† 宕机"]);
     let asked = play.answer(stage, OTHER, &mut third).await?;
-    let left = play.look(stage).await?;
+    let left = world.undecided().await?;
     let is_hidden = play.is_quiet().await?;
     play.draw(stage, &[["teller 2", "柜员 2"], three[1], ["teller 3", "柜员 3"], three[2]]);
     stage
@@ -367,6 +387,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "这就是先发半消息的理由：之后无论发生什么，服务器都知道该向谁问哪件事。",
         ])
         .await;
+    stage.by_hand(Snippet::Check, &format!("printMsg -t {TOPIC}")).await;
     stage.see(&waiting).await;
     Ok(())
 }

@@ -89,7 +89,7 @@ impl Consumer<'_> {
             _ => topic,
         };
         let queue = self.world.queue(stored_topic, record.queue_id);
-        Ok(Popped { message: Message::of(queue, &record), receipt })
+        Ok(Popped { message: self.given(queue, &record), receipt })
     }
 
     /// Says that the group is done with a message; with this one, not with those before it.

@@ -1,0 +1,124 @@
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
+import org.apache.rocketmq.client.consumer.listener.*;
+import org.apache.rocketmq.client.producer.*;
+import org.apache.rocketmq.client.producer.selector.SelectMessageQueueByHash;
+import org.apache.rocketmq.common.message.Message;
+import org.apache.rocketmq.common.message.MessageExt;
+import org.apache.rocketmq.remoting.protocol.heartbeat.MessageModel;
+
+/** The code of the lessons with rocketmq-client: {@code Lessons SNIPPET TOPIC GROUP}. Finds the server by NAMESRV_ADDR. */
+public class Lessons {
+  /** The usual 3 s are too short for a JVM that starts on a busy machine. */
+  static final int LIMIT_MS = 30_000;
+  /** Stands for a database that all producers of the group share. */
+  static final Set<String> booked = ConcurrentHashMap.newKeySet();
+
+  public static void main(String[] args) throws Exception {
+    if (List.of("consume", "orderly", "broadcast").contains(args[0])) {
+      consume(args[0], args[1], args[2]);
+      return;
+    }
+    var producer = new TransactionMQProducer(args[2]);
+    producer.setTransactionListener(new Books());
+    producer.setSendMsgTimeout(LIMIT_MS);
+    producer.setMqClientApiTimeout(LIMIT_MS);
+    producer.start();
+    for (int step = 1; step <= (args[0].equals("send-by-key") ? 4 : 1); step++) {
+      for (String key : List.of("A", "B", "C")) {
+        send(args[0], producer, new Message(args[1], null, key, String.valueOf(step).getBytes(UTF_8)), key);
+      }
+    }
+  }
+
+  static void send(String snippet, TransactionMQProducer producer, Message message, String key) throws Exception {
+    switch (snippet) {
+      case "send":
+        // snippet send
+        SendResult sent = producer.send(message);
+        if (sent.getSendStatus() != SendStatus.SEND_OK)
+          throw new IllegalStateException("not safe: " + sent);
+        // end
+        break;
+      case "send-by-key":
+        // snippet send-by-key
+        producer.send(message, new SelectMessageQueueByHash(), key);
+        // end
+        break;
+      case "transaction":
+        // snippet transaction
+        // Half message, executeLocalTransaction, its decision.
+        producer.sendMessageInTransaction(message, null);
+        // end
+        break;
+      case "delay-level":
+        // snippet delay-level
+        message.setDelayTimeLevel(5); // 1s 5s 10s 30s 1m ... 2h
+        producer.send(message);
+        // end
+        break;
+      case "deliver-at":
+        long due = System.currentTimeMillis() + 60_000;
+        // snippet deliver-at
+        message.setDeliverTimeMs(due);
+        producer.send(message);
+        // end
+        break;
+      default:
+        throw new IllegalArgumentException("there is no snippet " + snippet);
+    }
+  }
+
+  /** A is booked, B fails, and C is booked without the producer hearing of it. */
+  static class Books implements TransactionListener {
+    public LocalTransactionState executeLocalTransaction(Message half, Object argument) {
+      if (half.getKeys().equals("B")) return LocalTransactionState.ROLLBACK_MESSAGE;
+      booked.add(half.getKeys());
+      return half.getKeys().equals("A") ? LocalTransactionState.COMMIT_MESSAGE : LocalTransactionState.UNKNOW;
+    }
+
+    public LocalTransactionState checkLocalTransaction(MessageExt half) {
+      // snippet check
+      // In TransactionListener.checkLocalTransaction:
+      return booked.contains(half.getKeys())
+        ? LocalTransactionState.COMMIT_MESSAGE
+        : LocalTransactionState.ROLLBACK_MESSAGE;
+      // end
+    }
+  }
+
+  static void consume(String snippet, String topic, String group) throws Exception {
+    var consumer = new DefaultMQPushConsumer(group);
+    consumer.setMqClientApiTimeout(LIMIT_MS);
+    consumer.subscribe(topic, "*");
+    if (snippet.equals("broadcast")) {
+      // snippet broadcast
+      consumer.setMessageModel(MessageModel.BROADCASTING);
+      // end
+    }
+    if (snippet.equals("orderly")) {
+      // snippet orderly
+      MessageListenerOrderly listener = (batch, context) ->
+        handle(batch) ? ConsumeOrderlyStatus.SUCCESS
+          : ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT;
+      consumer.registerMessageListener(listener);
+      // end
+    } else {
+      // snippet consume
+      MessageListenerConcurrently listener = (batch, context) ->
+        handle(batch) ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS
+          : ConsumeConcurrentlyStatus.RECONSUME_LATER;
+      consumer.registerMessageListener(listener);
+      // end
+    }
+    consumer.start();
+  }
+
+  static boolean handle(List<MessageExt> batch) {
+    return batch.stream().noneMatch(message -> new String(message.getBody(), UTF_8).equals("bad"));
+  }
+}

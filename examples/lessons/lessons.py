@@ -1,0 +1,127 @@
+"""The code of the lessons with rocketmq-python-client: lessons.py SNIPPET TOPIC GROUP. Finds the server by ROCKETMQ_ENDPOINTS."""
+import os
+import sys
+import threading
+import time
+
+from rocketmq import (ClientConfiguration, ConsumeResult, Credentials, FilterExpression, Message, MessageListener,
+                      Producer, PushConsumer, SimpleConsumer, TransactionChecker, TransactionResolution)
+
+server = ClientConfiguration(os.environ["ROCKETMQ_ENDPOINTS"], Credentials(), request_timeout=30)
+# Stands for a database that all producers share.
+booked = set()
+
+
+def book(key):
+    if key != "B":
+        booked.add(key)
+    return key in booked
+
+
+class Books(TransactionChecker):
+    def check(self, half):
+        # snippet check
+        if half.keys <= booked:  # in TransactionChecker.check
+            return TransactionResolution.COMMIT
+        return TransactionResolution.ROLLBACK
+        # end
+
+
+def send(snippet, producer, message, key):
+    if snippet == "send":
+        # snippet send
+        producer.send(message)  # raises unless it is safe
+        # end
+    elif snippet == "send-by-key":
+        # snippet send-by-key
+        message.message_group = key
+        producer.send(message)
+        # end
+    elif snippet == "transaction" and key == "C":
+        book(key)
+        producer.send(message, producer.begin_transaction())
+    elif snippet == "transaction":
+        # snippet transaction
+        half = producer.begin_transaction()
+        producer.send(message, half)
+        half.commit() if book(key) else half.rollback()
+        # end
+    elif snippet == "delay-level":
+        # snippet delay-level
+        # gRPC has no levels, only times.
+        message.delivery_timestamp = int(time.time()) + 60
+        producer.send(message)
+        # end
+    elif snippet == "deliver-at":
+        due = int(time.time()) + 60
+        # snippet deliver-at
+        message.delivery_timestamp = due  # in seconds
+        producer.send(message)
+        # end
+    else:
+        sys.exit(f"there is no snippet {snippet}")
+
+
+def produce(snippet, topic):
+    producer = Producer(server, (topic,), Books())
+    producer.startup()
+    for step in "1234" if snippet == "send-by-key" else "1":
+        for key in "ABC":
+            message = Message()
+            message.topic, message.keys, message.body = topic, key, step.encode()
+            send(snippet, producer, message, key)
+
+
+def handle(message):
+    return message.body != b"bad"
+
+
+class Listener(MessageListener):
+    def consume(self, message):
+        # snippet consume
+        if handle(message):  # in MessageListener.consume
+            return ConsumeResult.SUCCESS
+        return ConsumeResult.FAILURE
+        # end
+
+
+def consume(snippet, topics, group, member="cache-1"):
+    if snippet == "broadcast":
+        # snippet broadcast
+        # gRPC has no broadcasting: a group for each member.
+        group = f"{group}-{member}"
+        # end
+    # snippet orderly
+    # In order if the group is: updateSubGroup -o true.
+    PushConsumer(server, group, Listener(), topics).startup()
+    # end
+
+
+def pop(topics, group):
+    consumer = SimpleConsumer(server, group, topics, 5)
+    consumer.startup()
+
+    def handle(message):
+        # snippet extend
+        consumer.change_invisible_duration(message, 120)
+        # end
+
+    while True:
+        # snippet pop
+        for message in consumer.receive(1, 60) or []:
+            handle(message)
+            consumer.ack(message)
+        # end
+
+
+def main(snippet, topic, group):
+    if snippet == "pop":
+        pop({topic: FilterExpression()}, group)
+    elif snippet in ("consume", "orderly", "broadcast"):
+        consume(snippet, {topic: FilterExpression()}, group)
+    else:
+        produce(snippet, topic)
+    threading.Event().wait()
+
+
+main(*sys.argv[1:])

@@ -1,0 +1,222 @@
+//! The reader's own producer: what it is asked to send, and what can be wrong with the records that it leaves.
+
+use std::collections::BTreeMap;
+
+use super::super::clients::trace::Move;
+use super::super::clients::{Consumer, Message, World};
+use super::super::explain::readable;
+use super::super::snippets::Snippet;
+use super::super::{Stage, Text};
+use super::{KEYS, Observer, Task, require};
+use crate::broker::event::What;
+use crate::broker::name::{SCHEDULE_TOPIC, TIMER_TOPIC, TRACE_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC};
+use crate::server::Server;
+use crate::store::PhysicalOffset;
+use crate::wire::message::MessageRecord;
+use crate::wire::message::property_name::{KEYS as KEYS_PROPERTY, REAL_TOPIC};
+
+/// How a producer is to send.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sending {
+    Spread,
+    ByKey,
+    Transactions,
+    Delayed,
+}
+
+impl Sending {
+    /// Returns what is claimed, what the reader is told beside topic and keys, and code that helps.
+    fn describe(self) -> (Text<'static>, Text<'static>, &'static [Snippet]) {
+        match self {
+            Self::Spread => (
+                ["Your producer spreads its messages over the queues.", "你的生产者把消息分散到各个队列。"],
+                ["one message for each key.", "每个 Key 一条。"],
+                &[Snippet::Send],
+            ),
+            Self::ByKey => (
+                [
+                    "Your producer keeps the steps of each order in order.",
+                    "你的生产者让每个订单的步骤保持有序。",
+                ],
+                [
+                    "four messages for each key, with the bodies 1, 2, 3 and 4.",
+                    "每个 Key 四条，消息体依次为 1、2、3、4。",
+                ],
+                &[Snippet::SendByKey],
+            ),
+            Self::Transactions => (
+                [
+                    "Your producer commits, rolls back, and answers a check.",
+                    "你的生产者会提交、回滚，并应答回查。",
+                ],
+                [
+                    "each in a transaction. Commit A, roll B back, and leave C undecided until the server asks; then commit it.",
+                    "各用一个事务：提交 A，回滚 B；C 先不决定，等服务器回查时再提交。",
+                ],
+                &[Snippet::Transaction, Snippet::Check],
+            ),
+            Self::Delayed => (
+                ["Your producer's messages come later.", "你的生产者发送的消息会延时到达。"],
+                ["one message for each key, to come in a minute.", "每个 Key 一条，一分钟后投递。"],
+                &[Snippet::DelayLevel],
+            ),
+        }
+    }
+}
+
+/// Waits for the producer's messages and consumes them; the error may be a [`super::Mistake`].
+pub(super) async fn watch(
+    task: Task,
+    stage: &mut Stage,
+    world: &World,
+    server: &Server,
+) -> anyhow::Result<()> {
+    let Task { topic, group, sending, .. } = task;
+    let queues = world.topic(topic, 4).await?;
+    let (claim, [english, chinese], snippets) = sending.describe();
+    stage.claim(["Your producer", "你的生产者"], claim).await?;
+    stage
+        .act([
+            &format!("Send to the topic {topic} with the keys A, B and C: {english}"),
+            &format!("向 Topic {topic} 发送 Key 为 A、B、C 的消息，{chinese}"),
+        ])
+        .await;
+    let mut observer = Observer::invite(stage, world, server, snippets).await?;
+    let store = observer.broker.store.clone();
+    let wanted = KEYS.len() * if sending == Sending::ByKey { 4 } else { 1 };
+    // By id, because the broker stores a message again when it is due, checked or committed.
+    let mut sent = BTreeMap::new();
+    let (mut at, mut undecided) =
+        (0, if sending == Sending::Transactions { KEYS.to_vec() } else { Vec::new() });
+    while sent.len() < wanted || !undecided.is_empty() {
+        let (count, open) = (sent.len(), undecided.join(", "));
+        require!(
+            observer.is_patient() || count == wanted,
+            "Only {count} of {wanted} messages came.",
+            "应有 {wanted} 条消息，只来了 {count} 条。"
+        );
+        require!(
+            observer.is_patient(),
+            "Nothing was decided about {open}. The producer must keep running until the server has asked.",
+            "{open} 始终未决。生产者必须保持运行，直到服务器回查。",
+        );
+        let (_, events) = observer.look().await;
+        while let Some(bytes) = store.first_record(PhysicalOffset(at), store.max_physical_offset()) {
+            let record = MessageRecord::decode(&bytes)?;
+            at = record.physical_offset + i64::from(record.total_size);
+            if [TRACE_TOPIC, TRANS_OP_HALF_TOPIC].contains(&record.topic)
+                || sent.contains_key(&record.message_id())
+            {
+                continue;
+            }
+            observer.has_begun();
+            let message = Message::of(world.queue(topic, record.queue_id), &record);
+            world.trace.moved(Move::Sent(message.clone()));
+            judge(
+                task,
+                &record,
+                &sent.values().filter(|it: &&Message| it.key == message.key).collect::<Vec<_>>(),
+            )?;
+            sent.insert(record.message_id(), message);
+        }
+        for (event, _) in events {
+            if let What::Decided { commit, asked } = event.what
+                && let Some(bytes) = store.read_record(PhysicalOffset(event.from))?
+            {
+                let key =
+                    MessageRecord::decode(&bytes)?.property(KEYS_PROPERTY).unwrap_or_default().trim_end();
+                require!(
+                    commit || key == "B",
+                    "{key} was rolled back, not committed.",
+                    "{key} 应当提交，却被回滚了。"
+                );
+                require!(
+                    !commit || key != "B",
+                    "B was committed, not rolled back.",
+                    "B 应当回滚，却被提交了。"
+                );
+                require!(
+                    asked || key != "C",
+                    "C was committed before the server asked.",
+                    "服务器还没回查，C 就被提交了。"
+                );
+                undecided.retain(|other| *other != key);
+            }
+        }
+    }
+    require!(
+        sending != Sending::Spread || queues.iter().all(|queue| sent.values().any(|it| it.queue != *queue)),
+        "All messages went to one queue, so only one consumer could work. Let the producer choose the queues.",
+        "所有消息都进了同一个队列，只有一个消费者能工作。请让生产者自己选择队列。",
+    );
+
+    let consumer = Consumer::join(world, "consumer", group, topic).await?;
+    if sending == Sending::Delayed {
+        world.travel("advance", "61s").await?;
+    }
+    world.until("all is in its queue", async || Ok(store.has_dispatched().then_some(()))).await?;
+    let mut come = 0;
+    for queue in &queues {
+        come += consumer.take_all(queue).await?.len();
+    }
+    let due = wanted - usize::from(sending == Sending::Transactions);
+    require!(
+        come == due,
+        "The consumer got {come} messages in time, not {due}.",
+        "消费者按时收到 {come} 条消息，而不是 {due} 条。"
+    );
+    Ok(())
+}
+
+/// Judges one record by those with the same key that came `before`.
+fn judge(
+    Task { topic, sending, .. }: Task,
+    record: &MessageRecord<'_>,
+    before: &[&Message],
+) -> anyhow::Result<()> {
+    let meant = readable(record.property(REAL_TOPIC).unwrap_or(record.topic).as_bytes());
+    require!(
+        meant == topic,
+        "A message went to the topic {meant}, not to {topic}.",
+        "消息发到了 Topic {meant}，而不是 {topic}。"
+    );
+    let key = readable(record.property(KEYS_PROPERTY).unwrap_or_default().as_bytes());
+    require!(
+        KEYS.contains(&&*key),
+        "A message has the key \"{key}\", not A, B or C.",
+        "消息的 Key 是“{key}”，而不是 A、B 或 C。"
+    );
+    require!(
+        before.len() < if sending == Sending::ByKey { 4 } else { 1 },
+        "There are too many messages with the key {key}.",
+        "Key 为 {key} 的消息太多了。",
+    );
+    match sending {
+        Sending::Spread => {}
+        Sending::ByKey => {
+            let (here, body, step) = (record.queue_id, readable(record.body), before.len() + 1);
+            let there = before.first().map_or(here, |first| first.queue.queue_id);
+            require!(
+                here == there,
+                "Order {key} is in the queues {there} and {here}, so its steps have no order. Let the key pick the queue.",
+                "订单 {key} 分散在队列 {there} 和 {here}，步骤没有顺序。请用 Key 选择队列。",
+            );
+            require!(
+                body == step.to_string(),
+                "Step {step} of order {key} was due, and \"{body}\" came. Wait for each answer before the next send.",
+                "订单 {key} 应当是第 {step} 步，来的却是“{body}”。请等到应答后再发下一条。",
+            );
+        }
+        Sending::Transactions => require!(
+            record.topic == TRANS_HALF_TOPIC,
+            "{key} is no half message: consumers get it whatever becomes of the local transaction.",
+            "{key} 不是半消息：无论本地事务结果如何，消费者都会收到它。",
+        ),
+        Sending::Delayed => require!(
+            [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&record.topic),
+            "{key} came at once. Give it a delay level, or a time that lies ahead.",
+            "{key} 立刻就到了。请设置延时等级，或指定一个将来的时刻。",
+        ),
+    }
+    Ok(())
+}

@@ -1,0 +1,293 @@
+//! Lesson `ha`: what a slave is good for when its master is gone, and what `SEND_OK` promises with either kind of master.
+//!
+//! The master shares its process with the lesson, so it is stopped and not killed. Where that would matter, replication is
+//! held back first: the slave then gets nothing more, as from a master that died.
+
+use anyhow::Context as _;
+
+use super::clients::{Consumer, Producer, World};
+use super::{Snippet, Stage};
+use crate::server::Server;
+
+const TOPIC: &str = "tickets";
+const GROUP: &str = "gates";
+
+pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> anyhow::Result<()> {
+    let slave = &world.at(server.endpoints().slave.as_deref().context("the server has no slave")?);
+    let (queue, copy) = (world.topic(TOPIC, 1).await?.remove(0), slave.queue(TOPIC, 0));
+    let office = async |broker| Producer::join(broker, "office", "offices").await;
+    reconnect_slave(world).await?;
+
+    stage
+        .claim(
+            ["A copy", "一份副本"],
+            [
+                "A slave has the messages of its master, in the same order.",
+                "Slave 拥有 Master 的消息，顺序相同。",
+            ],
+        )
+        .await?;
+    stage
+        .act([
+            "An office sends three tickets to the master. We read the queue at both brokers.",
+            "售票处向 Master 发送三张票，然后分别在两个 Broker 上读这个队列。",
+        ])
+        .await;
+    let producer = office(world).await?;
+    for key in ["t1", "t2", "t3"] {
+        producer.send(&queue, key, key).await?;
+    }
+    let (here, there) = (world.keys(&queue, 3).await?, world.keys(&copy, 3).await?);
+    show(stage, &here, true, &there);
+    stage
+        .found(
+            here == ["t1", "t2", "t3"] && there == here,
+            ["Both have t1, t2 and t3.", "两边都有 t1、t2、t3。"],
+        )
+        .await?;
+    stage
+        .because([
+            "The slave says where its commit log ends, and the master sends the bytes from there on. The slave builds its \
+             queues from them.",
+            "Slave 报告自己的 CommitLog 写到了哪里，Master 从那里起发送字节，Slave 再据此建立自己的队列。",
+        ])
+        .await;
+    stage.by_hand(Snippet::Send, "clusterList").await;
+
+    stage
+        .claim(
+            ["The master dies", "Master 宕机"],
+            [
+                "Without the master, consumers read on from the slave.",
+                "Master 宕机后，消费者从 Slave 继续读。",
+            ],
+        )
+        .await?;
+    stage
+        .act([
+            "A gate reads t1 from the master. Then the master is gone, and the gate asks the slave for the next offset.",
+            "闸机从 Master 读到 t1。随后 Master 宕机，闸机向 Slave 要下一个位点的消息。",
+        ])
+        .await;
+    let first = Consumer::join(world, "gate", GROUP, TOPIC).await?.next(&queue).await?;
+    world.steer("stop", "master").await?;
+    let is_gone = world.cluster.bounds(&queue).await.is_err();
+    let gate = Consumer::join(slave, "gate", GROUP, TOPIC).await?;
+    gate.done(&first).await?;
+    let read: Vec<_> = [first].into_iter().chain(gate.take_all(&copy).await?).map(|it| it.key).collect();
+    show(stage, &here, false, &there);
+    stage.lane("gate", read.iter().map(|key| &**key));
+    stage
+        .found(
+            is_gone && read == here,
+            [
+                "The master does not answer. The gate got t2 and t3 from the slave.",
+                "Master 没有应答，闸机从 Slave 读到了 t2 和 t3。",
+            ],
+        )
+        .await?;
+    stage
+        .because([
+            "The route names both brokers, and an offset means the same at each. Libraries change over by themselves when \
+             they next ask for the route, within 30 s.",
+            "路由里列有两个 Broker，同一位点在两边含义相同。客户端下次更新路由时（30 秒内）会自动切换。",
+        ])
+        .await;
+    stage.by_hand(Snippet::Consume, &format!("topicRoute -t {TOPIC}")).await;
+
+    stage
+        .claim(
+            ["Nobody takes over", "无人接替"],
+            [
+                "A slave takes no messages, and does not become master.",
+                "Slave 不接收消息，也不会变成 Master。",
+            ],
+        )
+        .await?;
+    stage
+        .act([
+            "The office asks the NameServer for a master, then tries the slave.",
+            "售票处向 NameServer 查询 Master，再试着发给 Slave。",
+        ])
+        .await;
+    let masters = world.cluster.all_masters().await?;
+    let status = office(slave).await?.status(&copy, "t4").await?;
+    let there = world.keys(&copy, 3).await?;
+    show(stage, &here, false, &there);
+    stage
+        .found(
+            masters.is_empty() && status != "SEND_OK" && there == here,
+            [
+                &format!("There is no master, and the slave answers {status}."),
+                &format!("没有 Master，Slave 的应答是 {status}。"),
+            ],
+        )
+        .await?;
+    stage
+        .because([
+            "The slave cannot know whether the master is dead or only out of reach, and two masters would write two \
+             different logs. To go on sending takes a second pair of brokers, or an election.",
+            "Slave 分不清 Master 是宕机还是暂时连不上，而两个 Master 会写出两份不同的日志。要想继续发送，\
+             需要另一组主从，或者选举。",
+        ])
+        .await;
+    stage.by_hand(Snippet::Send, "clusterList").await;
+
+    stage
+        .claim(
+            ["ASYNC_MASTER", "异步复制"],
+            [
+                "An ASYNC_MASTER answers SEND_OK for a message that its slave does not have.",
+                "ASYNC_MASTER 返回 SEND_OK 时，Slave 未必有这条消息。",
+            ],
+        )
+        .await?;
+    stage
+        .act([
+            "The master is back. We hold replication back, as a slow network does. The office sends t4, and the master \
+             dies again.",
+            "Master 恢复。我们暂停复制，模拟缓慢的网络。售票处发送 t4，Master 再次宕机。",
+        ])
+        .await;
+    world.steer("start", "master").await?;
+    reconnect_slave(world).await?;
+    world.steer("paused", true).await?;
+    let status = office(world).await?.status(&queue, "t4").await?;
+    let here = world.keys(&queue, 4).await?;
+    // For its next start.
+    world.configure("brokerRole=SYNC_MASTER").await?;
+    world.steer("stop", "master").await?;
+    let there = world.keys(&copy, 3).await?;
+    show(stage, &here, false, &there);
+    stage
+        .found(
+            status == "SEND_OK" && there == here[..3],
+            [
+                "The office was told SEND_OK, and nobody can read t4.",
+                "售票处得到了 SEND_OK，却没有人读得到 t4。",
+            ],
+        )
+        .await?;
+    stage
+        .because([
+            "The master answers first and copies afterwards. The message comes back with the master, or never if its disk \
+             is lost.",
+            "Master 先应答，后复制。这条消息要等 Master 恢复才回来；如果磁盘坏了，就永远丢了。",
+        ])
+        .await;
+    stage.by_hand(Snippet::Send, &format!("topicRoute -t {TOPIC}")).await;
+
+    stage
+        .claim(
+            ["SYNC_MASTER", "同步复制"],
+            [
+                "A SYNC_MASTER does not answer SEND_OK while its slave is slow or away.",
+                "Slave 缓慢或不在时，SYNC_MASTER 不会返回 SEND_OK。",
+            ],
+        )
+        .await?;
+    stage
+        .act([
+            "The master is back with brokerRole=SYNC_MASTER. The office sends t5 while replication is held back, and t6 \
+             when the slave has stopped.",
+            "Master 以 brokerRole=SYNC_MASTER 重启。售票处在复制暂停时发送 t5，在 Slave 停止后发送 t6。",
+        ])
+        .await;
+    world.steer("start", "master").await?;
+    reconnect_slave(world).await?;
+    world.configure("slaveTimeout=200").await?;
+    world.steer("paused", true).await?;
+    let producer = office(world).await?;
+    let slow = producer.status(&queue, "t5").await?;
+    let there = world.keys(&copy, 4).await?;
+    stop_slave(world).await?;
+    let away = producer.status(&queue, "t6").await?;
+    let here = world.keys(&queue, 6).await?;
+    show(stage, &here, true, &[&there[..], &["†".to_owned()]].concat());
+    stage
+        .found(
+            [slow, away] == ["FLUSH_SLAVE_TIMEOUT", "SLAVE_NOT_AVAILABLE"] && there == here[..4],
+            [
+                &format!("The answers were {slow} and {away}. Only the master has t5 and t6."),
+                &format!("应答分别是 {slow} 和 {away}。只有 Master 上有 t5 和 t6。"),
+            ],
+        )
+        .await?;
+    stage
+        .because([
+            "Java's send() throws nothing then: look at the status. The message is stored all the same, so sending it \
+             again makes a duplicate.",
+            "这时 Java 的 send() 不抛异常，必须检查返回的状态。消息其实已经存下，所以重发会产生重复。",
+        ])
+        .await;
+    stage.by_hand(Snippet::Send, "getBrokerConfig -c DefaultCluster").await;
+
+    stage
+        .claim(
+            ["A promise that holds", "靠得住的承诺"],
+            [
+                "What a SYNC_MASTER has answered SEND_OK outlives it.",
+                "SYNC_MASTER 返回过 SEND_OK 的消息，在它宕机后依然存在。",
+            ],
+        )
+        .await?;
+    stage
+        .act([
+            "The slave is back, but gets everything 200 ms late. The office sends t7. Right after the answer replication \
+             ends and the master dies.",
+            "Slave 恢复，但复制延迟 200 毫秒。售票处发送 t7，刚得到应答，复制就中断，Master 宕机。",
+        ])
+        .await;
+    world.steer("paused", false).await?;
+    reconnect_slave(world).await?;
+    world.configure(PATIENT).await?;
+    world.steer("lag_ms", 200).await?;
+    let status = producer.status(&queue, "t7").await?;
+    world.steer("paused", true).await?;
+    let here = world.keys(&queue, 7).await?;
+    world.steer("stop", "master").await?;
+    let there = world.keys(&copy, 7).await?;
+    show(stage, &here, false, &there);
+    stage
+        .found(
+            status == "SEND_OK" && there == here,
+            [
+                "The answer was SEND_OK, and the slave has all seven tickets.",
+                "应答是 SEND_OK，Slave 上七张票都在。",
+            ],
+        )
+        .await?;
+    stage
+        .because([
+            "The master answers only when the slave has reported the end of that message. Each send pays for it with a \
+             round trip to the slave.",
+            "Master 要等 Slave 报告已收到这条消息才应答，代价是每次发送多一次到 Slave 的往返。",
+        ])
+        .await;
+    stage.by_hand(Snippet::Send, "clusterList").await;
+    Ok(())
+}
+
+/// Settings with which no send times out because the machine is busy.
+pub(super) const PATIENT: &str = "slaveTimeout=15000\nsyncFlushTimeout=15000";
+
+/// Stops the slave, and waits until the master has noticed.
+async fn stop_slave(world: &World) -> anyhow::Result<()> {
+    world.steer("stop", "slave").await?;
+    let look =
+        async || Ok(world.get("/api/v1/replication").await?["master"]["slaves"][0].is_null().then_some(()));
+    world.until("the master misses its slave", look).await
+}
+
+/// Starts the slave anew and waits until it has caught up. By itself it would take seconds to find a new topic or master.
+pub(super) async fn reconnect_slave(world: &World) -> anyhow::Result<()> {
+    stop_slave(world).await?;
+    world.steer("start", "slave").await?;
+    world.in_sync().await
+}
+
+/// Draws what the master has, or had when it died, and what the slave has.
+pub(super) fn show(stage: &Stage, master: &[String], is_alive: bool, slave: &[String]) {
+    stage.lane("master", master.iter().map(|key| &**key).chain((!is_alive).then_some("†")));
+    stage.lane("slave", slave.iter().map(|key| &**key));
+}

@@ -1,0 +1,129 @@
+//! The terminal of a lesson: its size, lines that stay, lines that are drawn over, and single keys.
+//!
+//! Whatever stays scrolls as in any program, so that one can look back and copy. Output that is no terminal gets only that.
+
+use std::cell::Cell;
+use std::io::{self, IsTerminal as _, Read as _, Write as _};
+
+use rustix::termios::{self, LocalModes, OptionalActions, SpecialCodeIndex, Termios};
+use tokio::sync::mpsc;
+
+use super::page::Page;
+use crate::cli::OutputClosed;
+
+/// Columns and rows where they are not known.
+const SIZE: (usize, usize) = (80, 24);
+/// A narrower terminal breaks lines itself, so nothing can be drawn over them.
+const COLUMNS_MIN: usize = 80;
+
+/// Standard output.
+#[derive(Default)]
+pub(super) struct Screen {
+    /// Rows that the next output replaces.
+    passing: Cell<usize>,
+    failure: Cell<Option<io::ErrorKind>>,
+}
+
+/// Returns columns and rows, if the output is a terminal that can be drawn on.
+fn size() -> Option<(usize, usize)> {
+    let size = termios::tcgetwinsize(io::stdout()).ok()?;
+    let size = if size.ws_col == 0 { SIZE } else { (size.ws_col.into(), size.ws_row.into()) };
+    std::env::var_os("TERM").is_none_or(|name| name != "dumb").then_some(size)
+}
+
+/// Returns how lines are to be made for the terminal as it is now.
+pub(super) fn page() -> Page {
+    let in_colour = size().is_some() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    Page { columns: size().unwrap_or(SIZE).0, in_colour }
+}
+
+impl Screen {
+    /// Prints lines that stay.
+    pub(super) fn print(&self, lines: &[String]) {
+        let mut text = match self.passing.take() {
+            0 => String::new(),
+            rows => format!("\u{1b}[{rows}F\u{1b}[J"),
+        };
+        text.extend(lines.iter().flat_map(|line| [line, "\n"]));
+        let mut out = io::stdout().lock();
+        if let Err(cause) = out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+            self.failure.set(Some(cause.kind()));
+        }
+    }
+
+    /// Shows lines until the next output replaces them; says whether that is possible.
+    pub(super) fn flash(&self, lines: &[String]) -> bool {
+        let Some((_, rows)) = size().filter(|(columns, _)| *columns >= COLUMNS_MIN) else { return false };
+        // The cursor cannot go back to what has scrolled out.
+        let lines = &lines[lines.len().saturating_sub(rows.saturating_sub(1))..];
+        self.print(lines);
+        self.passing.set(lines.len());
+        true
+    }
+
+    /// Fails if something could not be written.
+    pub(super) fn check(&self) -> anyhow::Result<()> {
+        match self.failure.get() {
+            None => Ok(()),
+            Some(io::ErrorKind::BrokenPipe) => Err(OutputClosed.into()),
+            Some(kind) => anyhow::bail!("cannot write the lesson: {kind}"),
+        }
+    }
+}
+
+/// What the reader wants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Key {
+    Next,
+    Back,
+    Quit,
+}
+
+/// Standard input. While this lives, a terminal passes on each key at once and does not show it.
+pub(super) struct Keys {
+    pressed: mpsc::Receiver<Key>,
+    former: Option<Termios>,
+}
+
+impl Keys {
+    pub(super) fn listen() -> Self {
+        let former = termios::tcgetattr(io::stdin()).ok();
+        if let Some(mut modes) = former.clone() {
+            modes.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO);
+            modes.special_codes[SpecialCodeIndex::VMIN] = 1;
+            // Otherwise keys count with the next Enter.
+            let _ = termios::tcsetattr(io::stdin(), OptionalActions::Now, &modes);
+        }
+        let (press, pressed) = mpsc::channel(64);
+        // Not on the runtime, which would wait for this read when it ends.
+        std::thread::spawn(move || {
+            let mut keys = io::stdin().lock().bytes().map_while(Result::ok).filter_map(|byte| match byte {
+                b'\n' | b' ' => Some(Key::Next),
+                b'b' => Some(Key::Back),
+                b'q' => Some(Key::Quit),
+                _ => None,
+            });
+            keys.try_for_each(|key| press.blocking_send(key))
+        });
+        Self { pressed, former }
+    }
+
+    /// Forgets what a person has pressed before being asked, such as an Enter behind a `b`. A script means all it says.
+    pub(super) fn forget(&mut self) {
+        while io::stdin().is_terminal() && self.pressed.try_recv().is_ok() {}
+    }
+
+    /// Waits for a key; `None` at the end of the input.
+    pub(super) async fn next(&mut self) -> Option<Key> {
+        self.pressed.recv().await
+    }
+}
+
+impl Drop for Keys {
+    fn drop(&mut self) {
+        if let Some(former) = &self.former {
+            // The terminal may be gone.
+            let _ = termios::tcsetattr(io::stdin(), OptionalActions::Now, former);
+        }
+    }
+}

@@ -1,0 +1,120 @@
+"""What the lessons print works: every snippet with its unmodified client, judged by `demo --bring`, and every command at its step.
+
+../run.sh builds the programs of examples/lessons into target/, and runs this with a Python that has the client.
+"""
+import contextlib
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import threading
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+BIN = os.environ["RMQ_LITE_BIN"]
+BUILT = Path(__file__).resolve().parent / "target"
+EXAMPLES = BUILT.parents[3] / "examples/lessons"
+# Seconds; reached only when something is broken.
+LIMIT = 240
+# Lesson, what is brought, and the program's arguments. `transaction` also runs the snippet `check`, and `pop` runs `extend`.
+RIGHT = [
+    ("ordered", "consumer", "orderly orders delivery"),
+    ("retry", "consumer", "consume invoices printers"),
+    ("rebalance", "consumer", "consume parcels drivers"),
+    ("broadcast", "consumer", "broadcast prices caches"),
+    ("pop", "consumer", "pop calls agents"),
+    ("transaction", "producer", "transaction transfers tellers"),
+    ("ordered", "producer", "send-by-key orders shops"),
+    ("backlog", "producer", "send photos cameras"),
+    ("delay", "producer", "delay-level reminders calendars"),
+    ("delay", "producer", "deliver-at reminders calendars"),
+]
+# The same for consumers that do something else than was asked, and what they are told.
+WRONG = [
+    ("java", "ordered", "consume orders delivery", "It pulls without locking the queue"),
+    ("go", "broadcast", "consume prices caches", "that is clustering, not broadcasting"),
+    ("go", "retry", "broadcast invoices printers", "It broadcasts"),
+    ("go", "pop", "consume calls agents", "It pulls, which takes a whole queue"),
+    ("python", "pop", "pop calls others", "It is in the group others, not in agents"),
+    ("python", "retry", "pop invoices printers", "It answered that B has succeeded"),
+]
+
+
+@contextlib.contextmanager
+def running(command, home, output=subprocess.PIPE, **more):
+    environment = {"PATH": os.environ["PATH"], "HOME": home, "TMPDIR": home, **more}
+    with subprocess.Popen(command, cwd=home, env=environment, encoding="utf-8", errors="replace", bufsize=1,
+                          stdin=subprocess.PIPE, stdout=output, stderr=subprocess.STDOUT) as process:
+        watchdog = threading.Timer(LIMIT, process.kill)
+        watchdog.start()
+        try:
+            yield process
+        finally:
+            watchdog.cancel()
+            process.kill()
+
+
+def read_until(process, pattern):
+    text = ""
+    for line in process.stdout:
+        if re.search(pattern, line):
+            return text
+        text += line
+    raise AssertionError(f"{process.args} has ended after:\n{text}")
+
+
+def java(home, name):
+    path = f"{BUILT}:{(BUILT / 'classpath').read_text()}"
+    return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", f"-Duser.home={home}", "-cp", path, name]
+
+
+def bring(language, lesson, client, arguments):
+    """Returns the exit code of a lesson to which a program is brought, and what both have said, in one line."""
+    name = "pop" if arguments.startswith("pop ") else "lessons"
+    with tempfile.TemporaryDirectory() as home, running([BIN, "demo", lesson, "--bring", client], home) as demo:
+        program = {"java": java(home, name.title()), "go": [BUILT / name], "python": [sys.executable, EXAMPLES / "lessons.py"]}
+        addresses = dict(re.findall(r"export (\w+)=(\S+)", read_until(demo, "Start your client now")))
+        log = Path(home, "log")
+        with log.open("w") as output, running(program[language] + arguments.split(), home, output, **addresses):
+            told = demo.stdout.read()
+        return demo.wait(), " ".join((told + log.read_text()[-1500:]).split())
+
+
+class Lessons(unittest.TestCase):
+    def test_snippets_do_what_their_lessons_ask_and_others_are_told_why_not(self):
+        cases = [((language, *case), 0, "Your client did what was asked") for case in RIGHT for language in ("java", "go", "python")]
+        cases += [((language, lesson, "consumer", arguments), 1, text) for language, lesson, arguments, text in WRONG]
+        # Clients mostly wait for their own timers.
+        with ThreadPoolExecutor(6) as pool:
+            for (case, code, text), (ended, told) in zip(cases, pool.map(lambda case: bring(*case[0]), cases)):
+                with self.subTest(case):
+                    self.assertIn(text, told)
+                    self.assertEqual(code, ended, told)
+
+    def test_no_snippet_is_left_out(self):
+        marked = {name for file in EXAMPLES.glob("*.*") for name in re.findall(r"(?://|#) snippet (\S+)", file.read_text())}
+        self.assertEqual(marked, {arguments.split()[0] for *_, arguments in RIGHT} | {"check", "extend"})
+
+    def test_mqadmin_commands_work_at_their_steps(self):
+        names = re.findall(r"rmq-lite demo (?!exercise)(\S+)", subprocess.check_output([BIN, "demo"], encoding="utf-8"))
+        self.assertIn("zero-loss", names)
+        with tempfile.TemporaryDirectory() as home, running(java(home, "Mqadmin"), home, ROCKETMQ_HOME=home) as mqadmin:
+            for name in names:
+                with running([BIN, "demo", name, "--fast", "--step"], home) as demo:
+                    step = ""
+                    while "All claims held" not in step:
+                        step = read_until(demo, "Enter goes on")
+                        command = re.search(r"  mqadmin (.*)", step)[1]
+                        print(command, file=mqadmin.stdin)
+                        said = read_until(mqadmin, r"^\.$")
+                        with self.subTest(lesson=name, command=command):
+                            self.assertNotRegex(said, r"Exception\b|usage: |not exist")
+                            self.assertRegex(said, r"(?m)^[^#\n]*\d", "there is nothing but the head of a table")
+                        print(file=demo.stdin)
+                    self.assertEqual(0, demo.wait())
+
+
+if __name__ == "__main__":
+    unittest.main()
