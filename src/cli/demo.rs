@@ -26,6 +26,7 @@ mod broadcast;
 mod clients;
 mod delay;
 mod explain;
+mod failover;
 mod ha;
 mod motion;
 mod ordered;
@@ -114,6 +115,8 @@ pub enum Lesson {
     ZeroLoss,
     /// A master and its slave
     Ha,
+    /// Three brokers that elect a leader
+    Failover,
 }
 
 impl Lesson {
@@ -137,6 +140,7 @@ impl Lesson {
             ],
             Self::Pop => ["Pop: messages are lent, not queues", "Pop 消费：借出的是消息，不是队列"],
             Self::ZeroLoss => ["Zero loss: each link of the chain, broken", "消息零丢失：逐一破坏每个环节"],
+            Self::Failover => ["Failover: three brokers elect a leader", "自动切换：三个 Broker 选举 Leader"],
             Self::Ha => ["Master and slave: what outlives the master", "主从复制：Master 宕机后还剩什么"],
         }
     }
@@ -211,6 +215,7 @@ fn settings(lesson: Lesson, former: Option<&Endpoints>) -> anyhow::Result<Settin
         web_port: port(|former| &former.web),
         grpc_port: port(|former| &former.grpc),
         enable_proxy: true,
+        raft: (lesson == Lesson::Failover).then_some(3),
         slave,
         slave_port: slave.then_some(0),
         name: Some(NAME.to_owned()),
@@ -283,6 +288,7 @@ async fn teach(
             (_, Lesson::Pop) => pop::teach(stage, world).await?,
             (_, Lesson::ZeroLoss) => zero_loss::teach(stage, world, server).await?,
             (_, Lesson::Ha) => ha::teach(stage, world, server).await?,
+            (_, Lesson::Failover) => failover::teach(stage, world, server).await?,
         }
         stage.close().await
     };

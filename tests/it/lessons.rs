@@ -122,6 +122,13 @@ fn ha() {
     assert!(told.contains("master     │ t1 t2 t3 t4 †\n  slave      │ t1 t2 t3\n"), "{told}");
 }
 
+/// Two of three brokers elect a leader and lose nothing; one alone takes no messages.
+#[test]
+fn failover() {
+    let told = both("failover", 6);
+    assert_eq!(told.matches("│ b1 b2 b3 b4 b5\n").count(), 2, "{told}");
+}
+
 /// `b` shows the step before, and the server is as it was then: a consumer that has died since lives again.
 #[test]
 fn going_back() {

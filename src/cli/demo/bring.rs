@@ -66,7 +66,7 @@ impl Task {
             Lesson::Backlog => ("photos", "crew", Spread, All),
             Lesson::Pop => ("calls", "agents", Spread, Pop),
             Lesson::ZeroLoss => ("payments", "ledger", Transactions, Failing),
-            Lesson::Ha => return None,
+            Lesson::Ha | Lesson::Failover => return None,
         };
         Some(Self { topic, group, sending, consuming })
     }

@@ -60,7 +60,8 @@ pub(super) fn readable(bytes: &[u8]) -> String {
 /// A broker's files, and which records of them were shown.
 #[derive(Default)]
 pub(super) struct Disk {
-    root: PathBuf,
+    /// Its `storePathRootDir`.
+    pub(super) root: PathBuf,
     index_slots: u32,
     /// Whole records and not their end, because a power cut makes the log shorter.
     known: HashSet<Vec<u8>>,
