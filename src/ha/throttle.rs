@@ -58,13 +58,15 @@ impl SlaveThrottle {
     /// it is dropped and called again, the wait goes on instead of beginning anew.
     pub(super) async fn ready(&mut self, store: &MessageStore, clock: &Clock, at: i64) -> i64 {
         loop {
+            // The log first: whatever was ordered before these bytes were written holds for them.
+            let has_more = store.max_physical_offset().0 > at;
             let throttling = *self.ordered.borrow_and_update();
             if throttling == Throttling::default() {
-                if store.max_physical_offset().0 > at {
+                if has_more {
                     return i64::MAX;
                 }
                 tokio::select! {
-                    () = store.written_past(at) => return i64::MAX,
+                    () = store.written_past(at) => {}
                     _ = self.ordered.changed() => {}
                 }
             } else if throttling.paused {
