@@ -33,7 +33,10 @@
 /** @typedef {{group: string, topic: string, queue_id: number, client_id: string, expires_ms: number}} QueueLock */
 /** @typedef {{running: boolean, role?: string, paused?: boolean, in_sync?: number, wanted?: number,
  *   slaves?: {address: string, in_sync: boolean, lag_bytes: number, lag_ms: number}[]}} MasterSlot */
-/** @typedef {{master: MasterSlot | null, slave: {running: boolean, connected?: boolean} | null}} Replication */
+/** @typedef {{id: string, address: string, votes: boolean, role: string, committed_index: number | null, applied_index: number | null,
+ *   lag_bytes: number | null, trouble: string | null}} RaftMember */
+/** @typedef {{group: string, term: number, leader: string | null, elections: number, members: RaftMember[]}} RaftGroup */
+/** @typedef {{raft?: RaftGroup, version?: number, master: MasterSlot | null, slave: {running: boolean, connected?: boolean} | null}} Replication */
 /** @typedef {{broker_name?: string, queue_id: number, before: number | null, after: number}} MovedOffset */
 /** @typedef {{topic: string, group: string, messages: number, open: number, last_stored_ms: number | null}} DeadLetters */
 /** @typedef {{topic: string | null, letters: number, groups: string[]}} Origin */
@@ -177,6 +180,9 @@ export const locks = (overview) => (overview?.server.cluster ? Promise.resolve([
 
 /** @returns {Promise<Replication>} */
 export const replication = () => read('replication');
+
+/** Answers when the Raft group is not as in that version. @param {number} since @param {AbortSignal} signal @returns {Promise<Replication>} */
+export const raftChange = (since, signal) => ask(`replication?since=${since}&wait=${WAIT}`, {signal, cache: 'no-store'});
 
 /** Who is connected. @returns {Promise<ConnectedClient[]>} */
 export const clients = () => read('clients');

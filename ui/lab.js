@@ -5,6 +5,7 @@ import * as api from './api.js';
 import {bytes, clock, count, span} from './format.js';
 import {useFresh} from './live.js';
 import {html, Nothing, Panel, Problem, typed, useAction} from './parts.js';
+import {Raft} from './raft.js';
 import {to} from './route.js';
 import {say} from './words.js';
 
@@ -55,6 +56,7 @@ function Time({live: {overview, now}}) {
 function Replicas({live: {overview}}) {
   const {value, again} = useFresh(api.replication, overview);
   const {busy, problem, run} = useAction();
+  if (value?.raft) return html`<${Raft} first=${value.raft} />`;
   const {master, slave} = value ?? {master: null, slave: null};
   if (!master || (master.running && !master.paused && !slave && !master.slaves?.length)) return null;
   const button = (/** @type {string} */ label, /** @type {object} */ wish) => html`<button type="button" class="plain" disabled=${busy}

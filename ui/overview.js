@@ -108,6 +108,7 @@ export function FindPage({text, live}) {
 function Glance({live: {overview, rates}}) {
   const replication = useFresh(async () => (overview?.server.cluster ? null : api.replication()), overview);
   const slaves = replication.value?.master?.slaves ?? [];
+  const raft = replication.value?.raft;
   const apart = slaves.filter((slave) => !slave.in_sync);
   const {broker, topics, groups} = /** @type {Overview} */ (overview);
   if (!broker) return null;
@@ -129,6 +130,8 @@ function Glance({live: {overview, rates}}) {
       note=${failed > 0 ? say`${behind}, ${brief(failed)} failed before` : behind} />
     <${Tile} label=${say`Clients`} value=${count(broker.producers + broker.consumers)}
       note=${say`${count(broker.producers)} send, ${count(broker.consumers)} receive`} />
+    ${raft && html`<${Tile} label=${say`Raft group`} value=${html`<a href="#/lab">${raft.leader ?? say`nobody`}</a>`}
+      tone=${raft.leader ? '' : 'warn'} note=${say`leads in term ${raft.term}`} />`}
     ${slaves.length > 0 && html`<${Tile} label=${say`Replication`} value=${say`${count(slaves.length - apart.length)} in sync`}
       tone=${apart.length > 0 ? 'warn' : ''} note=${say`${bytes(Math.max(...slaves.map((slave) => slave.lag_bytes)))} behind`} />`}
     <${Tile} label=${say`Disk free`} value=${bytes(store.disk_free_bytes)} note=${say`of ${bytes(store.disk_total_bytes)}`} />

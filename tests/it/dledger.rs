@@ -118,6 +118,8 @@ async fn fill(server: &Server) {
     ] {
         send(server, "T", body, &format!("{property}\u{2}")).await;
     }
+    send(server, "T", "cancelled", "DELAY\u{1}17\u{2}UNIQ_KEY\u{1}C\u{2}").await;
+    assert_eq!(web::post(server, "/api/v1/delayed/C", r#"{"topic":"T","end":"cancel"}"#).await.0, 200);
     run(server, "clock advance 5m").await;
     assert_eq!(pull(server, "T", 2).await, ["2m"]);
     done(server, request(request::UPDATE_CONSUMER_OFFSET, &GROUP_AT_T)).await;

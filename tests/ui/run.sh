@@ -54,6 +54,7 @@ else
     part page
     part size
     part lessons
+    part raft
     if command -v mvn > /dev/null && command -v javac > /dev/null; then part clients; else missing "Maven or a JDK"; fi
     if elsewhere true 2> /dev/null; then part token elsewhere; else missing "a network namespace (unshare, ip)"; fi
 fi

@@ -90,7 +90,7 @@ pub(crate) struct DelayProgress {
     /// Next queue offset by level, from 1; only levels that were used.
     pub(crate) offsets: BTreeMap<i32, i64>,
     /// Queue offsets by level whose wait was ended by hand.
-    skipped: BTreeMap<i32, BTreeSet<i64>>,
+    pub(crate) skipped: BTreeMap<i32, BTreeSet<i64>>,
     pub(crate) version: DataVersion,
     /// Version that the file has.
     saved: DataVersion,
@@ -136,11 +136,6 @@ pub(crate) fn end_wait(
             && !progress.is_skipped(level, step.queue_offset)
     });
     let Some(step) = waiting else { return Ok(None) };
-    if broker.member().is_some() {
-        // What is skipped is not in the log, so the next leader would deliver the message all the same.
-        let remark = "in a Raft group retries and messages with a delay level wait until their time";
-        return Err(Refusal::new(response::NO_PERMISSION, remark));
-    }
     if deliver {
         let entries =
             broker.store.queue_entries(SCHEDULE_TOPIC, step.queue_id, QueueOffset(step.queue_offset), 1);
@@ -246,8 +241,13 @@ impl Schedule {
     }
 
     /// Goes on from the progress of a Raft group's leader; for a member that delivers nothing at the moment.
-    pub(crate) fn replace(&self, offsets: BTreeMap<i32, i64>, now_ms: i64) {
+    pub(crate) fn replace(
+        &self,
+        (offsets, skipped): (BTreeMap<i32, i64>, BTreeMap<i32, BTreeSet<i64>>),
+        now_ms: i64,
+    ) {
         let mut progress = self.lock();
+        progress.skipped = skipped;
         (progress.offsets, progress.version) = (offsets, progress.version.next(now_ms));
         for empty in &self.empty {
             empty.store(false, Ordering::SeqCst);

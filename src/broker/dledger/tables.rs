@@ -78,7 +78,7 @@ impl Tables for Published {
         let (delays, timers) = (broker.schedule.lock(), broker.timers.lock());
         let log_end = broker.store.max_physical_offset().0;
         if is_new(&mut self.versions.delays, delays.version) {
-            self.put(DELAYS, [(String::new(), &delays.offsets)]);
+            self.put(DELAYS, [(String::new(), (&delays.offsets, &delays.skipped))]);
         }
         if is_new(&mut self.versions.timers, timers.version) {
             let now_ms = broker.clock.tick_ms();

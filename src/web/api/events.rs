@@ -12,15 +12,18 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use futures_util::future::BoxFuture;
 use futures_util::stream;
 use serde::Deserialize;
 use serde_json::json;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::conditions::PAUSES;
 use super::{Resource, Shared, in_query, running_broker};
 use crate::broker::Broker;
 use crate::broker::message::feed::{Feed, Interest, Position};
+use crate::raft::Status;
+use crate::web::Which;
 use crate::web::problem::Problem;
 use crate::web::read;
 
@@ -53,6 +56,8 @@ struct EventsQuery {
 struct Listener {
     broker: Arc<Broker>,
     feed: Feed,
+    /// Resolves when another broker of the process leads their group, so that the client must come again.
+    replaced: BoxFuture<'static, ()>,
     wants_samples: bool,
     /// How long events gather before they are read.
     pause: Duration,
@@ -84,6 +89,9 @@ async fn listen(
         let is_new = former.is_none_or(|former| feed.follows(&former));
         let first = if is_new { Ok(here) } else { gap(here, None) };
         Listener {
+            replaced: Box::pin(replaced(
+                broker.member().filter(|_| shown.brokers.has(Which::Member(0))).map(|member| member.watch()),
+            )),
             broker,
             feed,
             wants_samples: query.sample,
@@ -94,6 +102,11 @@ async fn listen(
     })
     .await?;
     Ok(Sse::new(stream::unfold(listener, next)).keep_alive(KeepAlive::default()).into_response())
+}
+
+async fn replaced(status: Option<watch::Receiver<Status>>) {
+    let Some(mut status) = status else { return std::future::pending().await };
+    let _ = status.wait_for(|now| now.leader.as_ref().is_some_and(|leader| *leader != now.id)).await;
 }
 
 /// Returns where a client was that comes back.
@@ -117,7 +130,10 @@ async fn next(mut listener: Listener) -> Option<(Result<Event, axum::Error>, Lis
         }
         let is_last = listener.broker.is_stopping();
         if !is_last {
-            listener.feed.more(&listener.broker).await;
+            tokio::select! {
+                () = listener.feed.more(&listener.broker) => {}
+                () = &mut listener.replaced => return None,
+            }
             // What happens together is read together.
             tokio::time::sleep(listener.pause).await;
         }

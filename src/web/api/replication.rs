@@ -3,18 +3,21 @@
 //! For teaching and tests: what senders and consumers see when a slave lags, or when master or slave is away.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Json;
-use axum::extract::State;
-use axum::extract::rejection::JsonRejection;
+use axum::extract::rejection::{JsonRejection, QueryRejection};
+use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::routing::get;
+use futures_util::future::select_all;
 use serde::{Deserialize, Serialize};
 
-use super::{Resource, asked};
+use super::conditions::{Deadline, span};
+use super::{Resource, asked, in_query};
 use crate::broker::Broker;
 use crate::ha::throttle::{LAG_MS_MAX, Throttling};
-use crate::raft::{GroupStatus, Status};
+use crate::raft::{GroupStatus, Role, Status};
 use crate::web::problem::Problem;
 use crate::web::{Shown, Which};
 
@@ -32,6 +35,9 @@ struct Replication {
     /// The Raft group, if the brokers are in one.
     #[serde(skip_serializing_if = "Option::is_none")]
     raft: Option<GroupStatus>,
+    /// A checksum of `raft`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<u32>,
 }
 
 #[derive(Serialize)]
@@ -91,8 +97,29 @@ struct ReplicationRequest {
     start: Option<Which>,
 }
 
-async fn replication(State(shown): State<Arc<Shown>>) -> Json<Replication> {
-    Json(state(&shown))
+/// A wish to be answered only when the Raft group has changed.
+#[derive(Deserialize)]
+struct Changes {
+    /// The `version` of a former answer.
+    since: Option<u32>,
+    wait: Option<String>,
+}
+
+async fn replication(
+    State(shown): State<Arc<Shown>>,
+    query: Result<Query<Changes>, QueryRejection>,
+) -> Result<Json<Replication>, Problem> {
+    let query = in_query(query)?;
+    let deadline = Deadline::after(&shown.clock, span("wait", query.wait.as_deref(), Duration::ZERO)?);
+    let mut members = shown.brokers.members();
+    members.retain_mut(|status| status.borrow_and_update().role != Role::Away);
+    if query.since.is_some() && query.since == state(&shown).version && !members.is_empty() {
+        tokio::select! {
+            _ = select_all(members.iter_mut().map(|status| Box::pin(status.changed()))) => {}
+            () = deadline.come() => {}
+        }
+    }
+    Ok(Json(state(&shown)))
 }
 
 /// Stops, starts, then sets the throttle; answers when all of that is done.
@@ -155,8 +182,10 @@ async fn steer(
 
 fn state(shown: &Shown) -> Replication {
     let views: Vec<_> = shown.brokers.members().iter().map(|status| status.borrow().clone()).collect();
+    let raft = Status::of_group(&views);
     Replication {
-        raft: Status::of_group(&views),
+        version: raft.as_ref().map(|group| crc32fast::hash(format!("{group:?}").as_bytes())),
+        raft,
         master: slot(shown, Which::Master, master_state),
         slave: slot(shown, Which::Slave, slave_state),
     }
@@ -207,6 +236,10 @@ const OPENAPI: &str = r##"{
     "/replication": {
       "get": {
         "summary": "How far the slaves are, and what the brokers of this process do",
+        "parameters": [
+          {"name": "since", "in": "query", "schema": {"type": "integer"}, "description": "the `version` of a former answer"},
+          {"name": "wait", "in": "query", "schema": {"type": "string"}, "description": "how long to wait for another one, as in `30s`"}
+        ],
         "responses": {
           "200": {
             "description": "OK",
@@ -236,7 +269,8 @@ const OPENAPI: &str = r##"{
       "properties": {
         "master": {"oneOf": [{"$ref": "#/components/schemas/ReplicatingMaster"}, {"type": "null"}]},
         "slave": {"oneOf": [{"$ref": "#/components/schemas/ReplicatingSlave"}, {"type": "null"}]},
-        "raft": {"$ref": "#/components/schemas/RaftGroup"}
+        "raft": {"$ref": "#/components/schemas/RaftGroup"},
+        "version": {"type": "integer", "description": "changes with `raft`"}
       }
     },
     "RaftGroup": {

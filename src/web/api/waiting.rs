@@ -86,8 +86,8 @@ async fn decide(
     wish: Result<Json<Decided>, JsonRejection>,
 ) -> Found<Decided> {
     let wish = Decided { id: in_path(id)?, ..asked(wish)? };
-    broker_to_change(&shown)?;
-    of_broker(shown, move |broker| {
+    let broker = broker_to_change(&shown)?;
+    let decided = of_broker(shown, move |broker| {
         let Decided { id, topic, decision } = &wish;
         let missing = || Problem::not_found(format!("{topic} has no undecided transaction {id}"));
         if *decision == Decision::Ask {
@@ -98,9 +98,10 @@ async fn decide(
         transaction::end(broker, &half, *decision == Decision::Commit, HERE)?;
         tracing::info!(topic, id, ?decision, "a transaction was decided by hand");
         Ok(Json(wish))
-    })
-    .await?
-    .0
+    });
+    let decided = decided.await?.0?;
+    broker.committed().await?;
+    Ok(decided)
 }
 
 /// Lists the messages that are delivered later.
