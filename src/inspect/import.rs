@@ -376,6 +376,8 @@ fn fill(
     listener: Listener<'_>,
 ) -> anyhow::Result<Imported> {
     let clock = Clock::new();
+    // A member of a group would cut again what no entry of its log has.
+    crate::raft::check_directory(options, None)?;
     let store = match MessageStore::open(options.clone(), clock.clone(), Faults::default()) {
         Err(Error::Locked { .. }) => {
             bail!("a server uses {}; stop it first (rmq-lite stop)", options.root.display())
