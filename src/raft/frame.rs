@@ -94,6 +94,9 @@ pub(super) struct Chunk {
     pub at: i64,
     #[prost(bytes = "bytes", tag = "4")]
     pub records: Bytes,
+    /// Whether the next chunk, if there is one, comes without being asked for.
+    #[prost(bool, tag = "5")]
+    pub is_followed: bool,
 }
 
 /// A message of the library, with the names that it has there.

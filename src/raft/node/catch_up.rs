@@ -7,12 +7,16 @@
 use ::raft::eraftpb::Message;
 use prost::Message as _;
 
-use super::{MESSAGE_BYTES_MAX, Node, Output, blocking};
+use super::{Node, Output, blocking};
 use crate::raft::Error;
 use crate::raft::files::Vote;
 use crate::raft::frame::{Chunk, Fetch, Frame};
 use crate::raft::log::checksum_before;
 use crate::raft::state::State;
+
+/// Chunks that answer one fetch, and the bytes of each, unless a single record has more.
+const CHUNKS: usize = 16;
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// A snapshot whose records are being fetched.
 pub(super) struct CatchUp {
@@ -82,37 +86,52 @@ impl Node {
             log.truncate(log.state().index)?;
             blocking(|| self.reopen())?;
         }
-        self.fetch(message, state);
+        self.fetch(message, state, false);
         Ok(())
     }
 
-    fn fetch(&mut self, message: Message, state: State) {
-        let store = &self.context.store;
-        let from = store.max_physical_offset().0;
-        let asked = Fetch { from, until: state.log_end, checksum: checksum_before(store, from) };
-        self.outputs.push(Output::Send(message.from, Frame::Fetch(asked)));
+    /// Waits for what follows the log here, and asks for it unless it `is_coming`.
+    fn fetch(&mut self, message: Message, state: State, is_coming: bool) {
+        let asked = self.fetch_from(self.context.store.max_physical_offset().0, state.log_end);
+        if !is_coming {
+            self.outputs.push(Output::Send(message.from, Frame::Fetch(asked)));
+        }
         self.catching_up = Some(CatchUp { message, state, asked });
     }
 
-    /// Answers with the next records of the committed log.
-    pub(super) fn serve_fetch(&mut self, to: u64, asked: Fetch) {
+    fn fetch_from(&self, from: i64, until: i64) -> Fetch {
+        Fetch { from, until, checksum: checksum_before(&self.context.store, from) }
+    }
+
+    /// Answers with the next records of the committed log, in several chunks: the member stores one while the next travels.
+    pub(super) fn serve_fetch(&mut self, to: u64, mut asked: Fetch) {
+        for left in (0..CHUNKS).rev() {
+            let Some(chunk) = self.chunk(asked, left > 0) else {
+                // What was deleted meanwhile takes a newer snapshot.
+                return self.outputs.push(Output::Disconnect(to));
+            };
+            asked = self.fetch_from(chunk.at + chunk.records.len() as i64, asked.until);
+            self.outputs.push(Output::Send(to, Frame::Chunk(chunk)));
+            if asked.from >= asked.until {
+                return;
+            }
+        }
+    }
+
+    fn chunk(&self, asked: Fetch, is_followed: bool) -> Option<Chunk> {
         let (store, Fetch { from, until, checksum }) = (&self.context.store, asked);
         let log_min = store.min_physical_offset().0;
+        if !(log_min..=self.log().state().log_end).contains(&until) {
+            return None;
+        }
         let goes_on = (log_min..=until).contains(&from) && checksum_before(store, from) == checksum;
-        let chunk = || {
-            if !(log_min..=self.log().state().log_end).contains(&until) {
-                return None;
-            }
-            let from = if goes_on { from } else { log_min };
-            let (at, records) = match store.next_records(from, until, MESSAGE_BYTES_MAX) {
-                Some((at, bytes)) => (at, store.log_slice(at, bytes)?),
-                None if from < store.min_physical_offset().0 => return None,
-                None => (until, bytes::Bytes::new()),
-            };
-            Some(Frame::Chunk(Chunk { asked, begins_anew: !goes_on, at, records }))
+        let from = if goes_on { from } else { log_min };
+        let (at, records) = match store.next_records(from, until, CHUNK_BYTES) {
+            Some((at, bytes)) => (at, store.log_slice(at, bytes)?),
+            None if from < store.min_physical_offset().0 => return None,
+            None => (until, bytes::Bytes::new()),
         };
-        // What was deleted meanwhile takes a newer snapshot.
-        self.outputs.push(chunk().map_or(Output::Disconnect(to), |chunk| Output::Send(to, chunk)));
+        Some(Chunk { asked, begins_anew: !goes_on, at, records, is_followed })
     }
 
     /// Appends fetched records, and installs the snapshot behind the last ones.
@@ -126,7 +145,7 @@ impl Node {
         }
         self.context.store.append_committable(chunk.at, &chunk.records)?;
         if self.context.store.max_physical_offset().0 < state.log_end {
-            self.fetch(message, state);
+            self.fetch(message, state, chunk.is_followed);
             return Ok(());
         }
         tracing::info!(
