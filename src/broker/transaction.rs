@@ -491,7 +491,7 @@ fn read(broker: &Broker, at: i64) -> Result<Option<Bytes>, Refusal> {
 /// producer answers a check sooner than that; but the table vouches for its place as well as an entry would.
 fn read_half(broker: &Broker, half: &table::Half) -> Result<Option<Bytes>, Refusal> {
     let at = half.physical_offset;
-    if at < broker.store.dispatched_end().0 {
+    if at < broker.store.dispatched_end().0 || broker.store.is_uncommitted(at) {
         return read(broker, at);
     }
     Ok(broker.store.first_record(PhysicalOffset(at), PhysicalOffset(at + 1)))
