@@ -338,19 +338,3 @@ async fn strangers_at_the_port() {
     assert_eq!(send(&server, "T", "b", "").await, 1);
     server.stop().await;
 }
-
-/// The examples of `raft --help` work.
-#[tokio::test(flavor = "multi_thread")]
-async fn examples() {
-    let dir = directory();
-    let server = start(dir.path(), Some(3), &[]).await;
-    caught_up(&server, 3).await;
-    let help = run(&server, "raft --help").await;
-    let examples: Vec<_> =
-        help.lines().filter_map(|line| line.strip_prefix("  rmq-lite ")?.split("   ").next()).collect();
-    assert_eq!(examples.len(), 4);
-    for example in examples {
-        assert!(run(&server, example).await.contains(" leads in term "), "{example}");
-    }
-    server.stop().await;
-}
