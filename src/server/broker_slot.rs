@@ -158,11 +158,17 @@ impl BrokerSlot {
     /// Clears the slave in this slot like its `master`'s store; if it runs, it is started again.
     pub(super) async fn clear_like(self: &Arc<Self>, master: &StoreOptions) -> Result<(), StartError> {
         let _turn = self.turn.lock().await;
-        let has_run = self.running().is_some();
-        self.stop_in_turn().await;
+        let has_begun = self.running().map(|running| running.has_begun());
+        if has_begun == Some(true) {
+            self.stop_in_turn().await;
+        }
+        self.running.store(None);
         let cleared = store::clear_like(&broker::store_options(&self.keys(), self.bound[0]), master);
-        if has_run {
-            self.start_in_turn().await?;
+        match has_begun {
+            Some(true) => self.start_in_turn().await?,
+            // The server is being seeded at its start, which holds the ports and starts the slave itself.
+            Some(false) => drop(self.build().await?),
+            None => {}
         }
         Ok(cleared?)
     }

@@ -154,10 +154,11 @@ impl BrokerSlots {
 
     /// Waits until the slave, if there is one, has all that the master has now; the error says why it has not.
     async fn slave_has_all(&self) -> Result<(), String> {
-        let (Some(master), Some(_)) = (self.broker_of(Which::Master), self.of(Which::Slave)) else {
+        let (Some(master), Some(slot)) = (self.broker_of(Which::Master), self.of(Which::Slave)) else {
             return Ok(());
         };
-        let slave = self.broker_of(Which::Slave).ok_or("the slave is stopped")?;
+        let slave =
+            slot.running().filter(|slave| slave.has_begun()).ok_or("the slave is stopped")?.broker.clone();
         let end = master.store.max_physical_offset();
         let come = async {
             loop {

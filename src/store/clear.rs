@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 
 use super::deleted::{self, DeletedTopics};
-use super::{Error, MessageStore, PhysicalOffset, StoreOptions};
+use super::{Disk, Error, FileSystem as _, MessageStore, PhysicalOffset, StoreOptions};
 use crate::wire::message::MessageRecord;
 
 /// Name of the directory beside that of the queues in which the files of former queues wait to be deleted.
@@ -35,7 +35,7 @@ impl Leftovers {
 pub fn clear_like(slave: &StoreOptions, master: &StoreOptions) -> Result<(), Error> {
     let (from, to, queues) = (deleted::path(master), deleted::path(slave), &slave.consume_queue_dir);
     std::fs::copy(&from, &to).map_err(Error::io("copy", &from))?;
-    std::fs::remove_dir_all(queues).map_err(Error::io("remove", queues))
+    Disk.remove_dir(queues).map_err(Error::io("remove", queues))
 }
 
 impl MessageStore {

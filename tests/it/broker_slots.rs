@@ -77,3 +77,17 @@ async fn others_go_on_while_a_broker_is_built() {
     writer.join().unwrap();
     server.stop().await;
 }
+
+/// A server that begins with a file can have a slave.
+#[tokio::test]
+async fn a_seed_and_a_slave() {
+    let (dir, rig) = (tempfile::tempdir().unwrap(), web::rig().await);
+    rig.send("T", 0, "seeded", "").await;
+    let seed = dir.path().join("seed.jsonl");
+    std::fs::write(&seed, web::get(&rig.server, "/api/v1/export").await.1).unwrap();
+    rig.server.stop().await;
+    let server = Server::start(Settings { seed: Some(seed), ..settings(dir.path()) }).await.unwrap();
+    let copied = async { while web::json(&server, "/api/v1/replication").await["slave"]["log_ends"] == 0 {} };
+    tokio::time::timeout(LIMIT, copied).await.expect("the slave gets the message");
+    server.stop().await;
+}
