@@ -396,6 +396,13 @@ impl Broker {
         self.hold.wake_all();
     }
 
+    /// Stops deliveries and ends held pulls like [`Broker::stop`], but tells no NameServer and no other broker.
+    pub fn abort(&self) {
+        self.stopping.store(true, Ordering::SeqCst);
+        self.events.stopping(self.clock.now_ms());
+        self.hold.wake_all();
+    }
+
     /// Has the threads that write configuration files write once more and end. Call only after the last request is
     /// answered; a later wait for a write never returns.
     pub fn stop_saving(&self) {
@@ -403,7 +410,7 @@ impl Broker {
         self.saving.stop();
     }
 
-    /// Says whether [`Broker::stop`] was called.
+    /// Says whether [`Broker::stop`] or [`Broker::abort`] was called.
     pub(crate) fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::SeqCst)
     }

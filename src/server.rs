@@ -400,6 +400,14 @@ impl Server {
         &self.faults
     }
 
+    /// Ends a broker as other servers see a crash: it does not unregister, hand over or finish replicating; its connections
+    /// just close. Its own files are closed in order. Does nothing when it does not run.
+    pub(crate) async fn kill(&self, which: Which) {
+        if let Some(slot) = self.slots.of(which) {
+            slot.kill().await;
+        }
+    }
+
     /// Stops in order: unregisters from the NameServers and answers held pulls, drains calls, then closes the stores.
     pub async fn stop(self) {
         let _still = futures_util::future::join_all(self.slots.all.iter().map(|slot| slot.hold())).await;

@@ -155,6 +155,17 @@ impl BrokerSlot {
         self.stop_in_turn().await;
     }
 
+    /// Ends the broker without warning; see [`super::Server::kill`].
+    pub(super) async fn kill(&self) {
+        let _turn = self.turn.lock().await;
+        if let Some(running) = self.running() {
+            running.back.cancel();
+            running.front.cancel();
+            running.broker.abort();
+            self.remove(&running).await;
+        }
+    }
+
     /// Clears the slave in this slot like its `master`'s store; if it runs, it is started again.
     pub(super) async fn clear_like(self: &Arc<Self>, master: &StoreOptions) -> Result<(), StartError> {
         let _turn = self.turn.lock().await;
@@ -177,11 +188,15 @@ impl BrokerSlot {
         if let Some(running) = self.running() {
             running.hand_over().await;
             running.farewell().await;
-            running.drain().await;
-            running.end().await;
-            self.keep(running.broker.configured_keys());
-            self.running.store(None);
+            self.remove(&running).await;
         }
+    }
+
+    async fn remove(&self, running: &Running) {
+        running.drain().await;
+        running.end().await;
+        self.keep(running.broker.configured_keys());
+        self.running.store(None);
     }
 
     /// Waits until a NameServer has registered the broker; says whether one did in time.

@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::clients::{Consumer, Producer, World};
 use super::{Snippet, Stage};
 use crate::server::Server;
+use crate::web::Which;
 
 const TOPIC: &str = "bids";
 const GROUP: &str = "auction";
@@ -16,8 +17,8 @@ const BIDS: [&str; 5] = ["b1", "b2", "b3", "b4", "b5"];
 
 pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> anyhow::Result<()> {
     let members = server.endpoints().members.iter().map(|address| world.at(address)).collect();
-    let mut group = Group { world, server, members, stopped: Vec::new() };
-    group.at_leader(async |leader| leader.topic(TOPIC, 1).await).await?;
+    let mut group = Group { world, server, members, dead: Vec::new() };
+    world.at_master(async |leader| leader.topic(TOPIC, 1).await).await?;
 
     stage
         .claim(
@@ -94,21 +95,21 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
 
     stage
         .claim(
-            ["The leader goes", "Leader 下线"],
+            ["The leader dies", "Leader 宕机"],
             [
                 "When the leader is gone the others elect a new one, which has every acknowledged message.",
-                "Leader 下线后，其余成员选出新的 Leader，已确认的消息一条不少。",
+                "Leader 宕机后，其余成员选出新的 Leader，已确认的消息一条不少。",
             ],
         )
         .await?;
     stage
         .act([
-            "We stop the leader, and ask the NameServer until it names another master.",
-            "停止 Leader，然后不断查询 NameServer，直到它给出另一个 Master。",
+            "We kill the leader, and ask the NameServer until it names another master.",
+            "杀掉 Leader，然后不断查询 NameServer，直到它给出另一个 Master。",
         ])
         .await;
     let (former, former_term) = group.leader().await?;
-    group.stop(former).await?;
+    group.kill(former).await;
     let (leader, term) = group.leader().await?;
     let all_have = group.show(stage, &BIDS[..3]).await?;
     stage
@@ -122,9 +123,9 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
         .await?;
     stage
         .because([
-            "A leader that is stopped calls the election itself. After a crash the others first miss its heartbeats, \
-             which takes less than a second. Nobody changes a configuration.",
-            "正常停止的 Leader 会主动发起选举；如果是崩溃，其他成员要先发现心跳中断，用时不到一秒。全程不用修改配置。",
+            "The others miss its heartbeats and hold an election, which takes less than a second. A leader that is stopped \
+             in order calls the election itself. Nobody changes a configuration.",
+            "其他成员发现心跳中断后发起选举，用时不到一秒；正常停止的 Leader 则会主动发起选举。全程不用修改配置。",
         ])
         .await;
     stage.by_hand(Snippet::Send, &format!("topicRoute -t {TOPIC}")).await;
@@ -152,7 +153,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
         leader.cluster.commit(&queue, GROUP, 0).await?;
         consumer.take_all(&queue).await
     };
-    let mut got: Vec<_> = group.at_leader(consume).await?.into_iter().map(|bid| bid.key).collect();
+    let mut got: Vec<_> = world.at_master(consume).await?.into_iter().map(|bid| bid.key).collect();
     got.dedup();
     stage.lane("consumer", got.iter().map(|key| &**key));
     stage
@@ -185,20 +186,14 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
         .await?;
     stage
         .act([
-            "We stop the follower, too. Once the NameServer names no master, the bidder tries b5 at the broker that is \
+            "We kill the follower, too. Once the NameServer names no master, the bidder tries b5 at the broker that is \
              left.",
-            "再停止那个 Follower。等 NameServer 不再给出 Master，竞拍者把 b5 发给仅剩的 Broker。",
+            "再杀掉那个 Follower。等 NameServer 不再给出 Master，竞拍者把 b5 发给仅剩的 Broker。",
         ])
         .await;
     let (last, _) = group.leader().await?;
-    group
-        .stop((0..3).find(|number| ![former, last].contains(number)).context("there is no follower")?)
-        .await?;
-    world
-        .until("the leader steps down", async || {
-            Ok(world.cluster.all_masters().await?.is_empty().then_some(()))
-        })
-        .await?;
+    group.kill((0..3).find(|number| ![former, last].contains(number)).context("there is no follower")?).await;
+    world.without_master().await?;
     let answer = offer(&group.members[last], BIDS[4]).await?;
     let all_have = group.show(stage, &BIDS[..4]).await?;
     stage
@@ -237,7 +232,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
         ])
         .await;
     world.steer("start", format!("n{former}")).await?;
-    group.stopped.retain(|number| *number != former);
+    group.dead.retain(|number| *number != former);
     let (leader, term) = group.leader().await?;
     group.send(BIDS[4]).await?;
     let all_have = group.show(stage, &BIDS).await?;
@@ -266,7 +261,7 @@ struct Group<'a> {
     world: &'a World,
     server: &'a Server,
     members: Vec<World>,
-    stopped: Vec<usize>,
+    dead: Vec<usize>,
 }
 
 impl Group<'_> {
@@ -282,30 +277,24 @@ impl Group<'_> {
         self.world.until("a leader is elected", async || self.leader_now().await).await
     }
 
-    /// Does something at whoever leads, until it succeeds.
-    async fn at_leader<T>(&self, work: impl AsyncFn(&World) -> anyhow::Result<T>) -> anyhow::Result<T> {
-        let attempt = async || work(&self.members[self.leader().await?.0]).await.map(Some);
-        self.world.until("a leader answers", attempt).await
-    }
-
     async fn send(&self, bid: &str) -> anyhow::Result<()> {
         let send = async |leader: &World| {
             let answer = offer(leader, bid).await?;
             (answer == "SEND_OK").then_some(()).context(answer)
         };
-        self.at_leader(send).await
+        self.world.at_master(send).await
     }
 
-    async fn stop(&mut self, number: usize) -> anyhow::Result<()> {
-        self.stopped.push(number);
-        self.world.steer("stop", format!("n{number}")).await
+    async fn kill(&mut self, number: usize) {
+        self.dead.push(number);
+        self.server.kill(Which::Member(number)).await;
     }
 
     /// Draws what each broker has once it has so many bids; says whether all that run have exactly these.
     async fn show(&self, stage: &mut Stage, bids: &[&str]) -> anyhow::Result<bool> {
         let (leader, mut all_have) = (self.leader_now().await?.map(|(number, _)| number), true);
         for (number, member) in self.members.iter().enumerate() {
-            if self.stopped.contains(&number) {
+            if self.dead.contains(&number) {
                 stage.lane(&name(number, None), ["†"]);
                 continue;
             }

@@ -1,7 +1,4 @@
 //! Lesson `ha`: what a slave is good for when its master is gone, and what `SEND_OK` promises with either kind of master.
-//!
-//! The master shares its process with the lesson, so it is stopped and not killed. Where that would matter, replication is
-//! held back first: the slave then gets nothing more, as from a master that died.
 
 use anyhow::Context as _;
 
@@ -65,12 +62,12 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
         .await?;
     stage
         .act([
-            "A gate reads t1 from the master. Then the master is gone, and the gate asks the slave for the next offset.",
+            "A gate reads t1 from the master. Then the master is killed, and the gate asks the slave for the next offset.",
             "闸机从 Master 读到 t1。随后 Master 宕机，闸机向 Slave 要下一个位点的消息。",
         ])
         .await;
     let first = Consumer::join(world, "gate", GROUP, TOPIC).await?.next(&queue).await?;
-    world.steer("stop", "master").await?;
+    world.kill_master(server).await?;
     let is_gone = world.cluster.bounds(&queue).await.is_err();
     let gate = Consumer::join(slave, "gate", GROUP, TOPIC).await?;
     gate.done(&first).await?;
@@ -156,7 +153,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
     let here = world.keys(&queue, 4).await?;
     // For its next start.
     world.configure("brokerRole=SYNC_MASTER").await?;
-    world.steer("stop", "master").await?;
+    world.kill_master(server).await?;
     let there = world.keys(&copy, 3).await?;
     show(stage, &here, false, &there);
     stage
@@ -245,7 +242,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
     let status = producer.status(&queue, "t7").await?;
     world.steer("paused", true).await?;
     let here = world.keys(&queue, 7).await?;
-    world.steer("stop", "master").await?;
+    world.kill_master(server).await?;
     let there = world.keys(&copy, 7).await?;
     show(stage, &here, false, &there);
     stage

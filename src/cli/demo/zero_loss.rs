@@ -205,7 +205,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
     let here = world.keys(&queue, 4).await?;
     // For its next start.
     world.configure("brokerRole=SYNC_MASTER").await?;
-    world.steer("stop", "master").await?;
+    world.kill_master(server).await?;
     let there = world.keys(&copy, 3).await?;
     show(stage, &here, false, &there);
     stage
@@ -245,7 +245,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
     // The answer to a commit waits for no slave; until that has it, it has the half message.
     world.in_sync().await?;
     let (_, here) = power_cut(stage, world, server, &queue, 5).await?;
-    world.steer("stop", "master").await?;
+    world.kill_master(server).await?;
     let there = world.keys(&copy, 5).await?;
     stage.gap();
     show(stage, &here, false, &there);

@@ -1,10 +1,12 @@
-//! What lessons with several brokers do to them: stop, start, configure, and look what each one has.
+//! What lessons with several brokers do to them: stop, kill, start, configure, and look what each one has.
 
 use anyhow::Context as _;
 use serde_json::{Value, json};
 
 use super::{LIMIT, LOOK_AGAIN, Message, Producer, Refused, World};
 use crate::cli::cluster::{Cluster, Queue};
+use crate::server::Server;
+use crate::web::Which;
 use crate::wire::code::{request, response};
 use crate::wire::command::Request;
 use crate::wire::fields::NoHeader;
@@ -28,6 +30,30 @@ impl World {
     /// Stops or starts a broker, or holds replication back, as `POST /api/v1/replication` describes.
     pub(in super::super) async fn steer(&self, what: &str, how: impl Into<Value>) -> anyhow::Result<()> {
         self.post("/api/v1/replication", &json!({ what: how.into() })).await.map(drop)
+    }
+
+    /// Kills the master, and waits until the NameServer has noticed.
+    pub(in super::super) async fn kill_master(&self, server: &Server) -> anyhow::Result<()> {
+        server.kill(Which::Master).await;
+        self.without_master().await
+    }
+
+    /// Waits until the NameServer names no master.
+    pub(in super::super) async fn without_master(&self) -> anyhow::Result<()> {
+        let look = async || Ok(self.cluster.all_masters().await?.is_empty().then_some(()));
+        self.until("the NameServer names no master", look).await
+    }
+
+    /// Does something at the broker that the NameServer names as the master, until it succeeds.
+    pub(in super::super) async fn at_master<T>(
+        &self,
+        work: impl AsyncFn(&Self) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        let attempt = async || match self.cluster.all_masters().await?.first() {
+            Some(master) => work(&self.at(master)).await.map(Some),
+            None => Ok(None),
+        };
+        self.until("a master answers", attempt).await
     }
 
     /// Changes a key of the broker's configuration, given as `key=value`.
