@@ -385,6 +385,12 @@ impl Server {
         self.slots.broker_of(Which::Slave)
     }
 
+    /// Returns a function that lists the brokers that run when it is called.
+    pub(crate) fn running_brokers(&self) -> impl Fn() -> Vec<Arc<Broker>> + use<> {
+        let slots = self.slots.clone();
+        move || slots.all.iter().filter_map(|slot| Some(slot.running()?.broker.clone())).collect()
+    }
+
     /// Returns the NameServer, if one runs.
     pub fn name_server(&self) -> Option<&Arc<NameServer>> {
         self.name_server.as_ref()

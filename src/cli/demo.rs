@@ -2,8 +2,8 @@
 //!
 //! A lesson is a list of steps, one file each below `demo/`: what is claimed, what is done, what happened, why. [`Stage`]
 //! tells them in the reader's language and at the reader's pace. Whether a claim holds comes from what the clients of the
-//! lesson were given; the first that does not hold ends the lesson with exit code 1. The server is in this process, on free
-//! ports, and leaves nothing behind.
+//! lesson were given and from the brokers' events; the first that does not hold ends the lesson with exit code 1. The server is
+//! in this process, on free ports, and leaves nothing behind.
 //!
 //! Going back starts a new server and does the earlier steps again without showing them. A snapshot of the server would not
 //! do: it has neither the clients that have died since, nor their locks.
@@ -271,7 +271,7 @@ async fn teach(
     settings: &Settings,
 ) -> anyhow::Result<()> {
     let keys = &settings.broker;
-    let world = &World::of(server.endpoints(), &keys.broker_name)?;
+    let world = &World::of(server, &keys.broker_name)?;
     let slides = stage.slide.subscribe();
     stage.disk = explain::Disk::at(keys.store_root(), keys.max_hash_slot_num as u32);
     stage.open(lesson, world);

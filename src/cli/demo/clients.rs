@@ -9,18 +9,15 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use serde_json::{Value, json};
-use tokio::sync::mpsc;
 
 use super::Text;
+use crate::broker::Broker;
 use crate::broker::name::{AUTO_CREATE_TOPIC, retry_topic};
 use crate::broker::topic::perm;
 use crate::cli::cluster::{Cluster, Queue};
 use crate::clock::Clock;
 use crate::lifecycle::Lifecycle;
-use crate::remoting::client::Client;
-use crate::remoting::routes::Lane;
-use crate::remoting::{Answer, Call, Peer, Refusal, Routes, Service};
-use crate::server::{Endpoints, http};
+use crate::server::{Server, http};
 use crate::wire::body::connection::ProducerConnection;
 use crate::wire::body::heartbeat::{
     ConsumeFromWhere, ConsumeType, ConsumerData, GetConsumerListByGroupResponseBody, HeartbeatData,
@@ -29,9 +26,9 @@ use crate::wire::body::heartbeat::{
 use crate::wire::body::lock::{LockBatchRequestBody, LockBatchResponseBody};
 use crate::wire::body::message_queue::MessageQueue;
 use crate::wire::code::{request, response};
-use crate::wire::command::{Command, Reply, Request};
+use crate::wire::command::Request;
 use crate::wire::fastjson;
-use crate::wire::fields::{Header, NoHeader};
+use crate::wire::fields::NoHeader;
 use crate::wire::header::client::{
     GetConsumerListByGroupRequestHeader, GetProducerConnectionListRequestHeader,
 };
@@ -39,16 +36,20 @@ use crate::wire::header::offset::UpdateConsumerOffsetRequestHeader;
 use crate::wire::header::pull::PullMessageRequestHeader;
 use crate::wire::header::send::{ConsumerSendMsgBackRequestHeader, SendMessageRequestHeader};
 use crate::wire::header::topic::CreateTopicRequestHeader;
-use crate::wire::header::transaction::{CheckTransactionStateRequestHeader, EndTransactionRequestHeader};
+use crate::wire::header::transaction::EndTransactionRequestHeader;
 use crate::wire::message::{
     MessageRecord, append_property, parse_offset_message_id, property, property_name, sys_flag,
 };
 
 mod brokers;
+pub(super) mod events;
+mod line;
 pub(super) mod pop;
 pub(super) mod trace;
 
-use trace::{Frame, Move, Trace};
+use events::{Events, Fact};
+use line::{Line, News, Refused};
+use trace::{Move, Trace};
 
 /// Limit of every wait; reached only when something is broken.
 const LIMIT: Duration = Duration::from_secs(20);
@@ -56,8 +57,6 @@ const LIMIT: Duration = Duration::from_secs(20);
 const HOLD_MS: i64 = 5_000;
 /// How often the server is asked for something of which it does not tell.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
-/// How often a client says that it is still there (`heartbeatBrokerInterval`); the server drops it after two silent minutes.
-const HEARTBEAT: Duration = Duration::from_secs(30);
 /// Pull flag: the request may be held.
 const FLAG_SUSPEND: i32 = 2;
 /// Version of every subscription: none ever changes.
@@ -73,6 +72,10 @@ pub(super) struct World {
     pub(super) namesrv: String,
     /// What its clients have done.
     pub(super) trace: Trace,
+    /// What the brokers say of that.
+    pub(super) events: Events,
+    /// Lists the brokers that run.
+    pub(super) brokers: Arc<dyn Fn() -> Vec<Arc<Broker>>>,
     broker: String,
     broker_name: String,
     clock: Clock,
@@ -80,13 +83,16 @@ pub(super) struct World {
 }
 
 impl World {
-    pub(super) fn of(endpoints: &Endpoints, broker_name: &str) -> anyhow::Result<Self> {
+    pub(super) fn of(server: &Server, broker_name: &str) -> anyhow::Result<Self> {
+        let endpoints = server.endpoints();
         let namesrv = endpoints.namesrv.clone().context("the server has no NameServer")?;
         Ok(Self {
             cluster: Cluster::behind(&namesrv),
             web: endpoints.web.clone().context("the server has no console")?,
             namesrv,
             trace: Trace::default(),
+            events: Events::default(),
+            brokers: Arc::new(server.running_brokers()),
             broker: endpoints.broker.clone().context("the server has no broker")?,
             broker_name: broker_name.to_owned(),
             clock: Clock::new(),
@@ -214,21 +220,12 @@ impl Message {
 
 /// Says whether these are the same messages, each as often here as there, in whatever order.
 pub(super) fn are_same(some: &[Message], others: &[Message]) -> bool {
-    fn places(messages: &[Message]) -> Vec<(&str, i32, i64)> {
-        let mut places: Vec<_> =
-            messages.iter().map(|it| (&*it.queue.topic, it.queue.queue_id, it.offset)).collect();
+    let places = |messages: &[Message]| {
+        let mut places: Vec<_> = messages.iter().map(Message::place).collect();
         places.sort_unstable();
         places
-    }
+    };
     places(some) == places(others)
-}
-
-/// What a server tells a client on its own.
-enum News {
-    /// Somebody has joined the client's group or left it.
-    MembersChanged,
-    /// A half message waits for the producer's decision.
-    Asked(Message),
 }
 
 /// What a producer says of a half message.
@@ -246,117 +243,6 @@ impl Decision {
             Self::Rollback => ["rollback", "回滚"],
             Self::Unknown => ["unknown", "未知"],
         }
-    }
-}
-
-/// Passes on what the server tells.
-struct Ears(mpsc::UnboundedSender<News>, Trace);
-
-impl Service for Ears {
-    fn disconnected(&self, _: &Arc<Peer>) {}
-}
-
-impl Ears {
-    fn hear(&self, call: &Call<impl Header>, news: News) -> Answer {
-        self.1.exchanged("broker", Frame::of_request(&Request::new(call.code, &call.header)), None);
-        // The client may be gone.
-        let _ = self.0.send(news);
-        Ok(Reply::success())
-    }
-}
-
-/// NOTIFY_CONSUMER_IDS_CHANGED (40).
-fn members_changed(ears: &Arc<Ears>, call: Call<NoHeader>) -> Answer {
-    ears.hear(&call, News::MembersChanged)
-}
-
-/// CHECK_TRANSACTION_STATE (39): the body is the message as it was sent, the header says where its half message is now.
-fn asked(ears: &Arc<Ears>, call: Call<CheckTransactionStateRequestHeader>) -> Answer {
-    let unreadable = |cause| Refusal::new(response::SYSTEM_ERROR, cause);
-    let record = MessageRecord::decode(&call.body).map_err(unreadable)?;
-    let queue = Queue {
-        topic: record.topic.to_owned(),
-        broker_name: call.header.broker_name.as_deref().unwrap_or_default().to_owned(),
-        address: call.peer.address().to_string(),
-        queue_id: record.queue_id,
-    };
-    let (offset, physical_offset) = (call.header.tran_state_table_offset, call.header.commit_log_offset);
-    ears.hear(&call, News::Asked(Message { offset, physical_offset, ..Message::of(queue, &record) }))
-}
-
-/// An answer other than success.
-#[derive(Debug, thiserror::Error)]
-#[error("{client_id} is refused: {remark}")]
-struct Refused {
-    client_id: String,
-    code: i32,
-    remark: String,
-}
-
-/// The connection of one client.
-struct Line {
-    client_id: String,
-    client: Arc<Client>,
-    clock: Clock,
-    trace: Trace,
-    news: mpsc::UnboundedReceiver<News>,
-}
-
-impl Line {
-    /// Connects, and tells the server by a heartbeat who it is.
-    async fn open(world: &World, client_id: &str, heartbeat: HeartbeatData) -> anyhow::Result<Self> {
-        let (heard, news) = mpsc::unbounded_channel();
-        let routes = Routes::new()
-            .on(request::NOTIFY_CONSUMER_IDS_CHANGED, Lane::Client, members_changed)
-            .on(request::CHECK_TRANSACTION_STATE, Lane::Client, asked);
-        let ears = Arc::new(Ears(heard, world.trace.clone()));
-        let client =
-            Client::connect_serving(&world.broker, Arc::new(routes), ears, &world.clock, &world.life).await?;
-        let (client, clock) = (Arc::new(client), world.clock.clone());
-        let heartbeat = HeartbeatData { client_id: client_id.to_owned(), ..heartbeat };
-        let heartbeat =
-            Request::new(request::HEART_BEAT, &NoHeader).with_body(fastjson::to_string(&heartbeat));
-        let line = Self {
-            client_id: client_id.to_owned(),
-            client,
-            clock: clock.clone(),
-            trace: world.trace.clone(),
-            news,
-        };
-        line.ask(heartbeat.clone()).await?;
-        // Ends with the line, which alone keeps the connection open.
-        let connection = Arc::downgrade(&line.client);
-        world.life.spawn_until_cancelled("heartbeats", async move {
-            loop {
-                clock.sleep(HEARTBEAT).await;
-                let Some(client) = connection.upgrade() else { return };
-                client.oneway(heartbeat.clone());
-            }
-        });
-        Ok(line)
-    }
-
-    async fn call(&self, request: Request) -> anyhow::Result<Command> {
-        let frame = Frame::of_request(&request);
-        let answer = self.client.call(request, LIMIT).await;
-        self.trace.exchanged(&self.client_id, frame, answer.as_ref().ok().map(Frame::of_answer));
-        answer.with_context(|| format!("{} gets no answer", self.client_id))
-    }
-
-    /// Calls the server; any other code than success is an error.
-    async fn ask(&self, request: Request) -> anyhow::Result<Command> {
-        let answer = self.call(request).await?;
-        let (code, remark) = (answer.code, answer.remark.as_deref().unwrap_or_default().to_owned());
-        anyhow::ensure!(
-            code == response::SUCCESS,
-            Refused { client_id: self.client_id.clone(), code, remark }
-        );
-        Ok(answer)
-    }
-
-    async fn hear(&mut self) -> anyhow::Result<News> {
-        let heard = tokio::time::timeout(LIMIT, self.news.recv()).await.ok().flatten();
-        heard.with_context(|| format!("the server has told {} nothing", self.client_id))
     }
 }
 
@@ -459,6 +345,10 @@ impl Producer {
             msg_id: id.into(),
             transaction_id: Some(id.into()),
         };
+        if decision != Decision::Unknown {
+            self.line
+                .report(Fact::Decided { half: half.physical_offset, commit: decision == Decision::Commit });
+        }
         self.line.ask(Request::new(request::END_TRANSACTION, &header)).await.map(drop)
     }
 
@@ -617,6 +507,7 @@ impl<'a> Consumer<'a> {
     /// Notes that a record has come, and returns its message.
     fn given(&self, queue: Queue, record: &MessageRecord<'_>) -> Message {
         let message = Message::of(queue, record);
+        self.line.report(Fact::Delivered(message.place()));
         self.line.trace.moved(Move::Given(self.line.client_id.clone(), message.clone()));
         message
     }
@@ -634,6 +525,7 @@ impl<'a> Consumer<'a> {
 
     /// Gives a message back that could not be consumed, so that the group gets it again later.
     pub(super) async fn send_back(&self, message: &Message) -> anyhow::Result<()> {
+        self.line.report(Fact::Failed(message.place()));
         self.line.trace.moved(Move::Failed(self.line.client_id.clone(), message.clone()));
         let header = ConsumerSendMsgBackRequestHeader {
             offset: message.physical_offset,

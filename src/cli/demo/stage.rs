@@ -7,10 +7,11 @@ use std::cell::RefCell;
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::Context as _;
 use tokio::sync::watch;
 
 use super::clients::World;
+use super::clients::events::Events;
 use super::clients::trace::Trace;
 use super::explain::{self, Disk};
 use super::motion::{self, Caption};
@@ -55,6 +56,7 @@ pub(super) struct Stage {
     /// `None` when the lesson goes on by itself.
     keys: Option<Keys>,
     trace: Trace,
+    events: Events,
     namesrv: String,
     /// Titles of the steps so far.
     steps: Vec<String>,
@@ -83,6 +85,7 @@ impl Stage {
             screen: Screen::default(),
             keys: waits.then(Keys::listen),
             trace: Trace::default(),
+            events: Events::default(),
             namesrv: String::new(),
             steps: Vec::new(),
             first_shown: 1,
@@ -105,6 +108,7 @@ impl Stage {
         self.screen.print(&terminal::page().lines(&link));
         self.slide.send_replace(Slide { name, title, language: name_of(&self.language), ..Slide::default() });
         (self.trace, self.namesrv) = (world.trace.clone(), world.namesrv.clone());
+        self.events = world.events.clone();
         self.steps.clear();
     }
 
@@ -162,12 +166,13 @@ impl Stage {
         self.drawings.borrow_mut().push(Part::Sequence { actors, rows });
     }
 
-    /// Shows what happened, and ends the lesson if that is not what was claimed.
+    /// Shows what happened, and ends the lesson if that is not what was claimed, or not what the brokers' events say.
     pub(super) async fn found(&self, holds: bool, text: Text<'_>) -> anyhow::Result<()> {
         self.draw().await;
-        if !holds {
-            bail!("{}: {}", self.say(["this claim does not hold", "此论断不成立"]), self.claim);
-        }
+        let refuted =
+            || format!("{}: {}", self.say(["this claim does not hold", "此论断不成立"]), self.claim);
+        anyhow::ensure!(holds, refuted());
+        self.events.confirm().with_context(refuted)?;
         self.tell(Tone::Good, ["it holds", "成立"], text).await;
         Ok(())
     }

@@ -20,6 +20,8 @@ impl World {
             web: self.web.clone(),
             namesrv: self.namesrv.clone(),
             trace: self.trace.clone(),
+            events: self.events.clone(),
+            brokers: self.brokers.clone(),
             broker: broker.to_owned(),
             broker_name: self.broker_name.clone(),
             clock: self.clock.clone(),

@@ -5,7 +5,7 @@
 
 use anyhow::Context as _;
 
-use super::{Consumer, HOLD_MS, LIMIT, Message};
+use super::{Consumer, Fact, HOLD_MS, LIMIT, Message};
 use crate::broker::name::retry_topics;
 use crate::wire::code::{request, response};
 use crate::wire::command::{Command, Request};
@@ -102,6 +102,7 @@ impl Consumer<'_> {
             extra_info: receipt.as_str().into(),
             offset: *offset,
         };
+        self.line.report(Fact::Acknowledged(popped.message.place()));
         self.line.ask(Request::new(request::ACK_MESSAGE, &header)).await.map(drop)
     }
 
