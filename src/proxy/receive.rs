@@ -224,6 +224,10 @@ fn own_queues(broker: &Broker, group: &str, config: &TopicConfig) -> Option<Vec<
         let are_mixed = all().any(|(_, is_own)| !is_own);
         are_mixed.then(|| all().map(|(id, is_own)| (id.clone(), is_own)).collect())
     })??;
+    // Members that pop own no queue.
+    if broker.is_set_to_pop(&config.topic_name, group) {
+        return None;
+    }
     let queues = config.read_queue_nums.max(0) as usize;
     let (each, rest) = (queues / members.len(), queues % members.len());
     let own = members.values().enumerate().filter(|(_, is_own)| **is_own).flat_map(|(at, _)| {

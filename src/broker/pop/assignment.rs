@@ -191,6 +191,11 @@ async fn answer(broker: &Broker, asked: QueryAssignmentRequestBody) -> Answer {
 }
 
 impl Broker {
+    /// Says whether an administrator has set that a group pops the messages of a topic.
+    pub(crate) fn is_set_to_pop(&self, topic: &str, group: &str) -> bool {
+        self.pop.modes.explicit(topic, group) == Some(MessageRequestMode::Pop)
+    }
+
     /// Returns how remoting clients of a group ask for the messages of a topic: as was set, or by default.
     pub(in super::super) fn request_mode(
         &self,
