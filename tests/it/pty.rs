@@ -116,6 +116,8 @@ impl Drop for Terminal {
 pub fn command(line: &str, home: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_rmq-lite"));
     command.args(line.split(' ')).current_dir(home).env_clear().env("HOME", home).env("TMPDIR", home);
+    // On a busy machine the start of a server would draw a bar.
+    command.env("RMQ_LITE_PROGRESS_DELAY", "3600");
     command
 }
 

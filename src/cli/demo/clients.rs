@@ -118,9 +118,10 @@ impl World {
         Ok((0..queues).map(|queue_id| self.queue(name, queue_id)).collect())
     }
 
-    /// Reads the first message of a queue as a tool does, also of a topic that belongs to the server.
+    /// Reads the first message of a queue as a tool does, once there is one; also of a topic that belongs to the server.
     pub(super) async fn first(&self, queue: &Queue) -> anyhow::Result<Message> {
-        self.messages(queue).await?.into_iter().next().with_context(|| format!("{} is empty", queue.topic))
+        let look = async || Ok(self.messages(queue).await?.into_iter().next());
+        self.until(&format!("{} has a message", queue.topic), look).await
     }
 
     /// Asks the console's interface.

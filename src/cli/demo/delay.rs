@@ -165,7 +165,8 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     sender
         .send_with(&queue, "call", "call", &[(property_name::TIMER_DELIVER_MS, &due_ms.to_string())])
         .await?;
-    let waiting = world.get("/api/v1/delayed").await?;
+    let listed = async || Ok(world.get("/api/v1/delayed").await?["messages"][0]["due_ms"].as_i64());
+    let listed_ms = world.until("the timer has the message", listed).await?;
     world.travel("advance", "25h 233ms").await?;
     let early = reader.poll(&queue).await?;
     world.travel("advance", "1ms").await?;
@@ -174,7 +175,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     let late_ms = call.stored_ms - due_ms;
     stage
         .found(
-            waiting["messages"][0]["due_ms"] == due_ms && early.is_none() && late_ms == 0,
+            listed_ms == due_ms && early.is_none() && late_ms == 0,
             [
                 &format!("1 ms before there was nothing. The message came {late_ms} ms late."),
                 &format!("前 1 毫秒什么也没有；消息到达时迟了 {late_ms} 毫秒。"),
