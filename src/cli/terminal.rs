@@ -22,7 +22,8 @@ pub(super) fn has_colour(stream: &impl IsTerminal) -> bool {
     is_screen(stream) && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
-fn is_screen(stream: &impl IsTerminal) -> bool {
+/// Says whether a stream is a terminal that can be drawn on.
+pub(super) fn is_screen(stream: &impl IsTerminal) -> bool {
     stream.is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb")
 }
 

@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 
 use super::page::Page;
 use crate::cli::OutputClosed;
+use crate::cli::terminal::{has_colour, is_screen};
 
 /// Columns and rows where they are not known.
 const SIZE: (usize, usize) = (80, 24);
@@ -28,12 +29,12 @@ pub(super) struct Screen {
 fn size() -> Option<(usize, usize)> {
     let size = termios::tcgetwinsize(io::stdout()).ok()?;
     let size = if size.ws_col == 0 { SIZE } else { (size.ws_col.into(), size.ws_row.into()) };
-    std::env::var_os("TERM").is_none_or(|name| name != "dumb").then_some(size)
+    is_screen(&io::stdout()).then_some(size)
 }
 
 /// Returns how lines are to be made for the terminal as it is now.
 pub(super) fn page() -> Page {
-    let in_colour = size().is_some() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    let in_colour = has_colour(&io::stdout());
     Page { columns: size().unwrap_or(SIZE).0, in_colour }
 }
 
