@@ -15,6 +15,8 @@ import org.apache.rocketmq.remoting.protocol.heartbeat.MessageModel;
 public class Lessons {
   /** The usual 3 s are too short for a JVM that starts on a busy machine. */
   static final int LIMIT_MS = 30_000;
+  /** How soon a new master is found; 30 s by default. */
+  static final int ROUTE_MS = 1_000;
   /** Stands for a database that all producers of the group share. */
   static final Set<String> booked = ConcurrentHashMap.newKeySet();
 
@@ -27,11 +29,29 @@ public class Lessons {
     producer.setTransactionListener(new Books());
     producer.setSendMsgTimeout(LIMIT_MS);
     producer.setMqClientApiTimeout(LIMIT_MS);
+    producer.setPollNameServerInterval(ROUTE_MS);
     producer.start();
+    if (args[0].equals("send-again")) count(producer, args[1]);
     for (int step = 1; step <= (args[0].equals("send-by-key") ? 4 : 1); step++) {
       for (String key : List.of("A", "B", "C")) {
         send(args[0], producer, new Message(args[1], null, key, String.valueOf(step).getBytes(UTF_8)), key);
       }
+    }
+  }
+
+  /** Sends 1, 2, 3 and so on, without end. */
+  static void count(DefaultMQProducer producer, String topic) throws InterruptedException {
+    for (int number = 1; ; number++) {
+      var key = List.of("C", "A", "B").get(number % 3);
+      var message = new Message(topic, null, key, String.valueOf(number).getBytes(UTF_8));
+      // snippet send-again
+      for (boolean safe = false; !safe; Thread.sleep(200)) {
+        try {
+          var status = producer.send(message).getSendStatus();
+          safe = status == SendStatus.SEND_OK;
+        } catch (Exception e) { System.err.println(e); }
+      }
+      // end
     }
   }
 
@@ -94,6 +114,7 @@ public class Lessons {
   static void consume(String snippet, String topic, String group) throws Exception {
     var consumer = new DefaultMQPushConsumer(group);
     consumer.setMqClientApiTimeout(LIMIT_MS);
+    consumer.setPollNameServerInterval(ROUTE_MS);
     consumer.subscribe(topic, "*");
     if (snippet.equals("broadcast")) {
       // snippet broadcast

@@ -43,6 +43,9 @@ func send(snippet, topic, group string) {
 	p, err := rocketmq.NewProducer(options...)
 	check(err)
 	check(p.Start())
+	if snippet == "send-again" {
+		count(p, topic)
+	}
 	for step := 1; step <= steps; step++ {
 		for _, key := range keys {
 			message := primitive.NewMessage(topic, []byte(fmt.Sprint(step))).WithKeys([]string{key})
@@ -74,6 +77,19 @@ func send(snippet, topic, group string) {
 			}
 			check(err)
 		}
+	}
+}
+
+// count sends 1, 2, 3 and so on, without end.
+func count(p rocketmq.Producer, topic string) {
+	for number := 1; ; number++ {
+		message := primitive.NewMessage(topic, []byte(fmt.Sprint(number))).WithKeys([]string{keys[(number-1)%3]})
+		// snippet send-again
+		for safe := false; !safe; time.Sleep(time.Second / 5) {
+			sent, err := p.SendSync(ctx, message)
+			safe = err == nil && sent.Status == primitive.SendOK
+		}
+		// end
 	}
 }
 

@@ -1,4 +1,5 @@
 """The code of the lessons with rocketmq-python-client: lessons.py SNIPPET TOPIC GROUP. Finds the server by ROCKETMQ_ENDPOINTS."""
+import itertools
 import os
 import sys
 import threading
@@ -31,6 +32,15 @@ def send(snippet, producer, message, key):
     if snippet == "send":
         # snippet send
         producer.send(message)  # raises unless it is safe
+        # end
+    elif snippet == "send-again":
+        # snippet send-again
+        while True:
+            time.sleep(0.2)
+            try:
+                return producer.send(message)
+            except Exception as cause:
+                print(cause)
         # end
     elif snippet == "send-by-key":
         # snippet send-by-key
@@ -65,11 +75,11 @@ def send(snippet, producer, message, key):
 def produce(snippet, topic):
     producer = Producer(server, (topic,), Books())
     producer.startup()
-    for step in "1234" if snippet == "send-by-key" else "1":
-        for key in "ABC":
-            message = Message()
-            message.topic, message.keys, message.body = topic, key, step.encode()
-            send(snippet, producer, message, key)
+    bodies = {"send-by-key": "111222333444", "send-again": itertools.count(1)}.get(snippet, "111")
+    for key, body in zip(itertools.cycle("ABC"), bodies):
+        message = Message()
+        message.topic, message.keys, message.body = topic, key, str(body).encode()
+        send(snippet, producer, message, key)
 
 
 def handle(message):

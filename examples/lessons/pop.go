@@ -32,7 +32,10 @@ func main() {
 			check(c.Ack(ctx, message))
 		}
 		// end
-		check(err)
+		if err != nil { // also when no message has come
+			log.Print(err)
+			time.Sleep(time.Second)
+		}
 	}
 }
 

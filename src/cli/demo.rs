@@ -40,7 +40,7 @@ mod terminal;
 mod transaction;
 mod zero_loss;
 
-use bring::{Bring, Task};
+use bring::Bring;
 use clients::World;
 use snippets::{Code, Snippet};
 use stage::{Interrupted, Stage};
@@ -78,7 +78,7 @@ pub struct DemoArgs {
     /// Show the frames of each step, and the bytes that it left on the disk
     #[arg(long, requires = "lesson")]
     pub explain: bool,
-    /// Let your own client do what the lesson is about, and be told what it does wrong
+    /// Let your own client take the place of the lesson's, and be told what it does wrong
     #[arg(long, value_enum, value_name = "CLIENT", requires = "lesson")]
     pub bring: Option<Bring>,
     /// The languages in which each step shows its code
@@ -186,16 +186,9 @@ pub(super) fn run(args: &DemoArgs) -> ExitCode {
             |it: &Lesson| format!("  rmq-lite demo {:<12} {}", name_of(it), args.language().say(it.title()));
         return exit_code(Lesson::value_variants().iter().map(line).try_for_each(print_line));
     };
-    let brought = args.bring.zip(Task::of(lesson));
-    if args.bring.is_some() && brought.is_none() {
-        let name = name_of(&lesson);
-        return misused(&format_args!(
-            "{name} is about brokers and has no task for a client; bring yours to zero-loss"
-        ));
-    }
     match settings(lesson, None) {
         Ok(settings) => {
-            super::runtime(&settings, None, |first| serve(first, lesson, brought, Stage::new(args)))
+            super::runtime(&settings, None, |first| serve(first, lesson, args.bring, Stage::new(args)))
         }
         Err(cause) => misused(&cause),
     }
@@ -227,12 +220,7 @@ fn settings(lesson: Lesson, former: Option<&Endpoints>) -> anyhow::Result<Settin
 }
 
 /// Runs a server and the lesson at it, and again whenever the reader goes back.
-async fn serve(
-    mut next: Settings,
-    lesson: Lesson,
-    brought: Option<(Bring, Task)>,
-    mut stage: Stage,
-) -> ExitCode {
+async fn serve(mut next: Settings, lesson: Lesson, brought: Option<Bring>, mut stage: Stage) -> ExitCode {
     let mut signals = match Signals::new() {
         Ok(signals) => signals,
         Err(cause) => return misused(&cause),
@@ -265,7 +253,7 @@ async fn serve(
 /// Tells a lesson from its beginning, at the terminal and on the console.
 async fn teach(
     lesson: Lesson,
-    brought: Option<(Bring, Task)>,
+    brought: Option<Bring>,
     stage: &mut Stage,
     server: &Server,
     settings: &Settings,
@@ -277,7 +265,7 @@ async fn teach(
     stage.open(lesson, world);
     let steps = async {
         match (brought, lesson) {
-            (Some((bring, task)), _) => task.set(bring, stage, world, server).await?,
+            (Some(client), _) => Box::pin(bring::teach(lesson, client, stage, world, server)).await?,
             (_, Lesson::Ordered) => ordered::teach(stage, world).await?,
             (_, Lesson::Transaction) => transaction::teach(stage, world).await?,
             (_, Lesson::Retry) => retry::teach(stage, world).await?,

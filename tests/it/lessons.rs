@@ -3,6 +3,7 @@
 
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
+use std::process::Stdio;
 
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -215,6 +216,8 @@ fn mistakes_of_brought_clients() {
         ("ordered --bring producer", "send orders 1 --key \u{1b}[2J", "has the key \".[2J\""),
         ("ordered --bring producer", "send orders 2 --key A", "Step 1 of order A was due"),
         ("ordered --bring producer", "send orders 1 --key A --count 2", "Order A is in the queues"),
+        ("failover --bring producer", "send bids 2 --key A", "1 was due, and \"2\" came"),
+        ("ha --bring producer", "send others 1 --key A", "the topic others, not to tickets"),
         ("delay --bring producer", "send reminders 1 --key A", "A came at once"),
         ("zero-loss --bring producer", "send payments 1 --key A", "A is no half message"),
         ("transaction --bring producer", "send transfers 1 --key B --transaction commit", "B was committed"),
@@ -237,15 +240,53 @@ fn mistakes_of_brought_clients() {
         assert_eq!(terminal.end("q"), Some(1));
         assert!(terminal.screen().contains("this claim does not hold: Your "));
     }
-    let mut terminal = Terminal::run("demo backlog --bring consumer --fast --step --lang zh", 80);
-    for (keys, group, verdict) in [("", "others", "它在组 others 里"), ("\r", "crew", "完成了任务")]
+    let mut terminal = Terminal::run("demo delay --bring consumer --fast --step --lang zh", 80);
+    for (keys, group, verdict) in [("", "others", "它在组 others 里"), ("\r", "phones", "完成了任务")]
     {
         terminal.answer(keys, "现在请启动");
-        beside(&terminal, &format!("consume photos --group {group} --count 3"));
+        beside(&terminal, &format!("consume reminders --group {group} --count 3"));
         assert!(terminal.answer("", "q 退出").contains(verdict), "{}", terminal.screen());
     }
+    terminal.answer("\r", "做法");
+    beside(&terminal, "consume reminders --group phones --count 1");
+    assert!(terminal.answer("", "q 退出").contains("只收到了 E"), "{}", terminal.screen());
     assert_eq!(terminal.end("\r"), Some(0));
     terminal.keep("bring-zh");
+}
+
+/// A consumer that reads all queues by itself is told that one of them is another member's.
+#[test]
+fn brought_consumers_have_to_share() {
+    let mut terminal = Terminal::run("demo zero-loss --bring consumer --fast --step", 200);
+    terminal.answer("", "Start your client now");
+    let line = "consume payments --group ledger --peek --count 4 --name demo";
+    let mut consumer = command(line, terminal.home.path()).stdout(Stdio::null()).spawn().unwrap();
+    let told = terminal.answer("", ASKED);
+    consumer.kill().and_then(|()| consumer.wait()).unwrap();
+    assert!(told.contains("It reads queue 1, which belongs to another member of ledger"), "{told}");
+}
+
+/// A client is judged in its later steps, too, and `b` takes it back to the first.
+#[test]
+fn later_steps_of_brought_clients() {
+    let mut terminal = Terminal::run("demo transaction --bring consumer --fast --step", 200);
+    terminal.answer("", "Start your client now");
+    beside(&terminal, "consume transfers --group bens-bank --count 3");
+    terminal.answer("", ASKED);
+    terminal.answer("\r", "we do");
+    beside(&terminal, "consume transfers --group bens-bank --count 1");
+    assert!(terminal.answer("", ASKED).contains("Yours got F and nothing else"), "{}", terminal.screen());
+    assert!(terminal.answer("b", "Start your client now").contains("\n1  Your consumer"));
+
+    let mut terminal = Terminal::run("demo failover --bring producer --fast --step", 200);
+    terminal.answer("", "Start your client now");
+    for number in 1..=3 {
+        beside(&terminal, &format!("send bids {number}"));
+    }
+    terminal.answer("", ASKED);
+    beside(&terminal, "send bids 5");
+    assert!(terminal.answer("\r", ASKED).contains("4 was due, and \"5\" came"), "{}", terminal.screen());
+    assert_eq!(terminal.end("q"), Some(1));
 }
 
 /// Without a terminal a lesson runs through in plain lines, and ends quietly when nobody reads them.
@@ -261,8 +302,5 @@ fn without_a_terminal() {
         let ended = command(line, home.path()).stdout(closed).output().unwrap();
         assert_eq!((ended.status.code(), &*ended.stderr), (Some(0), &b""[..]), "{line}");
     }
-    let refused = command("demo ha --bring consumer", home.path()).output().unwrap();
-    assert_eq!(refused.status.code(), Some(2));
-    assert!(String::from_utf8(refused.stderr).unwrap().contains("has no task for a client"));
     assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0, "it leaves something behind");
 }

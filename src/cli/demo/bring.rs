@@ -1,13 +1,12 @@
-//! `--bring`: the reader's own client takes the producer's or the consumer's part, and the lesson plays the other one.
+//! `--bring`: the reader's own client takes the place of a lesson's producer or consumer, beside the built-in ones.
 //!
-//! A library cannot be told to die with its fourth message, so the client does not go through the steps. It gets the [`Task`]
-//! that the lesson is about, and is judged by what the broker sees of it: requests, records and events. Any client will do,
-//! by remoting or by gRPC.
+//! A library cannot be told to die with its fourth message, so the steps are not the usual ones. In the first the client does the
+//! [`Task`] that the lesson is about; in the others it keeps running while built-in clients and brokers die around it. It is judged
+//! by what the brokers see of it: requests, records and events. Any client will do, by remoting or by gRPC.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context as _;
 use clap::ValueEnum;
 use futures_util::FutureExt as _;
 
@@ -15,16 +14,16 @@ use super::clients::World;
 use super::clients::trace::Frame;
 use super::snippets::Snippet;
 use super::{Lesson, Stage, Text, explain};
-use crate::broker::Broker;
 use crate::broker::event::{Event, Names, Subscription};
 use crate::broker::requests::{Listener, Recorded, RecordedRequest};
+use crate::clock::Clock;
 use crate::server::Server;
 use crate::web::api::lesson::Tone;
 
 mod consumer;
 mod producer;
 
-/// How long a client may take once it has begun. Libraries commit every 5 s and send a heartbeat every 30 s.
+/// How long a client may take for a step once it has begun. Libraries commit every 5 s and ask for the route every 30 s.
 const PATIENCE: Duration = Duration::from_secs(90);
 /// How often the lesson looks what the client has done.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
@@ -32,6 +31,8 @@ const LOOK_AGAIN: Duration = Duration::from_millis(20);
 const KEYS: [&str; 3] = ["A", "B", "C"];
 /// The name of the reader's client in drawings.
 const YOURS: Text<'_> = ["yours", "你的客户端"];
+/// What is found at the end of the first step.
+const DONE: Text<'_> = ["Your client did what was asked.", "你的客户端完成了任务。"];
 
 /// Which client the reader brings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -44,7 +45,8 @@ pub enum Bring {
 
 /// What the clients of a lesson have to do.
 #[derive(Clone, Copy)]
-pub(super) struct Task {
+struct Task {
+    lesson: Lesson,
     topic: &'static str,
     group: &'static str,
     sending: producer::Sending,
@@ -52,10 +54,10 @@ pub(super) struct Task {
 }
 
 impl Task {
-    /// Returns the task of a lesson; `None` for one that is about brokers.
-    pub(super) fn of(lesson: Lesson) -> Option<Self> {
+    /// Returns the task of a lesson.
+    fn of(lesson: Lesson) -> Self {
         use consumer::Consuming::{All, Broadcast, Failing, Orderly, Pop};
-        use producer::Sending::{ByKey, Delayed, Spread, Transactions};
+        use producer::Sending::{ByKey, Delayed, Numbered, Spread, Transactions};
         let (topic, group, sending, consuming) = match lesson {
             Lesson::Ordered => ("orders", "delivery", ByKey, Orderly),
             Lesson::Transaction => ("transfers", "bens-bank", Transactions, All),
@@ -66,39 +68,37 @@ impl Task {
             Lesson::Backlog => ("photos", "crew", Spread, All),
             Lesson::Pop => ("calls", "agents", Spread, Pop),
             Lesson::ZeroLoss => ("payments", "ledger", Transactions, Failing),
-            Lesson::Ha | Lesson::Failover => return None,
+            Lesson::Ha => ("tickets", "gates", Numbered, All),
+            Lesson::Failover => ("bids", "auction", Numbered, All),
         };
-        Some(Self { topic, group, sending, consuming })
+        Self { lesson, topic, group, sending, consuming }
     }
 
-    /// Gives the task to the reader's client, and says how it did.
-    pub(super) async fn set(
-        self,
-        bring: Bring,
-        stage: &mut Stage,
-        world: &World,
-        server: &Server,
-    ) -> anyhow::Result<()> {
-        // What a client sends may be anything.
-        stage.caption = |it| {
-            format!(
-                "{:.8}·{:.8}",
-                explain::readable(it.key.as_bytes()),
-                explain::readable(it.body.as_bytes())
-            )
-        };
-        let done = match bring {
-            Bring::Producer => producer::watch(self, stage, world, server).await,
-            Bring::Consumer => consumer::watch(self, stage, world, server).await,
-        };
-        match done {
-            Ok(()) => stage.found(true, ["Your client did what was asked.", "你的客户端完成了任务。"]).await,
-            Err(cause) => {
-                let Mistake([english, chinese]) = cause.downcast()?;
-                stage.wrong([&english, &chinese]).await
-            }
-        }
+    /// Says whether a built-in consumer is in the group from the beginning, and has queue 1.
+    fn is_shared(self) -> bool {
+        matches!(self.lesson, Lesson::Ordered | Lesson::Rebalance | Lesson::Backlog | Lesson::ZeroLoss)
     }
+}
+
+/// Tells a lesson with the reader's client, and says how that did.
+pub(super) async fn teach(
+    lesson: Lesson,
+    client: Bring,
+    stage: &mut Stage,
+    world: &World,
+    server: &Server,
+) -> anyhow::Result<()> {
+    // What a client sends may be anything.
+    stage.caption = |it| {
+        format!("{:.8}·{:.8}", explain::readable(it.key.as_bytes()), explain::readable(it.body.as_bytes()))
+    };
+    let done = match client {
+        Bring::Producer => producer::teach(Task::of(lesson), stage, world, server).await,
+        Bring::Consumer => consumer::teach(Task::of(lesson), stage, world, server).await,
+    };
+    let Err(cause) = done else { return Ok(()) };
+    let Mistake([english, chinese]) = cause.downcast()?;
+    stage.wrong([&english, &chinese]).await
 }
 
 /// What the reader's client did wrong, in both languages.
@@ -109,69 +109,74 @@ struct Mistake([String; 2]);
 /// Returns with a [`Mistake`] unless something holds. The texts are format strings.
 macro_rules! require {
     ($holds:expr, $english:literal, $chinese:literal $(,)?) => {
-        anyhow::ensure!($holds, super::Mistake([format!($english), format!($chinese)]))
+        anyhow::ensure!($holds, $crate::cli::demo::bring::Mistake([format!($english), format!($chinese)]))
     };
 }
 use require;
 
-/// Looks at what the broker hears.
+/// Looks at what the brokers hear from others than the built-in clients.
 struct Observer<'a> {
-    stage: &'a Stage,
     world: &'a World,
-    broker: Arc<Broker>,
-    events: Subscription,
-    requests: Listener,
-    /// When the client began its task, nanoseconds on the stage's clock.
+    clock: Clock,
+    brokers: Vec<(Subscription, Listener)>,
+    /// When the client began the present step, nanoseconds on `clock`.
     began_ns: Option<u64>,
 }
 
 impl<'a> Observer<'a> {
     /// Begins to look, and tells the reader how to connect.
-    async fn invite(
-        stage: &'a Stage,
-        world: &'a World,
-        server: &Server,
-        snippets: &[Snippet],
-    ) -> anyhow::Result<Self> {
-        let broker = server.broker().context("the server has no broker")?;
-        let (events, requests) = (broker.subscribe(), broker.listen_to_requests());
+    async fn invite(stage: &Stage, world: &'a World, server: &Server, snippets: &[Snippet]) -> Self {
+        let brokers = (world.brokers)().iter().map(|it| (it.subscribe(), it.listen_to_requests())).collect();
         for snippet in snippets {
             stage.code(*snippet);
         }
         let grpc = server.endpoints().grpc.as_deref().unwrap_or_default();
         stage.command(["remoting"; 2], &format!("export NAMESRV_ADDR={}", world.namesrv)).await;
         stage.command(["gRPC"; 2], &format!("export ROCKETMQ_ENDPOINTS={grpc}")).await;
-        let text =
-            ["Start your client now. Ctrl-C ends the lesson.", "现在请启动你的客户端。按 Ctrl-C 结束课程。"];
+        let text = [
+            "Start your client now, and keep it running. Ctrl-C ends the lesson.",
+            "现在请启动你的客户端并保持运行。按 Ctrl-C 结束课程。",
+        ];
         stage.tell(Tone::Strong, ["waiting", "等待"], text).await;
-        Ok(Self { stage, world, broker, events, requests, began_ns: None })
+        Self { world, clock: stage.clock.clone(), brokers, began_ns: None }
+    }
+
+    /// Begins a further step with what it claims and what is done in it.
+    async fn step(&mut self, stage: &mut Stage, [title, claim, act]: [Text<'_>; 3]) -> anyhow::Result<()> {
+        stage.claim(title, claim).await?;
+        stage.act(act).await;
+        self.began_ns = Some(self.clock.elapsed_ns());
+        Ok(())
     }
 
     /// Returns what has happened in the next moment. No event comes before the request that caused it.
     async fn look(&mut self) -> (Vec<RecordedRequest>, Vec<(Event, Arc<Names>)>) {
-        self.stage.clock.sleep(LOOK_AGAIN).await;
-        let events = std::iter::from_fn(|| self.events.read()).flat_map(|news| news.events).collect();
-        let mut requests = Vec::new();
-        while let Some(Some(heard)) = tokio::task::unconstrained(self.requests.next()).now_or_never() {
-            if let Ok(Recorded::Request(request)) = heard.as_deref() {
-                let frame = Frame {
-                    code: request.request.clone(),
-                    fields: request.fields.clone().into_iter().collect(),
-                };
-                self.world.trace.exchanged(&request.client, frame, None);
-                requests.push(request.clone());
+        self.clock.sleep(LOOK_AGAIN).await;
+        let is_own = |client| self.world.events.is_own(client);
+        let (mut requests, mut events) = (Vec::new(), Vec::new());
+        for (subscription, listener) in &mut self.brokers {
+            events.extend(std::iter::from_fn(|| subscription.read()).flat_map(|news| news.events));
+            while let Some(Some(heard)) = tokio::task::unconstrained(listener.next()).now_or_never() {
+                if let Ok(Recorded::Request(request)) = heard.as_deref()
+                    && !request.client.parse().is_ok_and(is_own)
+                {
+                    let fields = request.fields.clone().into_iter().collect();
+                    let frame = Frame { code: request.request.clone(), fields };
+                    self.world.trace.exchanged(&request.client, frame, None);
+                    requests.push(request.clone());
+                }
             }
         }
+        events.retain(|(_, names)| !is_own(names.client));
         (requests, events)
     }
 
     /// Notes that the client is at work.
     fn has_begun(&mut self) {
-        self.began_ns.get_or_insert(self.stage.clock.elapsed_ns());
+        self.began_ns.get_or_insert(self.clock.elapsed_ns());
     }
 
     fn is_patient(&self) -> bool {
-        self.began_ns
-            .is_none_or(|began| Duration::from_nanos(self.stage.clock.elapsed_ns() - began) < PATIENCE)
+        self.began_ns.is_none_or(|began| Duration::from_nanos(self.clock.elapsed_ns() - began) < PATIENCE)
     }
 }

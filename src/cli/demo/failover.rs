@@ -128,7 +128,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
             "其他成员发现心跳中断后发起选举，用时不到一秒；正常停止的 Leader 则会主动发起选举。全程不用修改配置。",
         ])
         .await;
-    stage.by_hand(Snippet::Send, &format!("topicRoute -t {TOPIC}")).await;
+    stage.by_hand(Snippet::SendAgain, &format!("topicRoute -t {TOPIC}")).await;
 
     stage
         .claim(

@@ -217,7 +217,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
             "这时 Java 的 send() 不抛异常，必须检查返回的状态。消息其实已经存下，所以重发会产生重复。",
         ])
         .await;
-    stage.by_hand(Snippet::Send, "getBrokerConfig -c DefaultCluster").await;
+    stage.by_hand(Snippet::SendAgain, "getBrokerConfig -c DefaultCluster").await;
 
     stage
         .claim(
@@ -269,7 +269,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
 pub(super) const PATIENT: &str = "slaveTimeout=15000\nsyncFlushTimeout=15000";
 
 /// Stops the slave, and waits until the master has noticed.
-async fn stop_slave(world: &World) -> anyhow::Result<()> {
+pub(super) async fn stop_slave(world: &World) -> anyhow::Result<()> {
     world.steer("stop", "slave").await?;
     let look =
         async || Ok(world.get("/api/v1/replication").await?["master"]["slaves"][0].is_null().then_some(()));

@@ -28,6 +28,7 @@ const PROGRAMS: [(Code, &str, &str); 5] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Snippet {
     Send,
+    SendAgain,
     SendByKey,
     Transaction,
     Check,

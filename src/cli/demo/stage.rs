@@ -49,6 +49,8 @@ pub(super) struct Stage {
     language: Language,
     code: Vec<Code>,
     explains: bool,
+    /// Whether the reader's client takes part, so that no step can be done without a word.
+    has_brought_client: bool,
     /// Whether there is time to read each text, and to watch each drawing move.
     pauses_for_texts: bool,
     pauses_for_pictures: bool,
@@ -80,6 +82,7 @@ impl Stage {
             language: args.language(),
             code: args.code.clone(),
             explains: args.explain,
+            has_brought_client: args.bring.is_some(),
             pauses_for_texts: args.auto,
             pauses_for_pictures: args.auto || (waits && !args.fast),
             screen: Screen::default(),
@@ -302,7 +305,7 @@ impl Stage {
             None | Some(Key::Next) => Ok(()),
             Some(Key::Quit) => Err(Interrupted::Quit.into()),
             Some(Key::Back) => {
-                self.first_shown = (self.steps.len() - 1).max(1);
+                self.first_shown = if self.has_brought_client { 1 } else { (self.steps.len() - 1).max(1) };
                 Err(Interrupted::Back.into())
             }
         }

@@ -18,19 +18,27 @@ BUILT = Path(__file__).resolve().parent / "target"
 EXAMPLES = BUILT.parents[3] / "examples/lessons"
 # Seconds; reached only when something is broken.
 LIMIT = 240
-# Lesson, what is brought, and the program's arguments. `transaction` also runs the snippet `check`, and `pop` runs `extend`.
+# Lesson, what is brought, the program's arguments, and the steps that hold; slow ones first. `transaction` also runs the snippet
+# `check`, and `pop` runs `extend`.
 RIGHT = [
-    ("ordered", "consumer", "orderly orders delivery"),
-    ("retry", "consumer", "consume invoices printers"),
-    ("rebalance", "consumer", "consume parcels drivers"),
-    ("broadcast", "consumer", "broadcast prices caches"),
-    ("pop", "consumer", "pop calls agents"),
-    ("transaction", "producer", "transaction transfers tellers"),
-    ("ordered", "producer", "send-by-key orders shops"),
-    ("backlog", "producer", "send photos cameras"),
-    ("delay", "producer", "delay-level reminders calendars"),
-    ("delay", "producer", "deliver-at reminders calendars"),
+    ("failover", "consumer", "consume bids auction", 2),
+    ("failover", "producer", "send-again bids bidders", 2),
+    ("ha", "consumer", "consume tickets gates", 2),
+    ("ordered", "consumer", "orderly orders delivery", 3),
+    ("retry", "consumer", "consume invoices printers", 2),
+    ("zero-loss", "consumer", "consume payments ledger", 2),
+    ("rebalance", "consumer", "consume parcels drivers", 2),
+    ("broadcast", "consumer", "broadcast prices caches", 2),
+    ("pop", "consumer", "pop calls agents", 2),
+    ("transaction", "producer", "transaction transfers tellers", 2),
+    ("ha", "producer", "send-again tickets offices", 2),
+    ("ordered", "producer", "send-by-key orders shops", 1),
+    ("backlog", "producer", "send photos cameras", 1),
+    ("delay", "producer", "delay-level reminders calendars", 1),
+    ("delay", "producer", "deliver-at reminders calendars", 1),
 ]
+# Python's consumer pops, which a slave does not serve: its second step is left out.
+SHORTER = ("python", "ha", "consumer")
 # The same for consumers that do something else than was asked, and what they are told.
 WRONG = [
     ("java", "ordered", "consume orders delivery", "It pulls without locking the queue"),
@@ -39,6 +47,12 @@ WRONG = [
     ("go", "pop", "consume calls agents", "It pulls, which takes a whole queue"),
     ("python", "pop", "pop calls others", "It is in the group others, not in agents"),
     ("python", "retry", "pop invoices printers", "It answered that B has succeeded"),
+]
+# Mistakes that show only in a later step, made by replacing a text in lessons.py; what is told, and after how many steps.
+SPOILT = [
+    ("ha", "producer", "send-again tickets offices", ("print(cause)", "return"), "SLAVE_NOT_AVAILABLE, and it went on", 1),
+    ("transaction", "producer", "transaction transfers tellers", ("half.keys <= booked", "True"), "It committed D", 1),
+    ("ordered", "consumer", "orderly orders delivery", ('message.body != b"bad"', "True"), "that H has succeeded", 2),
 ]
 
 
@@ -70,11 +84,12 @@ def java(home, name):
     return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", f"-Duser.home={home}", "-cp", path, name]
 
 
-def bring(language, lesson, client, arguments):
+def bring(language, lesson, client, arguments, change=("", "")):
     """Returns the exit code of a lesson to which a program is brought, and what both have said, in one line."""
     name = "pop" if arguments.startswith("pop ") else "lessons"
+    script = (EXAMPLES / "lessons.py").read_text().replace(*change)
     with tempfile.TemporaryDirectory() as home, running([BIN, "demo", lesson, "--bring", client], home) as demo:
-        program = {"java": java(home, name.title()), "go": [BUILT / name], "python": [sys.executable, EXAMPLES / "lessons.py"]}
+        program = {"java": java(home, name.title()), "go": [BUILT / name], "python": [sys.executable, "-c", script]}
         addresses = dict(re.findall(r"export (\w+)=(\S+)", read_until(demo, "Start your client now")))
         log = Path(home, "log")
         with log.open("w") as output, running(program[language] + arguments.split(), home, output, **addresses):
@@ -84,18 +99,21 @@ def bring(language, lesson, client, arguments):
 
 class Lessons(unittest.TestCase):
     def test_snippets_do_what_their_lessons_ask_and_others_are_told_why_not(self):
-        cases = [((language, *case), 0, "Your client did what was asked") for case in RIGHT for language in ("java", "go", "python")]
-        cases += [((language, lesson, "consumer", arguments), 1, text) for language, lesson, arguments, text in WRONG]
+        cases = [((language, lesson, client, arguments), 0, "Your client did what was asked",
+                  steps - ((language, lesson, client) == SHORTER))
+                 for lesson, client, arguments, steps in RIGHT for language in ("java", "go", "python")]
+        cases += [((language, lesson, "consumer", arguments), 1, text, 0) for language, lesson, arguments, text in WRONG]
+        cases = [(("python", *case), 1, text, steps) for *case, text, steps in SPOILT] + cases
         # Clients mostly wait for their own timers.
-        with ThreadPoolExecutor(6) as pool:
-            for (case, code, text), (ended, told) in zip(cases, pool.map(lambda case: bring(*case[0]), cases)):
+        with ThreadPoolExecutor(8) as pool:
+            for (case, code, text, steps), (ended, told) in zip(cases, pool.map(lambda case: bring(*case[0]), cases)):
                 with self.subTest(case):
                     self.assertIn(text, told)
-                    self.assertEqual(code, ended, told)
+                    self.assertEqual((code, steps), (ended, told.count("it holds")), told)
 
     def test_no_snippet_is_left_out(self):
         marked = {name for file in EXAMPLES.glob("*.*") for name in re.findall(r"(?://|#) snippet (\S+)", file.read_text())}
-        self.assertEqual(marked, {arguments.split()[0] for *_, arguments in RIGHT} | {"check", "extend"})
+        self.assertEqual(marked, {arguments.split()[0] for *_, arguments, _ in RIGHT} | {"check", "extend"})
 
     def test_mqadmin_commands_work_at_their_steps(self):
         names = re.findall(r"rmq-lite demo (?!exercise)(\S+)", subprocess.check_output([BIN, "demo"], encoding="utf-8"))

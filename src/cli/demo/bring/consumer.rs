@@ -6,18 +6,25 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::super::clients::trace::Move;
-use super::super::clients::{Message, Producer, World};
+use super::super::clients::{Consumer, Message, Producer, World};
 use super::super::explain::readable;
 use super::super::snippets::Snippet;
-use super::super::{Stage, Text};
-use super::{KEYS, Observer, Task, YOURS, require};
-use crate::broker::event::What;
+use super::super::{Lesson, Stage, Text, ha};
+use super::{DONE, KEYS, Observer, Task, YOURS, require};
+use crate::broker::event::{Event, Names, What};
 use crate::broker::name::{RETRY_PREFIX, TOOLS_CONSUMER_GROUP};
 use crate::broker::requests::RecordedRequest;
 use crate::server::Server;
 use crate::wire::body::group::SubscriptionGroupConfig;
 use crate::wire::body::heartbeat::{HeartbeatData, MessageModel};
 use crate::wire::fastjson;
+
+mod steps;
+
+/// The built-in member of the group. Its name sorts behind all that libraries make, so it has the last queue.
+const OTHER: &str = "~other";
+/// The key of the message that [`OTHER`] pops and never finishes.
+const LENT: &str = "Z";
 
 /// How a consumer is to consume.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,7 +47,10 @@ impl Consuming {
             ),
             Self::Orderly => (
                 ["Your consumer works in order.", "你的消费者按顺序消费。"],
-                ["Take one after the other, as an orderly consumer.", "请用顺序消费，逐条处理。"],
+                [
+                    "Take one after the other, as an orderly consumer. One with the body \"bad\" comes later, and must fail.",
+                    "请用顺序消费，逐条处理。稍后消息体为“bad”的那条要失败。",
+                ],
                 Snippet::Orderly,
             ),
             Self::Failing => (
@@ -77,6 +87,9 @@ impl Consuming {
 /// What a consumer's requests have shown so far.
 #[derive(Default)]
 struct Conduct {
+    /// Whether queue 1 is still that of [`OTHER`].
+    has_to_share: bool,
+    pops: bool,
     locks: bool,
     broadcasts: bool,
     /// Whether it has asked for the first message of the topic.
@@ -145,6 +158,12 @@ impl Conduct {
             "It pulls, which takes a whole queue. Use a SimpleConsumer of a client by gRPC.",
             "它用的是 Pull，会独占整个队列。请使用 gRPC 客户端的 SimpleConsumer。",
         );
+        require!(
+            !pulls || !self.has_to_share || field("queueId").is_none_or(|id| id != "1"),
+            "It reads queue 1, which belongs to another member of {group}. Subscribe, and let the library share the queues.",
+            "它读了队列 1，而这个队列属于 {group} 的另一个成员。请用订阅的方式，让客户端库分配队列。",
+        );
+        self.pops = !pulls;
         // One that remembers an offset of an earlier lesson is corrected by the server first.
         self.listens |= field("queueOffset").is_none_or(|offset| offset == "0");
         Ok(())
@@ -156,121 +175,231 @@ fn is_of_broadcast(heartbeat: &RecordedRequest) -> Option<bool> {
     Some(heartbeat.consumer_data_set.iter().any(|it| it.message_model == MessageModel::Broadcasting))
 }
 
-/// Sends messages and waits until the consumer is done with them; the error may be a [`super::Mistake`].
-pub(super) async fn watch(
+/// Takes the consumer through its steps; the error may be a [`super::Mistake`].
+pub(super) async fn teach(
     task: Task,
     stage: &mut Stage,
     world: &World,
     server: &Server,
 ) -> anyhow::Result<()> {
-    let Task { topic, group, consuming, .. } = task;
-    let queue = world.topic(topic, 1).await?.remove(0);
+    let Task { lesson, topic, group, consuming, .. } = task;
     // Clients by gRPC are told by the server whether to keep the order.
     let consume_message_orderly = consuming == Consuming::Orderly;
     let config = SubscriptionGroupConfig { consume_message_orderly, ..SubscriptionGroupConfig::new(group) };
-    world.cluster.put_group(&queue.address, &config).await?;
-    let producer = Producer::join(world, "producer", "producers").await?;
-    let send = async || {
-        let mut sent = Vec::new();
-        for key in KEYS {
-            let is_bad = consuming == Consuming::Failing && key == "B";
-            sent.push(producer.send(&queue, key, if is_bad { "bad" } else { "good" }).await?);
+    let prepare = async |master: &World| {
+        for queue in master.topic(topic, if task.is_shared() { 2 } else { 1 }).await? {
+            master.cluster.put_group(&queue.address, &config).await?;
+            master.cluster.commit(&queue, group, 0).await?;
         }
-        anyhow::Ok(sent)
+        Ok(())
     };
-    // A broadcast member begins at the end, so its messages are sent when it is there.
-    let mut sent = if consuming == Consuming::Broadcast { Vec::new() } else { send().await? };
-    world.cluster.commit(&queue, group, 0).await?;
+    world.at_master(prepare).await?;
+    let start = async |stage: &mut Stage| Brought::start(task, stage, world, server).await;
+    let other = async || Consumer::join(world, OTHER, group, topic).await;
+    match lesson {
+        Lesson::Ordered => {
+            let other = other().await?;
+            let mut yours = start(stage).await?;
+            yours.takes_over(stage, other).await?;
+            yours.suspends(stage).await
+        }
+        Lesson::Rebalance | Lesson::Backlog | Lesson::ZeroLoss => {
+            let other = other().await?;
+            start(stage).await?.takes_over(stage, other).await
+        }
+        Lesson::Transaction => start(stage).await?.gets_what_is_committed(stage).await,
+        Lesson::Retry => start(stage).await?.fails_to_the_end(stage).await,
+        Lesson::Delay => start(stage).await?.gets_what_is_due(stage).await,
+        Lesson::Broadcast => start(stage).await?.reads_beside_another(stage).await,
+        Lesson::Pop => {
+            let other = other().await?;
+            other.set_to_pop(topic).await?;
+            send(task, world, 0, &[LENT]).await?;
+            let mut lent = other.pop(topic).await?;
+            // However long the reader takes.
+            other.keep(&mut lent, 12 * 3_600_000).await?;
+            start(stage).await?.gets_what_was_lent(stage, other, lent).await
+        }
+        Lesson::Ha => {
+            ha::reconnect_slave(world).await?;
+            start(stage).await?.reads_from_the_slave(stage, server).await
+        }
+        Lesson::Failover => start(stage).await?.follows_the_leader(stage, server).await,
+    }
+}
 
-    let (claim, [english, chinese], snippet) = consuming.describe();
-    stage.claim(["Your consumer", "你的消费者"], claim).await?;
-    stage
-        .act([
-            &format!("Consume the topic {topic} in the group {group}. Three messages come. {english}"),
-            &format!("以组 {group} 消费 Topic {topic}，共三条消息。{chinese}"),
-        ])
-        .await;
-    let mut observer = Observer::invite(stage, world, server, &[snippet]).await?;
-    let yours = || stage.say(YOURS).to_owned();
-    let (mut conduct, mut given, mut open) = (Conduct::default(), BTreeSet::new(), KEYS.to_vec());
-    let (mut has_left, mut is_hurried) = (false, false);
-    while !open.is_empty() {
-        let rest = open.join(", ");
+/// Sends a message for each key to a queue.
+async fn send(task: Task, world: &World, queue_id: i32, keys: &[&str]) -> anyhow::Result<Vec<Message>> {
+    let send = async |master: &World| {
+        let (producer, mut sent) = (Producer::join(master, "producer", "producers").await?, Vec::new());
+        for key in keys {
+            let is_bad =
+                matches!((task.consuming, *key), (Consuming::Failing, "B") | (Consuming::Orderly, "H"));
+            let body = if is_bad { "bad" } else { "good" };
+            sent.push(producer.send(&master.queue(task.topic, queue_id), key, body).await?);
+        }
+        Ok(sent)
+    };
+    world.at_master(send).await
+}
+
+/// The reader's consumer, as far as the brokers know it.
+struct Brought<'a> {
+    task: Task,
+    world: &'a World,
+    observer: Observer<'a>,
+    conduct: Conduct,
+    /// The messages that are meant for it, with their retries.
+    messages: Vec<Message>,
+    /// Keys of those that it was given, and of those that it has finished. A bad one is finished when it has come again.
+    given: BTreeSet<String>,
+    finished: BTreeSet<String>,
+    /// Whether it tells a broker what it has finished; otherwise what it was given counts as that.
+    commits: bool,
+    has_left: bool,
+}
+
+impl<'a> Brought<'a> {
+    /// The first step: waits for the consumer, and until it has finished three messages.
+    async fn start(task: Task, stage: &mut Stage, world: &'a World, server: &Server) -> anyhow::Result<Self> {
+        let Task { topic, group, consuming, .. } = task;
+        let commits = consuming != Consuming::Broadcast;
+        // A broadcast member begins at the end, so its messages are sent when it is there.
+        let messages = send(task, world, 0, if commits { &KEYS } else { &[] }).await?;
+        let (claim, [english, chinese], snippet) = consuming.describe();
+        stage.claim(["Your consumer", "你的消费者"], claim).await?;
+        stage
+            .act([
+                &format!("Consume the topic {topic} in the group {group}. Three messages come. {english}"),
+                &format!("以组 {group} 消费 Topic {topic}，先来三条消息。{chinese}"),
+            ])
+            .await;
+        let mut yours = Self {
+            task,
+            world,
+            observer: Observer::invite(stage, world, server, &[snippet]).await,
+            conduct: Conduct { has_to_share: task.is_shared(), ..Conduct::default() },
+            messages,
+            given: BTreeSet::new(),
+            finished: BTreeSet::new(),
+            commits,
+            has_left: false,
+        };
+        let mut is_hurried = false;
+        while yours.is_working_on(&KEYS, !yours.has_left)? {
+            yours.look(stage).await?;
+            if yours.conduct.listens && yours.messages.is_empty() {
+                yours.send(0, &KEYS).await?;
+            }
+            let has_failed =
+                consuming == Consuming::Failing && (yours.conduct.gave_back || yours.conduct.postponed);
+            // So that nobody has to wait for the retry.
+            if has_failed && !is_hurried && yours.finished.iter().eq(["A", "C"]) {
+                is_hurried = true;
+                world.travel("scale", 5).await?;
+            }
+        }
+        if is_hurried {
+            world.travel("scale", 1).await?;
+        }
+        stage.found(true, DONE).await?;
+        Ok(yours)
+    }
+
+    /// Sends messages that are meant for it.
+    async fn send(&mut self, queue_id: i32, keys: &[&str]) -> anyhow::Result<()> {
+        self.messages.extend(send(self.task, self.world, queue_id, keys).await?);
+        Ok(())
+    }
+
+    /// Waits until it has finished these messages.
+    async fn finish(&mut self, stage: &Stage, keys: &[&str]) -> anyhow::Result<()> {
+        while self.is_working_on(keys, true)? {
+            self.look(stage).await?;
+        }
+        Ok(())
+    }
+
+    /// Says whether some of these messages are unfinished, which is a mistake unless it `may_go_on` and has time left.
+    fn is_working_on(&self, keys: &[&str], may_go_on: bool) -> anyhow::Result<bool> {
+        let rest: Vec<_> = keys.iter().copied().filter(|key| !self.finished.contains(*key)).collect();
+        let rest = rest.join(", ");
         require!(
-            observer.is_patient() && !has_left,
+            rest.is_empty() || (may_go_on && self.observer.is_patient()),
             "It has not finished {rest}. Acknowledge each message, and let the consumer run until it has committed.",
             "它没有处理完 {rest}。请确认每条消息，并让消费者运行到提交位点为止。",
         );
-        let (requests, events) = observer.look().await;
-        requests.iter().try_for_each(|request| conduct.judge(task, request))?;
-        if conduct.listens {
-            observer.has_begun();
-            if sent.is_empty() {
-                sent = send().await?;
-            }
+        Ok(!rest.is_empty())
+    }
+
+    /// Judges what it does in the next moment.
+    async fn look(&mut self, stage: &Stage) -> anyhow::Result<()> {
+        let (requests, events) = self.observer.look().await;
+        requests.iter().try_for_each(|request| self.conduct.judge(self.task, request))?;
+        if self.conduct.listens {
+            self.observer.has_begun();
         }
         for (event, names) in events.iter().filter(|(_, names)| *names.group != *TOOLS_CONSUMER_GROUP) {
-            has_left |= conduct.listens && event.what == What::Member { joined: false, producer: false };
+            self.has_left |=
+                self.conduct.listens && event.what == What::Member { joined: false, producer: false };
             if event.what == What::Delivered && names.topic.starts_with(RETRY_PREFIX) {
-                let again = world.first(&world.queue(&names.topic, event.queue_id)).await?;
-                let key = again.key.clone();
-                require!(
-                    again.body == "bad",
-                    "{key} came again, although it is good.",
-                    "{key} 没有问题，却又来了一次。"
-                );
-                open.retain(|other| *other != key);
-                world.trace.moved(Move::Failed(yours(), again.clone()));
-                world.trace.moved(Move::Given(yours(), again));
+                let queue = self.world.queue(&names.topic, event.queue_id);
+                self.messages.retain(|message| message.queue != queue);
+                self.messages.extend(self.world.messages(&queue).await?);
             }
-            let offsets = match event.what {
-                What::Delivered => event.from..event.to,
-                What::Committed => 0..event.from,
-                _ => event.from..event.from + 1,
-            };
-            for message in sent.iter().filter(|it| *names.topic == *topic && offsets.contains(&it.offset)) {
-                let Message { key, body, .. } = message;
-                let is_done = match event.what {
-                    What::Delivered => {
-                        given.insert(key.clone());
-                        world.trace.moved(Move::Given(yours(), message.clone()));
-                        consuming == Consuming::Broadcast
-                    }
-                    What::Failed { .. } => {
-                        require!(
-                            body == "bad",
-                            "It gave {key} back, which is good.",
-                            "{key} 没有问题，它却退回了。"
-                        );
-                        false
-                    }
-                    _ => {
-                        require!(
-                            given.contains(key),
-                            "It skipped {key}. Subscribe to all tags, with *.",
-                            "它跳过了 {key}。请用 * 订阅所有 Tag。"
-                        );
-                        require!(
-                            body != "bad" || conduct.gave_back,
-                            "It answered that {key} has succeeded, so {key} never comes again. Answer that it has failed.",
-                            "它对 {key} 返回了成功，{key} 再也不会重来。请返回消费失败。",
-                        );
-                        body != "bad"
-                    }
-                };
-                open.retain(|other| !is_done || other != key);
-            }
+            self.judge(stage.say(YOURS), event, names)?;
         }
-        // So that nobody has to wait for the retry.
-        if open == ["B"]
-            && (conduct.gave_back || conduct.postponed)
-            && consuming == Consuming::Failing
-            && !is_hurried
-        {
-            is_hurried = true;
-            world.travel("scale", 5).await?;
-        }
+        Ok(())
     }
-    world.travel("scale", 1).await?;
-    Ok(())
+
+    fn judge(&mut self, lane: &str, event: &Event, names: &Names) -> anyhow::Result<()> {
+        let offsets = match event.what {
+            What::Delivered => event.from..event.to,
+            What::Committed => 0..event.from,
+            _ => event.from..event.from + 1,
+        };
+        let is_concerned = |it: &&Message| {
+            it.queue.topic == *names.topic
+                && it.queue.queue_id == event.queue_id
+                && offsets.contains(&it.offset)
+        };
+        for message in self.messages.iter().filter(is_concerned) {
+            let (key, is_bad, is_retry) = (&message.key, message.body == "bad", message.tries > 0);
+            let is_finished = match event.what {
+                What::Delivered => {
+                    require!(
+                        !is_retry || is_bad || key == LENT,
+                        "{key} came again, although it is good.",
+                        "{key} 没有问题，却又来了一次。"
+                    );
+                    if is_retry && is_bad {
+                        self.world.trace.moved(Move::Failed(lane.to_owned(), message.clone()));
+                    }
+                    self.world.trace.moved(Move::Given(lane.to_owned(), message.clone()));
+                    self.given.insert(key.clone());
+                    !self.commits || (is_retry && is_bad)
+                }
+                What::Failed { .. } => {
+                    require!(is_bad, "It gave {key} back, which is good.", "{key} 没有问题，它却退回了。");
+                    false
+                }
+                _ => {
+                    require!(
+                        self.given.contains(key),
+                        "It skipped {key}. Subscribe to all tags, with *.",
+                        "它跳过了 {key}。请用 * 订阅所有 Tag。"
+                    );
+                    // A retry is acknowledged when it becomes a dead letter.
+                    require!(
+                        !is_bad || is_retry || self.conduct.gave_back,
+                        "It answered that {key} has succeeded, so {key} never comes again. Answer that it has failed.",
+                        "它对 {key} 返回了成功，{key} 再也不会重来。请返回消费失败。",
+                    );
+                    !is_bad
+                }
+            };
+            self.finished.extend(is_finished.then(|| key.clone()));
+        }
+        Ok(())
+    }
 }

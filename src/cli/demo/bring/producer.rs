@@ -2,18 +2,23 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::Context as _;
+
 use super::super::clients::trace::Move;
 use super::super::clients::{Consumer, Message, World};
 use super::super::explain::readable;
 use super::super::snippets::Snippet;
-use super::super::{Stage, Text};
-use super::{KEYS, Observer, Task, require};
+use super::super::{Lesson, Stage, Text, ha};
+use super::{DONE, KEYS, Observer, Task, require};
 use crate::broker::event::What;
 use crate::broker::name::{SCHEDULE_TOPIC, TIMER_TOPIC, TRACE_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC};
+use crate::cli::cluster::Queue;
 use crate::server::Server;
 use crate::store::PhysicalOffset;
 use crate::wire::message::MessageRecord;
-use crate::wire::message::property_name::{KEYS as KEYS_PROPERTY, REAL_TOPIC};
+use crate::wire::message::property_name::{KEYS as KEYS_PROPERTY, PGROUP, REAL_TOPIC};
+
+mod steps;
 
 /// How a producer is to send.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -22,6 +27,7 @@ pub(super) enum Sending {
     ByKey,
     Transactions,
     Delayed,
+    Numbered,
 }
 
 impl Sending {
@@ -50,8 +56,8 @@ impl Sending {
                     "你的生产者会提交、回滚，并应答回查。",
                 ],
                 [
-                    "each in a transaction. Commit A, roll B back, and leave C undecided until the server asks; then commit it.",
-                    "各用一个事务：提交 A，回滚 B；C 先不决定，等服务器回查时再提交。",
+                    "each in a transaction. Commit A, roll B back, and leave C undecided until the server asks; then commit it. Roll back any other key.",
+                    "各用一个事务：提交 A，回滚 B；C 先不决定，等服务器回查时再提交。其他 Key 一律回滚。",
                 ],
                 &[Snippet::Transaction, Snippet::Check],
             ),
@@ -60,19 +66,34 @@ impl Sending {
                 ["one message for each key, to come in a minute.", "每个 Key 一条，一分钟后投递。"],
                 &[Snippet::DelayLevel],
             ),
+            Self::Numbered => (
+                ["Your producer sends one number after the other.", "你的生产者逐个发送编号。"],
+                [
+                    "in turn and without end, a few each second, with the bodies 1, 2, 3 and so on. Repeat each until it is answered SEND_OK.",
+                    "轮流发，不要停，每秒几条，消息体依次为 1、2、3……每条都要重发到返回 SEND_OK 为止。",
+                ],
+                &[Snippet::SendAgain],
+            ),
         }
     }
 }
 
-/// Waits for the producer's messages and consumes them; the error may be a [`super::Mistake`].
-pub(super) async fn watch(
+/// Takes the producer through its steps; the error may be a [`super::Mistake`].
+pub(super) async fn teach(
     task: Task,
     stage: &mut Stage,
     world: &World,
     server: &Server,
 ) -> anyhow::Result<()> {
-    let Task { topic, group, sending, .. } = task;
-    let queues = world.topic(topic, 4).await?;
+    let Task { lesson, topic, sending, .. } = task;
+    let queues = if sending == Sending::Numbered { 1 } else { 4 };
+    let queues = world.at_master(async |master| master.topic(topic, queues).await).await?;
+    if lesson == Lesson::Ha {
+        world.configure("brokerRole=SYNC_MASTER").await?;
+        world.steer("stop", "master").await?;
+        world.steer("start", "master").await?;
+        ha::reconnect_slave(world).await?;
+    }
     let (claim, [english, chinese], snippets) = sending.describe();
     stage.claim(["Your producer", "你的生产者"], claim).await?;
     stage
@@ -81,8 +102,27 @@ pub(super) async fn watch(
             &format!("向 Topic {topic} 发送 Key 为 A、B、C 的消息，{chinese}"),
         ])
         .await;
-    let mut observer = Observer::invite(stage, world, server, snippets).await?;
-    let store = observer.broker.store.clone();
+    let mut observer = Observer::invite(stage, world, server, snippets).await;
+    if sending == Sending::Numbered {
+        return steps::outlives_a_broker(task, stage, observer, server).await;
+    }
+    let sent = receive(task, &queues, &mut observer, server).await?;
+    stage.found(true, DONE).await?;
+    if sending == Sending::Transactions {
+        steps::answers_for_another(&queues[0], sent[0].property(PGROUP), stage, observer).await?;
+    }
+    Ok(())
+}
+
+/// Waits for the producer's messages, consumes them, and returns them as they were sent.
+async fn receive(
+    task: Task,
+    queues: &[Queue],
+    observer: &mut Observer<'_>,
+    server: &Server,
+) -> anyhow::Result<Vec<Message>> {
+    let (Task { topic, group, sending, .. }, world) = (task, observer.world);
+    let store = server.broker().context("the server has no broker")?.store.clone();
     let wanted = KEYS.len() * if sending == Sending::ByKey { 4 } else { 1 };
     // By id, because the broker stores a message again when it is due, checked or committed.
     let mut sent = BTreeMap::new();
@@ -156,7 +196,7 @@ pub(super) async fn watch(
     }
     world.until("all is in its queue", async || Ok(store.has_dispatched().then_some(()))).await?;
     let mut come = 0;
-    for queue in &queues {
+    for queue in queues {
         come += consumer.take_all(queue).await?.len();
     }
     let due = wanted - usize::from(sending == Sending::Transactions);
@@ -165,7 +205,7 @@ pub(super) async fn watch(
         "The consumer got {come} messages in time, not {due}.",
         "消费者按时收到 {come} 条消息，而不是 {due} 条。"
     );
-    Ok(())
+    Ok(sent.into_values().collect())
 }
 
 /// Judges one record by those with the same key that came `before`.
@@ -174,12 +214,7 @@ fn judge(
     record: &MessageRecord<'_>,
     before: &[&Message],
 ) -> anyhow::Result<()> {
-    let meant = readable(record.property(REAL_TOPIC).unwrap_or(record.topic).as_bytes());
-    require!(
-        meant == topic,
-        "A message went to the topic {meant}, not to {topic}.",
-        "消息发到了 Topic {meant}，而不是 {topic}。"
-    );
+    judge_topic(topic, record.property(REAL_TOPIC).unwrap_or(record.topic))?;
     let key = readable(record.property(KEYS_PROPERTY).unwrap_or_default().as_bytes());
     require!(
         KEYS.contains(&&*key),
@@ -192,7 +227,7 @@ fn judge(
         "Key 为 {key} 的消息太多了。",
     );
     match sending {
-        Sending::Spread => {}
+        Sending::Spread | Sending::Numbered => {}
         Sending::ByKey => {
             let (here, body, step) = (record.queue_id, readable(record.body), before.len() + 1);
             let there = before.first().map_or(here, |first| first.queue.queue_id);
@@ -218,5 +253,15 @@ fn judge(
             "{key} 立刻就到了。请设置延时等级，或指定一个将来的时刻。",
         ),
     }
+    Ok(())
+}
+
+fn judge_topic(topic: &str, meant: &str) -> anyhow::Result<()> {
+    let meant = readable(meant.as_bytes());
+    require!(
+        meant == topic,
+        "A message went to the topic {meant}, not to {topic}.",
+        "消息发到了 Topic {meant}，而不是 {topic}。"
+    );
     Ok(())
 }

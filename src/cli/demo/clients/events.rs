@@ -60,6 +60,11 @@ impl Events {
         }
     }
 
+    /// Says whether a client is one of the lesson's own.
+    pub(in super::super) fn is_own(&self, client: SocketAddr) -> bool {
+        self.lock().clients.iter().any(|(own, _)| *own == client)
+    }
+
     /// Notes what a client knows to have happened.
     pub(super) fn report(&self, client: SocketAddr, fact: Fact) {
         self.lock().reported.push((client, fact));

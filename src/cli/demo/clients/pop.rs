@@ -7,8 +7,11 @@ use anyhow::Context as _;
 
 use super::{Consumer, Fact, HOLD_MS, LIMIT, Message};
 use crate::broker::name::retry_topics;
+use crate::wire::body::pop::{MessageRequestMode, SetMessageRequestModeRequestBody};
 use crate::wire::code::{request, response};
 use crate::wire::command::{Command, Request};
+use crate::wire::fastjson;
+use crate::wire::fields::NoHeader;
 use crate::wire::header::pop::{
     AckMessageRequestHeader, ChangeInvisibleTimeRequestHeader, PopMessageRequestHeader,
 };
@@ -27,6 +30,19 @@ pub(in super::super) struct Popped {
 }
 
 impl Consumer<'_> {
+    /// Tells the server that the whole group pops, as `mqadmin setConsumeMode` does.
+    pub(in super::super) async fn set_to_pop(&self, topic: &str) -> anyhow::Result<()> {
+        let body = SetMessageRequestModeRequestBody {
+            consumer_group: self.group.clone(),
+            topic: topic.to_owned(),
+            mode: MessageRequestMode::Pop,
+            pop_share_queue_num: 0,
+        };
+        let asked =
+            Request::new(request::SET_MESSAGE_REQUEST_MODE, &NoHeader).with_body(fastjson::to_string(&body));
+        self.line.ask(asked).await.map(drop)
+    }
+
     /// Returns a message of any queue of a topic, once there is one. Nobody else of the group gets it for a minute.
     pub(in super::super) async fn pop(&self, topic: &str) -> anyhow::Result<Popped> {
         let coming = async {

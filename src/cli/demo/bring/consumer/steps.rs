@@ -1,0 +1,289 @@
+//! The steps that the reader's consumer goes through after its first, one function each.
+
+use anyhow::Context as _;
+
+use super::super::require;
+use super::{Brought, Consuming, LENT, OTHER, send};
+use crate::cli::demo::Stage;
+use crate::cli::demo::clients::pop::Popped;
+use crate::cli::demo::clients::{Consumer, Decision, Producer};
+use crate::faults::{Fault, FaultPoint, Mishap};
+use crate::server::Server;
+use crate::web::Which;
+use crate::web::api::lesson::Tone;
+use crate::wire::code::response;
+use crate::wire::message::property_name::DELAY;
+
+/// The keys of the messages of a second step.
+const KEYS: [&str; 3] = ["D", "E", "F"];
+
+impl Brought<'_> {
+    pub(super) async fn takes_over(&mut self, stage: &mut Stage, other: Consumer<'_>) -> anyhow::Result<()> {
+        let texts = [
+            ["A member dies", "成员宕机"],
+            [
+                "Your consumer takes over the queue of a member that dies.",
+                "成员宕机后，你的消费者接管它的队列。",
+            ],
+            [
+                "So far queue 1 has belonged to another member. That one finishes D, and dies with E in its hands.",
+                "此前队列 1 属于另一个成员。它处理完 D，拿着 E 时宕机。",
+            ],
+        ];
+        self.observer.step(stage, texts).await?;
+        let queue = self.world.queue(self.task.topic, 1);
+        if self.task.consuming == Consuming::Orderly {
+            other.lock(std::slice::from_ref(&queue)).await?;
+        }
+        send(self.task, self.world, 1, &KEYS[..1]).await?;
+        self.send(1, &KEYS[1..]).await?;
+        other.done(&other.next(&queue).await?).await?;
+        let unfinished = other.next(&queue).await?;
+        self.look(stage).await?;
+        drop(other);
+        self.conduct.has_to_share = false;
+        self.finish(stage, &KEYS[1..]).await?;
+        let text = [
+            "E came a second time, to yours, which went on with F.",
+            "E 又来了一次，由你的消费者处理，接着是 F。",
+        ];
+        stage.found(unfinished.key == "E", text).await
+    }
+
+    pub(super) async fn suspends(&mut self, stage: &mut Stage) -> anyhow::Result<()> {
+        let texts = [
+            ["A message fails", "消费失败"],
+            [
+                "A message that fails holds up its own queue, and no other.",
+                "消费失败的消息只堵住自己的队列，不影响别的队列。",
+            ],
+            [
+                "Queue 0 gets G, the bad H, and I. Then queue 1 gets J.",
+                "队列 0 来了 G、坏消息 H 和 I，随后队列 1 来了 J。",
+            ],
+        ];
+        self.observer.step(stage, texts).await?;
+        self.send(0, &["G", "H", "I"]).await?;
+        self.finish(stage, &["G"]).await?;
+        self.send(1, &["J"]).await?;
+        self.finish(stage, &["J"]).await?;
+        require!(
+            !self.finished.contains("I"),
+            "It finished I before H. Try H again, and let those behind it wait.",
+            "它抢在 H 之前处理了 I。请重试 H，让后面的消息等着。"
+        );
+        stage
+            .found(true, ["G and J are finished. I waits behind H.", "G 和 J 已处理完，I 在 H 后面等着。"])
+            .await
+    }
+
+    pub(super) async fn gets_what_is_committed(&mut self, stage: &mut Stage) -> anyhow::Result<()> {
+        let texts = [
+            ["Commit and rollback", "提交与回滚"],
+            ["Your consumer gets only what is committed.", "你的消费者只收到已提交的消息。"],
+            [
+                "A teller rolls D back, leaves E undecided, and commits F.",
+                "柜员回滚 D，对 E 不作决定，提交 F。",
+            ],
+        ];
+        self.observer.step(stage, texts).await?;
+        let (queue, teller) =
+            (self.world.queue(self.task.topic, 0), Producer::join(self.world, "teller", "tellers").await?);
+        for (key, decision) in KEYS.into_iter().zip([Decision::Rollback, Decision::Unknown, Decision::Commit])
+        {
+            teller.decide(&teller.send_half(&queue, key, "good").await?, decision).await?;
+        }
+        self.finish_only(stage, "F").await
+    }
+
+    pub(super) async fn gets_what_is_due(&mut self, stage: &mut Stage) -> anyhow::Result<()> {
+        let texts = [
+            ["In order of time", "按时间先后"],
+            ["Your consumer gets only what is due.", "你的消费者只收到已到期的消息。"],
+            [
+                "D is to come in two hours, E in a minute. Then a minute passes.",
+                "D 两小时后投递，E 一分钟后投递。然后过去一分钟。",
+            ],
+        ];
+        self.observer.step(stage, texts).await?;
+        let calendar = Producer::join(self.world, "calendar", "calendars").await?;
+        for (key, level) in [("D", "18"), ("E", "5")] {
+            calendar.send_with(&self.world.queue(self.task.topic, 0), key, "good", &[(DELAY, level)]).await?;
+        }
+        self.world.travel("advance", "1m").await?;
+        self.finish_only(stage, "E").await
+    }
+
+    /// Ends a step in which one message enters the queue after waiting elsewhere.
+    async fn finish_only(&mut self, stage: &Stage, key: &str) -> anyhow::Result<()> {
+        let queue = self.world.queue(self.task.topic, 0);
+        self.world.keys(&queue, self.messages.len() + 1).await?;
+        self.messages = self.world.messages(&queue).await?;
+        self.finish(stage, &[key]).await?;
+        let is_alone = KEYS.into_iter().filter(|other| self.given.contains(*other)).eq([key]);
+        stage
+            .found(
+                is_alone,
+                [&format!("Yours got {key} and nothing else."), &format!("你的消费者只收到了 {key}。")],
+            )
+            .await
+    }
+
+    pub(super) async fn fails_to_the_end(&mut self, stage: &mut Stage) -> anyhow::Result<()> {
+        let texts = [
+            ["Dead letters", "死信"],
+            [
+                "What your consumer always fails ends as a dead letter.",
+                "你的消费者总是处理失败的消息，最终进入死信队列。",
+            ],
+            ["The clock moves on from retry to retry.", "把时钟一次次拨到下一次重试。"],
+        ];
+        self.observer.step(stage, texts).await?;
+        let letters = format!("/api/v1/dead-letters/{}", self.task.group);
+        // Before its first dead letter a group has no such list.
+        while !self.world.get(&letters).await.is_ok_and(|letters| letters["open"] == 1) {
+            require!(
+                self.observer.is_patient(),
+                "B has not become a dead letter. Let it fail each time.",
+                "B 没有进入死信队列。请让它每次都失败。"
+            );
+            // Refused while the consumer has the message.
+            let _ = self.world.travel("advance_to_next", "retry").await;
+            self.look(stage).await?;
+        }
+        self.look(stage).await?;
+        let tries = self.messages.iter().filter(|message| message.key == "B").count();
+        let text = [
+            &*format!("B is a dead letter after {tries} tries."),
+            &format!("B 尝试 {tries} 次后进入了死信队列。"),
+        ];
+        stage.found(tries > 1, text).await
+    }
+
+    pub(super) async fn reads_beside_another(&mut self, stage: &mut Stage) -> anyhow::Result<()> {
+        let texts = [
+            ["Everybody gets everything", "人人有份"],
+            ["Another member takes nothing away from your consumer.", "其他成员不会分走你的消费者的消息。"],
+            ["Another cache joins. Then D, E and F come.", "另一个缓存加入，随后来了 D、E、F。"],
+        ];
+        self.observer.step(stage, texts).await?;
+        let other = Consumer::join_broadcast(self.world, OTHER, self.task.group, self.task.topic).await?;
+        let before = self.messages.len();
+        self.send(0, &KEYS).await?;
+        self.finish(stage, &KEYS).await?;
+        let mut got = Vec::new();
+        for sent in &self.messages[before..] {
+            got.extend(other.poll_from(&sent.queue, sent.offset).await?.map(|message| message.key));
+        }
+        stage.found(got == KEYS, ["Both got all three.", "两者都收到了全部三条。"]).await
+    }
+
+    pub(super) async fn gets_what_was_lent(
+        &mut self,
+        stage: &mut Stage,
+        other: Consumer<'_>,
+        mut lent: Popped,
+    ) -> anyhow::Result<()> {
+        let texts = [
+            ["Nobody answers", "没有确认"],
+            [
+                "Your consumer gets what another has not acknowledged in time.",
+                "别人没有按时确认的消息，会交给你的消费者。",
+            ],
+            [
+                "Another agent has had Z all along. It asks for one more second, and dies.",
+                "另一个客服一直拿着 Z。它要求再延长一秒，随后宕机。",
+            ],
+        ];
+        self.observer.step(stage, texts).await?;
+        self.look(stage).await?;
+        let was_invisible = !self.given.contains(LENT);
+        other.keep(&mut lent, 1_000).await?;
+        drop(other);
+        self.finish(stage, &[LENT]).await?;
+        stage
+            .found(
+                was_invisible,
+                ["Yours got Z only now, and acknowledged it.", "你的消费者这时才收到 Z，并确认了它。"],
+            )
+            .await
+    }
+
+    pub(super) async fn reads_from_the_slave(
+        &mut self,
+        stage: &mut Stage,
+        server: &Server,
+    ) -> anyhow::Result<()> {
+        if self.conduct.pops {
+            let text = [
+                "Yours pops, and a slave lends no messages. Bring it to the lesson \"failover\" to see it outlive a broker.",
+                "你的消费者用的是 Pop，而 Slave 不出借消息。想看它如何度过 Broker 宕机，请看 failover 一课。",
+            ];
+            stage.tell(Tone::Plain, ["left out", "略过"], text).await;
+            return Ok(());
+        }
+        let texts = [
+            ["The master dies", "Master 宕机"],
+            [
+                "Without the master, your consumer reads on from the slave.",
+                "Master 宕机后，你的消费者从 Slave 继续读。",
+            ],
+            [
+                "The master takes D, E and F, and is killed before it has given them out. Libraries need up to 30 s to notice.",
+                "Master 收下 D、E、F，还没投递就被杀掉。客户端最多需要 30 秒才会发现。",
+            ],
+        ];
+        self.observer.step(stage, texts).await?;
+        self.refuse_pulls(stage, server).await?;
+        self.send(0, &KEYS).await?;
+        self.world.in_sync().await?;
+        self.look(stage).await?;
+        let were_held_back = KEYS.iter().all(|key| !self.given.contains(*key));
+        self.world.kill_master(server).await?;
+        // Go's library commits only at a master.
+        self.commits = false;
+        self.finish(stage, &KEYS).await?;
+        stage
+            .found(
+                were_held_back,
+                ["Yours got all three from the slave.", "你的消费者从 Slave 读到了全部三条。"],
+            )
+            .await
+    }
+
+    /// Has the master refuse the consumer's pulls, and waits until it holds none from before.
+    async fn refuse_pulls(&mut self, stage: &Stage, server: &Server) -> anyhow::Result<()> {
+        let refusal =
+            Mishap::Refuse { code: response::SYSTEM_BUSY, remark: "the master is about to die".to_owned() };
+        let mut fault = Fault::at(FaultPoint::Request(refusal)).for_topic(self.task.topic);
+        fault.only.group = Some(self.task.group.to_owned());
+        server.faults().order(fault);
+        let refused =
+            || server.faults().all().into_iter().flat_map(|it| it.last_hits).filter_map(|hit| hit.request);
+        while !refused().any(|request| request.contains("PULL")) && self.is_working_on(&KEYS, true)? {
+            server.broker().context("the master does not run")?.hold.wake_topic(self.task.topic);
+            self.look(stage).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn follows_the_leader(
+        &mut self,
+        stage: &mut Stage,
+        server: &Server,
+    ) -> anyhow::Result<()> {
+        let texts = [
+            ["The leader dies", "Leader 宕机"],
+            ["Your consumer goes on at the new leader.", "你的消费者在新 Leader 上继续消费。"],
+            [
+                "We kill the leader, and send D, E and F to the next one. Libraries need up to 30 s to find it.",
+                "杀掉 Leader，把 D、E、F 发给新的 Leader。客户端最多需要 30 秒才能找到它。",
+            ],
+        ];
+        self.observer.step(stage, texts).await?;
+        server.kill(Which::Master).await;
+        self.send(0, &KEYS).await?;
+        self.finish(stage, &KEYS).await?;
+        stage.found(true, ["Yours has finished all three.", "你的消费者处理完了全部三条。"]).await
+    }
+}
