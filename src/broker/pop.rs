@@ -44,6 +44,7 @@ mod answer;
 pub(super) mod assignment;
 pub(crate) mod order;
 pub(super) mod peek;
+mod points;
 pub(crate) mod receipt;
 pub(crate) mod revive;
 

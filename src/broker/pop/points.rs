@@ -1,0 +1,232 @@
+//! The table of check points in memory: which popped messages are unacknowledged, and when they are due.
+//!
+//! It knows neither clock nor store; [`super::revive`] keeps one for each queue of the revive log.
+
+use std::collections::{BTreeSet, HashMap};
+
+use smallvec::SmallVec;
+
+use super::revive::Key;
+
+/// Pause while the timers have not brought everything that is due.
+const TIMERS_BEHIND_MS: i64 = 10;
+
+/// One check point.
+#[derive(Clone, Debug)]
+struct Point {
+    /// Queue offsets of the messages.
+    offsets: SmallVec<[i64; 8]>,
+    /// Bit by place in `offsets`.
+    acked: u64,
+    /// When what is left is revived; `None` once that is done or nothing is left.
+    due_ms: Option<i64>,
+    /// Where the check point is in the log, once it is there.
+    logged: Option<i64>,
+    /// Whether it is from before the start, so that acknowledgements may still be on their way.
+    restored: bool,
+    /// Whether the client has asked for its messages at another time, which counts as an answer.
+    put_off: bool,
+}
+
+impl Point {
+    fn all(&self) -> u64 {
+        u64::MAX >> (64 - self.offsets.len().clamp(1, 64))
+    }
+
+    fn unacked(&self) -> Vec<i64> {
+        let open = self.offsets.iter().enumerate().filter(|(at, _)| self.acked >> at & 1 == 0);
+        open.map(|(_, offset)| *offset).collect()
+    }
+}
+
+/// What an acknowledgement refers to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Met {
+    /// A message that was out.
+    Open,
+    /// A message that was acknowledged already, was revived, or was never part of its check point.
+    Settled,
+    /// No check point that this process knows.
+    Unknown,
+}
+
+/// The check points of one queue of the log; pure, so that it can be compared with a model.
+#[derive(Default)]
+pub(super) struct Points {
+    points: HashMap<Key, Point>,
+    due: BTreeSet<(i64, Key)>,
+    /// Places in the log of check points that are not settled.
+    logged: BTreeSet<i64>,
+}
+
+impl Points {
+    /// Adds the check point of a pop.
+    pub(super) fn add(&mut self, key: Key, offsets: &[i64], due_ms: i64) {
+        self.remove(&key);
+        self.due.insert((due_ms, key.clone()));
+        let point = Point {
+            offsets: offsets.into(),
+            acked: 0,
+            due_ms: Some(due_ms),
+            logged: None,
+            restored: false,
+            put_off: false,
+        };
+        self.points.insert(key, point);
+    }
+
+    /// Forgets a check point that the log did not take.
+    pub(super) fn remove(&mut self, key: &Key) {
+        if let Some(point) = self.points.remove(key) {
+            self.forget(key, &point);
+        }
+    }
+
+    fn forget(&mut self, key: &Key, point: &Point) {
+        if let Some(due_ms) = point.due_ms {
+            self.due.remove(&(due_ms, key.clone()));
+        }
+        if let Some(offset) = point.logged {
+            self.logged.remove(&offset);
+        }
+    }
+
+    /// Adds a check point that has come into the log; one from before the start waits until `due_ms`.
+    pub(super) fn log(&mut self, key: Key, offsets: &[i64], due_ms: i64, offset: i64) {
+        match self.points.get_mut(&key) {
+            Some(point) if point.due_ms.is_none() => self.remove(&key),
+            Some(point) => {
+                point.logged = Some(offset);
+                self.logged.insert(offset);
+            }
+            None => {
+                self.add(key.clone(), offsets, due_ms);
+                self.logged.insert(offset);
+                if let Some(point) = self.points.get_mut(&key) {
+                    point.logged = Some(offset);
+                    point.restored = true;
+                }
+            }
+        }
+    }
+
+    /// Says what an acknowledgement would meet.
+    pub(super) fn meets(&self, key: &Key, offset: i64) -> Met {
+        let Some(point) = self.points.get(key) else { return Met::Unknown };
+        let Some(at) = point.offsets.iter().position(|known| *known == offset) else { return Met::Settled };
+        if point.due_ms.is_none() || point.acked >> at & 1 == 1 { Met::Settled } else { Met::Open }
+    }
+
+    /// Marks a message as acknowledged.
+    pub(super) fn ack(&mut self, key: &Key, offset: i64) {
+        let Some(point) = self.points.get_mut(key) else { return };
+        let Some(at) = point.offsets.iter().position(|known| *known == offset) else { return };
+        point.acked |= 1 << at;
+        if point.acked & point.all() == point.all() {
+            self.complete(key);
+        }
+    }
+
+    /// Marks a check point as done; it stays known until the log has brought it.
+    fn complete(&mut self, key: &Key) {
+        let Some(point) = self.points.get_mut(key) else { return };
+        if let Some(due_ms) = point.due_ms.take() {
+            self.due.remove(&(due_ms, key.clone()));
+        }
+        if point.logged.is_some() {
+            self.remove(key);
+        }
+    }
+
+    /// Takes a check point whose time has come, with the queue offsets of what is to be revived; one from before the
+    /// start only when `all_read` says that the log has been read up to now.
+    pub(super) fn take_due(&mut self, now_ms: i64, all_read: bool) -> Option<(Key, Vec<i64>)> {
+        if !all_read && self.waits_for_log(now_ms) {
+            return None;
+        }
+        let (due_ms, key) = self.due.first().filter(|(due_ms, _)| *due_ms <= now_ms)?.clone();
+        let offsets = self.points.get(&key).map(Point::unacked).unwrap_or_default();
+        self.due.remove(&(due_ms, key.clone()));
+        Some((key, offsets))
+    }
+
+    /// Says whether the first check point is due and from before the start.
+    fn waits_for_log(&self, now_ms: i64) -> bool {
+        let first = self.due.first().filter(|(due_ms, _)| *due_ms <= now_ms);
+        first.and_then(|(_, key)| self.points.get(key)).is_some_and(|point| point.restored)
+    }
+
+    /// Returns when to look again: when the next check point is due, or while the timers are behind, soon.
+    pub(super) fn next_look_ms(&self, now_ms: i64, all_brought: bool) -> Option<i64> {
+        let behind = !all_brought && self.waits_for_log(now_ms);
+        if behind { Some(now_ms + TIMERS_BEHIND_MS) } else { self.next_due_ms() }
+    }
+
+    /// Notes that what was taken has been revived, or with a time, that the rest is to be tried again then.
+    pub(super) fn revived(&mut self, key: &Key, rest: &[i64], again_ms: i64) {
+        if rest.is_empty() {
+            if let Some(point) = self.points.get_mut(key) {
+                point.due_ms = None;
+            }
+            self.complete(key);
+        } else if let Some(point) = self.points.get_mut(key) {
+            for (at, offset) in point.offsets.iter().enumerate() {
+                if !rest.contains(offset) {
+                    point.acked |= 1 << at;
+                }
+            }
+            point.due_ms = Some(again_ms);
+            self.due.insert((again_ms, key.clone()));
+        }
+    }
+
+    /// Returns when the next check point is due.
+    pub(super) fn next_due_ms(&self) -> Option<i64> {
+        self.due.first().map(|(due_ms, _)| *due_ms)
+    }
+
+    /// Notes that the client has asked for the messages of a check point at another time.
+    pub(super) fn put_off(&mut self, key: &Key) {
+        if let Some(point) = self.points.get_mut(key) {
+            point.put_off = true;
+        }
+    }
+
+    /// Returns the unacknowledged messages of each check point.
+    pub(super) fn all_out(&self) -> Vec<(Key, Vec<i64>)> {
+        let open = self.points.iter().filter(|(_, point)| point.due_ms.is_some());
+        open.map(|(key, point)| (key.clone(), point.unacked())).collect()
+    }
+
+    /// Calls `each` with every check point that has unacknowledged messages, their number, and the first of them; with
+    /// those that were put off only if `also_put_off`.
+    pub(super) fn for_each_out(&self, also_put_off: bool, mut each: impl FnMut(&Key, i64, i64)) {
+        let is_out = |point: &Point| point.due_ms.is_some() && (also_put_off || !point.put_off);
+        for (key, point) in self.points.iter().filter(|(_, point)| is_out(point)) {
+            let open = point.offsets.iter().enumerate().filter(|(at, _)| point.acked >> at & 1 == 0);
+            let (count, first) =
+                open.fold((0, i64::MAX), |(count, first), (_, offset)| (count + 1, first.min(*offset)));
+            if count > 0 {
+                each(key, count, first);
+            }
+        }
+    }
+
+    /// Returns when the first message comes that its client has asked for at another time.
+    pub(super) fn next_put_off_ms(&self) -> Option<i64> {
+        self.points.values().filter(|point| point.put_off).filter_map(|point| point.due_ms).min()
+    }
+
+    /// Returns the place in the log before which every check point is settled, if the log has been read up to `read`.
+    pub(super) fn settled_before(&self, read: i64) -> i64 {
+        self.logged.first().copied().unwrap_or(read)
+    }
+
+    #[cfg(test)]
+    pub(super) fn len(&self) -> usize {
+        self.points.len()
+    }
+}
+
+#[cfg(test)]
+mod tests;
