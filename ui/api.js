@@ -55,7 +55,7 @@
  *   properties?: Record<string, string>, delay?: string, sharding_key?: string, transaction?: string}} NewMessage */
 /** @typedef {{id: string, topic: string, keys: string | null, stored_ms: number, due_ms: number}} Waiting */
 /** @typedef {Waiting & {group: string, checks: number, parked: boolean}} Half */
-/** @typedef {Waiting & {level: number | null, group: string | null, times: number}} Delayed */
+/** @typedef {Waiting & {level: number | null, group: string | null, times: number, popped: boolean}} Delayed */
 /** @typedef {{now_ms: number, skew_ms: number, scale: number, stops?: number, deliveries?: number, checks?: number}} Clock */
 /** @typedef {{name: string, at: object, when: object, then: object, hits: number}} Fault */
 /** @typedef {{answers: number, client: string, code?: string, remark?: string, took_ms: number}} Answered */

@@ -68,7 +68,7 @@ export function WaitingPage({query, live: {overview, now}}) {
         <td class="when">${clock(one.due_ms, now)}<span class="under">${say`in ${span(one.due_ms - now)}`}</span></td>
         <td class="number"><button type="button" class="plain" disabled=${busy} title=${say`Lets the server's time pass until then`}
             onClick=${() => travel(one.due_ms)}>${say`Go there`}</button>
-          ${(one.level !== null || !one.group) && html`<button type="button" class="plain" disabled=${busy} onClick=${() => run(() => end(one, 'deliver'))}>${say`Deliver now`}</button>
+          ${(one.level !== null || one.popped || !one.group) && html`<button type="button" class="plain" disabled=${busy} onClick=${() => run(() => end(one, 'deliver'))}>${say`Deliver now`}</button>
             <button type="button" class="plain" disabled=${busy} onClick=${() => setCancelling(one)}>${say`Cancel`}</button>`}</td></tr>`)}</tbody>
     </table>`}${pages('delayed', delayed.value?.next)}<//>`;
 }

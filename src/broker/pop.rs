@@ -20,6 +20,7 @@ use smallvec::SmallVec;
 use self::assignment::RequestModes;
 use self::order::{OrderTable, Place};
 use self::receipt::{ORDERLY, ReceiptHandle, TopicKind};
+use self::retries::Retries;
 use self::revive::{Key, ReviveLog, check_point};
 use super::filter::{Filter, is_tag};
 use super::persist::PersistError;
@@ -46,6 +47,7 @@ pub(crate) mod order;
 pub(super) mod peek;
 mod points;
 pub(crate) mod receipt;
+pub(crate) mod retries;
 pub(crate) mod revive;
 
 #[cfg(test)]
@@ -66,10 +68,11 @@ pub(super) const LOCKS: usize = 64;
 
 /// What a broker knows about popping.
 ///
-/// Lock order: a queue's lock is taken before every other lock of the broker and held while the queue is read, its check
-/// point stored and its offset committed; its holder waits for nothing but the store.
+/// Lock order: a queue's lock is taken before every other lock of the broker but that of `retries`, and held while the
+/// queue is read, its check point stored and its offset committed; its holder waits for nothing but the store.
 pub struct Pop {
     pub(super) log: ReviveLog,
+    pub(crate) retries: Retries,
     pub(super) orders: OrderTable,
     pub(super) modes: RequestModes,
     locks: [Mutex<()>; LOCKS],
@@ -81,6 +84,7 @@ impl Pop {
     pub fn load(config_dir: &Path, cluster: &str, revive_queue_nums: i32) -> Result<Self, PersistError> {
         Ok(Self {
             log: ReviveLog::new(cluster, revive_queue_nums),
+            retries: Retries::default(),
             orders: OrderTable::load(config_dir)?,
             modes: RequestModes::load(config_dir)?,
             locks: [const { Mutex::new(()) }; LOCKS],

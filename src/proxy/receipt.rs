@@ -183,8 +183,11 @@ pub(super) fn change_invisible_duration(
     let changed =
         client.kept.finish(group, &Handle::of_client(&broker, &request.receipt_handle)?, |handle| {
             change(&broker, &client, group, topic, handle, invisible_ms)
-        });
-    Ok(changed?.text(&broker.keys().broker_name))
+        })?;
+    let topic = changed.kind.stored_topic(topic, group);
+    let place = Place { topic: &topic, group, queue_id: changed.queue_id };
+    broker.pop.retries.add(place, changed.receipt, changed.queue_offset, broker.clock.now_ms());
+    Ok(changed.text(&broker.keys().broker_name))
 }
 
 /// Offers a message again after `invisible_ms`, and returns its new handle.

@@ -16,6 +16,7 @@ import org.apache.rocketmq.client.producer.TransactionMQProducer;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
+import org.apache.rocketmq.common.message.MessageRequestMode;
 
 /**
  * Apache's own clients, driven by clients.test.js: each line of the input is a command, and is answered by a line that begins with
@@ -59,7 +60,12 @@ public final class Clients implements TransactionListener {
                 return producer.fetchPublishMessageQueues(words[1]).size();
             case "consume":
             case "order":
-                consume(words[1], words[2], words[0].equals("order"));
+                consume(words[1], words[2], words[0]);
+                return "OK";
+            case "pop":
+                producer.getDefaultMQProducerImpl().getMqClientFactory().getMQClientAPIImpl()
+                    .setMessageRequestMode(words[3], words[2], words[1], MessageRequestMode.POP, 0, 20_000);
+                consume(words[1], words[2], words[0]);
                 return "OK";
             case "stop":
                 consumers.remove(words[1]).shutdown();
@@ -78,7 +84,7 @@ public final class Clients implements TransactionListener {
         return message;
     }
 
-    private void consume(String group, String topic, boolean inOrder) throws Exception {
+    private void consume(String group, String topic, String how) throws Exception {
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group);
         consumer.setNamesrvAddr(producer.getNamesrvAddr());
         consumer.setInstanceName(group);
@@ -90,7 +96,8 @@ public final class Clients implements TransactionListener {
         consumer.setAwaitTerminationMillisWhenShutdown(20_000);
         consumer.setPersistConsumerOffsetInterval(500);
         consumer.subscribe(topic, "*");
-        if (inOrder) {
+        consumer.setClientRebalance(!how.equals("pop"));
+        if (how.equals("order")) {
             consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
                 context.setSuspendCurrentQueueTimeMillis(30_000);
                 boolean isStuck = tell(group, messages.get(0)).startsWith("stuck");

@@ -33,7 +33,7 @@ const gets = async (group, ...bodies) => assert.deepEqual(await take(group, bodi
 /** Makes a topic of one queue, and a consumer of it. */
 async function reader(group, topic, how = 'consume') {
   await change('PUT', `topics/${topic}`, {queues: 1});
-  await java(`${how} ${group} ${topic}`);
+  await java(`${how} ${group} ${topic} ${ports.broker}`);
 }
 
 /** Presses a button, fills in the dialog that it opens, and confirms. */
@@ -216,6 +216,26 @@ test('delayed messages and retries come now, never, or when the clock is moved',
   await gets('ledger', 'minute');
   await order('Run as usual');
   assert.equal((await told('topics/%25RETRY%25ledger')).messages, 1, 'only retry-now came back');
+});
+
+test('retries of a POP consumer come now, never, or at their time', async () => {
+  await reader('couriers', 'routes', 'pop');
+  await visit(page, '#/waiting?topic=routes');
+  for (const body of ['retry-cancelled', 'retry-early', 'retry-due']) {
+    await java(`send routes ${body}`);
+    await gets('couriers', body);
+    await row(page, 'delayed', body).getByText('retry 1 of couriers').waitFor();
+  }
+  const stranger = {topic: 'routes', group: 'ledger', end: 'cancel'};
+  await assert.rejects(change('POST', `delayed/${await idOf('retry-due')}`, stranger), {actual: 404});
+  await answer('Cancel', 'Never deliver it', undefined, row(page, 'delayed', 'retry-cancelled'));
+  await order('Deliver now', row(page, 'delayed', 'retry-early'));
+  await gets('couriers', 'retry-early');
+  await until('only one is left', async () => (await told('groups/couriers')).outstanding === 1);
+  await order('Go there', row(page, 'delayed', 'retry-due'));
+  await gets('couriers', 'retry-due');
+  assert.equal((await told('topics/%25RETRY%25couriers_routes')).messages, 2);
+  await java('stop couriers');
 });
 
 test('a fault strikes until it is removed', async () => {

@@ -114,7 +114,8 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Found> {
     // How often each message has failed, and what it is; by group.
     let mut failing: BTreeMap<String, Vec<(i32, String, String)>> = BTreeMap::new();
     for delayed in look.broker.delayed_messages(RETRIES_MAX).messages {
-        if let Some(group) = delayed.group {
+        // A popped one is still in its retry topic, and is found there.
+        if let Some(group) = delayed.group.filter(|_| !delayed.popped) {
             failing.entry(group).or_default().push((
                 delayed.times,
                 delayed.message.id,

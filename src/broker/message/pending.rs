@@ -1,6 +1,6 @@
 //! Messages that wait in a broker before they are delivered, for people: half messages and delayed messages.
 //!
-//! Nothing is kept here. [`crate::broker::delay::schedule`], [`crate::broker::delay::timer`] and
+//! Nothing is kept here. [`crate::broker::delay::schedule`], [`crate::broker::delay::timer`], [`retries`] and
 //! [`crate::broker::transaction`] know which messages wait and until when; the store has their content. The broker's own
 //! timers, which offer popped messages again, are left out. Apache has no counterpart.
 
@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::timeline::meant_for;
 use crate::broker::name;
 use crate::broker::name::{SCHEDULE_TOPIC, TIMER_TOPIC};
+use crate::broker::pop::retries::{self, Retry};
 use crate::broker::{Broker, transaction};
 use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::message::{MessageRecord, property_name};
@@ -31,6 +32,9 @@ pub struct Pending<T> {
 
 /// A place in a list of what waits: the time when it is due, the delay level or 0, and the queue offset.
 type Turn = (i64, i32, i64);
+
+/// Stands for the level in the turn of a popped message, which has its number for the queue offset.
+const POPPED: i32 = -1;
 
 /// Which part of such a list is wanted.
 #[derive(Clone, Debug)]
@@ -125,6 +129,8 @@ pub struct DelayedMessage {
     pub group: Option<String>,
     /// How often that group has failed.
     pub times: i32,
+    /// Whether a POP or gRPC consumer has named the time, by changing how long the message is invisible.
+    pub popped: bool,
 }
 
 /// What a message can wait for.
@@ -227,10 +233,18 @@ impl Broker {
             let waiting = waiting.filter(|(offset, _)| !skipped.contains(offset));
             turns.extend(waiting.map(|(offset, entry)| (entry.tags_code, level, offset)));
         }
+        let popped = retries::waiting(self);
+        total += popped.len();
+        let of_popped = popped.keys().map(|&(due_ms, number)| (due_ms, POPPED, number));
+        turns.extend(of_popped.filter(|turn| *turn > page.after).take(page.needs()));
         turns.sort_unstable();
         let read = |&(due_ms, level, offset): &Turn| {
-            let at = entries(level, offset, 1).pop()?.physical_offset;
-            let delayed = self.delayed(at, (level > 0).then_some(level), due_ms)?;
+            let delayed = if level == POPPED {
+                self.popped_retry(popped.get(&(due_ms, offset))?, due_ms)?
+            } else {
+                let at = entries(level, offset, 1).pop()?.physical_offset;
+                self.delayed(at, (level > 0).then_some(level), due_ms)?
+            };
             let is_own = level == 0 && name::is_system_topic(&delayed.message.topic);
             (!is_own && page.has(&delayed.message)).then_some(delayed)
         };
@@ -244,7 +258,7 @@ impl Broker {
             let mut waiting = self.delayed_messages(WAITING_LOOKED_AT_MAX).messages.into_iter();
             waiting.find(is_meant).map(|delayed| delayed.message.due_ms)
         };
-        let popped = || self.pop.log.next_put_off_ms();
+        let popped = || retries::waiting(self).keys().next().map(|(due_ms, _)| *due_ms);
         let check = || self.half_messages(1).messages.first().map(|half| half.message.due_ms);
         match what {
             Waiting::Delayed => delayed(|delayed| delayed.group.is_none()),
@@ -263,7 +277,28 @@ impl Broker {
         let real_topic = record.property(property_name::REAL_TOPIC).unwrap_or_default();
         let group = real_topic.strip_prefix(name::RETRY_PREFIX).map(str::to_owned);
         let times = record.reconsume_times;
-        Some(DelayedMessage { message: PendingMessage::of(&record, due_ms), level, group, times })
+        Some(DelayedMessage {
+            message: PendingMessage::of(&record, due_ms),
+            level,
+            group,
+            times,
+            popped: false,
+        })
+    }
+
+    fn popped_retry(&self, retry: &Retry, due_ms: i64) -> Option<DelayedMessage> {
+        let bytes = retry.record(self)?;
+        let record = MessageRecord::decode(&bytes).ok()?;
+        Some(DelayedMessage {
+            message: PendingMessage {
+                topic: retry.topic().to_owned(),
+                ..PendingMessage::of(&record, due_ms)
+            },
+            level: None,
+            group: Some(retry.group().to_owned()),
+            times: retry.times(self, &record),
+            popped: true,
+        })
     }
 }
 

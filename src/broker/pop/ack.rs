@@ -132,7 +132,13 @@ fn receipt(broker: &Broker, text: &str) -> Result<ReceiptHandle, Refusal> {
     ReceiptHandle::parse(text, &broker.keys().broker_name, broker.pop.log.queue_nums())
 }
 
-fn ack(broker: &Broker, place: Place<'_>, receipt: &ReceiptHandle, offsets: &[i64]) -> Result<(), Refusal> {
+/// Acknowledges messages of one receipt, without an event that says who has consumed them.
+pub(super) fn ack(
+    broker: &Broker,
+    place: Place<'_>,
+    receipt: &ReceiptHandle,
+    offsets: &[i64],
+) -> Result<(), Refusal> {
     if receipt.revive_queue_id == ORDERLY {
         offsets.iter().try_for_each(|offset| ack_in_order(broker, place, receipt, *offset))?;
     } else {
@@ -187,8 +193,11 @@ pub(crate) fn change_message_invisible_time(
     let place = Place { topic: &header.topic, group: &header.consumer_group, queue_id: header.queue_id };
     check_place(broker, place, header.offset, call.peer.address())?;
     let receipt = receipt(broker, &header.extra_info)?;
-    let (Changed::To(changed) | Changed::Nothing(changed)) =
-        change_invisible_time(broker, place, &receipt, header.offset, header.invisible_time)?;
+    let changed = change_invisible_time(broker, place, &receipt, header.offset, header.invisible_time)?;
+    if let Changed::To(receipt) = changed {
+        broker.pop.retries.add(place, receipt, header.offset, broker.clock.now_ms());
+    }
+    let (Changed::To(changed) | Changed::Nothing(changed)) = changed;
     Ok(Reply::success()
         .field("popTime", changed.pop_time_ms)
         .field("invisibleTime", changed.invisible_ms)

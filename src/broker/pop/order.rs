@@ -65,6 +65,12 @@ impl OrderInfo {
         self.commit_offset_bit >> at & 1 == 1
     }
 
+    /// Says whether this is the pop of that time, and has the message unacknowledged.
+    fn holds(&self, offset: i64, pop_time_ms: i64) -> bool {
+        let at = self.offsets().iter().position(|known| *known == offset);
+        self.pop_time == pop_time_ms && at.is_some_and(|at| !self.is_acked(at))
+    }
+
     /// Returns until when the queue is blocked; `None` when it is free.
     fn blocked_until_ms(&self, now_ms: i64) -> Option<i64> {
         let open = self.offsets().into_iter().enumerate().filter(|(at, _)| !self.is_acked(*at));
@@ -176,14 +182,19 @@ impl OrderTable {
     ) -> bool {
         let mut state = self.lock();
         let found = state.content.table.get_mut(&key(place)).and_then(|it| it.get_mut(&place.queue_id));
-        let holds = |info: &&mut OrderInfo| {
-            let at = info.offsets().iter().position(|known| *known == offset);
-            info.pop_time == pop_time_ms && at.is_some_and(|at| !info.is_acked(at))
-        };
-        let Some(info) = found.filter(holds) else { return false };
+        let Some(info) = found.filter(|info| info.holds(offset, pop_time_ms)) else { return false };
         info.offset_next_visible_time.insert(offset, visible_ms);
         state.changes += 1;
         true
+    }
+
+    /// Returns the time that was set for a message which the pop still holds, and how often it was given out before.
+    pub(super) fn put_off(&self, place: Place<'_>, offset: i64, pop_time_ms: i64) -> Option<(i64, i32)> {
+        let state = self.lock();
+        let info = state.content.table.get(&key(place))?.get(&place.queue_id)?;
+        let visible_ms = *info.offset_next_visible_time.get(&offset)?;
+        let times = info.offset_consumed_count.get(&offset).copied().unwrap_or(0);
+        info.holds(offset, pop_time_ms).then_some((visible_ms, times))
     }
 
     /// Frees a queue, because the group's offset was reset.

@@ -212,11 +212,6 @@ impl Points {
         }
     }
 
-    /// Returns when the first message comes that its client has asked for at another time.
-    pub(super) fn next_put_off_ms(&self) -> Option<i64> {
-        self.points.values().filter(|point| point.put_off).filter_map(|point| point.due_ms).min()
-    }
-
     /// Returns the place in the log before which every check point is settled, if the log has been read up to `read`.
     pub(super) fn settled_before(&self, read: i64) -> i64 {
         self.logged.first().copied().unwrap_or(read)

@@ -168,11 +168,6 @@ impl ReviveLog {
         self.popped(false)
     }
 
-    /// Returns when the first message comes that its client has asked for at another time, milliseconds since 1970.
-    pub(crate) fn next_put_off_ms(&self) -> Option<i64> {
-        self.queues.iter().filter_map(|queue| queue.lock().next_put_off_ms()).min()
-    }
-
     fn popped(&self, also_put_off: bool) -> InvisibleMessages {
         let mut groups = HashMap::<Arc<str>, HashMap<Arc<str>, OutOfQueues>>::new();
         for queue in &self.queues {
@@ -427,7 +422,7 @@ fn revive_due(broker: &Broker, queue: &Queue, now_ms: i64, all_read: bool) -> bo
 }
 
 /// Offers one message again; nothing is left to do when message, topic or group are gone.
-fn revive(broker: &Broker, key: &Key, offset: i64) -> Result<(), Refusal> {
+pub(super) fn revive(broker: &Broker, key: &Key, offset: i64) -> Result<(), Refusal> {
     let topic = name::normal_topic(&key.topic, &key.group);
     let Some(group) = broker.groups.get(&key.group) else { return Ok(()) };
     if broker.topics.get(topic).is_none() {

@@ -11,6 +11,8 @@ use crate::wire::code::{request, response};
 use crate::wire::command::Command;
 use crate::wire::message::{MessageRecord, property_name};
 
+mod retries;
+
 const RETRY: &str = "%RETRY%g_T";
 
 async fn start(queues: i32) -> (Kit, RawClient) {

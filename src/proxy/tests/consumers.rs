@@ -117,7 +117,10 @@ async fn receipt_handles() {
         (Code::InvalidReceiptHandle, of("changed")),
         "clients keep the handle of the answer"
     );
+    let retries = || endpoint.kit.broker.delayed_messages(9).messages;
+    assert_eq!(retries().iter().map(|retry| &*retry.message.id).collect::<Vec<_>>(), ["2"]);
     assert_eq!(endpoint.ack("T", &newer).await.0, Code::Ok);
+    assert!(retries().is_empty());
     for _ in 0..2 {
         assert_eq!(endpoint.forward("T", &of("dead")).await.0, Code::Ok);
     }

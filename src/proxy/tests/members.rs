@@ -41,6 +41,7 @@ async fn kept_while_the_client_lives() {
         endpoint.kit.clock.travel_in_order(Duration::from_secs(600)).await;
         assert_eq!(endpoint.receive("other", "T", |_| {}).await.1, Vec::new());
     }
+    assert_eq!(endpoint.kit.broker.delayed_messages(9).total, 0, "what is prolonged is no retry");
     let long = got.iter().find(|message| message.body == "long").unwrap();
     assert_eq!(endpoint.ack("T", &handle(long)).await, (Code::Ok, "OK".to_owned()));
     assert_eq!(endpoint.leave("c").await.0, Code::Ok);

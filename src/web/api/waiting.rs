@@ -15,6 +15,7 @@ use super::{
 };
 use crate::broker::delay::schedule;
 use crate::broker::delay::timer::recall;
+use crate::broker::pop::retries;
 use crate::broker::{Broker, DELAYS_FILE, DelayedMessage, HalfMessage, Pending, PendingPage, transaction};
 use crate::remoting::Peer;
 use crate::web::problem::Problem;
@@ -145,9 +146,12 @@ async fn end_wait(
         let Ended { id, topic, group, end } = &wish;
         let (peer, _) = Peer::inside(HERE, HERE, &broker.clock);
         let deliver = *end == End::Deliver;
-        if schedule::end_wait(broker, topic, id, group.as_deref(), deliver)?.is_none()
-            && (group.is_some() || recall::end_wait(broker, &peer, topic, id, deliver)?.is_none())
-        {
+        let ended = match (schedule::end_wait(broker, topic, id, group.as_deref(), deliver)?, group) {
+            (Some(()), _) => true,
+            (None, Some(group)) => retries::end_wait(broker, topic, id, group, deliver)?.is_some(),
+            (None, None) => recall::end_wait(broker, &peer, topic, id, deliver)?.is_some(),
+        };
+        if !ended {
             let whom = group.as_ref().unwrap_or(topic);
             return Err(Problem::not_found(format!("no message {id} waits for {whom}")));
         }
@@ -159,6 +163,7 @@ async fn end_wait(
         let text = format!("the message may wait again after a restart: {why}");
         Problem::new(StatusCode::INTERNAL_SERVER_ERROR, text)
     })?;
+    broker.committed().await?;
     Ok(ended)
 }
 
@@ -339,7 +344,7 @@ const OPENAPI: &str = r##"{
     },
     "DelayedMessage": {
       "type": "object",
-      "required": ["id", "topic", "keys", "stored_ms", "due_ms", "level", "group", "times"],
+      "required": ["id", "topic", "keys", "stored_ms", "due_ms", "level", "group", "times", "popped"],
       "properties": {
         "id": {
           "type": "string",
@@ -355,7 +360,11 @@ const OPENAPI: &str = r##"{
           "description": "its delay level; null when it named its own time"
         },
         "group": {"type": ["string", "null"], "description": "the group that gets it again, if it is a retry"},
-        "times": {"type": "integer", "format": "int32", "description": "how often that group has failed"}
+        "times": {"type": "integer", "format": "int32", "description": "how often that group has failed"},
+        "popped": {
+          "type": "boolean",
+          "description": "whether a POP or gRPC consumer has named the time, by changing how long the message is invisible"
+        }
       }
     }
   }

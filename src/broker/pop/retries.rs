@@ -1,0 +1,145 @@
+//! Retries of POP and gRPC consumers, for people: messages whose invisible time a consumer has changed.
+//!
+//! Only the new receipt is kept here, in memory, so that a person can use it in the consumer's place. Whether it still
+//! counts is asked of [`super::revive`] and [`super::order`] at each look, which costs an acknowledgement nothing. What
+//! the proxy prolongs for a consumer at work is not among them. Apache has no counterpart.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+
+use super::ack::{ack, change_invisible_time};
+use super::order::Place;
+use super::points::Met;
+use super::receipt::{ORDERLY, ReceiptHandle};
+use super::revive::{Key, revive};
+use crate::broker::{Broker, name};
+use crate::remoting::Refusal;
+use crate::store::QueueOffset;
+use crate::wire::message::MessageRecord;
+
+/// The receipts of retries until they are due.
+///
+/// Lock order: before all other locks of pops, and before those of the store.
+#[derive(Default)]
+pub(crate) struct Retries(Mutex<ByTime>);
+
+/// By the time when they are due, and a number that orders those of one time.
+type ByTime = BTreeMap<(i64, i64), Arc<Retry>>;
+
+/// A message that a group gets again.
+pub(crate) struct Retry {
+    key: Key,
+    receipt: ReceiptHandle,
+    queue_offset: i64,
+}
+
+impl Retries {
+    /// Keeps the receipt that a consumer has got for a change of the invisible time, and drops those that are due.
+    pub(crate) fn add(&self, place: Place<'_>, receipt: ReceiptHandle, queue_offset: i64, now_ms: i64) {
+        let retry = Arc::new(Retry { key: Key::new(place, &receipt), receipt, queue_offset });
+        let due_ms = receipt.revive_time_ms();
+        let mut all = self.lock();
+        while let Some(due) = all.first_entry().filter(|first| first.key().0 <= now_ms) {
+            due.remove();
+        }
+        if receipt.revive_queue_id == ORDERLY {
+            all.retain(|_, former| !retry.replaces(former));
+        }
+        let last = all.range((due_ms, 0)..(due_ms, i64::MAX)).next_back();
+        let number = last.map_or(0, |((_, number), _)| number + 1);
+        all.insert((due_ms, number), retry);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, ByTime> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the retries that wait now; takes time in proportion to them.
+pub(crate) fn waiting(broker: &Broker) -> ByTime {
+    let mut all = broker.pop.retries.lock().clone();
+    all.retain(|_, retry| retry.waits(broker));
+    all
+}
+
+/// Ends the wait of a group's retry: it is never delivered, or with `deliver` now. `None` when no such message waits.
+/// Reads the store, and may wait for it.
+pub(crate) fn end_wait(
+    broker: &Broker,
+    topic: &str,
+    id: &str,
+    group: &str,
+    deliver: bool,
+) -> Result<Option<()>, Refusal> {
+    let has_id = |bytes: Bytes| MessageRecord::decode(&bytes).is_ok_and(|record| record.message_id() == id);
+    let found = waiting(broker).into_values().find(|retry| {
+        retry.group() == group && retry.topic() == topic && retry.record(broker).is_some_and(has_id)
+    });
+    let _one_at_a_time = broker.pop.retries.lock();
+    let Some(retry) = found.filter(|retry| retry.waits(broker)) else { return Ok(None) };
+    let Retry { key, receipt, queue_offset } = &*retry;
+    if deliver && receipt.revive_queue_id == ORDERLY {
+        return change_invisible_time(broker, retry.place(), receipt, *queue_offset, 0).map(|_| Some(()));
+    }
+    if deliver {
+        // A new check point would be due a millisecond after the former one was made: never, if the clock is frozen.
+        revive(broker, key, *queue_offset)?;
+    }
+    ack(broker, retry.place(), receipt, &[*queue_offset]).map(Some)
+}
+
+impl Retry {
+    /// Returns the group that gets it.
+    pub(crate) fn group(&self) -> &str {
+        &self.key.group
+    }
+
+    /// Returns the topic that it was first sent to.
+    pub(crate) fn topic(&self) -> &str {
+        name::normal_topic(&self.key.topic, &self.key.group)
+    }
+
+    /// Reads its record.
+    pub(crate) fn record(&self, broker: &Broker) -> Option<Bytes> {
+        let Key { topic, queue_id, .. } = &self.key;
+        let entry = broker.store.queue_entries(topic, *queue_id, QueueOffset(self.queue_offset), 1).pop()?;
+        broker.store.read_record(entry.physical_offset).ok()?
+    }
+
+    /// Returns how often the group has had it.
+    pub(crate) fn times(&self, broker: &Broker, record: &MessageRecord<'_>) -> i32 {
+        self.in_order(broker).map_or(record.reconsume_times, |(_, times)| times).saturating_add(1)
+    }
+
+    /// Says whether an orderly retry ends another one: a queue is held by one pop, which has one time for each message.
+    fn replaces(&self, former: &Self) -> bool {
+        let (new, old) = (&self.key, &former.key);
+        former.receipt.revive_queue_id == ORDERLY
+            && (new.queue_id, &new.topic, &new.group) == (old.queue_id, &old.topic, &old.group)
+            && (new.pop_time_ms != old.pop_time_ms || self.queue_offset == former.queue_offset)
+    }
+
+    fn waits(&self, broker: &Broker) -> bool {
+        let Self { key, receipt, queue_offset } = self;
+        let due_ms = receipt.revive_time_ms();
+        let is_open = || match receipt.revive_queue_id {
+            ORDERLY => self.in_order(broker).is_some_and(|(visible_ms, _)| visible_ms == due_ms),
+            queue_id => broker.pop.log.meets(queue_id, key, *queue_offset) == Met::Open,
+        };
+        let is_stored = || {
+            let (begin, end) = broker.queue_bounds(&key.topic, key.queue_id);
+            (begin..end).contains(queue_offset)
+        };
+        due_ms > broker.clock.now_ms() && is_open() && is_stored() && broker.groups.get(&key.group).is_some()
+    }
+
+    fn in_order(&self, broker: &Broker) -> Option<(i64, i32)> {
+        broker.pop.orders.put_off(self.place(), self.queue_offset, self.receipt.pop_time_ms)
+    }
+
+    fn place(&self) -> Place<'_> {
+        Place { topic: &self.key.topic, group: &self.key.group, queue_id: self.key.queue_id }
+    }
+}
