@@ -1,5 +1,7 @@
 // The part of /api/v1 that this page uses. Shapes as in /api/v1/openapi.json.
 
+import {say, sayRefusal} from './words.js';
+
 /** @typedef {{version: string, now_ms: number, skew_ms: number, scale: number, namesrv: string | null,
  *   cluster?: string}} ServerState `cluster`: the NameServers of a cluster elsewhere, of which less is known */
 /** @typedef {{path: string, log_bytes: number, flush_behind_bytes: number, dispatch_behind_bytes: number,
@@ -90,10 +92,16 @@ class Refusal extends Error {
  * @returns {Promise<T>}
  */
 async function ask(path, how) {
-  const answer = await fetch(`/api/v1/${path}`, how);
-  if (answer.ok) return answer.json();
+  return (await request(path, how)).json();
+}
+
+/** Returns an answer that is no refusal. @param {string} path @param {RequestInit} how */
+async function request(path, how) {
+  // A browser words its own errors in English.
+  const answer = await fetch(`/api/v1/${path}`, how).catch((cause) => { throw new DOMException(say`The server does not answer`, cause.name); });
+  if (answer.ok) return answer;
   const problem = await answer.json().catch(() => ({}));
-  throw new Refusal(answer.status, problem.detail ?? `the server answers ${answer.status}`);
+  throw new Refusal(answer.status, problem.detail ? sayRefusal(problem.detail) : say`the server answers ${answer.status}`);
 }
 
 /** @template T @param {string} path @returns {Promise<T>} */
@@ -239,7 +247,7 @@ export const removeFault = (name) => change('DELETE', `faults/${part(name)}`);
 /** Calls `tell` with each request that clients make, and with each answer, until `signal` ends it.
  * @param {(line: Frame | Answered) => void} tell @param {AbortSignal} signal */
 export async function requests(tell, signal) {
-  const answer = await fetch('/api/v1/requests', {signal});
+  const answer = await request('requests', {signal});
   const reader = answer.body?.pipeThrough(new TextDecoderStream()).getReader();
   for (let rest = ''; reader;) {
     const {done, value} = await reader.read();

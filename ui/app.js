@@ -17,7 +17,7 @@ import {to, useRoute} from './route.js';
 import {TailPage} from './tail.js';
 import {TopicPage} from './topics.js';
 import {WaitingPage} from './waiting.js';
-import {language, say, translate} from './words.js';
+import {language, say, sayRefusal, translate} from './words.js';
 
 /** @typedef {import('./api.js').Overview} Overview */
 /** @typedef {import('./live.js').Live} Live */
@@ -98,7 +98,7 @@ function App() {
         <kbd aria-hidden="true">/</kbd></label></nav>
     <main class=${error ? 'stale' : ''}>
       ${error && html`<p class="banner bad" role="alert">${say`${error}. The figures are old; trying again …`}</p>`}
-      ${overview.broker?.refusal && html`<p class="banner bad" role="alert">${say`Messages are refused: ${overview.broker.refusal}`}</p>`}
+      ${overview.broker?.refusal && html`<p class="banner bad" role="alert">${say`Messages are refused: ${sayRefusal(overview.broker.refusal)}`}</p>`}
       ${address && connecting && !isFirst && html`<${Connect} address=${address} first=${false} />`}
       <${Page} route=${route} live=${live} address=${address} />
     </main>

@@ -3,7 +3,7 @@
 import * as api from './api.js';
 import {pauseAfter, useFresh} from './live.js';
 import {Badge, Folded, html} from './parts.js';
-import {say} from './words.js';
+import {say, sayFinding} from './words.js';
 
 /** @typedef {import('./api.js').Finding} Finding */
 
@@ -42,6 +42,6 @@ function Findings({findings}) {
   return html`<table class="cards"><thead class="offscreen"><tr><th scope="col">${say`How bad`}</th><th scope="col">${say`What`}</th></tr></thead>
     <tbody>${findings.map((one) => html`<tr key=${`${one.id} ${one.subject}`}>
       <td class="what"><${Badge} tone=${one.severity === 'error' ? 'bad' : one.severity === 'warning' ? 'warn' : ''}>${severity[one.severity]}<//></td>
-      <td class="finding" lang="en">${one.detail}<span class="under">${withCode(one.remedy)}</span></td>
+      <td class="finding">${sayFinding(one.detail)}<span class="under">${withCode(sayFinding(one.remedy))}</span></td>
     </tr>`)}</tbody></table>`;
 }

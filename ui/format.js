@@ -39,7 +39,7 @@ export function span(ms) {
 }
 
 /** A length of time to the millisecond while it is short. @param {number} ms */
-export const delay = (ms) => (ms < 1000 ? `${Math.max(0, ms)} ms` : ms < 10_000 ? say`${tenths.format(ms / 1000)} s` : span(ms));
+export const delay = (ms) => (ms < 1000 ? say`${Math.max(0, ms)} ms` : ms < 10_000 ? say`${tenths.format(ms / 1000)} s` : span(ms));
 
 /** @param {number | null} at @param {number} now both in milliseconds since 1970 */
 export const ago = (at, now) => (at === null ? '–' : now - at < 1500 ? say`just now` : say`${span(now - at)} ago`);

@@ -13,10 +13,10 @@ import {say} from './words.js';
 
 /** Faults to begin with. @type {Record<string, object>} */
 const EXAMPLES = {
-  busy: {name: 'busy', at: {request: 'SEND_MESSAGE'}, when: {every: 3}, then: {code: 'SYSTEM_BUSY'}},
-  slow: {name: 'slow', at: {request: 'PULL_MESSAGE'}, then: {delay: '2s'}},
-  twice: {name: 'twice', at: {request: 'SEND_MESSAGE'}, when: {times: 1}, then: {duplicate: 1}},
-  full: {name: 'full', then: {disk_full: true}},
+  [say`busy`]: {name: 'busy', at: {request: 'SEND_MESSAGE'}, when: {every: 3}, then: {code: 'SYSTEM_BUSY'}},
+  [say`slow`]: {name: 'slow', at: {request: 'PULL_MESSAGE'}, then: {delay: '2s'}},
+  [say`twice`]: {name: 'twice', at: {request: 'SEND_MESSAGE'}, when: {times: 1}, then: {duplicate: 1}},
+  [say`full`]: {name: 'full', then: {disk_full: true}},
 };
 
 /** @param {{live: Live}} props */
@@ -70,10 +70,19 @@ function Replicas({live: {overview}}) {
     <${Problem} problem=${problem} /></div><//>`;
 }
 
+/** @param {string} json */
+function parse(json) {
+  try {
+    return JSON.parse(json);
+  } catch (cause) {
+    throw new Error(say`This is not valid JSON: ${/** @type {Error} */ (cause).message}`);
+  }
+}
+
 /** @param {{live: Live}} props */
 function Faults({live: {overview}}) {
   const {value, error, again} = useFresh(api.faults, overview);
-  const [wish, setWish] = useState(() => JSON.stringify(EXAMPLES.busy));
+  const [wish, setWish] = useState(() => JSON.stringify(Object.values(EXAMPLES)[0]));
   const {busy, problem, run} = useAction();
   const change = (/** @type {() => Promise<any>} */ work) => run(async () => {
     await work();
@@ -81,7 +90,7 @@ function Faults({live: {overview}}) {
   });
   const submit = (/** @type {SubmitEvent} */ event) => {
     event.preventDefault();
-    change(async () => api.orderFault(JSON.parse(wish)));
+    change(async () => api.orderFault(parse(wish)));
   };
   return html`<${Panel} id="faults" title=${say`Faults`} tally=${value?.faults.length}><div class="inside">
     <p>${say`What is to go wrong for clients, until it is removed.`}</p>

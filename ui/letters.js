@@ -6,7 +6,7 @@ import {Browser, conditions} from './browser.js';
 import {ago, count} from './format.js';
 import {Dialog, html, Nothing, Panel, Problem, Sure, Table, tally, useAction} from './parts.js';
 import {to} from './route.js';
-import {say} from './words.js';
+import {say, sayRefusal} from './words.js';
 
 /** @typedef {import('./api.js').DeadLetters} DeadLetters */
 /** @typedef {import('./live.js').Live} Live */
@@ -42,7 +42,7 @@ async function resend(group, alone, like, most, tell) {
   for (let sent = 0; sent < most;) {
     const {resent, next, problem} = await api.resend(group, alone, like, Math.min(BATCH, most - sent));
     tell(sent += resent);
-    if (problem) throw new Error(problem);
+    if (problem) throw new Error(sayRefusal(problem));
     if (like ? !next : resent === 0) return;
     if (next) like = {...like, after: next};
   }

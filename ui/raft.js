@@ -4,7 +4,7 @@ import {useEffect, useState} from 'preact/hooks';
 import * as api from './api.js';
 import {bytes, count} from './format.js';
 import {html, Panel, Problem, Table, useAction} from './parts.js';
-import {say} from './words.js';
+import {say, sayRefusal} from './words.js';
 
 /** Pause between two looks, for a group under load changes all the time; and after the server did not answer. */
 const PAUSE_MS = 250;
@@ -52,7 +52,7 @@ export function Raft({first}) {
     <${Table} rows=${members} id=${(/** @type {api.RaftMember} */ {id}) => id} columns=${columns} sort=${[0, false]} caption=${say`Raft group`} />
     <div class="inside">
       <p role="status">${leader ? say`${leader} leads in term ${term}.` : say`Nobody leads: that takes a majority.`} ${say`Elections so far: ${elections}.`}</p>
-      ${members.map(({id, trouble}) => trouble && html`<p key=${id}>${id}: ${trouble}</p>`)}
+      ${members.map(({id, trouble}) => trouble && html`<p key=${id}>${id}: ${sayRefusal(trouble)}</p>`)}
       <p class="choices">${leader && button(say`Stop the leader`, {stop: 'leader'})}
         ${members.map(({id, role}) => (role === 'away' ? button(say`Start ${id}`, {start: id}) : id !== leader && button(say`Stop ${id}`, {stop: id})))}</p>
       <${Problem} problem=${problem} /></div><//>`;

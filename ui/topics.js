@@ -17,6 +17,8 @@ import {say} from './words.js';
 /** @typedef {import('./live.js').Live} Live */
 
 const TYPES = ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION', 'MIXED'];
+/** @type {Record<string, string>} */
+const TYPE_NAMES = {FIFO: say`fifo`, DELAY: say`delay`, TRANSACTION: say`transaction`, MIXED: say`mixed`};
 
 /** @param {{topics: Topic[], total: number, rates: Map<string, number>, overview: api.Overview}} props */
 export function Topics({topics, total, rates, overview}) {
@@ -52,7 +54,7 @@ function Marks({topic}) {
     topic.kind === 'retry' && html`<${Badge} title=${say`Messages on their way back to a group`}>${say`retry`}<//>`,
     topic.kind === 'dead_letter' && html`<${Badge} tone="bad" title=${say`Messages a group gave up on`}>${say`dead letters`}<//>`,
     topic.kind === 'system' && html`<${Badge} title=${say`Belongs to the broker`}>${say`system`}<//>`,
-    topic.message_type !== 'NORMAL' && html`<${Badge} tone="info">${topic.message_type.toLowerCase()}<//>`,
+    topic.message_type !== 'NORMAL' && html`<${Badge} tone="info">${TYPE_NAMES[topic.message_type] ?? topic.message_type.toLowerCase()}<//>`,
     topic.order && html`<${Badge} tone="info" title=${say`Keeps its order across brokers`}>${say`ordered`}<//>`,
     permission && html`<${Badge} tone="warn" title=${say`Its permissions say so`}>${permission}<//>`,
   ];

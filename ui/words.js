@@ -1,6 +1,8 @@
 // What the console says, in the reader's language. English stands where it is said; `chinese.js` has the other.
 
 import {chinese} from './chinese.js';
+import {causes, findings, refusals} from './chinese-server.js';
+import {translator} from './sentences.js';
 
 const CHOICE = 'language';
 
@@ -8,6 +10,12 @@ const CHOICE = 'language';
 export const language = (localStorage.getItem(CHOICE) ?? navigator.language).startsWith('zh') ? 'zh' : 'en';
 
 document.documentElement.lang = language === 'zh' ? 'zh-CN' : 'en';
+
+/** Says a refusal of the server, which comes in English. */
+export const sayRefusal = translator(language === 'zh' ? {...refusals, ...causes} : {});
+
+/** Says a finding of the doctor or its remedy, which come in English. */
+export const sayFinding = translator(language === 'zh' ? findings : {});
 
 /** Chooses the other language, and loads the page again. */
 export function translate() {

@@ -45,6 +45,13 @@ export async function stop() {
   return ended;
 }
 
+/** Starts `rmq-lite console -n` for the server until a test ends; returns its origin. */
+export function outside(test) {
+  const child = spawn(BIN, ['console', '-n', ports.namesrv, '--port', '0'], {stdio: ['ignore', 'pipe', 'inherit']});
+  test.after(() => child.kill('SIGTERM'));
+  return new Promise((resolve) => child.stdout.once('data', (bytes) => resolve(/http:\S+/.exec(bytes)[0])));
+}
+
 export const send = (topic, messages) => run(BIN, ['bench', 'producer', '-n', ports.namesrv, '--topic', topic,
   '--messages', String(messages), '--connections', '1', '--json']);
 

@@ -1,14 +1,13 @@
 // The console in a real browser, against a real server: what a person would see and do.
 
 import assert from 'node:assert/strict';
-import {spawn} from 'node:child_process';
 import {readdir, readFile} from 'node:fs/promises';
 import {createServer} from 'node:http';
 import {connect, createServer as listen} from 'node:net';
 import {after, before, test} from 'node:test';
 import {gzipSync} from 'node:zlib';
 import {
-  begin, BIN, change, client, complaints, context, end, inspect, open, panel, ports, press, row, send, shoot, stop, told, until, visit, weight,
+  begin, change, client, complaints, context, end, inspect, open, outside, panel, ports, press, row, send, shoot, stop, told, until, visit, weight,
 } from './kit.js';
 import {said} from './said.js';
 
@@ -512,12 +511,9 @@ test('a stream that breaks goes on where it was', async (t) => {
 });
 
 test('a cluster elsewhere has the same pages, but for what its brokers do not tell', async (t) => {
-  const outside = spawn(BIN, ['console', '-n', ports.namesrv, '--port', '0'], {stdio: ['ignore', 'pipe', 'inherit']});
-  t.after(() => outside.kill('SIGTERM'));
-  const [line] = await new Promise((resolve) => outside.stdout.once('data', (bytes) => resolve(/http:\S+/.exec(bytes))));
   const page = await context.newPage();
   page.on('pageerror', (error) => complaints.push(error.message));
-  await page.goto(line);
+  await page.goto(await outside(t));
   await page.getByText('This cluster is asked from outside.').waitFor();
   assert.deepEqual(await page.locator('nav a').allTextContents(), ['Overview', 'Topics', 'Groups', 'Messages', 'Dead letters']);
   await send('from-outside', 3);

@@ -52,6 +52,7 @@ else
     [ "$EUID" = 0 ] && own=-n || own=-rn
     elsewhere() { unshare $own sh -c 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && exec "$@"' - "$@"; }
     part page
+    part chinese
     part size
     part lessons
     part raft
