@@ -337,6 +337,7 @@ export const chinese = {
   '{0} times as fast': '{0} 倍速',
   '{0} to retry': '{0} 条待重试',
   '{0} wait for a retry': '{0} 条等待重试',
+  '{0}: queues {1}': '{0}：队列 {1}',
   '{0} without a topic of origin can go to {1} only.': '{0} 条没有来源主题，只能发送给 {1}。',
   '{0}, queue {1} at {2}': '{0}，队列 {1}，位点 {2}',
   '{0}, {1} failed before': '{0}，{1} 条曾失败',

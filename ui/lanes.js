@@ -44,6 +44,7 @@ export function Lanes({messages, topic, overview, now}) {
     ${spread.length > 0 && html`<p class="banner warn" role="status">${spread.length === 1
       ? say`${spread[0][0]} is in ${spread[0][1].size} queues, so its messages have no order.`
       : say`${spread[0][0]} and ${spread.length - 1} others are in several queues, so their messages have no order.`}</p>`}
+    ${spread.length > 1 && html`<ul>${spread.map(([key, queues]) => html`<li key=${key}>${say`${key}: queues ${[...queues].join(', ')}`}</li>`)}</ul>`}
     ${[...lanes].toSorted(([one], [other]) => one.localeCompare(other, undefined, {numeric: true})).map(([queue, lane]) => {
       const held = (locks.value ?? []).filter((lock) => lock.queue_id === lane[0].queue_id);
       return html`<div class="lane" key=${queue}><h3>${say`Queue ${queue}`}</h3>

@@ -10,7 +10,7 @@ import {clock, count, queueName} from './format.js';
 import {useFresh} from './live.js';
 import {Copy, Facts, html, Nothing, Panel, Problem, Tabs, typed} from './parts.js';
 import {to} from './route.js';
-import {Send} from './send.js';
+import {ownProperties, Send} from './send.js';
 import {Steps} from './timeline.js';
 import {say} from './words.js';
 
@@ -63,21 +63,27 @@ export function MessagePage({id, query, live: {overview, now}}) {
 }
 
 /** How clients send the same message. @param {Message} message @param {Overview | null} overview @returns {[string, string][]} */
-function same({topic, tag, keys, body, body_encoding}, overview) {
+function same(message, overview) {
+  const {topic, tag, keys, body, body_encoding} = message;
+  const own = ownProperties(message);
+  const pairs = own.map((pair) => pair.map((part) => JSON.stringify(part)).join(', '));
   const [name, text, label] = [topic, body, tag].map((part) => JSON.stringify(part ?? ''));
   const quoted = (/** @type {string} */ words) => `'${words.replaceAll("'", "'\\''")}'`;
   const lines = (/** @type {(string | null | false)[]} */ ...all) => all.filter(Boolean).join('\n');
-  const wish = JSON.stringify({topic, body, body_encoding, tag: tag ?? undefined, keys});
+  const wish = JSON.stringify({topic, body, body_encoding, tag: tag ?? undefined, keys, properties: Object.fromEntries(own)});
   /** @type {[string, string]} */
   const curl = ['curl', `curl ${location.origin}/api/v1/messages -H 'Content-Type: application/json' -d ${quoted(wish)}`];
   // The others would need the bytes in their own way.
   if (body_encoding !== 'text') return [curl];
   return [
-    ['Java', `producer.send(new Message(${name}, ${label}, ${JSON.stringify(keys.join(' '))}, ${text}.getBytes(StandardCharsets.UTF_8)));`],
+    ['Java', lines(`Message message = new Message(${name}, ${label}, ${JSON.stringify(keys.join(' '))}, ${text}.getBytes(StandardCharsets.UTF_8));`,
+      ...pairs.map((pair) => `message.putUserProperty(${pair});`), 'producer.send(message);')],
     ['Go', lines(`message := primitive.NewMessage(${name}, []byte(${text}))`, tag && `message.WithTag(${label})`,
-      keys.length > 0 && `message.WithKeys([]string{${keys.map((key) => JSON.stringify(key)).join(', ')}})`, 'p.SendSync(context.Background(), message)')],
+      keys.length > 0 && `message.WithKeys([]string{${keys.map((key) => JSON.stringify(key)).join(', ')}})`,
+      ...pairs.map((pair) => `message.WithProperty(${pair})`), 'p.SendSync(context.Background(), message)')],
     ['Python', lines('message = Message()  # rocketmq-python-client 5.x', `message.topic = ${name}`, tag && `message.tag = ${label}`,
-      ...keys.map((key) => `message.keys = ${JSON.stringify(key)}`), `message.body = ${text}.encode()`, 'producer.send(message)')],
+      ...keys.map((key) => `message.keys = ${JSON.stringify(key)}`), ...pairs.map((pair) => `message.add_property(${pair})`),
+      `message.body = ${text}.encode()`, 'producer.send(message)')],
     curl,
     ['mqadmin', [`mqadmin sendMessage -n ${overview && clientAddress(overview)} -t ${quoted(topic)} -p ${quoted(body)}`, tag && `-c ${quoted(tag)}`,
       keys.length > 0 && `-k ${quoted(keys.join(' '))}`].filter(Boolean).join(' ')],

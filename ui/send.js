@@ -9,10 +9,10 @@ import {say} from './words.js';
 /** @typedef {import('./api.js').Message} Message */
 
 /** Properties that clients or the broker give to a message, and that have no place in a new one. */
-const NOT_OWN = /^(CLUSTER|CONSUME_START_TIME|DELAY|DLQ_.*|INSTANCE_ID|KEYS|MAX_OFFSET|MAX_RECONSUME_TIMES|MIN_OFFSET|MSG_REGION|ORIGIN_MESSAGE_ID|PGROUP|REAL_QID|REAL_TOPIC|RECONSUME_TIME|RETRY_TOPIC|TAGS|TIMER_.*|TRACE_ON|TRAN_MSG|TRANSACTION_.*|UNIQ_KEY|WAIT|__.*)$/;
+const NOT_OWN = /^(1ST_POP_TIME|CLUSTER|CONSUME_START_TIME|DELAY|DLQ_.*|INSTANCE_ID|KEYS|MAX_OFFSET|MAX_RECONSUME_TIMES|MIN_OFFSET|MSG_REGION|ORIGIN_MESSAGE_ID|PGROUP|REAL_QID|REAL_TOPIC|RECONSUME_TIME|RETRY_TOPIC|TAGS|TIMER_.*|TRACE_ON|TRAN_MSG|TRANSACTION_.*|UNIQ_KEY|WAIT|__.*)$/;
 
 /** The properties that its producer chose. @param {Message} message */
-const ownProperties = ({properties}) => Object.entries(properties).filter(([name]) => !NOT_OWN.test(name));
+export const ownProperties = ({properties}) => Object.entries(properties).filter(([name]) => !NOT_OWN.test(name));
 
 /** @param {{topic: string, message?: Message, onClose: () => void}} props `message` is one to begin with */
 export function Send({topic, message, onClose}) {

@@ -197,7 +197,12 @@ test('queues are lanes, and what is in two of them has no order', async () => {
   // As a producer does that sends round robin.
   for (let at = 0; at < 4; at += 1) await change('POST', 'messages', {topic: 'steps', body: `${at}`, keys: ['order-2']});
   await page.getByText(/^order-2 is in \d queues, so its messages have no order\.$/).waitFor();
+  for (let at = 0; at < 4; at += 1) await change('POST', 'messages', {topic: 'steps', body: `${at}`, keys: ['order-3'], properties: {city: 'Ulm'}});
+  for (const key of ['order-2', 'order-3']) await page.getByText(new RegExp(`^${key}: queues \\d, \\d`)).waitFor();
   await shoot(page, 'lanes');
+  // The code for the same message has its producer's properties, and not the broker's.
+  await lanes.getByRole('link', {name: 'order-3'}).first().click();
+  assert.deepEqual((await page.getByRole('tabpanel', {name: 'Java'}).innerText()).match(/putUser.*/g), ['putUserProperty("city", "Ulm");']);
   await change('DELETE', 'topics/steps');
   await page.close();
 });
