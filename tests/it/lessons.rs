@@ -3,10 +3,14 @@
 
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::process::Stdio;
 
+use rmq_lite::clock::Clock;
+use rmq_lite::lifecycle::Lifecycle;
+use rmq_lite::remoting::client::Client;
+use rmq_lite::wire::code::request::PULL_MESSAGE;
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::kit::{LIMIT, request};
 use crate::pty::{Terminal, command, screen};
 
 /// The end of the question after each step.
@@ -255,14 +259,16 @@ fn mistakes_of_brought_clients() {
 }
 
 /// A consumer that reads all queues by itself is told that one of them is another member's.
-#[test]
-fn brought_consumers_have_to_share() {
+#[tokio::test]
+async fn brought_consumers_have_to_share() {
     let mut terminal = Terminal::run("demo zero-loss --bring consumer --fast --step", 200);
     terminal.answer("", "Start your client now");
-    let line = "consume payments --group ledger --peek --count 4 --name demo";
-    let mut consumer = command(line, terminal.home.path()).stdout(Stdio::null()).spawn().unwrap();
+    let status: serde_json::Value = serde_json::from_str(&beside(&terminal, "status --json")).unwrap();
+    let client =
+        Client::connect(status["broker"].as_str().unwrap(), &Clock::new(), &Lifecycle::new()).await.unwrap();
+    let pull = request(PULL_MESSAGE, &[("consumerGroup", "ledger"), ("topic", "payments"), ("queueId", "1")]);
+    client.call(pull, LIMIT).await.unwrap();
     let told = terminal.answer("", ASKED);
-    consumer.kill().and_then(|()| consumer.wait()).unwrap();
     assert!(told.contains("It reads queue 1, which belongs to another member of ledger"), "{told}");
 }
 
