@@ -424,7 +424,8 @@ impl Clock {
         }
     }
 
-    fn travelled_ms(&self) -> i64 {
+    /// Returns how much time was made to pass, milliseconds.
+    pub(crate) fn travelled_ms(&self) -> i64 {
         self.inner.travelled_ms.load(Ordering::Relaxed)
     }
 

@@ -104,6 +104,8 @@ struct State {
     latest: Vec<Event>,
     /// Events since the start; the next one has this number.
     count: u64,
+    /// How many of them are commits.
+    commits: u64,
     /// Events with smaller numbers are about messages that are no more.
     cleared: u64,
     /// Whether a subscriber waits for the next event.
@@ -239,6 +241,12 @@ impl Events {
         }
     }
 
+    /// Counts the events since the start but for commits, which idle consumers repeat.
+    pub(crate) fn count_but_commits(&self) -> u64 {
+        let state = self.lock();
+        state.count - state.commits
+    }
+
     /// Returns all events that are kept.
     pub(crate) fn snapshot(&self) -> EventSnapshot {
         let state = self.lock();
@@ -278,6 +286,7 @@ impl Events {
     pub(crate) fn committed(&self, at_ms: i64, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) {
         let mut state = self.lock();
         let names = state.number(group, topic, NOBODY);
+        state.commits += 1;
         self.add(state, Event::at(at_ms, offset.0, names, queue_id, What::Committed));
     }
 

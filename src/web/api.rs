@@ -3,7 +3,7 @@
 //! Each resource is one file: its paths, the functions that answer them, the shapes of their JSON, and its part of the
 //! OpenAPI document. To add one, write such a file and list it in [`RESOURCES`]. Errors are answered as a [`Problem`].
 //! The broker's state is read on a thread that may block, so that a server with many topics keeps answering its
-//! clients. Nothing is kept between two requests, and the figures of one answer may be a few messages apart.
+//! clients. The figures of one answer may be a few messages apart.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, LazyLock};
@@ -15,16 +15,18 @@ use axum::http::{Method, StatusCode};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
-use axum::{Json, Router};
-use serde::Deserialize;
+use axum::{Extension, Json, Router};
+use serde::Serialize;
 use serde_json::{Map, Value, json};
 
+use self::lists::{PartQuery, Rates, Row};
 use super::problem::Problem;
 use super::{Shown, guard, read, unknown_method};
 use crate::broker::{Broker, topic};
 use crate::remoting::{Call, Peer};
 use crate::wire::code::LanguageCode;
 
+pub(crate) mod changes;
 mod clock;
 mod conditions;
 mod dead_letters;
@@ -34,6 +36,7 @@ mod faults;
 mod groups;
 mod idle;
 pub(crate) mod lesson;
+pub(crate) mod lists;
 mod locks;
 mod members;
 mod messages;
@@ -48,8 +51,11 @@ mod topics;
 mod waiting;
 
 // For the console of a cluster, which takes the same requests.
+pub(crate) use dead_letters::DeadLetters;
+pub(crate) use groups::{Group, GroupTopic};
 pub(crate) use messages::{NewMessage, parse as new_messages};
-pub(crate) use topics::TopicWish;
+pub(crate) use overview::OverviewQuery;
+pub(crate) use topics::{Topic, TopicKind, TopicWish};
 
 /// One resource, or a few that belong together.
 pub(super) struct Resource {
@@ -98,6 +104,7 @@ pub(super) fn router() -> Router<Arc<Shown>> {
             Problem::not_found("there is no such resource; /api/v1/openapi.json lists them").into_response()
         })
         .method_not_allowed_fallback(unknown_method)
+        .layer(middleware::from_fn_with_state(changes::Writes::default(), changes::count_writes))
 }
 
 /// The description of everything that the port answers.
@@ -172,6 +179,14 @@ async fn named<T: Send + 'static>(
     found.map(Json).ok_or_else(|| Problem::not_found(missing))
 }
 
+/// Makes the route of a list, whose rows `all` reads.
+fn list<R: Row + Serialize + Send>(all: fn(&Broker) -> Vec<R>) -> MethodRouter<Arc<Shown>> {
+    Rates::around(get(move |State(shown): Shared, rates: Extension<Arc<Rates>>, query| async move {
+        let query: PartQuery = in_query(query)?;
+        of_broker(shown, move |broker| query.part(all(broker), &rates)).await?.0.map(Json)
+    }))
+}
+
 /// The address of the client in whose name the broker is asked.
 const HERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
@@ -184,30 +199,6 @@ fn inside<H>(broker: &Broker, code: i32, header: H) -> Call<H> {
 /// Returns the name or names in the path.
 pub(crate) fn in_path<T>(name: Result<Path<T>, PathRejection>) -> Result<T, Problem> {
     name.map(|Path(name)| name).map_err(|cause| Problem::bad_request(cause.body_text()))
-}
-
-/// Which part of a list is wanted that is sorted by name.
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct PartQuery {
-    /// Part of the name, whatever the case.
-    contains: Option<String>,
-    /// Only names behind this one: the last of the part before.
-    after: Option<String>,
-    max: Option<usize>,
-}
-
-impl PartQuery {
-    /// Says whether a name is in the wanted part, the length of which counts later.
-    pub(crate) fn includes(&self, name: &str) -> bool {
-        self.after.as_deref().is_none_or(|after| name > after)
-            && self.contains.as_ref().is_none_or(|part| name.to_lowercase().contains(&part.to_lowercase()))
-    }
-
-    /// Returns the greatest length of the part.
-    pub(crate) fn max(&self) -> usize {
-        self.max.unwrap_or(usize::MAX)
-    }
 }
 
 /// Returns a time that a request names, milliseconds since 1970.

@@ -276,11 +276,19 @@ async fn lists_in_parts() {
         let made = rig.ask(made.with_body(json!({"groupName": group}).to_string()));
         assert_eq!(made.await.code, response::SUCCESS);
     }
+    rig.send("orders-2", 0, "one", "").await;
     for (path, names) in [
         ("topics?contains=orders", &["Orders-3", "orders-1", "orders-2"][..]),
         ("topics?contains=orders&max=2", &["Orders-3", "orders-1"]),
         ("topics?contains=orders&after=orders-1", &["orders-2"]),
         ("topics?max=0", &[]),
+        ("topics?name=orders-1", &["orders-1"]),
+        ("topics?name=orders", &[]),
+        ("topics?own=true&skip=2", &["orders-2", "parcels"]),
+        ("topics?skip=18446744073709551615&after=a", &[]),
+        ("topics?own=true&descending=true&after=orders-2", &["orders-1", "Orders-3"]),
+        ("topics?own=true&sort=messages&after=0:other", &["parcels", "orders-2"]),
+        ("groups?own=true&sort=outstanding", &["billing", "shipping"]),
         ("groups?contains=ing", &["billing", "shipping"]),
         ("groups?contains=ing&after=billing", &["shipping"]),
     ] {
@@ -289,7 +297,19 @@ async fn lists_in_parts() {
             list.as_array().unwrap().iter().map(|it| it["name"].as_str().unwrap()).collect();
         assert_eq!(found, names, "{path}");
     }
-    assert_eq!(get(&rig.server, "/api/v1/topics?size=3").await.0, 400);
+    for path in ["topics?size=3", "topics?skip=-1", "groups?sort=messages", "dead-letters?sort=open&after=a"]
+    {
+        assert_eq!(get(&rig.server, &format!("/api/v1/{path}")).await.0, 400, "{path}");
+    }
+
+    // A cursor holds when its row is gone.
+    let path = "/api/v1/topics?page=true&own=true&contains=orders&sort=messages&descending=true&max=2";
+    let first = json(&rig.server, path).await;
+    assert_eq!([&first["rows"][0]["name"], &first["rows"][1]["name"]], ["orders-2", "Orders-3"]);
+    assert_eq!([&first["matching"], &first["total"]], [3, 4]);
+    ask(&rig, "DELETE", "/topics/Orders-3", &json!({}), 200).await;
+    let last = json(&rig.server, &format!("{path}&after={}", first["next"].as_str().unwrap())).await;
+    assert_eq!((&last["rows"][0]["name"], &last["next"]), (&json!("orders-1"), &json!(null)));
     rig.server.stop().await;
 }
 

@@ -124,7 +124,7 @@ async fn tells_what_the_server_tells() {
         "subscriptions",
         "waiting",
     ];
-    for list in ["brokers", "topics", "groups", "dead_letters"] {
+    for list in ["brokers", "totals", "topics", "groups", "dead_letters"] {
         assert_eq!(without(told[list].clone(), &hidden), without(wanted[list].clone(), &hidden), "{list}");
     }
     for path in [
@@ -133,6 +133,9 @@ async fn tells_what_the_server_tells() {
         "groups/billing",
         "topics",
         "groups",
+        "topics?page=true&sort=messages&descending=true&max=2",
+        "groups?own=true&contains=orders",
+        "dead-letters?page=true&name=billing",
         "dead-letters/billing",
     ] {
         let (told, wanted) = (console.get(path).await, own(&rig.server, path).await);
@@ -250,6 +253,8 @@ async fn problems() {
         ("GET", "messages/nothing", "", "", 404),
         ("GET", "groups/nothing", "", "", 404),
         ("GET", "overview?since=x", "", "", 400),
+        ("GET", "topics?sort=colour", "", "", 400),
+        ("GET", "events?topic=orders", "", "", 404),
         ("GET", "doctor", "", "", 404),
         ("PUT", "topics/new", "text/plain", "{}", 415),
         ("PUT", "topics/new", json, "{\"queues\": 0}", 400),

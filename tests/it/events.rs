@@ -1,13 +1,13 @@
 //! Messages and events over HTTP: looked up, listed, and told as they happen.
 
 use rmq_lite::server::Server;
-use rmq_lite::wire::code::response;
-use serde_json::Value;
+use rmq_lite::wire::code::{request, response};
+use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
-use crate::kit::{LIMIT, pull_request};
-use crate::web::{Lists, conforms, connect, get, json, rig};
+use crate::kit::{LIMIT, pull_request, request};
+use crate::web::{Lists, commit, conforms, connect, get, join, json, rig};
 
 /// A client of `/events`.
 struct Listener {
@@ -84,12 +84,40 @@ async fn told_as_they_happen() {
     assert_eq!(listener.next().await.data["id"], "ID2");
     let mut other = Listener::start(&rig.server, "?topic=U", "1-2-3").await;
     let gap = other.next().await;
-    assert_eq!((&*gap.kind, gap.data), ("gap", serde_json::json!({"missed": null})));
+    assert_eq!((&*gap.kind, gap.data), ("gap", json!({"missed": null})));
     rig.server.stop().await;
     assert_eq!(listener.next().await.data["what"], "stopping");
     for listener in [&mut listener, &mut other] {
         assert_eq!(listener.next().await.id, "", "the end");
     }
+}
+
+/// A page is told of changes that are no events of messages, and not of what idle consumers repeat.
+#[tokio::test]
+async fn changes_are_told() {
+    let rig = rig().await;
+    assert_eq!(get(&rig.server, "/api/v1/events?changes=true&topic=T").await.0, 400);
+    rig.send("T", 0, "one", "").await;
+    assert_eq!(rig.ask(pull_request("T", 0, 0, "*", 0)).await.code, response::SUCCESS);
+    join(&rig, "G", "T").await;
+    commit(&rig, "G", "T", 0, 1).await;
+    let mut listener = Listener::start(&rig.server, "?changes=true", "").await;
+    let first = listener.next().await;
+    assert_eq!((&*first.kind, &first.data["what"]), ("changed", &json!(["figures", "clients", "findings"])));
+    commit(&rig, "G", "T", 0, 0).await;
+    assert_eq!(listener.next().await.data["what"][0], "figures");
+
+    commit(&rig, "G", "T", 0, 0).await;
+    join(&rig, "G", "T").await;
+    assert_eq!(listener.next().await.data["what"][0], "clients", "and no figures before them");
+
+    let deleted = rig.ask(request(request::DELETE_TOPIC_IN_BROKER, &[("topic", "T")])).await;
+    assert_eq!(deleted.code, response::SUCCESS);
+    let told = listener.next().await.data;
+    assert_eq!([&told["news"][0]["what"], &told["news"][0]["name"]], ["deleted", "T"]);
+    let document = json(&rig.server, "/api/v1/openapi.json").await;
+    conforms(&document, &document["components"]["schemas"]["Changed"], &told, "event", &mut Lists::default());
+    rig.server.stop().await;
 }
 
 /// A request that cannot be served is told why; listeners have so many places, which are free again when they go.

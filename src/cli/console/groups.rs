@@ -78,7 +78,7 @@ fn detail(remote: &Remote, picture: &Picture, name: &str) -> Result<Value, Probl
         })
     });
     let clients: Value = clients.collect();
-    let mut group = overview::group(picture, name);
+    let mut group = json!(overview::group(picture, name));
     group["clients"] = clients;
     group["queues"] = queues.into();
     Ok(group)

@@ -26,7 +26,7 @@ use crate::broker::topic::perm;
 use crate::cli::cluster::{Cluster, Queue};
 use crate::cli::read::Filters;
 use crate::clock::Clock;
-use crate::web::api::{Found, NewMessage, asked, in_path, in_query, new_messages, time_ms};
+use crate::web::api::{Found, NewMessage, TopicKind, asked, in_path, in_query, new_messages, time_ms};
 use crate::web::problem::Problem;
 use crate::wire::code::{request, response};
 use crate::wire::command::Request;
@@ -320,7 +320,7 @@ async fn find(remote: &Remote, picture: &Picture, key: &str) -> anyhow::Result<V
         let found = all.take(&answer.body).filter(|found| found.offset_id.eq_ignore_ascii_case(key));
         return Ok(found.into_iter().collect());
     }
-    let topics = picture.topics().into_keys().filter(|topic| kind(None, topic) != "system");
+    let topics = picture.topics().into_keys().filter(|topic| kind(None, topic) != TopicKind::System);
     find_in(remote, picture, topics.map(str::to_owned).collect(), key).await
 }
 

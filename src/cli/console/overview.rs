@@ -1,14 +1,16 @@
-//! `/overview`, `/cluster`, `/topics`, `/groups` and `/dead-letters`: the cluster with all that is in it.
+//! `/overview`, `/cluster`, `/topics`, `/groups`, `/dead-letters` and `/events`: the cluster with all that is in it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State};
-use axum::routing::get;
-use axum::{Json, Router};
-use serde::Deserialize;
+use axum::extract::{Query, RawQuery, State};
+use axum::response::Response;
+use axum::routing::{MethodRouter, get};
+use axum::{Extension, Json, Router};
+use futures_util::stream;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::picture::{Master, Picture, QueueState};
@@ -16,7 +18,9 @@ use super::{Remote, Shared};
 use crate::broker::name;
 use crate::broker::topic::perm;
 use crate::clock::{Clock, parse_span};
-use crate::web::api::{Found, PartQuery, in_query};
+use crate::web::api::changes::{Changed, fingerprint};
+use crate::web::api::lists::{PartQuery, Rates, Row, Totals};
+use crate::web::api::{DeadLetters, Found, Group, GroupTopic, OverviewQuery, Topic, TopicKind, in_query};
 use crate::web::problem::Problem;
 use crate::wire::body::topic::TopicConfig;
 
@@ -29,24 +33,46 @@ pub(super) fn routes() -> Router<Arc<Remote>> {
     Router::new()
         .route("/overview", get(overview))
         .route("/cluster", get(cluster))
-        .route("/topics", get(async |remote: Shared, part: Part| list(remote, part, topics).await))
-        .route("/groups", get(async |remote: Shared, part: Part| list(remote, part, groups).await))
-        .route(
-            "/dead-letters",
-            get(async |State(remote): Shared| Found::Ok(Json(dead_letters(&*remote.picture().await?)))),
-        )
+        .route("/topics", list(topics))
+        .route("/groups", list(groups))
+        .route("/dead-letters", list(dead_letters))
+        .route("/events", get(events))
 }
 
-type Part = Result<Query<PartQuery>, QueryRejection>;
+/// Makes the route of a list, whose rows `all` reads.
+fn list<R: Row + Serialize + Send>(all: fn(&Picture) -> Vec<R>) -> MethodRouter<Arc<Remote>> {
+    Rates::around(get(move |State(remote): Shared, rates: Extension<Arc<Rates>>, query| async move {
+        let query: PartQuery = in_query(query)?;
+        query.part(all(&*remote.picture().await?), &rates).map(Json)
+    }))
+}
 
-/// GET /topics and /groups
-async fn list(
-    State(remote): Shared,
-    part: Part,
-    all: impl Fn(&Picture, &PartQuery) -> Value,
-) -> Found<Value> {
-    let part = in_query(part)?;
-    Ok(Json(all(&*remote.picture().await?, &part)))
+/// GET /events?changes=true: brokers do not tell that something has happened, so pictures are compared.
+async fn events(State(remote): Shared, RawQuery(query): RawQuery) -> Result<Response, Problem> {
+    if query.as_deref() != Some("changes=true") {
+        return Err(Problem::not_found("a console of a cluster has only /events?changes=true"));
+    }
+    Ok(Changed::answer(stream::unfold((remote, None), async |(remote, before)| {
+        loop {
+            if before.is_some() {
+                tokio::time::sleep(PERIOD).await;
+            }
+            let picture = remote.pictures.get(&remote.cluster, PERIOD).await;
+            let now = Some(picture.map_or(0, |picture| figures(&picture)));
+            if now != before {
+                return Some((Changed::figures(PERIOD), (remote, now)));
+            }
+        }
+    })))
+}
+
+/// Returns a fingerprint of what pages show.
+fn figures(picture: &Picture) -> u64 {
+    let mut broker = broker(picture);
+    // Other programs write to the disk, too.
+    broker["store"]["disk_free_bytes"] = Value::Null;
+    let shown = (broker, &picture.registered, topics(picture), groups(picture), dead_letters(picture));
+    fingerprint((serde_json::to_vec(&shown).ok(), consumers(picture)))
 }
 
 impl Remote {
@@ -70,16 +96,11 @@ impl Remote {
     }
 }
 
-/// As in the overview of a server.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Changes {
-    since: Option<String>,
-    wait: Option<String>,
-}
-
 /// GET /overview: whoever knows one waits for the next, since brokers do not tell that something has happened.
-async fn overview(State(remote): Shared, query: Result<Query<Changes>, QueryRejection>) -> Found<Value> {
+async fn overview(
+    State(remote): Shared,
+    query: Result<Query<OverviewQuery>, QueryRejection>,
+) -> Found<Value> {
     let query = in_query(query)?;
     let wait = query.wait.as_deref().map(parse_span).transpose();
     let wait = wait.map_err(|cause| Problem::bad_request(format!("wait: {cause}")))?.unwrap_or_default();
@@ -91,9 +112,13 @@ async fn overview(State(remote): Shared, query: Result<Query<Changes>, QueryReje
     let picture = remote.picture().await?;
     let mut answer = about(&remote, &picture);
     answer["position"] = picture.number.to_string().into();
-    answer["topics"] = topics(&picture, &PartQuery::default());
-    answer["groups"] = groups(&picture, &PartQuery::default());
-    answer["dead_letters"] = dead_letters(&picture);
+    let (topics, groups) = (topics(&picture), groups(&picture));
+    answer["totals"] = json!(Totals::of(&topics, &groups));
+    if query.lists.unwrap_or(true) {
+        answer["topics"] = json!(topics);
+        answer["groups"] = json!(groups);
+        answer["dead_letters"] = json!(dead_letters(&picture));
+    }
     Ok(Json(answer))
 }
 
@@ -126,8 +151,6 @@ fn broker(picture: &Picture) -> Value {
     let disk =
         |word: &str| all().map(|master| capacity(master.told("commitLogDirCapacity"), word)).sum::<u64>();
     let producers: BTreeSet<&String> = all().flat_map(|master| &master.producers).collect();
-    let members = picture.groups().into_iter().filter_map(|group| picture.members(group));
-    let consumers = members.flat_map(|members| members.connection_set).map(|member| member.client_id);
     json!({
         "cluster": first.cluster,
         "name": first.name,
@@ -138,7 +161,7 @@ fn broker(picture: &Picture) -> Value {
         "accepts_messages": picture.silent.is_empty(),
         "refusal": (!picture.silent.is_empty()).then(|| picture.silent.join("; ")),
         "producers": producers.len(),
-        "consumers": consumers.collect::<BTreeSet<_>>().len(),
+        "consumers": consumers(picture).len(),
         "held_pulls": null,
         "messages_in": sum("msgPutTotalTodayNow"),
         "messages_out": sum("msgGetTotalTodayNow"),
@@ -156,6 +179,12 @@ fn broker(picture: &Picture) -> Value {
     })
 }
 
+/// Returns the ids of the clients that consume.
+fn consumers(picture: &Picture) -> BTreeSet<String> {
+    let members = picture.groups().into_iter().filter_map(|group| picture.members(group));
+    members.flat_map(|members| members.connection_set).map(|member| member.client_id).collect()
+}
+
 /// Reads a number of bytes out of `Total : 97.9 GiB, Free : 48.9 GiB.`; 0 if it is not there.
 fn capacity(text: &str, word: &str) -> u64 {
     let mut parts = text.split(word).nth(1).unwrap_or_default().trim_matches([' ', ':']).split([' ', ',']);
@@ -164,63 +193,61 @@ fn capacity(text: &str, word: &str) -> u64 {
     (number * 1024f64.powi(unit as i32)) as u64
 }
 
-fn topics(picture: &Picture, part: &PartQuery) -> Value {
-    let all = picture.topics().into_iter().filter(|(name, _)| part.includes(name));
-    all.take(part.max()).map(|(_, configs)| topic(picture, &configs)).collect()
+fn topics(picture: &Picture) -> Vec<Topic> {
+    picture.topics().values().map(|configs| topic(picture, configs)).collect()
 }
 
 /// Returns a topic. Its messages on all masters count together; of its queues each master has so many, and so it is configured.
-pub(super) fn topic(picture: &Picture, configs: &[&TopicConfig]) -> Value {
+pub(super) fn topic(picture: &Picture, configs: &[&TopicConfig]) -> Topic {
     let name = &configs[0].topic_name;
     let queues = picture.queues(name);
     let allows = |bit: i32| configs.iter().any(|config| config.perm & bit != 0);
     let message_type = configs[0].attributes.get("message.type");
-    json!({
-        "name": name,
-        "kind": kind(picture.masters_of(name).next(), name),
-        "message_type": message_type.map_or("NORMAL", String::as_str),
-        "order": configs.iter().any(|config| config.order),
-        "readable": allows(perm::READ),
-        "writable": allows(perm::WRITE),
-        "read_queues": configs.iter().map(|config| config.read_queue_nums).max(),
-        "write_queues": configs.iter().map(|config| config.write_queue_nums).max(),
-        "messages": queues.iter().map(QueueState::messages).sum::<Option<i64>>(),
+    Topic {
+        name: name.to_owned(),
+        kind: kind(picture.masters_of(name).next(), name),
+        message_type: message_type.map_or("NORMAL", String::as_str).to_owned(),
+        order: configs.iter().any(|config| config.order),
+        readable: allows(perm::READ),
+        writable: allows(perm::WRITE),
+        read_queues: configs.iter().map(|config| config.read_queue_nums).max().unwrap_or(0),
+        write_queues: configs.iter().map(|config| config.write_queue_nums).max().unwrap_or(0),
+        messages: queues.iter().map(QueueState::messages).sum(),
         // All that ever were; the page needs only the difference.
-        "messages_in": queues.iter().map(|queue| Some(queue.bounds?.max_offset)).sum::<Option<i64>>(),
-    })
-}
-
-pub(super) fn kind(master: Option<&Master>, topic: &str) -> &'static str {
-    let is_own =
-        |master: &Master| name::own_topics(&master.cluster, &master.name).iter().any(|own| own == topic);
-    if topic.starts_with(name::RETRY_PREFIX) {
-        "retry"
-    } else if topic.starts_with(name::DLQ_PREFIX) {
-        "dead_letter"
-    } else if name::is_system_topic(topic) || master.is_some_and(is_own) {
-        "system"
-    } else {
-        "normal"
+        messages_in: queues.iter().map(|queue| Some(queue.bounds?.max_offset as u64)).sum(),
     }
 }
 
-fn groups(picture: &Picture, part: &PartQuery) -> Value {
-    let all = picture.groups().into_iter().filter(|name| part.includes(name));
-    all.take(part.max()).map(|name| group(picture, name)).collect()
+pub(super) fn kind(master: Option<&Master>, topic: &str) -> TopicKind {
+    let is_own =
+        |master: &Master| name::own_topics(&master.cluster, &master.name).iter().any(|own| own == topic);
+    if topic.starts_with(name::RETRY_PREFIX) {
+        TopicKind::Retry
+    } else if topic.starts_with(name::DLQ_PREFIX) {
+        TopicKind::DeadLetter
+    } else if name::is_system_topic(topic) || master.is_some_and(is_own) {
+        TopicKind::System
+    } else {
+        TopicKind::Normal
+    }
+}
+
+fn groups(picture: &Picture) -> Vec<Group> {
+    picture.groups().into_iter().map(|name| group(picture, name)).collect()
 }
 
 /// Returns a group. What it holds, and what waits for another attempt, only a server can tell of itself.
-pub(super) fn group(picture: &Picture, name: &str) -> Value {
+pub(super) fn group(picture: &Picture, name: &str) -> Group {
     let members = picture.members(name);
     let members = members.as_ref();
     let shared = Picture::keeps_offsets(members);
     let read = picture.topics_read_by(name, members);
     let lag = |topic: &str| if shared { picture.lag(name, topic) } else { None };
-    let topics: Vec<Value> = read
+    let topics = read
         .iter()
         .map(|(topic, subscription)| {
             let kind = kind(picture.masters_of(topic).next(), topic);
-            json!({"topic": topic, "kind": kind, "subscription": subscription, "lag": lag(topic)})
+            GroupTopic { topic: topic.clone(), kind, subscription: subscription.clone(), lag: lag(topic) }
         })
         .collect();
     let retries = name::retry_topic(name);
@@ -228,21 +255,22 @@ pub(super) fn group(picture: &Picture, name: &str) -> Value {
     let sum: Option<i64> = read.keys().map(|topic| lag(topic)).sum();
     let others: Option<i64> = read.keys().filter(|topic| **topic != retries).map(|topic| lag(topic)).sum();
     let (_, open, _) = letters(picture, &name::dlq_topic(name));
-    json!({
-        "name": name,
-        "system": name::is_system_group(name),
-        "online": members.is_some(),
-        "members": members.map_or(0, |members| members.connection_set.len()),
-        "consume_type": members.map(|members| members.consume_type),
-        "message_model": members.map(|members| members.message_model),
-        "lag": sum.filter(|_| shared),
-        "outstanding": others.filter(|_| shared).map(|others| others + retrying),
-        "in_flight": null,
-        "retrying": retrying,
-        "delayed": null,
-        "dead_letters": open,
-        "topics": topics,
-    })
+    Group {
+        name: name.to_owned(),
+        system: name::is_system_group(name),
+        online: members.is_some(),
+        members: members.map_or(0, |members| members.connection_set.len()),
+        consume_type: members.map(|members| members.consume_type),
+        message_model: members.map(|members| members.message_model),
+        lag: sum.filter(|_| shared),
+        outstanding: others.filter(|_| shared).map(|others| others + retrying),
+        in_flight: None,
+        retrying,
+        delayed: None,
+        dead_letters: open,
+        messages_out: None,
+        topics,
+    }
 }
 
 /// Counts the retries that a group has not consumed; all of them are for it, also before its first commit.
@@ -255,14 +283,12 @@ fn retrying(picture: &Picture, group: &str, retries: &str) -> i64 {
     left.sum()
 }
 
-fn dead_letters(picture: &Picture) -> Value {
+fn dead_letters(picture: &Picture) -> Vec<DeadLetters> {
     let topics = picture.topics();
     let found = topics.keys().filter_map(|topic| {
+        let group = topic.strip_prefix(name::DLQ_PREFIX)?.to_owned();
         let (messages, open, last_stored_ms) = letters(picture, topic);
-        let group = topic.strip_prefix(name::DLQ_PREFIX)?;
-        Some(json!({
-            "topic": topic, "group": group, "messages": messages, "open": open, "last_stored_ms": last_stored_ms,
-        }))
+        Some(DeadLetters { topic: (*topic).to_owned(), group, messages, open, last_stored_ms })
     });
     found.collect()
 }

@@ -65,7 +65,7 @@ async fn one(State(remote): Shared, name: Result<Path<String>, PathRejection>) -
         let lag = if Picture::keeps_offsets(members.as_ref()) { picture.lag(group, &name) } else { None };
         json!({"group": group, "online": members.is_some(), "lag": lag})
     };
-    let mut topic = overview::topic(&picture, &configs);
+    let mut topic = json!(overview::topic(&picture, &configs));
     topic["provisional"] = false.into();
     topic["queues"] = picture.queues(&name).into_iter().map(queue).collect();
     topic["groups"] = picture.readers(&name).into_iter().map(group).collect();

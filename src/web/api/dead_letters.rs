@@ -12,7 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use super::conditions::{Watch, cursor};
 use super::topics::last_stored_ms;
-use super::{Found, Resource, Shared, asked, broker_to_change, in_path, named, of_broker, running_broker};
+use super::{
+    Found, Resource, Shared, asked, broker_to_change, in_path, list, named, of_broker, running_broker,
+};
 use crate::broker::message::search::{FoundMessage, MessageState, Wanted};
 use crate::broker::topic::queue_ids;
 use crate::broker::{Broker, OFFSETS_FILE, name};
@@ -23,17 +25,13 @@ use crate::web::read;
 pub(super) fn resource() -> Resource {
     Resource {
         routes: vec![
-            ("/dead-letters", get(list)),
+            ("/dead-letters", list(dead_letters)),
             ("/dead-letters/{group}", get(one)),
             ("/dead-letters/{group}/resend", post(resend)),
             ("/dead-letters/{group}/purge", post(purge)),
         ],
         openapi: OPENAPI,
     }
-}
-
-async fn list(State(shown): Shared) -> Found<Vec<DeadLetters>> {
-    of_broker(shown, dead_letters).await
 }
 
 async fn one(State(shown): Shared, group: Result<Path<String>, PathRejection>) -> Found<Letters> {
@@ -101,13 +99,13 @@ async fn purge(State(shown): Shared, group: Result<Path<String>, PathRejection>)
 
 /// Messages that a group gave up on.
 #[derive(Debug, Serialize)]
-pub(super) struct DeadLetters {
-    topic: String,
-    group: String,
-    messages: i64,
+pub(crate) struct DeadLetters {
+    pub(crate) topic: String,
+    pub(crate) group: String,
+    pub(crate) messages: i64,
     /// Those that were neither sent again nor set aside.
-    open: i64,
-    last_stored_ms: Option<i64>,
+    pub(crate) open: i64,
+    pub(crate) last_stored_ms: Option<i64>,
 }
 
 /// Which dead letters are sent again.
@@ -263,13 +261,25 @@ const OPENAPI: &str = r##"{
   "paths": {
     "/dead-letters": {
       "get": {
-        "summary": "Topics of dead letters, sorted by group",
+        "summary": "Topics of dead letters, sorted by the group's name unless told",
+        "parameters": [
+          {"$ref": "#/components/parameters/name"},
+          {"$ref": "#/components/parameters/contains"},
+          {"$ref": "#/components/parameters/own"},
+          {"name": "sort", "in": "query", "schema": {"enum": ["name", "rate", "messages", "open", "last_stored_ms"]}},
+          {"$ref": "#/components/parameters/descending"},
+          {"$ref": "#/components/parameters/after"},
+          {"$ref": "#/components/parameters/skip"},
+          {"$ref": "#/components/parameters/part"},
+          {"$ref": "#/components/parameters/page"}
+        ],
         "responses": {
           "200": {
             "description": "OK",
-            "content": {
-              "application/json": {"schema": {"type": "array", "items": {"$ref": "#/components/schemas/DeadLetters"}}}
-            }
+            "content": {"application/json": {"schema": {"oneOf": [
+              {"type": "array", "items": {"$ref": "#/components/schemas/DeadLetters"}},
+              {"$ref": "#/components/schemas/Page"}
+            ]}}}
           }
         }
       }

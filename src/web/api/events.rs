@@ -1,5 +1,5 @@
 //! `/events`: tells whoever listens what happens, as server-sent events. What is told is in
-//! [`crate::broker::message::feed`].
+//! [`crate::broker::message::feed`], or with `changes` in [`super::changes`].
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,6 +18,7 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
+use super::changes::{self, Writes};
 use super::conditions::PAUSES;
 use super::{Resource, Shared, in_query, running_broker};
 use crate::broker::Broker;
@@ -50,6 +51,9 @@ struct EventsQuery {
     /// Whether to pass over what is more than a person can read.
     #[serde(default)]
     sample: bool,
+    /// Whether to be told only that something has changed.
+    #[serde(default)]
+    changes: bool,
 }
 
 /// One client that listens.
@@ -72,8 +76,15 @@ async fn listen(
     query: Result<Query<EventsQuery>, QueryRejection>,
     headers: HeaderMap,
     Extension(places): Extension<Arc<Semaphore>>,
+    Extension(writes): Extension<Writes>,
 ) -> Result<Response, Problem> {
     let query = in_query(query)?;
+    if query.changes {
+        if query.sample || query.topic.or(query.group).or(query.what).is_some() {
+            return Err(Problem::bad_request("changes cannot be combined with topic, group, what or sample"));
+        }
+        return Ok(changes::listen(shown, writes));
+    }
     let interest =
         Interest::new(query.topic, query.group, query.what.as_deref()).map_err(Problem::bad_request)?;
     let former = former_position(&headers)?;
@@ -202,6 +213,12 @@ const OPENAPI: &str = r##"{
             "description": "`true`: where more happens than a person can read, 100 events a second and a `gap` for the others"
           },
           {
+            "name": "changes",
+            "in": "query",
+            "schema": {"type": "boolean"},
+            "description": "`true`, alone: only events of the type `changed`, whose data is `Changed`. The first comes at once, and the stream outlasts the broker"
+          },
+          {
             "name": "Last-Event-ID",
             "in": "header",
             "schema": {"type": "string"},
@@ -218,6 +235,32 @@ const OPENAPI: &str = r##"{
     }
   },
   "schemas": {
+    "Changed": {
+      "type": "object",
+      "required": ["what", "news", "pause_ms"],
+      "properties": {
+        "what": {
+          "type": "array",
+          "items": {"type": "string", "enum": ["figures", "clients", "findings"]},
+          "description": "what to read again: `clients` are heartbeats and locks, `findings` the doctor's, `figures` all else"
+        },
+        "news": {
+          "type": "array",
+          "maxItems": 8,
+          "items": {
+            "type": "object",
+            "required": ["at_ms", "what", "name", "count"],
+            "properties": {
+              "at_ms": {"type": "integer", "format": "int64"},
+              "what": {"type": "string", "enum": ["made", "deleted", "members", "dead"]},
+              "name": {"type": "string", "description": "the topic that was made or deleted, else the group"},
+              "count": {"type": "integer", "description": "its members now, or its new dead letters"}
+            }
+          }
+        },
+        "pause_ms": {"type": "integer", "description": "the time between two events while changes go on"}
+      }
+    },
     "Happening": {
       "type": "object",
       "required": ["at_ms", "what", "topic", "queue_id", "queue_offset", "group", "client", "due_ms", "times", "id", "meant_for", "messages"],

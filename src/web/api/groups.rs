@@ -3,16 +3,15 @@
 use std::collections::BTreeMap;
 
 use axum::Json;
-use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
-use axum::extract::{Path, Query, State};
+use axum::extract::rejection::{JsonRejection, PathRejection};
+use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::{get, post};
 use serde::{Deserialize, Serialize};
 
 use super::topics::{TopicKind, kind};
 use super::{
-    Found, PartQuery, Resource, Shared, asked, broker_to_change, in_path, in_query, inside, named, of_broker,
-    time_ms,
+    Found, Resource, Shared, asked, broker_to_change, in_path, inside, list, named, of_broker, time_ms,
 };
 use crate::broker::client::Member;
 use crate::broker::lag::{InvisibleMessages, ReadTopic};
@@ -29,18 +28,13 @@ use crate::wire::message::MessageRecord;
 pub(super) fn resource() -> Resource {
     Resource {
         routes: vec![
-            ("/groups", get(list)),
+            ("/groups", list(groups)),
             ("/groups/{group}", get(one).delete(delete)),
             ("/groups/{group}/offsets", post(move_offsets)),
             ("/groups/{group}/clone", post(clone)),
         ],
         openapi: OPENAPI,
     }
-}
-
-async fn list(State(shown): Shared, part: Result<Query<PartQuery>, QueryRejection>) -> Found<Vec<Group>> {
-    let part = in_query(part)?;
-    of_broker(shown, move |broker| groups(broker, &part)).await
 }
 
 async fn one(State(shown): Shared, name: Result<Path<String>, PathRejection>) -> Found<GroupDetail> {
@@ -224,35 +218,38 @@ async fn clone(
     one(State(shown), Ok(Path(to))).await
 }
 
+/// A consumer group. What brokers elsewhere do not tell is `None`.
 #[derive(Debug, Serialize)]
-pub(super) struct Group {
-    name: String,
-    system: bool,
-    online: bool,
-    members: usize,
-    consume_type: Option<ConsumeType>,
-    message_model: Option<MessageModel>,
+pub(crate) struct Group {
+    pub(crate) name: String,
+    pub(crate) system: bool,
+    pub(crate) online: bool,
+    pub(crate) members: usize,
+    pub(crate) consume_type: Option<ConsumeType>,
+    pub(crate) message_model: Option<MessageModel>,
     /// Messages behind the committed offsets, as Apache counts them; null when its clients keep the offsets.
-    lag: Option<i64>,
+    pub(crate) lag: Option<i64>,
     /// Messages that the group has yet to finish, wherever they are; null when its clients keep the offsets.
-    outstanding: Option<i64>,
-    in_flight: i64,
-    retrying: i64,
-    delayed: i64,
+    pub(crate) outstanding: Option<i64>,
+    pub(crate) in_flight: Option<i64>,
+    pub(crate) retrying: i64,
+    pub(crate) delayed: Option<i64>,
     /// Dead letters that were neither sent again nor set aside.
-    dead_letters: i64,
+    pub(crate) dead_letters: i64,
     /// Messages that it was given since the broker started.
-    messages_out: u64,
-    topics: Vec<GroupTopic>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) messages_out: Option<u64>,
+    pub(crate) topics: Vec<GroupTopic>,
 }
 
+/// A topic that a group reads.
 #[derive(Debug, Serialize)]
-struct GroupTopic {
-    topic: String,
-    kind: TopicKind,
+pub(crate) struct GroupTopic {
+    pub(crate) topic: String,
+    pub(crate) kind: TopicKind,
     /// The filter of the group's clients; null when it is offline.
-    subscription: Option<String>,
-    lag: Option<i64>,
+    pub(crate) subscription: Option<String>,
+    pub(crate) lag: Option<i64>,
 }
 
 /// A group with its clients and its progress by queue.
@@ -326,10 +323,9 @@ impl WaitingMessage {
 }
 
 /// Reads every group that is configured or online, sorted by name.
-pub(super) fn groups(broker: &Broker, part: &PartQuery) -> Vec<Group> {
+pub(super) fn groups(broker: &Broker) -> Vec<Group> {
     let popped = broker.popped();
-    let names = broker.group_names().into_iter().filter(|name| part.includes(name));
-    let names: Vec<String> = names.take(part.max()).collect();
+    let names = broker.group_names();
     let outstanding = broker.outstanding(&names.iter().map(String::as_str).collect::<Vec<_>>());
     names.iter().zip(outstanding).map(|(name, left)| group(broker, &popped, name, left)).collect()
 }
@@ -350,7 +346,7 @@ fn group(broker: &Broker, popped: &InvisibleMessages, name: &str, left: Outstand
     let lag: i64 = topics.iter().filter_map(|topic| topic.lag).sum();
     let figures = topics.iter().filter_map(|topic| broker.stats.known_group(name, &topic.topic));
     Group {
-        messages_out: figures.map(|stats| stats.handed_out().0).sum(),
+        messages_out: Some(figures.map(|stats| stats.handed_out().0).sum()),
         system: name::is_system_group(name),
         online: online.is_some(),
         members: online.as_ref().map_or(0, |online| online.members.len()),
@@ -359,9 +355,9 @@ fn group(broker: &Broker, popped: &InvisibleMessages, name: &str, left: Outstand
         lag: shared.then_some(lag),
         // Only the lag has the queues that the group has never read.
         outstanding: shared.then_some(left.messages.max(lag + left.delayed)),
-        in_flight: left.in_flight,
+        in_flight: Some(left.in_flight),
         retrying: left.retrying,
-        delayed: left.delayed,
+        delayed: Some(left.delayed),
         dead_letters: broker.open_dead_letters(name),
         topics,
         name: name.to_owned(),
@@ -404,16 +400,25 @@ const OPENAPI: &str = r##"{
   "paths": {
     "/groups": {
       "get": {
-        "summary": "Consumer groups, sorted by name",
+        "summary": "Consumer groups, sorted by name unless told",
         "parameters": [
+          {"$ref": "#/components/parameters/name"},
           {"$ref": "#/components/parameters/contains"},
+          {"$ref": "#/components/parameters/own"},
+          {"name": "sort", "in": "query", "schema": {"enum": ["name", "rate", "members", "outstanding"]}},
+          {"$ref": "#/components/parameters/descending"},
           {"$ref": "#/components/parameters/after"},
-          {"$ref": "#/components/parameters/part"}
+          {"$ref": "#/components/parameters/skip"},
+          {"$ref": "#/components/parameters/part"},
+          {"$ref": "#/components/parameters/page"}
         ],
         "responses": {
           "200": {
             "description": "OK",
-            "content": {"application/json": {"schema": {"type": "array", "items": {"$ref": "#/components/schemas/Group"}}}}
+            "content": {"application/json": {"schema": {"oneOf": [
+              {"type": "array", "items": {"$ref": "#/components/schemas/Group"}},
+              {"$ref": "#/components/schemas/Page"}
+            ]}}}
           }
         }
       }

@@ -17,7 +17,7 @@ async fn locks(State(shown): Shared) -> Found<Vec<QueueLock>> {
 }
 
 /// A queue that only one client of an orderly group may consume for now.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Hash, Serialize)]
 pub(super) struct QueueLock {
     group: String,
     topic: String,

@@ -1,4 +1,4 @@
-//! `/overview` and `/cluster`: the server as a whole, and with it all topics and groups for the console's first page.
+//! `/overview` and `/cluster`: the server as a whole, and with it all topics and groups or their totals.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,8 +12,9 @@ use serde::{Deserialize, Serialize};
 use super::conditions::{Deadline, span};
 use super::dead_letters::{DeadLetters, dead_letters};
 use super::groups::{Group, groups};
+use super::lists::Totals;
 use super::topics::{Topic, topics};
-use super::{Found, PartQuery, Resource, Shared, in_query};
+use super::{Found, Resource, Shared, in_query};
 use crate::broker::message::feed::{Feed, Interest, Position};
 use crate::broker::{Broker, name};
 use crate::namesrv::NameServer;
@@ -24,18 +25,23 @@ pub(super) fn resource() -> Resource {
     Resource { routes: vec![("/overview", get(overview)), ("/cluster", get(cluster))], openapi: OPENAPI }
 }
 
-/// Since when a client wants to know what has changed.
+/// When a client wants the overview, and how much of it.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Changes {
+pub(crate) struct OverviewQuery {
     /// The `position` of an earlier answer.
-    since: Option<String>,
+    pub(crate) since: Option<String>,
     /// For how long the request waits until something has happened since then.
-    wait: Option<String>,
+    pub(crate) wait: Option<String>,
+    /// Whether all topics, groups and dead letters come with it; they do unless told.
+    pub(crate) lists: Option<bool>,
 }
 
 /// GET /overview
-async fn overview(State(shown): Shared, query: Result<Query<Changes>, QueryRejection>) -> Found<Overview> {
+async fn overview(
+    State(shown): Shared,
+    query: Result<Query<OverviewQuery>, QueryRejection>,
+) -> Found<Overview> {
     let query = in_query(query)?;
     let deadline = Deadline::after(&shown.clock, span("wait", query.wait.as_deref(), Duration::ZERO)?);
     let former = query.since.map(|since| since.parse::<Position>()).transpose();
@@ -52,17 +58,21 @@ async fn overview(State(shown): Shared, query: Result<Query<Changes>, QueryRejec
     }
     read(move || {
         let broker = shown.broker();
-        let (broker, all) = (broker.as_deref(), PartQuery::default());
+        let broker = broker.as_deref();
         // Before all else: what happens meanwhile is told by the next answer, too.
         let position = broker.map(|broker| Feed::new(broker, Interest::default(), None).position());
+        let (topics, groups) = broker.map(|broker| (topics(broker), groups(broker))).unwrap_or_default();
         Overview {
             position: position.map(|position| position.to_string()),
             server: server(&shown),
             broker: broker.map(broker_state),
             brokers: shown.name_server.as_deref().map(brokers).unwrap_or_default(),
-            topics: broker.map(|broker| topics(broker, &all)).unwrap_or_default(),
-            groups: broker.map(|broker| groups(broker, &all)).unwrap_or_default(),
-            dead_letters: broker.map(dead_letters).unwrap_or_default(),
+            totals: Totals::of(&topics, &groups),
+            lists: query.lists.unwrap_or(true).then(|| Lists {
+                topics,
+                groups,
+                dead_letters: broker.map(dead_letters).unwrap_or_default(),
+            }),
         }
     })
     .await
@@ -88,9 +98,16 @@ pub(super) struct Overview {
     pub(super) broker: Option<BrokerState>,
     /// Every broker that the NameServer knows, in this process or not.
     pub(super) brokers: Vec<RegisteredBroker>,
-    pub(super) topics: Vec<Topic>,
-    pub(super) groups: Vec<Group>,
-    pub(super) dead_letters: Vec<DeadLetters>,
+    totals: Totals,
+    #[serde(flatten)]
+    lists: Option<Lists>,
+}
+
+#[derive(Debug, Serialize)]
+struct Lists {
+    topics: Vec<Topic>,
+    groups: Vec<Group>,
+    dead_letters: Vec<DeadLetters>,
 }
 
 /// The process.
@@ -271,6 +288,12 @@ const OPENAPI: &str = r##"{
             "in": "query",
             "schema": {"type": "string"},
             "description": "how long to wait for that, in real time, such as 10s"
+          },
+          {
+            "name": "lists",
+            "in": "query",
+            "schema": {"type": "boolean"},
+            "description": "`false` leaves out `topics`, `groups` and `dead_letters`, whose own resources have pages"
           }
         ],
         "responses": {
@@ -296,12 +319,25 @@ const OPENAPI: &str = r##"{
   "schemas": {
     "Overview": {
       "type": "object",
-      "required": ["position", "server", "broker", "brokers", "topics", "groups", "dead_letters"],
+      "required": ["position", "server", "broker", "brokers", "totals"],
       "properties": {
         "position": {"type": ["string", "null"], "description": "for `since`; null without a broker"},
         "server": {"$ref": "#/components/schemas/Server"},
         "broker": {"oneOf": [{"$ref": "#/components/schemas/Broker"}, {"type": "null"}]},
         "brokers": {"type": "array", "items": {"$ref": "#/components/schemas/RegisteredBroker"}},
+        "totals": {
+          "type": "object",
+          "description": "of the users' topics and groups",
+          "required": ["topics", "groups", "messages", "outstanding", "failed", "groups_behind"],
+          "properties": {
+            "topics": {"type": "integer"},
+            "groups": {"type": "integer"},
+            "messages": {"type": "integer", "format": "int64", "description": "with retries and dead letters"},
+            "outstanding": {"type": "integer", "format": "int64"},
+            "failed": {"type": "integer", "format": "int64", "description": "those outstanding that have failed before"},
+            "groups_behind": {"type": "integer"}
+          }
+        },
         "topics": {"type": "array", "items": {"$ref": "#/components/schemas/Topic"}},
         "groups": {"type": "array", "items": {"$ref": "#/components/schemas/Group"}},
         "dead_letters": {"type": "array", "items": {"$ref": "#/components/schemas/DeadLetters"}}

@@ -13,6 +13,7 @@ use axum::routing::get;
 use futures_util::future::select_all;
 use serde::{Deserialize, Serialize};
 
+use super::changes::fingerprint;
 use super::conditions::{Deadline, span};
 use super::{Resource, asked, in_query};
 use crate::broker::Broker;
@@ -178,6 +179,16 @@ async fn steer(
         master.ha.throttle.set(throttling);
     }
     Ok(Json(state(&shown)))
+}
+
+/// Returns a fingerprint of who runs and how far each one is, without the figures that change by time alone.
+pub(super) fn progress(shown: &Shown) -> u64 {
+    let Replication { master, slave, version, .. } = state(shown);
+    let master = master.and_then(|slot| slot.state).map(|master| {
+        let slaves: Vec<_> = master.slaves.iter().map(|slave| (slave.acked, slave.in_sync)).collect();
+        (master.role, master.paused, slaves)
+    });
+    fingerprint((version, master, slave.and_then(|slot| slot.state).map(|slave| slave.connected)))
 }
 
 fn state(shown: &Shown) -> Replication {

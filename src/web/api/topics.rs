@@ -3,15 +3,13 @@
 use std::collections::BTreeSet;
 
 use axum::Json;
-use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
-use axum::extract::{Path, Query, State};
+use axum::extract::rejection::{JsonRejection, PathRejection};
+use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::{get, post};
 use serde::{Deserialize, Serialize};
 
-use super::{
-    Found, PartQuery, Resource, Shared, asked, broker_to_change, in_path, in_query, inside, named, of_broker,
-};
+use super::{Found, Resource, Shared, asked, broker_to_change, in_path, inside, list, named};
 use crate::broker::topic::{self, QUEUES_MAX, perm, queue_ids};
 use crate::broker::{Broker, name};
 use crate::store::QueueOffset;
@@ -27,13 +25,8 @@ pub(super) const NEW_TOPIC_QUEUES: i32 = 4;
 pub(super) fn resource() -> Resource {
     let of_one = get(one).put(change).delete(delete);
     let routes =
-        vec![("/topics", get(list)), ("/topics/{topic}", of_one), ("/topics/{topic}/empty", post(empty))];
+        vec![("/topics", list(topics)), ("/topics/{topic}", of_one), ("/topics/{topic}/empty", post(empty))];
     Resource { routes, openapi: OPENAPI }
-}
-
-async fn list(State(shown): Shared, part: Result<Query<PartQuery>, QueryRejection>) -> Found<Vec<Topic>> {
-    let part = in_query(part)?;
-    of_broker(shown, move |broker| topics(broker, &part)).await
 }
 
 async fn one(State(shown): Shared, name: Result<Path<String>, PathRejection>) -> Found<TopicDetail> {
@@ -155,28 +148,29 @@ async fn empty(State(shown): Shared, name: Result<Path<String>, PathRejection>) 
 /// The purpose of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum TopicKind {
+pub(crate) enum TopicKind {
     Normal,
     Retry,
     DeadLetter,
     System,
 }
 
+/// A topic. What brokers elsewhere have not told yet is `None`.
 #[derive(Debug, Serialize)]
-pub(super) struct Topic {
-    name: String,
-    kind: TopicKind,
+pub(crate) struct Topic {
+    pub(crate) name: String,
+    pub(crate) kind: TopicKind,
     /// `NORMAL`, `FIFO`, `DELAY`, `TRANSACTION`, `MIXED`.
-    message_type: String,
-    order: bool,
-    readable: bool,
-    writable: bool,
-    read_queues: i32,
-    write_queues: i32,
+    pub(crate) message_type: String,
+    pub(crate) order: bool,
+    pub(crate) readable: bool,
+    pub(crate) writable: bool,
+    pub(crate) read_queues: i32,
+    pub(crate) write_queues: i32,
     /// Messages that can be read.
-    messages: i64,
+    pub(crate) messages: Option<i64>,
     /// Messages stored since the broker started.
-    messages_in: u64,
+    pub(crate) messages_in: Option<u64>,
 }
 
 /// A topic with its queues and readers.
@@ -209,11 +203,10 @@ struct Reader {
 }
 
 /// Reads every topic, sorted by name.
-pub(super) fn topics(broker: &Broker, part: &PartQuery) -> Vec<Topic> {
+pub(super) fn topics(broker: &Broker) -> Vec<Topic> {
     let figures = broker.stats.topics();
     let stored = |topic: &str| figures.get(topic).map_or(0, |stats| stats.stored().0);
-    let configs = broker.topics.all().into_iter().filter(|config| part.includes(&config.topic_name));
-    configs.take(part.max()).map(|config| topic(broker, &config, stored(&config.topic_name))).collect()
+    broker.topics.all().into_iter().map(|config| topic(broker, &config, stored(&config.topic_name))).collect()
 }
 
 fn topic(broker: &Broker, config: &TopicConfig, messages_in: u64) -> Topic {
@@ -226,8 +219,8 @@ fn topic(broker: &Broker, config: &TopicConfig, messages_in: u64) -> Topic {
         writable: config.perm & perm::WRITE != 0,
         read_queues: config.read_queue_nums,
         write_queues: config.write_queue_nums,
-        messages: broker.message_count(config),
-        messages_in,
+        messages: Some(broker.message_count(config)),
+        messages_in: Some(messages_in),
         name: name.clone(),
     }
 }
@@ -279,16 +272,25 @@ const OPENAPI: &str = r##"{
   "paths": {
     "/topics": {
       "get": {
-        "summary": "Topics, sorted by name",
+        "summary": "Topics, sorted by name unless told",
         "parameters": [
+          {"$ref": "#/components/parameters/name"},
           {"$ref": "#/components/parameters/contains"},
+          {"$ref": "#/components/parameters/own"},
+          {"name": "sort", "in": "query", "schema": {"enum": ["name", "rate", "write_queues", "messages"]}},
+          {"$ref": "#/components/parameters/descending"},
           {"$ref": "#/components/parameters/after"},
-          {"$ref": "#/components/parameters/part"}
+          {"$ref": "#/components/parameters/skip"},
+          {"$ref": "#/components/parameters/part"},
+          {"$ref": "#/components/parameters/page"}
         ],
         "responses": {
           "200": {
             "description": "OK",
-            "content": {"application/json": {"schema": {"type": "array", "items": {"$ref": "#/components/schemas/Topic"}}}}
+            "content": {"application/json": {"schema": {"oneOf": [
+              {"type": "array", "items": {"$ref": "#/components/schemas/Topic"}},
+              {"$ref": "#/components/schemas/Page"}
+            ]}}}
           }
         }
       }

@@ -1,0 +1,286 @@
+//! What `/topics`, `/groups` and `/dead-letters` share, also in the console of a cluster: filters, order, pages and totals.
+//!
+//! All rows go in and the wanted ones come out, so the last page costs what the first does.
+
+use std::cmp::Ordering;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use axum::Extension;
+use axum::routing::MethodRouter;
+use serde::{Deserialize, Serialize};
+
+use super::{DeadLetters, Group, Topic, TopicKind};
+use crate::broker::name::BENCHMARK_TOPIC;
+use crate::clock::Clock;
+use crate::web::problem::Problem;
+
+/// The shortest time over which rates are measured, so that the pages of one moment have one order.
+const RATE_SPAN_NS: u64 = 900_000_000;
+
+/// Reads a figure of a row; `None` if it is not known.
+type Figure<R> = fn(&R) -> Option<i64>;
+
+/// A row of a list.
+pub(crate) trait Row: Sized + 'static {
+    /// What the list can be sorted by, beside `name` and `rate`.
+    const FIGURES: &[(&str, Figure<Self>)];
+
+    /// Returns what no other row is called.
+    fn name(&self) -> &str;
+
+    /// Returns the further names by which a filter finds it.
+    fn related(&self) -> impl Iterator<Item = &str> {
+        std::iter::empty()
+    }
+
+    /// Says whether it belongs to the users and not to the broker.
+    fn is_own(&self) -> bool;
+
+    /// Returns the count of messages whose growth is its rate.
+    fn counter(&self) -> Option<u64>;
+}
+
+impl Row for Topic {
+    const FIGURES: &[(&str, Figure<Self>)] =
+        &[("write_queues", |topic| Some(topic.write_queues.into())), ("messages", |topic| topic.messages)];
+
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn is_own(&self) -> bool {
+        // The topic of load generators belongs to the system, but what is in it does not.
+        self.kind == TopicKind::Normal || (self.name == BENCHMARK_TOPIC && self.messages > Some(0))
+    }
+
+    fn counter(&self) -> Option<u64> {
+        self.messages_in
+    }
+}
+
+impl Row for Group {
+    const FIGURES: &[(&str, Figure<Self>)] =
+        &[("members", |group| Some(group.members as i64)), ("outstanding", |group| group.outstanding)];
+
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn related(&self) -> impl Iterator<Item = &str> {
+        self.topics.iter().map(|read| &*read.topic)
+    }
+
+    fn is_own(&self) -> bool {
+        !self.system
+    }
+
+    fn counter(&self) -> Option<u64> {
+        self.messages_out
+    }
+}
+
+impl Row for DeadLetters {
+    const FIGURES: &[(&str, Figure<Self>)] = &[
+        ("messages", |letters| Some(letters.messages)),
+        ("open", |letters| Some(letters.open)),
+        ("last_stored_ms", |letters| letters.last_stored_ms),
+    ];
+
+    fn name(&self) -> &str {
+        &self.group
+    }
+
+    fn is_own(&self) -> bool {
+        true
+    }
+
+    fn counter(&self) -> Option<u64> {
+        self.messages.try_into().ok()
+    }
+}
+
+/// Which part of a list is wanted, and in which order.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct PartQuery {
+    /// The whole name.
+    name: Option<String>,
+    /// Part of the name, whatever the case.
+    contains: String,
+    /// Only what belongs to the users.
+    own: bool,
+    /// `name` unless told. Rows with the same figure are sorted by name.
+    sort: Option<String>,
+    descending: bool,
+    /// The cursor: `next` of the page before.
+    after: Option<String>,
+    /// Rows to pass over, for a scroll bar that jumps.
+    skip: usize,
+    max: Option<usize>,
+    /// Whether the answer is a page and not the bare rows.
+    page: bool,
+}
+
+/// A part of a list.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(crate) enum Part<R> {
+    Rows(Vec<R>),
+    Page {
+        rows: Vec<Rated<R>>,
+        /// Rows on all pages.
+        matching: usize,
+        /// The same without `name` and `contains`.
+        total: usize,
+        /// The cursor of the next page, if there is one.
+        next: Option<String>,
+    },
+}
+
+/// A row with its messages per second.
+#[derive(Serialize)]
+pub(crate) struct Rated<R> {
+    #[serde(flatten)]
+    row: R,
+    rate: Option<f64>,
+}
+
+impl PartQuery {
+    /// Returns the wanted part of all rows; refuses an order or a cursor that the list does not have.
+    pub(crate) fn part<R: Row>(&self, mut all: Vec<R>, rates: &Rates) -> Result<Part<R>, Problem> {
+        let sort = self.sort.as_deref().unwrap_or("name");
+        let figure = R::FIGURES.iter().find(|(name, _)| *name == sort);
+        if figure.is_none() && !["name", "rate"].contains(&sort) {
+            let known = R::FIGURES.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
+            return Err(Problem::bad_request(format!(
+                "sort is {sort}, and must be one of name, rate, {known}"
+            )));
+        }
+        let after = self.cursor()?;
+        let sample = if self.page || sort == "rate" { rates.sample(&all) } else { Arc::default() };
+        let figure = |row: &R| match figure {
+            Some((_, of)) => of(row).unwrap_or(-1),
+            None if sort == "rate" => sample.rate(row).map_or(-1, |rate| (rate * 1000.0) as i64),
+            None => 0,
+        };
+        all.retain(|row| !self.own || row.is_own());
+        let total = all.len();
+        let mut rows: Vec<(i64, R)> =
+            all.into_iter().filter(|row| self.matches(row)).map(|row| (figure(&row), row)).collect();
+        rows.sort_unstable_by(|one, other| self.order((one.0, one.1.name()), (other.0, other.1.name())));
+        let matching = rows.len();
+        let passed = after.map_or(0, |after| {
+            rows.partition_point(|(figure, row)| self.order((*figure, row.name()), after).is_le())
+        });
+        let first = passed.saturating_add(self.skip);
+        rows.truncate(first.saturating_add(self.max.unwrap_or(usize::MAX)));
+        let next = rows.last().filter(|_| rows.len() < matching).map(|(figure, row)| {
+            if self.is_by_name() { row.name().to_owned() } else { format!("{figure}:{}", row.name()) }
+        });
+        let rows = rows.into_iter().skip(first).map(|(_, row)| row);
+        if !self.page {
+            return Ok(Part::Rows(rows.collect()));
+        }
+        let rows = rows.map(|row| Rated { rate: sample.rate(&row), row }).collect();
+        Ok(Part::Page { rows, matching, total, next })
+    }
+
+    fn is_by_name(&self) -> bool {
+        self.sort.as_deref().is_none_or(|sort| sort == "name")
+    }
+
+    /// Returns the figure and the name behind which the part begins. No row needs to have them any more.
+    fn cursor(&self) -> Result<Option<(i64, &str)>, Problem> {
+        let Some(after) = self.after.as_deref() else { return Ok(None) };
+        if self.is_by_name() {
+            return Ok(Some((0, after)));
+        }
+        let place = after.split_once(':').and_then(|(figure, name)| Some((figure.parse().ok()?, name)));
+        place.map(Some).ok_or_else(|| Problem::bad_request("after is not the cursor of an answer"))
+    }
+
+    fn matches(&self, row: &impl Row) -> bool {
+        let part = self.contains.to_lowercase();
+        let has = |name: &str| part.is_empty() || name.to_lowercase().contains(&part);
+        self.name.as_deref().is_none_or(|name| name == row.name())
+            && (has(row.name()) || row.related().any(has))
+    }
+
+    fn order(&self, one: (i64, &str), other: (i64, &str)) -> Ordering {
+        let order = if self.is_by_name() { one.1.cmp(other.1) } else { one.0.cmp(&other.0) };
+        if self.descending { order.reverse() } else { order }.then_with(|| one.1.cmp(other.1))
+    }
+}
+
+/// Measures the rates of one list from request to request, so that nothing is done while nobody asks. The lock is a leaf.
+#[derive(Default)]
+pub(crate) struct Rates {
+    latest: Mutex<Option<Arc<Sample>>>,
+    clock: Clock,
+}
+
+#[derive(Default)]
+struct Sample {
+    at_ns: u64,
+    /// Each row's counter, and its rate since the sample before.
+    rows: HashMap<String, (u64, Option<f64>)>,
+}
+
+impl Rates {
+    /// Gives the handler of a list rates of its own.
+    pub(crate) fn around<S: Clone + Send + Sync + 'static>(list: MethodRouter<S>) -> MethodRouter<S> {
+        list.route_layer(Extension(Arc::new(Self::default())))
+    }
+
+    fn sample(&self, rows: &[impl Row]) -> Arc<Sample> {
+        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let at_ns = self.clock.elapsed_ns();
+        if let Some(latest) = latest.as_ref().filter(|latest| at_ns - latest.at_ns < RATE_SPAN_NS) {
+            return latest.clone();
+        }
+        let former = latest.take().unwrap_or_default();
+        let seconds = (at_ns - former.at_ns) as f64 / 1e9;
+        let rows = rows.iter().filter_map(|row| {
+            let count = row.counter()?;
+            let grown = former.rows.get(row.name()).map(|(before, _)| count.saturating_sub(*before));
+            Some((row.name().to_owned(), (count, grown.map(|grown| grown as f64 / seconds))))
+        });
+        latest.insert(Arc::new(Sample { at_ns, rows: rows.collect() })).clone()
+    }
+}
+
+impl Sample {
+    fn rate(&self, row: &impl Row) -> Option<f64> {
+        self.rows.get(row.name())?.1
+    }
+}
+
+/// Sums over the topics and groups of the users.
+#[derive(Debug, Serialize)]
+pub(crate) struct Totals {
+    topics: usize,
+    groups: usize,
+    /// With retries and dead letters.
+    messages: i64,
+    outstanding: i64,
+    /// Those outstanding that have failed before.
+    failed: i64,
+    groups_behind: usize,
+}
+
+impl Totals {
+    /// Adds up all topics and groups.
+    pub(crate) fn of(topics: &[Topic], groups: &[Group]) -> Self {
+        let counted = topics.iter().filter(|topic| topic.kind != TopicKind::System || topic.is_own());
+        let own = || groups.iter().filter(|group| group.is_own());
+        Self {
+            topics: topics.iter().filter(|topic| topic.is_own()).count(),
+            groups: own().count(),
+            messages: counted.filter_map(|topic| topic.messages).sum(),
+            outstanding: own().filter_map(|group| group.outstanding).sum(),
+            failed: own().map(|group| group.retrying + group.delayed.unwrap_or(0)).sum(),
+            groups_behind: own().filter(|group| group.outstanding > Some(0)).count(),
+        }
+    }
+}
