@@ -38,7 +38,7 @@ import {say, sayRefusal} from './words.js';
 /** @typedef {{id: string, address: string, votes: boolean, role: string, committed_index: number | null, applied_index: number | null,
  *   lag_bytes: number | null, trouble: string | null}} RaftMember */
 /** @typedef {{group: string, term: number, leader: string | null, elections: number, members: RaftMember[]}} RaftGroup */
-/** @typedef {{raft?: RaftGroup, version?: number, master: MasterSlot | null, slave: {running: boolean, connected?: boolean} | null}} Replication */
+/** @typedef {{raft?: RaftGroup, master: MasterSlot | null, slave: {running: boolean, connected?: boolean} | null}} Replication */
 /** @typedef {{broker_name?: string, queue_id: number, before: number | null, after: number}} MovedOffset */
 /** @typedef {{topic: string, group: string, messages: number, open: number, last_stored_ms: number | null}} DeadLetters */
 /** @typedef {{topic: string | null, letters: number, groups: string[]}} Origin */
@@ -64,13 +64,17 @@ import {say, sayRefusal} from './words.js';
 /** @typedef {{at_ms: number, client: string, request: string, number: number, fields: Record<string, string>, lost?: number,
  *   answer?: Answered}} Frame */
 /** @typedef {{id: string, severity: 'error' | 'warning' | 'note', subject: string, detail: string, remedy: string}} Finding */
-/** @typedef {{position: string | null, server: ServerState, broker: BrokerState | null, brokers: RegisteredBroker[],
- *   topics: Topic[], groups: Group[], dead_letters: DeadLetters[]}} Overview */
+/** @typedef {{topics: number, groups: number, messages: number, outstanding: number, failed: number, groups_behind: number}} Totals */
+/** @typedef {{server: ServerState, broker: BrokerState | null, brokers: RegisteredBroker[], totals: Totals}} Overview */
+/** @template R @typedef {R & {rate: number | null}} Rated */
+/** @template R @typedef {{rows: Rated<R>[], matching: number, total: number}} Page */
+/** @typedef {{at_ms: number, what: 'made' | 'deleted' | 'members' | 'dead', name: string, count: number}} News */
+/** @typedef {{what: ('figures' | 'clients' | 'findings')[], news: News[], pause_ms: number}} Changed */
 
 /** How long an answer may take that waits for nothing. */
 const LIMIT_MS = 15_000;
-/** How long the server may wait for something to happen, and how long the answer may take then. */
-const [WAIT, WAIT_LIMIT_MS] = ['10s', 25_000];
+/** The same for one that waits for a client. */
+const WAIT_LIMIT_MS = 25_000;
 
 /** Where the token is kept that a server may want from other machines, until the window is closed. */
 const TOKEN = 'token';
@@ -133,10 +137,17 @@ const part = encodeURIComponent;
 /** @param {Record<string, string | undefined>} wish */
 export const query = (wish) => new URLSearchParams(Object.entries(wish).flatMap(([name, value]) => (value ? [[name, value]] : []))).toString();
 
-/** Returns the overview when something has happened since this position, or now. @param {string | null} since
- * @param {AbortSignal} signal @returns {Promise<Overview>} */
-export const overview = (since, signal) => ask(since ? `overview?${query({since, wait: WAIT})}` : 'overview',
-  {signal: AbortSignal.any([signal, AbortSignal.timeout(since ? WAIT_LIMIT_MS : LIMIT_MS)]), cache: 'no-store'});
+/** @returns {Promise<Overview>} */
+export const overview = () => read('overview?lists=false');
+
+/** @param {Record<string, string>} wish @returns {Promise<Page<Topic>>} */
+export const topics = (wish) => read(`topics?page=true&${query(wish)}`);
+
+/** @param {Record<string, string>} wish @returns {Promise<Page<Group>>} */
+export const groups = (wish) => read(`groups?page=true&${query(wish)}`);
+
+/** @param {Record<string, string>} wish @returns {Promise<Page<DeadLetters>>} */
+export const deadLetters = (wish) => read(`dead-letters?page=true&${query(wish)}`);
 
 /** @param {string} name @returns {Promise<TopicDetail>} */
 export const topic = (name) => read(`topics/${part(name)}`);
@@ -188,9 +199,6 @@ export const locks = (overview) => (overview?.server.cluster ? Promise.resolve([
 
 /** @returns {Promise<Replication>} */
 export const replication = () => read('replication');
-
-/** Answers when the Raft group is not as in that version. @param {number} since @param {AbortSignal} signal @returns {Promise<Replication>} */
-export const raftChange = (since, signal) => ask(`replication?since=${since}&wait=${WAIT}`, {signal, cache: 'no-store'});
 
 /** Who is connected. @returns {Promise<ConnectedClient[]>} */
 export const clients = () => read('clients');

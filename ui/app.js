@@ -30,15 +30,13 @@ const places = () => [['', 'o', say`Overview`], ['topics', 't', say`Topics`], ['
 /** The pages that only a server has, not a cluster elsewhere. */
 const OF_A_SERVER = ['live', 'waiting', 'clients', 'lab'];
 
-const THEME = 'theme';
 const root = document.documentElement;
-root.dataset.theme = localStorage.getItem(THEME) ?? '';
 
-/** Chooses light or dark, whichever is not shown now. */
+/** Chooses light or dark, whichever is not shown now; start.js reads the choice. */
 function repaint() {
   const isDark = root.dataset.theme ? root.dataset.theme === 'dark' : matchMedia('(prefers-color-scheme: dark)').matches;
   root.dataset.theme = isDark ? 'light' : 'dark';
-  localStorage.setItem(THEME, root.dataset.theme);
+  localStorage.setItem('theme', root.dataset.theme);
 }
 
 const isFinding = () => location.hash.startsWith(to('find'));

@@ -1,18 +1,20 @@
 // The messages of a topic or of all: searched by the server, page by page, as far as one cares to go.
 
-import {useEffect, useRef, useState} from 'preact/hooks';
+import {useEffect, useMemo, useState} from 'preact/hooks';
 import * as api from './api.js';
 import {NothingYet} from './connect.js';
 import {bytes, clock, count, queueName} from './format.js';
 import {Lanes} from './lanes.js';
 import {useFresh} from './live.js';
-import {Badge, Folded, html, Nothing, Panel, Problem, Rows, save, useAction} from './parts.js';
+import {Badge, Folded, html, Nothing, Panel, Problem, save, useAction} from './parts.js';
 import {to} from './route.js';
 import {named, Steps} from './timeline.js';
+import {backward, forward, useScrolling} from './trail.js';
 import {say} from './words.js';
 
 /** @typedef {import('./api.js').Message} Message */
-/** @typedef {{messages: Message[], next?: string | null}} Page */
+/** @typedef {import('./trail.js').Page} Page */
+/** @typedef {import('./trail.js').Trail} Trail */
 
 /** @type {Record<string, string>} */
 const TONES = {delivered: 'info', retried: 'warn', consumed: 'good', dead: 'bad', rolled_back: 'warn'};
@@ -41,27 +43,26 @@ export function Browser({topic, query, page, overview, now, tools}) {
   /** @returns {Promise<Page>} */
   const read = async (from = '', max = PAGE) => {
     const found = await api.messages(topic, {...wish, newest: `${!isAhead}`, max: `${max}`, [isAhead ? 'since' : 'before']: from}, overview);
-    return isAhead ? {messages: found.messages, next: found.newer} : {messages: found.messages.toReversed(), next: found.older};
+    return isAhead ? {from, messages: found.messages, next: found.newer} : {from, messages: found.messages.toReversed(), next: found.older};
   };
-  const [further, setFurther] = useState(/** @type {Page & {wanted: string} | null} */ (null));
+  const [further, setFurther] = useState(/** @type {Trail & {wanted: string} | null} */ (null));
   useEffect(() => setFurther(null), [wanted]);
   // Who looks further is not disturbed by what comes.
   const held = further?.wanted === wanted ? further : null;
   const {value, error} = useFresh(read, held ? null : overview, wanted);
-  const {messages, next} = held ?? value ?? {messages: []};
+  const trail = held ?? {pages: value ? [value] : [], passed: null};
+  const messages = trail.pages.flatMap((one) => one.messages);
+  const next = trail.pages.at(-1)?.next;
   const {busy, problem, run} = useAction();
-  const goOn = () => run(async () => {
-    const more = await read(next ?? '');
-    setFurther({wanted, messages: [...messages, ...more.messages], next: more.next});
+  // Once asked for, further pages come as one scrolls.
+  const {box, pin} = useScrolling(areLanes ? null : held);
+  const go = (/** @type {boolean} */ isBack) => run(async () => {
+    const moved = isBack ? await backward(trail, read) : forward(trail, await read(next ?? ''));
+    pin();
+    setFurther({...moved, wanted});
   });
-  const end = useRef(/** @type {HTMLButtonElement | null} */ (null));
-  useEffect(() => {
-    // Once asked for, further pages come as one scrolls.
-    if (!held || !end.current || areLanes) return undefined;
-    const watch = new IntersectionObserver((all) => { if (all.some((one) => one.isIntersecting)) end.current?.click(); });
-    watch.observe(end.current);
-    return () => watch.disconnect();
-  }, [held]);
+  const step = (/** @type {boolean} */ isBack) => html`<button type="button" class=${`more ${isBack ? 'earlier' : 'later'}`} disabled=${busy}
+    onClick=${() => go(isBack)}>${isAhead === isBack ? say`Look further back` : say`Later ones`}</button>`;
   const keep = (/** @type {string} */ ending) => run(async () => {
     const all = await read('', FILE_PAGE);
     while (all.next && all.messages.length < FILE_MAX) {
@@ -83,11 +84,12 @@ export function Browser({topic, query, page, overview, now, tools}) {
       ${messages.length > 0 && html`<button type="button" class="link" disabled=${busy} onClick=${() => keep('jsonl')}>${say`Export as JSON lines`}</button>
         <button type="button" class="link" disabled=${busy} onClick=${() => keep('csv')}>${say`Export as CSV`}</button>`}</p>
     <${Problem} problem=${problem} />
+    <div ref=${box}>${trail.passed && step(true)}
     ${messages.length > 0 ? areLanes ? html`<${Lanes} messages=${isAhead ? messages.toReversed() : messages} topic=${topic} overview=${overview} now=${now} />`
         : html`<${List} messages=${messages} topic=${topic} now=${now} />`
       : isUnused ? html`<${NothingYet} overview=${overview} command=${`send '${topic || 'my-topic'}' hello`}>${say`None.`}<//>`
         : html`<${Nothing} error=${error}>${value && (next ? say`None among those looked at so far.` : say`None.`)}<//>`}
-    ${next && html`<button type="button" class="more" ref=${end} disabled=${busy} onClick=${goOn}>${isAhead ? say`Later ones` : say`Look further back`}</button>`}
+    ${next && step(false)}</div>
   <//>`;
 }
 
@@ -110,8 +112,14 @@ function Search({query, link, isOutside}) {
 }
 
 /** @param {{messages: Message[], topic: string, now: number}} props */
-function List({messages, topic, now}) {
-  const make = (/** @type {Message} */ message) => html`<tr key=${message.offset_id}>
+const List = ({messages, topic, now}) => html`<table class="main listed cards">
+  <thead><tr><th scope="col">${say`Stored`}</th><th scope="col">${say`Message`}</th><th scope="col" class="wide">${say`State`}</th>
+    <th scope="col" class="number wide">${say`Queue`}</th></tr></thead>
+  <tbody>${messages.map((message) => html`<${Row} key=${message.offset_id} message=${message} topic=${topic} now=${now} />`)}</tbody></table>`;
+
+/** Made once a minute, not with every page that comes. @param {{message: Message, topic: string, now: number}} props */
+function Row({message, topic, now}) {
+  return useMemo(() => html`<tr>
     <td class="when"><a href=${to('messages', message.id)}>${clock(message.stored_ms, now)}</a></td>
     <td class="preview">${message.topic !== topic && html`<a href=${to('topics', message.topic)}>${message.topic}</a> `}
       ${message.tag && html`<${Badge} tone="info" title=${say`Tag`}>${message.tag}<//>`}
@@ -119,10 +127,7 @@ function List({messages, topic, now}) {
       <code>${message.body_encoding === 'text' ? message.body.slice(0, PREVIEW) : say`${bytes(atob(message.body).length)} that are no text`}</code>
       ${topic.startsWith('%DLQ%') && html`<${Folded} label=${say`Why`}><${Attempts} id=${message.id} group=${topic.slice('%DLQ%'.length)} now=${now} /><//>`}</td>
     <td class="wide"><${State} state=${message.state} /></td>
-    <td class="number wide">${say`${queueName(message)} at ${message.queue_offset}`}</td></tr>`;
-  return html`<table class="main listed cards">
-    <thead><tr><th scope="col">${say`Stored`}</th><th scope="col">${say`Message`}</th><th scope="col" class="wide">${say`State`}</th>
-      <th scope="col" class="number wide">${say`Queue`}</th></tr></thead><${Rows} rows=${messages} make=${make} /></table>`;
+    <td class="number wide">${say`${queueName(message)} at ${message.queue_offset}`}</td></tr>`, [message, Math.floor(now / 60_000)]);
 }
 
 /** Which member of a group has tried a message, and when. @param {{id: string, group: string, now: number}} props */

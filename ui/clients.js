@@ -30,7 +30,7 @@ export const ClientsPage = ({live}) => html`<${Clients} live=${live} /><${Frames
 
 /** Everybody who is connected. @param {{live: Live}} props */
 function Clients({live: {overview, now}}) {
-  const {value, error} = useFresh(api.clients, overview);
+  const {value, error} = useFresh(api.clients, overview, '', 'clients');
   const links = (/** @type {string[]} */ groups) => groups.map((group, at) => html`${at > 0 && ', '}<a href=${to('groups', group)}>${group}</a>`);
   return html`<${Panel} id="connected" title=${say`Clients`} tally=${value && count(value.length)}>${!value ? html`<${Nothing} error=${error} />` : value.length === 0
     ? html`<${NothingYet} overview=${overview}>${say`None is connected.`}<//>` : html`<table class="cards">

@@ -1,21 +1,18 @@
 // What clients do that cannot work, with what to do about it; nothing while all is well. Notes stay folded.
 
 import * as api from './api.js';
-import {pauseAfter, useFresh} from './live.js';
+import {useFresh} from './live.js';
 import {Badge, Folded, html} from './parts.js';
 import {say, sayFinding} from './words.js';
 
 /** @typedef {import('./api.js').Finding} Finding */
 
-/** Looking costs the server more than figures do, and few of these things pass: it is done once in so many pauses. */
-const PAUSES = 10;
-
 /** Findings that are shown before one asks for the others. */
 const SHOWN = 5;
 
-/** @param {{overview: api.Overview | null, about?: string}} props `about` names the topic or group that is meant, if not all are */
-export function Doctor({overview, about}) {
-  const {value} = useFresh(api.doctor, Math.floor(performance.now() / (PAUSES * pauseAfter(overview))));
+/** @param {{about?: string}} props `about` names the topic or group that is meant, if not all are */
+export function Doctor({about}) {
+  const {value} = useFresh(api.doctor, null, '', 'findings');
   // A subject is such as "group billing, topic orders".
   const isMeant = (/** @type {Finding} */ {subject}) => !about || subject.split(', ').some((part) => part.endsWith(` ${about}`));
   const findings = (value?.findings ?? []).filter(isMeant);

@@ -5,8 +5,9 @@ import * as api from './api.js';
 import {NothingYet} from './connect.js';
 import {Doctor} from './doctor.js';
 import {ago, brief, clientKind, clock, count, queueName, rate, span} from './format.js';
-import {useFresh} from './live.js';
-import {Badge, Dialog, html, Nothing, Online, Panel, Problem, Sure, Table, tally, typed, useAction} from './parts.js';
+import {List, Quiet} from './list.js';
+import {useFresh, useRate} from './live.js';
+import {Badge, Dialog, html, Nothing, Online, Panel, Problem, Sure, typed, useAction} from './parts.js';
 import {to} from './route.js';
 import {say} from './words.js';
 
@@ -25,25 +26,23 @@ export function Lag({lag}) {
   return html`<span class=${tone}>${count(lag)}</span>`;
 }
 
-/** @param {{groups: Group[], total: number, rates: Map<string, number>, overview: api.Overview}} props */
-export function Groups({groups, total, rates, overview}) {
-  /** @type {import('./parts.js').Column<Group>[]} */
+/** @param {{filter: import('./list.js').Filter, live: Live}} props */
+export function Groups({filter, live: {overview, rates}}) {
+  /** @type {import('./list.js').Column<Group>[]} */
   const columns = [
-    {label: say`Group`, of: (group) => group.name,
+    {label: say`Group`, sort: 'name',
       cell: (group) => html`<${Online} online=${group.online} /><a href=${to('groups', group.name)}>${group.name}</a><${Marks} group=${group} />`},
-    {label: say`Clients`, of: (group) => group.members, number: true, wide: true,
+    {label: say`Clients`, sort: 'members', wide: true,
       cell: (group) => (group.members ? count(group.members) : html`<span class="quiet">${say`offline`}</span>`)},
-    {label: say`Out/s`, of: (group) => rates.get(group.name) ?? 0, number: true, wide: true,
-      cell: (group) => html`<span class=${rates.get(group.name) ? '' : 'quiet'}>${group.messages_out === undefined ? '–' : rate(rates.get(group.name) ?? 0)}</span>`},
-    {label: say`Outstanding`, of: (group) => group.outstanding ?? -1, number: true,
+    {label: say`Out/s`, sort: 'rate', wide: true,
+      cell: (group) => html`<${Quiet} value=${group.messages_out === undefined ? null : rates.out && group.rate} text=${rate} />`},
+    {label: say`Outstanding`, sort: 'outstanding',
       title: say`Messages that the group has yet to finish: not consumed, in flight, or waiting for a retry`,
       cell: (group) => html`<${Lag} lag=${group.outstanding} />${parts(group).length > 0 && html`<span class="under">${parts(group).join(', ')}</span>`}`},
   ];
-  return html`<${Panel} id="groups" title=${say`Consumer groups`} tally=${tally(groups.length, total)}>
-    ${total === 0 ? html`<${NothingYet} overview=${overview} command="consume my-topic --group my-group">${say`No consumer has been here yet.`}<//>`
-      : groups.length === 0 ? html`<${Nothing}>${say`No group matches.`}<//>`
-      : html`<${Table} caption=${say`Consumer groups`} rows=${groups} id=${(/** @type {Group} */ group) => group.name} columns=${columns} sort=${[3, true]} />`}
-  <//>`;
+  return html`<${List} id="groups" title=${say`Consumer groups`} load=${api.groups} name=${(/** @type {Group} */ group) => group.name} columns=${columns}
+    sort="outstanding" filter=${filter} overview=${overview} noMatch=${say`No group matches.`}
+    empty=${html`<${NothingYet} overview=${overview} command="consume my-topic --group my-group">${say`No consumer has been here yet.`}<//>`} />`;
 }
 
 /** Says what of a group's outstanding messages is more than a plain lag. @param {Group} group */
@@ -64,9 +63,11 @@ function Marks({group, alone}) {
 }
 
 /** The page of one group. @param {{name: string, live: Live}} props */
-export function GroupPage({name, live: {overview, groupRates, trends, now}}) {
-  const {value, error, again} = useFresh(() => api.group(name), overview, name);
-  const locks = useFresh(() => api.locks(overview), overview);
+export function GroupPage({name, live: {overview, now}}) {
+  const {value, error, again} = useFresh(() => api.group(name), overview, name, 'clients');
+  const locks = useFresh(() => api.locks(overview), overview, '', 'clients');
+  const pace = useRate(value, value?.messages_out);
+  const trend = -useRate(value, value?.outstanding);
   const [open, setOpen] = useState('');
   const [undo, setUndo] = useState(/** @type {api.OffsetsWish | null} */ (null));
   const {busy, problem, run} = useAction();
@@ -82,9 +83,7 @@ export function GroupPage({name, live: {overview, groupRates, trends, now}}) {
   });
   const canMove = value.outstanding !== null && value.topics.length > 0;
   const left = parts(value);
-  const pace = groupRates.get(name) ?? 0;
   if (pace > 0) left.push(say`${rate(pace)}/s out`);
-  const trend = trends.get(name) ?? 0;
   if (value.outstanding && trend >= 1) left.push(say`done in ${span((value.outstanding / trend) * 1000)} at this pace`);
   if (value.outstanding && trend <= -1) left.push(say`${rate(-trend)} more each second`);
   const wishes = new Set(value.clients.flatMap(({subscriptions}) => subscriptions ?? []));
@@ -102,7 +101,7 @@ export function GroupPage({name, live: {overview, groupRates, trends, now}}) {
     ${undo && html`<p class="banner good" role="status">${say`The offsets in ${undo.topic} were reset.`}
       <button type="button" class="plain" disabled=${busy} onClick=${back}>${say`Undo`}</button></p>`}
     <${Problem} problem=${problem || (error ?? '')} />
-    ${!overview?.server.cluster && html`<${Doctor} overview=${overview} about=${name} />`}
+    ${!overview?.server.cluster && html`<${Doctor} about=${name} />`}
     <div class="panels">
       <${Panel} id="progress" title=${say`Progress`} tally=${value.outstanding !== null && (left.length > 0
         ? say`${count(value.outstanding)} outstanding, ${left.join(', ')}` : say`${count(value.outstanding)} outstanding`)}><${Progress} group=${value} locks=${locks.value ?? []} now=${now} /><//>

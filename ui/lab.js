@@ -56,7 +56,7 @@ function Time({live: {overview, now}}) {
 function Replicas({live: {overview}}) {
   const {value, again} = useFresh(api.replication, overview);
   const {busy, problem, run} = useAction();
-  if (value?.raft) return html`<${Raft} first=${value.raft} />`;
+  if (value?.raft) return html`<${Raft} ...${value.raft} />`;
   const {master, slave} = value ?? {master: null, slave: null};
   if (!master || (master.running && !master.paused && !slave && !master.slaves?.length)) return null;
   const button = (/** @type {string} */ label, /** @type {object} */ wish) => html`<button type="button" class="plain" disabled=${busy}
@@ -100,7 +100,7 @@ function Faults({live: {overview}}) {
         <td>${name}<span class="under"><code>${JSON.stringify({at, when, then})}</code></span></td><td class="number" data-label=${say`Struck`}>${count(hits)}</td>
         <td class="number"><button type="button" class="plain" disabled=${busy} onClick=${() => change(() => api.removeFault(name))}
           aria-label=${say`Remove ${name}`}>${say`Remove`}</button></td></tr>`)}</tbody></table>` : html`<${Nothing} error=${error} />`}
-    <form class="fields" onSubmit=${submit}><label>${say`A new one, as JSON`}<textarea rows="3" spellcheck=${false} value=${wish}
+    <form class="fields" onSubmit=${submit}><label>${say`A new one, as JSON`}<textarea rows="4" spellcheck=${false} value=${wish}
         onInput=${(/** @type {InputEvent} */ event) => setWish(typed(event))}></textarea></label>
       <p class="choices"><button type="submit" class="plain main-choice" disabled=${busy}>${say`Add fault`}</button>
         ${Object.entries(EXAMPLES).map(([name, fault]) => html`<button type="button" class="plain" key=${name} onClick=${() => setWish(JSON.stringify(fault))}>${name}</button>`)}</p></form>

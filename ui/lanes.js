@@ -28,7 +28,7 @@ async function locksOf(topic, overview) {
 
 /** @param {{messages: Message[], topic: string, overview: api.Overview | null, now: number}} props the newest message first */
 export function Lanes({messages, topic, overview, now}) {
-  const locks = useFresh(() => locksOf(topic, overview), overview, topic);
+  const locks = useFresh(() => locksOf(topic, overview), overview, topic, 'clients');
   /** @type {Map<string, Message[]>} */
   const lanes = new Map();
   /** @type {Map<string, Set<string>>} */

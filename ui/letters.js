@@ -4,30 +4,30 @@ import {useEffect, useRef, useState} from 'preact/hooks';
 import * as api from './api.js';
 import {Browser, conditions} from './browser.js';
 import {ago, count} from './format.js';
-import {Dialog, html, Nothing, Panel, Problem, Sure, Table, tally, useAction} from './parts.js';
+import {List} from './list.js';
+import {useFresh} from './live.js';
+import {Dialog, html, Nothing, Panel, Problem, Sure, useAction} from './parts.js';
 import {to} from './route.js';
 import {say, sayRefusal} from './words.js';
 
 /** @typedef {import('./api.js').DeadLetters} DeadLetters */
 /** @typedef {import('./live.js').Live} Live */
 
-/** @param {{queues: DeadLetters[], total: number, now: number}} props */
-export function DeadLetterQueues({queues, total, now}) {
-  /** @type {import('./parts.js').Column<DeadLetters>[]} */
+/** @param {{filter: import('./list.js').Filter, live: Live}} props */
+export function DeadLetterQueues({filter, live: {overview, now}}) {
+  /** @type {import('./list.js').Column<DeadLetters>[]} */
   const columns = [
-    {label: say`Group`, of: (queue) => queue.group, cell: (queue) => html`<a href=${to('letters', queue.group)}>${queue.group}</a>`},
-    {label: say`Latest`, of: (queue) => queue.last_stored_ms ?? 0, number: true, wide: true,
+    {label: say`Group`, sort: 'name', cell: (queue) => html`<a href=${to('letters', queue.group)}>${queue.group}</a>`},
+    {label: say`Latest`, sort: 'last_stored_ms', wide: true,
       cell: (queue) => ago(queue.last_stored_ms, now)},
-    {label: say`Messages`, of: (queue) => queue.messages, number: true, wide: true,
+    {label: say`Messages`, sort: 'messages', wide: true,
       cell: (queue) => html`<span class="quiet">${count(queue.messages)}</span>`},
-    {label: say`Open`, of: (queue) => queue.open, number: true, title: say`Neither sent again nor set aside`,
+    {label: say`Open`, sort: 'open', title: say`Neither sent again nor set aside`,
       cell: (queue) => html`<span class=${queue.open ? 'lag much' : 'quiet'}>${count(queue.open)}</span>`},
   ];
-  return html`<${Panel} id="dead" title=${say`Dead letters`} tally=${tally(queues.length, total)}>
-    ${queues.length === 0 ? html`<${Nothing}>${total === 0 ? say`None. No group has given up on a message.` : say`None matches.`}<//>`
-      : html`<${Table} caption=${say`Dead letters`} rows=${queues} id=${(/** @type {DeadLetters} */ queue) => queue.group}
-        columns=${columns} sort=${[3, true]} />`}
-  <//>`;
+  return html`<${List} id="dead" title=${say`Dead letters`} load=${api.deadLetters} name=${(/** @type {DeadLetters} */ queue) => queue.group} columns=${columns}
+    sort="open" filter=${filter} overview=${overview} noMatch=${say`None matches.`}
+    empty=${html`<${Nothing}>${say`None. No group has given up on a message.`}<//>`} />`;
 }
 
 /** Letters that are sent again with one request. */
@@ -52,8 +52,9 @@ async function resend(group, alone, like, most, tell) {
 export function LettersPage({group, query, live: {overview, now}}) {
   const [open, setOpen] = useState('');
   const [problem, setProblem] = useState('');
-  const queue = overview?.dead_letters.find((queue) => queue.group === group);
-  if (!queue) return html`<${Panel} id="letters" title=${say`Dead letters of ${group}`}><${Nothing}>${say`None. No group has given up on a message.`}<//><//>`;
+  const {value, error} = useFresh(() => api.deadLetters({name: group}), overview);
+  const queue = value?.rows[0];
+  if (!queue) return html`<${Panel} id="letters" title=${say`Dead letters of ${group}`}><${Nothing} error=${error}>${value && say`None. No group has given up on a message.`}<//><//>`;
   const like = conditions(query);
   // Letters cannot be chosen by their time.
   const canChoose = queue.open > 0 && !like.from && !like.until && Object.keys(like).length > 0 && !overview?.server.cluster;

@@ -1,6 +1,6 @@
 // Messages: the page on which they are searched, and the page of one with its body, its properties and its way.
 
-import {useMemo, useRef, useState} from 'preact/hooks';
+import {useLayoutEffect, useRef, useState} from 'preact/hooks';
 import * as api from './api.js';
 import {Body} from './body.js';
 import {Browser, State} from './browser.js';
@@ -20,20 +20,32 @@ import {say} from './words.js';
 
 /** The page on which one chooses a topic. @param {{query: URLSearchParams, live: Live}} props */
 export function MessagesPage({query, live: {overview, now}}) {
-  const all = (overview?.topics ?? []).filter((topic) => topic.kind !== 'system' || topic.messages > 0);
-  const busiest = all.toSorted((one, other) => Number(other.kind === 'normal') - Number(one.kind === 'normal') || other.messages_in - one.messages_in)[0];
-  // It stays when another one becomes busier.
-  const first = useRef('');
-  // Brokers elsewhere are searched one topic at a time.
+  // Brokers elsewhere are searched one topic at a time: the fullest, which stays when another one becomes fuller.
   const needsOne = !!overview?.server.cluster;
-  const topic = query.get('topic') ?? (needsOne ? first.current ||= busiest?.name ?? '' : '');
-  const options = useMemo(() => all.map(({name}) => html`<option key=${name} value=${name}>${name}</option>`), [overview]);
-  if (needsOne && !topic) return html`<${Panel} id="messages" title=${say`Messages`}><${Nothing}>${say`Nothing has been sent yet.`}<//><//>`;
-  const choose = (/** @type {Event} */ event) => { location.hash = to('messages', '', {...Object.fromEntries(query), topic: typed(event)}); };
-  const chooser = html`<label class="chooser"><span>${say`Topic`}</span><select value=${topic} onChange=${choose}>
-    ${!needsOne && html`<option value="">${say`all`}</option>`}${options}</select></label>`;
-  return html`<${Browser} topic=${topic} query=${query} overview=${overview} now=${now} tools=${chooser}
+  const first = useRef('');
+  const {value, error} = useFresh(async () => (needsOne ? first.current ||= (await suggest(''))[0] ?? '' : ''), overview);
+  const topic = query.get('topic') ?? value ?? '';
+  if (needsOne && !topic) return html`<${Panel} id="messages" title=${say`Messages`}><${Nothing} error=${error}>${value === '' && say`Nothing has been sent yet.`}<//><//>`;
+  const choose = (/** @type {Event} */ event) => { location.hash = to('messages', '', {...Object.fromEntries(query), topic: typed(event).trim()}); };
+  return html`<${Browser} topic=${topic} query=${query} overview=${overview} now=${now}
+    tools=${html`<${Chooser} topic=${topic} placeholder=${needsOne ? '' : say`all`} onChange=${choose} />`}
     page=${(/** @type {Record<string, string>} */ wish) => to('messages', '', {topic, ...wish})} />`;
+}
+
+/** The fullest topics with this in their name; without a text only those of the users. @param {string} contains */
+async function suggest(contains) {
+  const {rows} = await api.topics({contains, own: `${!contains}`, sort: 'messages', descending: 'true', max: '20'});
+  return rows.map(({name}) => name);
+}
+
+/** A field for a topic, for which the server suggests names. @param {{topic: string, placeholder: string, onChange: (event: Event) => void}} props */
+function Chooser({topic, placeholder, onChange}) {
+  const [text, setText] = useState(topic);
+  useLayoutEffect(() => setText(topic), [topic]);
+  const {value, again} = useFresh(() => suggest(text.trim()), text);
+  return html`<label class="chooser"><span>${say`Topic`}</span><input list="topic-names" value=${text} placeholder=${placeholder} autocomplete="off" spellcheck=${false}
+      onFocus=${again} onInput=${(/** @type {InputEvent} */ event) => setText(typed(event))} onChange=${onChange} /></label>
+    <datalist id="topic-names">${value?.map((name) => html`<option key=${name} value=${name} />`)}</datalist>`;
 }
 
 /** The page of one message. @param {{id: string, query: URLSearchParams, live: Live}} props */

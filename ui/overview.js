@@ -17,17 +17,10 @@ import {Topics} from './topics.js';
 import {say} from './words.js';
 
 /** @typedef {import('./api.js').Overview} Overview */
-/** @typedef {import('./api.js').Topic} Topic */
 /** @typedef {import('./live.js').Live} Live */
 
-/** The topic that load generators use belongs to the system, but what is in it does not. */
-const BENCHMARK = 'BenchmarkTest';
-
-/** @param {Topic} topic */
-const isOwn = (topic) => topic.kind === 'normal' || (topic.name === BENCHMARK && topic.messages > 0);
-
 /** Says whether nobody has used the server yet. @param {Overview} overview */
-export const isUnused = ({broker, topics, groups}) => broker !== null && !topics.some(isOwn) && !groups.some((group) => !group.system);
+export const isUnused = ({broker, totals}) => broker !== null && totals.topics + totals.groups === 0;
 
 /** Why there is less to see of a cluster elsewhere than of a server that shows itself. */
 export const Outside = () => html`<p class="notes quiet">${say`This cluster is asked from outside. What waits, what looks wrong, the clock and what consumers did with each message only the console of a server can tell.`}</p>`;
@@ -39,7 +32,7 @@ export function OverviewPage({live, address}) {
   const first = isUnused(overview);
   return html`${overview.broker && html`<${Glance} live=${live} />`}
     ${address && first && html`<${Connect} address=${address} first />`}
-    ${overview.server.cluster ? html`<${Outside} />` : overview.broker && !first && html`<${Doctor} overview=${overview} />`}
+    ${overview.server.cluster ? html`<${Outside} />` : overview.broker && !first && html`<${Doctor} />`}
     ${!first && html`<div class="panels even"><${Panel} id="traffic" title=${say`Messages per second`}><${Chart} history=${history} /><//>
       <${Brokers} brokers=${overview.brokers} />${!overview.server.cluster && html`<${Recently} live=${live} />`}</div>`}
     <${Lists} live=${live} part="" />`;
@@ -61,7 +54,7 @@ export function ListPage({page, query, live}) {
 /** What has changed in the last minute while the page was open. @param {{live: Live}} props */
 function Recently({live: {news, now}}) {
   const recent = news.filter(({at_ms}) => Math.abs(now - at_ms) < NEWS_MS);
-  const told = (/** @type {import('./live.js').News} */ {what, name, count: number}) => {
+  const told = (/** @type {api.News} */ {what, name, count: number}) => {
     const link = html`<a href=${to({made: 'topics', deleted: 'find', members: 'groups', dead: 'letters'}[what], name)}>${name}</a>`;
     if (what === 'made') return say`Topic ${link} is new.`;
     if (what === 'deleted') return say`Topic ${link} was deleted.`;
@@ -73,18 +66,14 @@ function Recently({live: {news, now}}) {
 }
 
 /** Topics, groups and dead letters whose name has this part. @param {{live: Live, part: string, only?: string}} props */
-function Lists({live: {overview, topicRates, groupRates, now}, part, only}) {
+function Lists({live, part, only}) {
   const [system, setSystem] = useState(false);
-  if (!overview) return null;
-  const topics = overview.topics.filter((topic) => system || isOwn(topic));
-  const groups = overview.groups.filter((group) => system || !group.system);
-  const has = (/** @type {string[]} */ ...texts) => texts.some((text) => text.toLowerCase().includes(part.toLowerCase()));
+  const filter = {contains: part, own: `${!system}`};
   /** @type {Record<string, any>} */
   const lists = {
-    topics: html`<${Topics} topics=${topics.filter((topic) => has(topic.name))} total=${topics.length} rates=${topicRates} overview=${overview} />`,
-    groups: html`<${Groups} groups=${groups.filter((group) => has(group.name, ...group.topics.map((topic) => topic.topic)))} total=${groups.length}
-      rates=${groupRates} overview=${overview} />`,
-    letters: html`<${DeadLetterQueues} queues=${overview.dead_letters.filter((queue) => has(queue.group))} total=${overview.dead_letters.length} now=${now} />`,
+    topics: html`<${Topics} filter=${filter} live=${live} />`,
+    groups: html`<${Groups} filter=${filter} live=${live} />`,
+    letters: html`<${DeadLetterQueues} filter=${filter} live=${live} />`,
   };
   if (only === 'letters') return lists.letters;
   return html`${only ? lists[only] : html`<div class="panels">${lists.topics}<div class="column">${lists.groups}${lists.letters}</div></div>`}
@@ -110,17 +99,9 @@ function Glance({live: {overview, rates}}) {
   const slaves = replication.value?.master?.slaves ?? [];
   const raft = replication.value?.raft;
   const apart = slaves.filter((slave) => !slave.in_sync);
-  const {broker, topics, groups} = /** @type {Overview} */ (overview);
+  const {broker, totals: {messages: stored, outstanding, failed, groups_behind: late}} = /** @type {Overview} */ (overview);
   if (!broker) return null;
   const {store} = broker;
-  // What "In" and "Out" count, too.
-  const counted = topics.filter((topic) => topic.kind !== 'system' || topic.name === BENCHMARK);
-  const stored = counted.reduce((sum, topic) => sum + topic.messages, 0);
-  const own = groups.filter((group) => !group.system && group.outstanding !== null);
-  const sum = (/** @type {(group: api.Group) => number | null} */ of) => own.reduce((all, group) => all + (of(group) ?? 0), 0);
-  const outstanding = sum((group) => group.outstanding);
-  const failed = sum((group) => group.retrying + group.delayed);
-  const late = own.filter((group) => group.outstanding).length;
   const behind = late === 0 ? say`nobody is behind` : late === 1 ? say`1 group is behind` : say`${late} groups are behind`;
   return html`<div class="tiles">
     <${Tile} label=${say`In`} value=${`${rate(rates.in)}/s`} note=${say`${brief(broker.messages_in)} since start`} />

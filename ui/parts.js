@@ -7,10 +7,6 @@ import {say} from './words.js';
 
 export const html = htm.bind(h);
 
-/** Rows shown before one has to ask for more; a long table makes three times as many, around those in view. */
-const ROWS_FIRST = 50;
-const names = new Intl.Collator();
-
 /** Copies a text; pages that were not loaded from localhost may not use the clipboard the modern way. */
 /** @param {string} text */
 async function copy(text) {
@@ -67,95 +63,11 @@ export const Badge = ({tone = '', title, small, children}) =>
 /** What stands where there is nothing, or not yet. @param {{error?: string | null, children?: any}} props */
 export const Nothing = ({error, children}) => html`<p class="nothing">${error || children || '…'}</p>`;
 
-/**
- * @template R
- * @typedef {{label: string, of: (row: R) => string | number, cell?: (row: R) => any, number?: boolean,
- *   wide?: boolean, title?: string}} Column
- */
-
-/**
- * A table that can be sorted.
- * @template R
- * @param {{rows: R[], id: (row: R) => string, columns: Column<R>[], sort: [number, boolean], caption: string}} props
- *   `sort` is the column and whether it goes down
- */
-export function Table({rows, id, columns, sort, caption}) {
-  const [[by, down], setSort] = useState(sort);
-  const [all, setAll] = useState(false);
-  const {of} = columns[by];
-  const compare = (/** @type {R} */ one, /** @type {R} */ other) => {
-    const [a, b] = [of(one), of(other)];
-    const order = typeof a === 'number' && typeof b === 'number' ? a - b : names.compare(String(a), String(b));
-    return (down ? -order : order) || names.compare(id(one), id(other));
-  };
-  const sorted = [...rows].sort(compare);
-  const shown = all ? sorted : sorted.slice(0, ROWS_FIRST);
-  const classes = (/** @type {Column<R>} */ column) =>
-    `${column.number ? 'number' : ''} ${column.wide ? 'wide' : ''}`;
-  const head = columns.map((column, at) => {
-    const state = at === by ? (down ? 'descending' : 'ascending') : undefined;
-    const click = () => setSort([at, at === by ? !down : !!column.number]);
-    return html`<th scope="col" class=${classes(column)} aria-sort=${state} title=${column.title}>
-      <button type="button" class="sort" onClick=${click}>${column.label}</button></th>`;
-  });
-  const made = (/** @type {R} */ row, /** @type {number} */ place) => html`<tr key=${id(row)} aria-rowindex=${place + 2}>${columns.map((column, at) => {
-    const content = column.cell ? column.cell(row) : column.of(row);
-    return at > 0 ? html`<td class=${classes(column)}>${content}</td>` : html`<th scope="row">${content}</th>`;
-  })}</tr>`;
-  return html`<table class="main" aria-rowcount=${sorted.length + 1}><caption class="offscreen">${caption}</caption>
-      <thead><tr>${head}</tr></thead><${Rows} rows=${shown} make=${made} /></table>
-    ${!all && shown.length < sorted.length && html`<button type="button" class="more" onClick=${() => setAll(true)}>
-      ${say`Show ${sorted.length - shown.length} more`}</button>`}`;
-}
-
-/**
- * The body of a table that may be very long: only rows near those in view are made.
- * @template R
- * @param {{rows: R[], make: (row: R, place: number) => any}} props
- */
-export function Rows({rows, make}) {
-  const body = useRef(/** @type {HTMLTableSectionElement | null} */ (null));
-  const inView = useInView(body, rows.length > 3 * ROWS_FIRST);
-  const first = Math.min(inView.first, Math.max(0, rows.length - 3 * ROWS_FIRST));
-  const made = rows.slice(first, first + 3 * ROWS_FIRST).map((row, at) => make(row, first + at));
-  /** Takes the room of rows that are not made. @param {string} key @param {number} count */
-  const room = (key, count) => (count > 0 ? html`<tr key=${key} class="room" aria-hidden="true"><td style=${{height: `${count * inView.height}px`}}></td></tr>` : null);
-  return html`<tbody ref=${body}>${room('above', first)}${made}${room('below', rows.length - first - made.length)}</tbody>`;
-}
-
-/**
- * Says from which row on a long table needs rows, and how high one is: thousands of them are not made at once.
- * @param {{current: HTMLTableSectionElement | null}} body @param {boolean} isLong
- */
-function useInView(body, isLong) {
-  const [view, setView] = useState({first: 0, height: 0});
-  useEffect(() => {
-    if (!isLong) return undefined;
-    // Measured once: with another height the same place on the page would mean other rows.
-    let height = 0;
-    const look = () => {
-      const rows = [...body.current?.querySelectorAll(':scope > tr:not(.room)') ?? []];
-      if (!body.current || rows.length === 0) return;
-      height ||= (rows[rows.length - 1].getBoundingClientRect().bottom - rows[0].getBoundingClientRect().top) / rows.length;
-      const above = Math.floor(-body.current.getBoundingClientRect().top / height / ROWS_FIRST) - 1;
-      const first = Math.max(0, above) * ROWS_FIRST;
-      setView((before) => (before.first === first && before.height === height ? before : {first, height}));
-    };
-    look();
-    addEventListener('scroll', look, {passive: true});
-    return () => removeEventListener('scroll', look);
-  }, [isLong]);
-  return view;
-}
-
 /** @param {{title: any, tally?: any, children?: any, id: string, tools?: any}} props */
 export const Panel = ({title, tally, children, id, tools}) => html`<section class="panel" aria-labelledby=${id}>
   <div class="panel-head"><h2 id=${id}>${title} <span class="tally">${tally}</span></h2>${tools}</div>
   ${children}
 </section>`;
-
-/** How many there are, and of how many. @param {number} count @param {number} of */
-export const tally = (count, of) => (count === of ? `${count}` : say`${count} of ${of}`);
 
 /** Names with what they are. @param {{facts: [string, any][]}} props facts without a value are left out */
 export const Facts = ({facts}) => html`<dl class="facts">${facts.filter(([, value]) => value !== null && value !== undefined && value !== '')

@@ -7,8 +7,9 @@ import {NothingYet} from './connect.js';
 import {Doctor} from './doctor.js';
 import {Lag} from './groups.js';
 import {ago, brief, count, queueName, rate} from './format.js';
-import {useFresh} from './live.js';
-import {Badge, Dialog, html, Nothing, Online, Panel, Problem, Sure, Table, tally, typed, useAction} from './parts.js';
+import {List, Quiet} from './list.js';
+import {useFresh, useRate} from './live.js';
+import {Badge, Dialog, html, Nothing, Online, Panel, Problem, Sure, typed, useAction} from './parts.js';
 import {to} from './route.js';
 import {Send} from './send.js';
 import {say} from './words.js';
@@ -20,32 +21,24 @@ const TYPES = ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION', 'MIXED'];
 /** @type {Record<string, string>} */
 const TYPE_NAMES = {FIFO: say`fifo`, DELAY: say`delay`, TRANSACTION: say`transaction`, MIXED: say`mixed`};
 
-/** @param {{topics: Topic[], total: number, rates: Map<string, number>, overview: api.Overview}} props */
-export function Topics({topics, total, rates, overview}) {
+/** @param {{filter: import('./list.js').Filter, live: Live}} props */
+export function Topics({filter, live: {overview, rates}}) {
   const [making, setMaking] = useState(false);
-  /** @type {import('./parts.js').Column<Topic>[]} */
+  /** @type {import('./list.js').Column<Topic>[]} */
   const columns = [
-    {label: say`Topic`, of: (topic) => topic.name,
-      cell: (topic) => html`<a href=${to('topics', topic.name)}>${topic.name}</a><${Marks} topic=${topic} />`},
-    {label: say`Queues`, of: (topic) => topic.write_queues, cell: (topic) => count(topic.write_queues), number: true, wide: true,
-      title: say`Queues that producers write to`},
-    {label: say`In/s`, of: (topic) => rates.get(topic.name) ?? 0, number: true, title: say`Messages arriving per second`,
-      cell: (topic) => html`<${Quiet} value=${rates.get(topic.name) ?? 0} text=${rate} />`},
-    {label: say`Messages`, of: (topic) => topic.messages, number: true, title: say`Messages that can still be read`,
-      cell: (topic) => html`<${Quiet} value=${topic.messages} text=${count} />`},
+    {label: say`Topic`, sort: 'name', cell: (topic) => html`<a href=${to('topics', topic.name)}>${topic.name}</a><${Marks} topic=${topic} />`},
+    {label: say`Queues`, sort: 'write_queues', cell: (topic) => count(topic.write_queues), wide: true, title: say`Queues that producers write to`},
+    // No further answer comes to say that the traffic has ended.
+    {label: say`In/s`, sort: 'rate', title: say`Messages arriving per second`, cell: (topic) => html`<${Quiet} value=${rates.in && topic.rate} text=${rate} />`},
+    {label: say`Messages`, sort: 'messages', title: say`Messages that can still be read`, cell: (topic) => html`<${Quiet} value=${topic.messages} text=${count} />`},
   ];
-  return html`<${Panel} id="topics" title=${say`Topics`} tally=${tally(topics.length, total)}
+  return html`<${List} id="topics" title=${say`Topics`} load=${api.topics} name=${(/** @type {Topic} */ topic) => topic.name} columns=${columns} sort="name"
+    filter=${filter} overview=${overview} noMatch=${say`No topic matches.`}
+    empty=${html`<${NothingYet} overview=${overview} command="send my-topic hello">${say`No topics yet.`}<//>`}
     tools=${html`<button type="button" class="plain" onClick=${() => setMaking(true)}>${say`New topic`}</button>`}>
-    ${total === 0 ? html`<${NothingYet} overview=${overview} command="send my-topic hello">${say`No topics yet.`}<//>`
-      : topics.length === 0 ? html`<${Nothing}>${say`No topic matches.`}<//>` : html`
-    <${Table} caption=${say`Topics`} rows=${topics} id=${(/** @type {Topic} */ topic) => topic.name} columns=${columns} sort=${[0, false]} />`}
     ${making && html`<${Settings} onClose=${() => setMaking(false)} />`}
   <//>`;
 }
-
-/** A number that steps back when it is zero, or not known yet. */
-/** @param {{value: number, text: (value: number) => string}} props */
-const Quiet = ({value, text}) => html`<span class=${value ? '' : 'quiet'}>${value === null ? '–' : text(value)}</span>`;
 
 /** @param {{topic: Topic}} props */
 function Marks({topic}) {
@@ -61,8 +54,9 @@ function Marks({topic}) {
 }
 
 /** The page of one topic. @param {{name: string, query: URLSearchParams, live: Live}} props */
-export function TopicPage({name, query, live: {overview, now, topicRates}}) {
+export function TopicPage({name, query, live: {overview, now}}) {
   const {value, error, again} = useFresh(() => api.topic(name), overview, name);
+  const pace = Math.max(0, useRate(value, value?.messages_in));
   const [open, setOpen] = useState('');
   const close = () => {
     setOpen('');
@@ -77,7 +71,7 @@ export function TopicPage({name, query, live: {overview, now, topicRates}}) {
         ${value.kind !== 'system' && value.messages > 0 && !overview?.server.cluster && button('empty', say`Empty`)}
         ${value.kind !== 'system' && button('delete', say`Delete`)}</p></div>
     <${Problem} problem=${error ?? ''} />
-    ${!overview?.server.cluster && html`<${Doctor} overview=${overview} about=${name} />`}
+    ${!overview?.server.cluster && html`<${Doctor} about=${name} />`}
     ${open === 'send' && html`<${Send} topic=${name} onClose=${close} />`}
     ${open === 'settings' && html`<${Settings} topic=${value} onClose=${close} />`}
     ${open === 'empty' && html`<${Sure} title=${say`Empty ${name}?`} does=${say`Empty`} onClose=${close} work=${() => api.emptyTopic(name)}>
@@ -87,7 +81,7 @@ export function TopicPage({name, query, live: {overview, now, topicRates}}) {
       <p>${value.messages === 1 ? say`Its message goes with it.` : say`Its ${count(value.messages)} messages go with it.`}
         ${value.groups.length > 0 && say` So does what ${value.groups.map((group) => group.group).join(', ')} consumed of it.`}</p><//>`}
     <div class="panels">
-      <${Panel} id="queues" title=${say`Queues`} tally=${say`${rate(topicRates.get(name) ?? 0)}/s in`}><table>
+      <${Panel} id="queues" title=${say`Queues`} tally=${say`${rate(pace)}/s in`}><table>
         <thead><tr><th scope="col">${say`Queue`}</th><th scope="col" class="number">${say`First`}</th>
           <th scope="col" class="number">${say`Next`}</th><th scope="col" class="number">${say`Messages`}</th>
           <th scope="col" class="number wide">${say`Latest`}</th></tr></thead>

@@ -38,13 +38,22 @@ test('an empty server shows how to connect', async () => {
   await page.close();
 });
 
+test('the shell is painted without any script', async () => {
+  const page = await context.newPage();
+  await page.route('**/*.js', () => {});
+  await page.goto(ports.web, {waitUntil: 'commit'});
+  await page.waitForFunction(() => performance.getEntriesByName('first-contentful-paint').length > 0);
+  assert.equal(await page.locator('header h1').innerText(), 'rmq-lite');
+  await page.close();
+});
+
 test('every text that is said has a Chinese one, and every module is preloaded', async () => {
   const folder = new URL('../../ui/', import.meta.url);
   const {chinese} = await import(new URL('chinese.js', folder));
   const modules = (await readdir(folder)).filter((name) => name.endsWith('.js') && !['chinese.js', 'words.js'].includes(name));
   // And every module is asked for at once, not when another one names it.
   const index = await readFile(new URL('index.html', folder), 'utf8');
-  for (const name of modules) assert.ok(index.includes(`href="/${name}"`) || name === 'app.js', `${name} is not preloaded`);
+  for (const name of modules) assert.ok(index.includes(`href="/${name}"`) || name === 'start.js', `${name} is not preloaded`);
   const texts = await Promise.all(modules.map(async (name) => said(await readFile(new URL(name, folder), 'utf8'))));
   assert.deepEqual([...new Set(texts.flat())].sort(), Object.keys(chinese).sort());
   for (const [english, other] of Object.entries(chinese)) {
@@ -92,6 +101,7 @@ test('messages appear without a reload, and one search finds everything', async 
   await row(page, 'topics', 'invoices').waitFor();
 
   await panel(page, 'topics').getByRole('button', {name: 'Messages'}).click();
+  await panel(page, 'topics').locator('table[aria-busy="false"]').waitFor();
   assert.match(await panel(page, 'topics').locator('tbody tr').first().innerText(), /orders/);
   await shoot(page, 'messages-dark');
   await orders.getByRole('link').focus();
@@ -467,7 +477,7 @@ test('a long list goes on as one scrolls, and is exported or sent again to its e
   await press(page, 'Look further back');
   await page.waitForFunction(() => {
     scrollTo(0, 1e9);
-    return !document.querySelector('button.more');
+    return !document.querySelector('button.later');
   });
   await page.keyboard.press('End');
   await page.getByText('0 at 0', {exact: true}).waitFor();
@@ -526,6 +536,8 @@ test('a cluster elsewhere has the same pages, but for what its brokers do not te
   await row(page, 'topics', 'from-outside').getByRole('link').click();
   await panel(page, 'messages').locator('tbody tr').nth(2).waitFor();
   await shoot(page, 'outside');
+  await visit(page, '#/messages');
+  assert.equal(await page.getByLabel('Topic', {exact: true}).inputValue(), 'orders', 'the fullest');
   await page.close();
 });
 
@@ -558,7 +570,7 @@ test('a page of another origin gets nothing', async () => {
 test('nothing went wrong in the page, and a stopped server is said to be stopped', async () => {
   const page = await open();
   assert.deepEqual(complaints, []);
-  assert.equal(await stop(), 0, 'the server stops clean while pages poll');
+  assert.equal(await stop(), 0, 'the server stops clean while pages listen');
   await page.getByRole('alert').getByText('The server does not answer').waitFor();
   await shoot(page, 'stopped');
   await page.close();
