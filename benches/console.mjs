@@ -1,19 +1,23 @@
 // What the console weighs, how soon it is seen and answers, and what an open page costs the server. Prints the rows of the table in
-// docs/performance.md, in about a minute. Linux only. RATE is the load, in messages a second.
+// docs/performance.md, in a few minutes. Linux only. RATE is the load, in messages a second; MESSAGES is the length of the topic that is
+// scrolled, and ten million take about 3 GB in TMPDIR.
 //
 //     RMQ_LITE_BIN=target/release/rmq-lite tests/ui/run.sh --bench
 
 import {spawn} from 'node:child_process';
 import {readFileSync} from 'node:fs';
+import {createServer} from 'node:http';
 import {setTimeout as sleep} from 'node:timers/promises';
-import {begin, BIN, context, crowd, end, load, open, ports, told, visit, weight} from '../tests/ui/kit.js';
+import {begin, BIN, context, crowd, end, load, open, ports, press, run, told, visit, weight} from '../tests/ui/kit.js';
 
 const RATE = process.env.RATE ?? '50000';
+const MESSAGES = Number(process.env.MESSAGES ?? 10_000_000);
 /** One page costs less than the load varies, so each of its requests is made so many times, and the difference divided by it. */
 const COPIES = 10;
 
 const print = (...cells) => console.log(`| ${cells.join(' | ')} |`);
-const median = (all) => Math.round(all.toSorted((one, other) => one - other)[all.length >> 1]);
+const quantile = (all, share) => Math.round(all.toSorted((one, other) => one - other)[Math.floor(all.length * share)]);
+const median = (all) => quantile(all, 0.5);
 const drain = (url, signal) => fetch(url, {signal}).then(({body}) => body.pipeTo(new WritableStream())).catch(() => {});
 
 /** Returns the percentage of a core that the server takes during some work, and the messages a second that it stores. */
@@ -28,18 +32,67 @@ async function during(work) {
   return {seconds, percent: (last.ticks - first.ticks) / seconds, rate: Math.round((last.messages - first.messages) / seconds)};
 }
 
-/** Returns the median time to the first contentful paint of a path, with an empty cache. */
-async function paint(page, path) {
+/** Loads a page with an empty cache; returns the time to its first contentful paint, and until it has this element. */
+async function paint(page, url, selector) {
   const debug = await context.newCDPSession(page);
-  const times = [];
-  for (let round = 0; round < 7; round += 1) {
-    await page.goto('about:blank');
-    await debug.send('Network.clearBrowserCache');
-    await page.goto(ports.web + path);
-    times.push(await page.evaluate(() => new Promise((resolve) => new PerformanceObserver((all) =>
-      all.getEntriesByName('first-contentful-paint').forEach(({startTime}) => resolve(startTime))).observe({type: 'paint', buffered: true}))));
+  await debug.send('Network.clearBrowserCache');
+  await debug.detach();
+  await page.goto(url, {waitUntil: 'commit'});
+  return page.evaluate(async (selector) => {
+    const painted = await new Promise((resolve) => new PerformanceObserver((all) =>
+      all.getEntriesByName('first-contentful-paint').forEach(({startTime}) => resolve(startTime))).observe({type: 'paint', buffered: true}));
+    while (!document.querySelector(selector)) await new Promise(requestAnimationFrame);
+    return [painted, performance.now()];
+  }, selector);
+}
+
+/** Loads the console and a page of one word in turns. A new tab has to start its renderer, whatever the page. */
+async function paints() {
+  const server = createServer((_, answer) => answer.setHeader('Content-Type', 'text/html').end('<!doctype html><p>word'));
+  await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve));
+  const pages = [[ports.web, '.tiles'], [`http://127.0.0.1:${server.address().port}`, 'p']];
+  const cases = {'in a new tab': [[], []], 'loaded again in that tab': [[], []]};
+  for (let round = 0; round < 9; round += 1) {
+    for (const [at, [url, selector]] of pages.entries()) {
+      const page = await context.newPage();
+      for (const times of Object.values(cases)) {
+        // Until the browser is done with what came before.
+        await sleep(500);
+        times[at].push(await paint(page, url, selector));
+      }
+      await page.close();
+    }
   }
-  return median(times);
+  server.close().closeAllConnections();
+  const of = (times, at) => median(times.map((both) => both[at]));
+  for (const [name, [ours, word]] of Object.entries(cases)) {
+    print(`first paint with an empty cache, ${name}`, `${of(ours, 0)} ms (a page of one word: ${of(word, 0)} ms); figures after ${of(ours, 1)} ms`, '≤ 100');
+  }
+}
+
+/** Fills a topic, and scrolls through 20 pages of it at its newest message, amid it, and at its oldest. */
+async function scrolling() {
+  await run(BIN, ['bench', 'producer', '-n', ports.namesrv, '--topic', 'long', '--messages', `${MESSAGES}`, '--size', '16', '--in-flight', '256', '--json']);
+  const stored = async (newest) => (await told(`messages?topic=long&max=1&newest=${newest}`)).messages[0].stored_ms;
+  const middle = new Date((await stored(true) + await stored(false)) / 2).toISOString();
+  for (const [name, query] of [['newest', ''], ['middle', `until=${middle}`], ['oldest', 'order=oldest']]) {
+    const page = await open({hash: `#/topics/long?${query}`});
+    await press(page, /^(Look further back|Later ones)$/);
+    const {frames, answers, rows} = await page.evaluate(async () => {
+      const answers = () => performance.getEntriesByType('resource').filter(({name}) => /(before|since)=/.test(name)).map(({duration}) => duration);
+      const frames = [];
+      for (let before = await new Promise(requestAnimationFrame); answers().length < 20 && document.querySelector('.later');) {
+        scrollBy(0, 100);
+        const now = await new Promise(requestAnimationFrame);
+        frames.push(now - before);
+        before = now;
+      }
+      return {frames, answers: answers(), rows: document.querySelectorAll('.listed tbody tr').length};
+    });
+    print(`scrolling ${MESSAGES.toLocaleString('en')} messages from the ${name}`,
+      `a page in ${median(answers)} ms; frames ${median(frames)} ms, p99 ${quantile(frames, 0.99)} ms; ${rows} rows`, 'frames ≤ 50');
+    await page.close();
+  }
 }
 
 /** Returns the median time from a click on a column's head until the sorted table is painted. */
@@ -49,30 +102,40 @@ async function sorting(page) {
   for (let round = 0; round < 9; round += 1) {
     times.push(await page.locator('.sort').first().evaluate((button) => new Promise((resolve) => {
       const began = performance.now();
+      const table = button.closest('table');
+      new MutationObserver((_, watch) => {
+        if (table.ariaBusy === 'true') return;
+        watch.disconnect();
+        requestAnimationFrame(() => setTimeout(() => resolve(performance.now() - began)));
+      }).observe(table, {attributeFilter: ['aria-busy']});
       button.click();
-      requestAnimationFrame(() => setTimeout(() => resolve(performance.now() - began)));
     })));
   }
   return median(times);
 }
 
-/** Measures a page from one of its looks at the server to the next. */
+/** Measures a page over three of its looks at the server. */
 async function cost(page, hash) {
   const ending = new AbortController();
+  const copies = [];
   const repeat = async (url) => { for (let copy = 1; copy < COPIES; copy += 1) await drain(url, ending.signal); };
   const listen = (request) => request.url().includes('/events') && Array.from({length: COPIES - 1}, () => drain(request.url(), ending.signal));
-  const copies = [];
-  const copy = (request) => !/\/(doctor|events)|since=/.test(request.url()) && request.url().includes('/api/') && copies.push(repeat(request.url()));
+  const copy = (request) => /\/api\/v1\/(?!doctor|events)/.test(request.url()) && copies.push(repeat(request.url()));
+  const look = () => page.waitForRequest(/overview/);
+  await page.goto('about:blank');
   page.on('request', listen);
-  await visit(page, hash);
+  await page.goto(`${ports.web}/${hash}`);
+  await sleep(3000);
+  await look();
+  page.on('request', copy);
   let period;
   const measured = await during(async () => {
     const began = performance.now();
-    page.on('request', copy);
-    await page.evaluate(() => document.dispatchEvent(new Event('changed')));
-    // The page asks the doctor at every tenth look.
-    if (hash === '#/') copies.push(drain(`${ports.web}/api/v1/doctor`));
-    await page.waitForRequest(/overview\?since=/);
+    for (let round = 0; round < 3; round += 1) {
+      // The stream asks the doctor at every tenth look, and the first page after it.
+      copies.push(drain(`${ports.web}/api/v1/doctor`), hash === '#/' && drain(`${ports.web}/api/v1/doctor`));
+      await look();
+    }
     period = (performance.now() - began) / 1000;
     page.off('request', copy).off('request', listen);
     await Promise.all(copies);
@@ -86,9 +149,8 @@ let producer;
 try {
   const {plain, packed} = await weight();
   print('all files of the page', `${Math.round(plain / 1000)} KB, ${Math.round(packed / 1000)} KB by gzip`, '≤ 200 KB compressed');
+  await paints();
   const page = await open();
-  const word = await paint(page, '/healthz');
-  print('first paint, empty cache', `${await paint(page, '/')} ms (a page of one word: ${word} ms)`, '≤ 100');
   print('an idle server with an open page', `${(await during(() => sleep(11_000))).percent.toFixed(1)} % of a core`, 'nothing measurable');
 
   await page.goto('about:blank');
@@ -100,7 +162,7 @@ try {
   const costs = [];
   for (const [name, hash] of [['Overview', '#/'], ['Messages, of all topics', '#/messages'], ['Live', '#/live']]) costs.push([name, await cost(page, hash)]);
   await page.close();
-  const alone = await during(() => sleep(6000));
+  const alone = await during(() => sleep(15_000));
   print('2,000 topics and 500 groups under load, no page', `${alone.percent.toFixed(1)} % of a core at ${alone.rate} messages/s`, '–');
   for (const [name, {percent, seconds, period, rate}] of costs) {
     // The copies may have taken longer than the page's period, to which they belong.
@@ -111,3 +173,6 @@ try {
   producer?.kill();
   await end();
 }
+
+await begin();
+await scrolling().finally(end);
