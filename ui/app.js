@@ -80,7 +80,6 @@ function App() {
 
   const {overview, error} = live;
   if (!overview) {
-    // As in index.html, which is seen before this runs.
     return html`<header><${Brand} /></header>${error && html`<main class="waiting"><p>${say`${error}. Trying again …`}</p></main>`}`;
   }
   const address = clientAddress(overview);
@@ -158,4 +157,5 @@ const Help = ({onClose}) => html`<${Dialog} title=${say`Keyboard`} onClose=${onC
   <p class="choices"><button type="button" class="plain" onClick=${onClose}>${say`Close`}</button></p><//>`;
 
 const place = document.getElementById('app');
+place?.replaceChildren();
 if (place) render(html`<${App} />`, place);

@@ -3,6 +3,7 @@
 document.documentElement.dataset.theme = localStorage.getItem('theme') ?? '';
 
 requestAnimationFrame(() => setTimeout(() => {
-  document.head.append(/** @type {HTMLTemplateElement} */ (document.getElementById('modules')).content);
-  import('./app.js');
+  const files = /** @type {HTMLTemplateElement} */ (document.getElementById('files')).content;
+  files.querySelector('[rel="stylesheet"]')?.addEventListener('load', () => import('./app.js'));
+  document.head.append(files);
 }));

@@ -16,6 +16,8 @@ static UI: Dir<'static> = include_dir!("$CARGO_MANIFEST_DIR/ui");
 /// SHA-256 of the import map between its script tags in `ui/index.html`, in base64: the only inline script that
 /// the Content-Security-Policy lets run.
 pub(super) const IMPORT_MAP_SHA256: &str = "eaj53se8P10O/0QDYDZuEZtEhEL6t6sjgTegTk42THk=";
+/// The same for the only inline style, that of the first paint.
+pub(super) const SHELL_STYLE_SHA256: &str = "5hdJYz3m5fhKM6ma6gPyXa+yOV1Hx4L6NqwsshUS03w=";
 
 /// Answers a request for a file of the console; `/` is `index.html`.
 pub(super) async fn file(request: Request) -> Response {
@@ -85,17 +87,19 @@ mod tests {
         UI.get_file(path).unwrap().contents_utf8().unwrap()
     }
 
-    /// The policy names the import map that the page has; without that no module of it loads.
+    /// The policy names the import map and the style that the page has; without that browsers ignore them.
     #[test]
-    fn the_import_map_is_the_one_in_the_policy() {
+    fn what_is_inline_is_in_the_policy() {
         let page = text("index.html");
         let map =
             page.split_once("<script type=\"importmap\">").unwrap().1.split_once("</script>").unwrap().0;
         assert_eq!(base64(&Sha256::digest(map)), IMPORT_MAP_SHA256);
         assert_eq!(page.matches("<script").count(), 2, "one import map and one module, nothing else inline");
+        let style = page.split_once("<style>").unwrap().1.split_once("</style>").unwrap().0;
+        assert_eq!(base64(&Sha256::digest(style)), SHELL_STYLE_SHA256);
         assert!(
-            !page.contains("style=") && !page.contains("<style"),
-            "the policy lets no inline style through"
+            !page.contains("style=") && page.matches("<style").count() == 1,
+            "the policy lets no other inline style through"
         );
     }
 

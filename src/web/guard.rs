@@ -17,7 +17,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
-use super::assets::IMPORT_MAP_SHA256;
+use super::assets::{IMPORT_MAP_SHA256, SHELL_STYLE_SHA256};
 use super::connection::Remote;
 use super::problem::Problem;
 use crate::config::WebChanges;
@@ -64,7 +64,7 @@ pub(super) async fn guard(State(names): State<Names>, request: Request, next: Ne
     let headers = response.headers_mut();
     let policy = format!(
         "default-src 'self'; script-src 'self' 'sha256-{IMPORT_MAP_SHA256}'; object-src 'none'; base-uri 'none'; \
-         form-action 'none'; frame-ancestors 'none'"
+         form-action 'none'; frame-ancestors 'none'; style-src 'self' 'sha256-{SHELL_STYLE_SHA256}'"
     );
     let policy = HeaderValue::from_str(&policy).expect("the policy is plain ASCII");
     headers.insert(CONTENT_SECURITY_POLICY, policy);

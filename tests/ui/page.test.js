@@ -29,6 +29,7 @@ test('an empty server shows how to connect', async () => {
   await page.getByRole('tab', {name: 'Java'}).focus();
   await page.keyboard.press('ArrowRight');
   await page.getByRole('tabpanel', {name: 'Spring'}).getByText(`rocketmq.name-server=${ports.namesrv}`).waitFor();
+  assert.equal(await page.locator('h1').count(), 1, 'the shell is gone');
   assert.equal(await page.getByText('SCHEDULE_TOPIC_XXXX').count(), 0, 'system topics are hidden');
   await page.getByLabel('Show system').check();
   await page.getByRole('link', {name: 'SCHEDULE_TOPIC_XXXX'}).waitFor();
@@ -38,12 +39,12 @@ test('an empty server shows how to connect', async () => {
   await page.close();
 });
 
-test('the shell is painted without any script', async () => {
+test('the shell is painted without any other file', async () => {
   const page = await context.newPage();
-  await page.route('**/*.js', () => {});
+  await page.route(/\.(js|css|svg)$/, () => {});
   await page.goto(ports.web, {waitUntil: 'commit'});
   await page.waitForFunction(() => performance.getEntriesByName('first-contentful-paint').length > 0);
-  assert.equal(await page.locator('header h1').innerText(), 'rmq-lite');
+  assert.equal(await page.locator('h1').innerText(), 'rmq-lite');
   await page.close();
 });
 
