@@ -16,6 +16,7 @@ use super::status::{Failure, done, status};
 use super::v2::{self, Code, receive_message_response::Content};
 use super::{Proxy, checks, message, order, route};
 use crate::broker::{Broker, pop};
+use crate::wire::body::message_queue::average_share;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::request::POP_MESSAGE;
 use crate::wire::header::pop::PopMessageRequestHeader;
@@ -229,12 +230,8 @@ fn own_queues(broker: &Broker, group: &str, config: &TopicConfig) -> Option<Vec<
         return None;
     }
     let queues = config.read_queue_nums.max(0) as usize;
-    let (each, rest) = (queues / members.len(), queues % members.len());
-    let own = members.values().enumerate().filter(|(_, is_own)| **is_own).flat_map(|(at, _)| {
-        // The first ones get one more.
-        let from = at * each + at.min(rest);
-        from..from + each + usize::from(at < rest)
-    });
+    let own = members.values().enumerate().filter(|(_, is_own)| **is_own);
+    let own = own.flat_map(|(at, _)| average_share(at, members.len(), queues));
     Some(own.map(|queue_id| queue_id as i32).collect())
 }
 

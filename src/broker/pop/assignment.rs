@@ -19,7 +19,7 @@ use crate::broker::{Broker, GROUPS_FILE, REQUEST_MODES_FILE};
 use crate::config::keys;
 use crate::remoting::{Answer, Call, Outcome, Refusal};
 use crate::wire::body::heartbeat::MessageModel;
-use crate::wire::body::message_queue::MessageQueue;
+use crate::wire::body::message_queue::{MessageQueue, average_share};
 use crate::wire::body::pop::{
     MessageQueueAssignment, MessageRequestMode, MessageRequestModeSerializeWrapper,
     QueryAssignmentRequestBody, QueryAssignmentResponseBody, SetMessageRequestModeRequestBody,
@@ -266,11 +266,7 @@ type Strategy = fn(usize, usize, usize) -> Vec<usize>;
 
 fn strategy(name: &str) -> Option<Strategy> {
     match name {
-        "AVG" => Some(|at, clients, queues| {
-            let (each, more) = (queues / clients, queues % clients);
-            let from = at * each + at.min(more);
-            (from..from + each + usize::from(at < more)).collect()
-        }),
+        "AVG" => Some(|at, clients, queues| average_share(at, clients, queues).collect()),
         "AVG_BY_CIRCLE" => Some(|at, clients, queues| (at..queues).step_by(clients).collect()),
         _ => None,
     }

@@ -3,6 +3,7 @@
 //! Mirrors `common.message.MessageQueue`, including its order: topic, broker, queue.
 
 use std::cmp::Ordering;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +40,14 @@ impl PartialOrd for MessageQueue {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
+}
+
+/// Returns the places, among so many sorted queues, of those that member `at` of a group gets from
+/// `AllocateMessageQueueAveragely`. The first members get one more.
+pub fn average_share(at: usize, members: usize, queues: usize) -> Range<usize> {
+    let (each, more) = (queues / members, queues % members);
+    let from = at * each + at.min(more);
+    from..from + each + usize::from(at < more)
 }
 
 #[cfg(test)]
