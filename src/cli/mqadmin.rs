@@ -18,12 +18,14 @@ use crate::clock::Clock;
 mod brokers;
 mod clients;
 pub mod elsewhere;
+mod exports;
 mod flags;
 mod groups;
 mod java;
 mod messages;
 mod name_servers;
 mod offsets;
+mod sends;
 mod tool;
 mod topics;
 
@@ -45,9 +47,11 @@ fn commands() -> impl Iterator<Item = &'static Command> {
         topics::COMMANDS,
         groups::COMMANDS,
         offsets::COMMANDS,
+        sends::COMMANDS,
         messages::COMMANDS,
         clients::COMMANDS,
         brokers::COMMANDS,
+        exports::COMMANDS,
         name_servers::COMMANDS,
     ];
     tables.into_iter().flatten()

@@ -2,9 +2,15 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
+use std::sync::Arc;
 
 use rmq_lite::cli::mqadmin;
+use rmq_lite::remoting::client::{Client, Nothing};
+use rmq_lite::remoting::routes::Lane;
+use rmq_lite::remoting::{Answer, Call, Routes};
 use rmq_lite::wire::code::request;
+use rmq_lite::wire::command::Reply;
+use rmq_lite::wire::fields::NoHeader;
 
 use crate::cli::{Home, Started};
 use crate::kit::{LIMIT, request};
@@ -24,7 +30,7 @@ echo '[{"groupName":"listed"}]' > groups.json
 touch bug.jsonl
 "#;
 /// Examples that go on until they are stopped, with what they print once they work.
-const ENDLESS: [(&str, &str); 8] = [
+const ENDLESS: [(&str, &str); 9] = [
     ("rmq-lite start", "is ready"),
     ("rmq-lite namesrv", "is ready"),
     ("rmq-lite broker -", "is ready"),
@@ -32,6 +38,7 @@ const ENDLESS: [(&str, &str); 8] = [
     ("rmq-lite record", "Ctrl-C"),
     ("rmq-lite tail -f", "orders"),
     ("rmq-lite tail orders -f", "orders"),
+    ("rmq-lite mqadmin clusterRT", "broker-a"),
     ("rmq-lite demo", " "),
 ];
 
@@ -95,13 +102,21 @@ async fn run(name: &str, examples: &[String]) {
     };
     let server = home.start(&[&["--set", "brokerName=broker-a", "--log", "off"], further].concat());
     let (clock, life) = (rmq_lite::clock::Clock::new(), rmq_lite::lifecycle::Lifecycle::new());
-    let client =
-        rmq_lite::remoting::client::Client::connect(server.text("broker"), &clock, &life).await.unwrap();
+    let state = |_: &Arc<Nothing>, _: Call<NoHeader>| Answer::Ok(Reply::success().body("{}"));
+    let routes = Arc::new(Routes::new().on(request::GET_CONSUMER_RUNNING_INFO, Lane::Client, state));
+    let client = Client::connect_serving(server.text("broker"), routes, Arc::new(Nothing), &clock, &life);
+    let client = client.await.unwrap();
     let member = r#"{"clientID":"192.168.0.7@4711","producerDataSet":[{"groupName":"shop"}],
         "consumerDataSet":[{"groupName":"billing","consumeType":"CONSUME_ACTIVELY","subscriptionDataSet":[{"topic":"orders","subString":"*"}]}]}"#;
     client.call(request(request::HEART_BEAT, &[]).with_body(member), LIMIT).await.unwrap();
     if name == "store" {
         home.says("rmq-lite stop");
+    }
+    if name == "mqadmin" {
+        let id = "7F00000100002A139A5576C3A0A80001";
+        home.says(&format!(
+            r"echo SubAfter,r,{id},1,true | tr , '\001' | rmq-lite send RMQ_SYS_TRACE_TOPIC - --key {id}"
+        ));
     }
     for example in examples {
         let line = here(example, &server);
@@ -170,6 +185,14 @@ fn mqadmin_says_what_to_do() {
         ("queryMsgById -t orders -i 7F00000100002A9F0000000000000000", "there is no message 7F"),
         ("queryMsgById -t orders -i 1 -s true", "Not supported"),
         ("printMsgByQueue -t orders -a nowhere -i 0", "no such queue"),
+        ("allocateMQ -t orders -i a,a", "each member once"),
+        ("checkMsgSendRT -t orders -s 5000000", "1..=4194304"),
+        ("clusterRT -a 0", "invalid value '0'"),
+        ("sendMsgStatus -b nowhere", "there is no topic nowhere"),
+        ("consumerStatus -g nobody -i c", "cannot get the state of c"),
+        ("queryMsgTraceById -i 1", "no trace is found"),
+        ("exportMetadata -b 127.0.0.1:1", "-b needs -t"),
+        ("exportConfigs -c DefaultCluster -f bad.json", "cannot write bad.json/configs.json"),
         ("topicList -n 127.0.0.1:1", "no NameServer answers"),
     ] {
         let told = home.refuses(&format!("rmq-lite mqadmin {words}"));

@@ -83,10 +83,10 @@ pub(super) const COMMANDS: &[Command] = &[
 ];
 
 /// What a broker tells of itself.
-struct Figures(KVTable);
+pub(super) struct Figures(pub(super) KVTable);
 
 impl Figures {
-    async fn of(tool: &Tool, address: &str) -> anyhow::Result<Self> {
+    pub(super) async fn of(tool: &Tool, address: &str) -> anyhow::Result<Self> {
         tool.cluster.read(address, request::GET_BROKER_RUNTIME_INFO, &NoHeader).await.map(Self)
     }
 
@@ -95,8 +95,20 @@ impl Figures {
     }
 
     /// Returns a number; of a rate, which is told for several spans, the first.
-    fn number(&self, key: &str) -> f64 {
+    pub(super) fn number(&self, key: &str) -> f64 {
         self.text(key).split(' ').next().and_then(|first| first.parse().ok()).unwrap_or(0.0)
+    }
+
+    /// Returns how many messages it delivers in a second.
+    pub(super) fn rate_out(&self) -> f64 {
+        // 4.x spells it with one r.
+        self.number("getTransferredTps").max(self.number("getTransferedTps"))
+    }
+
+    /// Returns how many messages came in and went out between two moments, such as `TodayMorning` and `TodayNow`.
+    pub(super) fn between(&self, from: &str, to: &str) -> [i64; 2] {
+        let total = |way, at| self.number(&format!("msg{way}Total{at}"));
+        ["Put", "Get"].map(|way| (total(way, to) - total(way, from)) as i64)
     }
 
     /// Returns how many requests wait for a thread pool, and for how long.
@@ -121,12 +133,8 @@ async fn list(tool: &Tool) -> anyhow::Result<()> {
         for (id, address) in &broker.broker_addrs {
             match Figures::of(tool, address).await {
                 Ok(figures) if tool.get('m') => {
-                    let between = |from, to| {
-                        let total = |way, at| figures.number(&format!("msg{way}Total{at}"));
-                        ["Put", "Get"].map(|way| total(way, to) - total(way, from))
-                    };
-                    let (before, today) =
-                        (between("YesterdayMorning", "TodayMorning"), between("TodayMorning", "TodayNow"));
+                    let before = figures.between("YesterdayMorning", "TodayMorning");
+                    let today = figures.between("TodayMorning", "TodayNow");
                     totals.row(&[
                         &broker.cluster,
                         &broker.broker_name,
@@ -149,8 +157,7 @@ fn print_load(broker: &BrokerData, id: i64, figures: &Figures) -> anyhow::Result
     let [behind, offsets, waiting, put, delivered] =
         ["ReadBehind", "OffsetBehind", "CongestNum", "EnqueueTps", "DequeueTps"]
             .map(|name| figures.number(&format!("timer{name}")));
-    // 4.x spells it with one r.
-    let rate_out = figures.number("getTransferredTps").max(figures.number("getTransferedTps"));
+    let rate_out = figures.rate_out();
     let hours = (Clock::new().now_ms() as f64 - figures.number("earliestMessageTimeStamp")) / 3_600_000.0;
     Layout("%-22s  %-22s  %-4s  %-22s %-16s  %16s  %30s  %-22s  %11s  %-12s  %-8s  %10s").row(&[
         &broker.cluster,

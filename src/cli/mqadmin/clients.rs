@@ -1,24 +1,54 @@
 //! The commands of `mqadmin` about connected producers and consumers.
 
+use std::collections::BTreeMap;
+
+use anyhow::ensure;
+use serde_json::json;
+
 use super::Command;
-use super::flags::Kind::Text;
-use super::flags::{GROUP, TOPIC, flag};
+use super::flags::Kind::{Switch, Text};
+use super::flags::{Flag, GROUP, TOPIC, flag};
 use super::java::{self, Layout};
 use super::tool::Tool;
+use crate::broker::topic::perm;
 use crate::cli::print_line;
 use crate::wire::body::connection::{Connection, ProducerConnection, ProducerInfo, ProducerTableInfo};
+use crate::wire::body::message_queue::{MessageQueue, average_share};
 use crate::wire::body::route::BrokerData;
 use crate::wire::code::{request, version_name};
 use crate::wire::fields::NoHeader;
 use crate::wire::header::client::GetProducerConnectionListRequestHeader;
+
+mod status;
+
+const ASKED_BROKER: Flag = flag('b', "brokerAddr", Text, "Ask this broker, host:port");
 
 pub(super) const COMMANDS: &[Command] = &[
     Command {
         name: "consumerConnection",
         about: "Show the members of a consumer group and what they subscribe to",
         example: "-g billing",
-        flags: &[GROUP.called("consumerGroup"), flag('b', "brokerAddr", Text, "Ask this broker, host:port")],
+        flags: &[GROUP.called("consumerGroup"), ASKED_BROKER],
         run: |tool| Box::pin(consumers(tool)),
+    },
+    Command {
+        name: "consumerStatus",
+        about: "Save the inner state of each member of a group in a new directory, and check it",
+        example: "-g billing",
+        flags: &[
+            GROUP.called("consumerGroup"),
+            flag('i', "clientId", Text, "Print that of this member instead"),
+            ASKED_BROKER,
+            flag('s', "jstack", Switch, "With the stacks of its threads"),
+        ],
+        run: |tool| Box::pin(status::show(tool)),
+    },
+    Command {
+        name: "allocateMQ",
+        about: "Show how members of a group would share the queues of a topic",
+        example: "-t orders -i 10.0.0.1,10.0.0.2",
+        flags: &[TOPIC, flag('i', "ipList", Text, "The members, between commas").required()],
+        run: |tool| Box::pin(allocate(tool)),
     },
     Command {
         name: "producerConnection",
@@ -36,14 +66,27 @@ pub(super) const COMMANDS: &[Command] = &[
     },
 ];
 
+/// Returns the broker of `-b`, else all.
+async fn brokers(tool: &Tool) -> anyhow::Result<Vec<BrokerData>> {
+    let Some(address) = tool.given_text('b') else { return tool.brokers(None).await };
+    Ok(vec![BrokerData { broker_addrs: [(0, address.to_owned())].into(), ..BrokerData::default() }])
+}
+
+async fn allocate(tool: &Tool) -> anyhow::Result<()> {
+    let (topic, members) = (tool.text('t'), tool.text('i').split_terminator(',').collect::<Vec<_>>());
+    let mut queues = Vec::new();
+    for data in tool.route(topic).await?.queue_datas.iter().filter(|data| data.perm & perm::READ != 0) {
+        queues.extend((0..data.read_queue_nums).map(|id| MessageQueue::new(topic, &data.broker_name, id)));
+    }
+    queues.sort_unstable();
+    let share = |(at, member)| (member, &queues[average_share(at, members.len(), queues.len())]);
+    let shares: BTreeMap<_, _> = members.iter().enumerate().map(share).collect();
+    ensure!(!shares.is_empty() && shares.len() == members.len(), "-i must name each member once");
+    print_line(json!({"result": shares}))
+}
+
 async fn consumers(tool: &Tool) -> anyhow::Result<()> {
-    let brokers = match tool.given_text('b') {
-        Some(address) => {
-            vec![BrokerData { broker_addrs: [(0, address.to_owned())].into(), ..BrokerData::default() }]
-        }
-        None => tool.brokers(None).await?,
-    };
-    let group = tool.members(&brokers, tool.text('g')).await?;
+    let group = tool.members(&brokers(tool).await?, tool.text('g')).await?;
     let table = Layout("%-36s %-22s %-10s %s").head("ClientId,ClientAddr,Language,Version")?;
     for Connection { client_id, client_addr, language, version } in &group.connection_set {
         table.row(&[client_id, client_addr, language, &version_name(*version)])?;

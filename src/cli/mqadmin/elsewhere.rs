@@ -1,19 +1,7 @@
 //! The commands of Apache's mqadmin 4.9.8 and 5.3.3 that are not built in: what to use instead, or why there is nothing.
 
 /// Commands that the server serves for Apache's own tool, each with the nearest of ours.
-pub const INSTEAD: &[(&str, &str)] = &[
-    ("allocateMQ", "rmq-lite client show CLIENT"),
-    ("checkMsgSendRT", "rmq-lite bench latency --topic TOPIC"),
-    ("clusterRT", "rmq-lite bench latency --broker HOST:PORT"),
-    ("consumerStatus", "rmq-lite client show CLIENT --json"),
-    ("exportConfigs", "rmq-lite broker show BROKER --config --json"),
-    ("exportMetadata", "rmq-lite store export --output FILE"),
-    ("exportMetrics", "rmq-lite broker show BROKER --json"),
-    ("exportPopRecord", "rmq-lite store dump --topic rmq_sys_REVIVE_LOG_DefaultCluster"),
-    ("queryMsgTraceById", "rmq-lite message show ID"),
-    ("sendMsgStatus", "rmq-lite bench producer --broker HOST:PORT --messages 50"),
-    ("startMonitoring", "rmq-lite console"),
-];
+pub const INSTEAD: &[(&str, &str)] = &[("startMonitoring", "rmq-lite console")];
 
 /// Commands that the server refuses, and why. `MqadminTest` checks that every other one is tested.
 pub const REFUSED: &[(&[&str], &str)] = &[

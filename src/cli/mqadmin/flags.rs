@@ -27,6 +27,8 @@ pub(super) enum Kind {
     Bool,
     /// An `i32`.
     Int,
+    /// A `u32` from 1 to this.
+    UpTo(u32),
     /// An `i64`.
     Long,
     /// A time, read as `i64`, milliseconds since 1970.
@@ -91,6 +93,9 @@ impl Flag {
                 with_value("true|false").value_parser(BoolishValueParser::new()).hide_possible_values(true)
             }
             Kind::Int => with_value("NUMBER").value_parser(value_parser!(i32)),
+            Kind::UpTo(max) => {
+                with_value("NUMBER").value_parser(value_parser!(u32).range(1..=i64::from(max)))
+            }
             Kind::Long => with_value("NUMBER").value_parser(value_parser!(i64)),
             Kind::Time => with_value("TIME").value_parser(time_ms),
             Kind::Text => with_value("TEXT"),

@@ -15,14 +15,24 @@ pub(super) struct Layout<'a>(pub(super) &'a str);
 impl Layout<'_> {
     /// Prints headings, which are given between commas and get a `#` each.
     pub(super) fn head(self, headings: &str) -> anyhow::Result<Self> {
-        self.print(headings.split(',').map(|heading| format!("#{heading}"))).map(|()| self)
+        print_line(self.head_text(headings)).map(|()| self)
     }
 
     pub(super) fn row(self, cells: &[&dyn Display]) -> anyhow::Result<()> {
-        self.print(cells.iter().map(ToString::to_string))
+        print_line(self.row_text(cells))
     }
 
-    fn print(self, cells: impl Iterator<Item = String>) -> anyhow::Result<()> {
+    /// Returns the line that [`Layout::head`] prints.
+    pub(super) fn head_text(self, headings: &str) -> String {
+        self.fill(headings.split(',').map(|heading| format!("#{heading}")))
+    }
+
+    /// Returns the line that [`Layout::row`] prints.
+    pub(super) fn row_text(self, cells: &[&dyn Display]) -> String {
+        self.fill(cells.iter().map(ToString::to_string))
+    }
+
+    fn fill(self, cells: impl Iterator<Item = String>) -> String {
         let columns = self.0.split('%').filter_map(|column| column.split_once('s'));
         let padded = columns.zip(cells).map(|((width, gap), cell)| {
             let columns = width.trim_start_matches('-').parse().unwrap_or(0);
@@ -32,7 +42,7 @@ impl Layout<'_> {
                 format!("{cell:>columns$}{gap}")
             }
         });
-        print_line(padded.collect::<String>())
+        padded.collect()
     }
 }
 
@@ -40,6 +50,11 @@ impl Layout<'_> {
 pub(super) fn map(entries: impl IntoIterator<Item = (impl Display, impl Display)>) -> String {
     let entries: Vec<_> = entries.into_iter().map(|(key, value)| format!("{key}={value}")).collect();
     format!("{{{}}}", entries.join(", "))
+}
+
+/// Writes a `MessageQueue`.
+pub(super) fn queue(topic: &str, broker_name: &str, queue_id: i32) -> String {
+    format!("MessageQueue [topic={topic}, brokerName={broker_name}, queueId={queue_id}]")
 }
 
 /// Writes a value, or `null`.

@@ -1,33 +1,32 @@
-//! The commands of `mqadmin` that send, find and list messages. How a message is printed is in [`stored`].
+//! The commands of `mqadmin` that find and list messages. How a message is printed is in [`stored`].
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use bytes::Bytes;
-use serde_json::json;
 
 use super::Command;
 use super::flags::Kind::{Bool, Int, Long, Switch, Text, Time, Unsupported};
 use super::flags::{Flag, ROUTE_OF, TOPIC, UTF_8, flag};
 use super::java::{self, Layout};
-use super::tool::{Tool, addresses, unless_refused};
-use crate::broker::name::{AUTO_CREATE_TOPIC, TOOLS_CONSUMER_GROUP};
+use super::tool::{Tool, addresses, print_foreign, unless_refused};
+use crate::broker::name::{TOOLS_CONSUMER_GROUP, TRACE_TOPIC};
 use crate::cli::cluster::Queue;
 use crate::cli::print_line;
-use crate::clock::Clock;
-use crate::web::api::new_messages;
+use crate::wire::body::route::BrokerData;
 use crate::wire::body::running::ConsumeMessageDirectlyResult;
 use crate::wire::body::stats::{ConsumeQueueData, QueryConsumeQueueResponseBody};
-use crate::wire::code::{request, response};
+use crate::wire::code::request;
 use crate::wire::command::Request;
 use crate::wire::fastjson;
 use crate::wire::header::admin::QueryConsumeQueueRequestHeader;
 use crate::wire::header::client::ConsumeMessageDirectlyResultRequestHeader;
 use crate::wire::header::pull::{QueryMessageRequestHeader, ViewMessageRequestHeader};
-use crate::wire::message::{MessageRecord, parse_offset_message_id, property, property_name};
+use crate::wire::message::{MessageRecord, parse_offset_message_id, property_name};
 
 mod stored;
+mod trace;
 
 use stored::Stored;
 
@@ -42,24 +41,9 @@ const CHARSET: Flag = flag('c', "charsetName", UTF_8, "The encoding of bodies");
 const TAGS: Flag = flag('s', "subExpression", Text, "Only these tags, such as 'new || paid'").or("*");
 const BEGIN: Flag = flag('b', "beginTimestamp", Time, "Only those stored from this time on");
 const END: Flag = flag('e', "endTimestamp", Time, "Only those stored before this time");
-const QUEUE: Flag = flag('i', "queueId", Int, "The queue");
+pub(super) const QUEUE: Flag = flag('i', "queueId", Int, "The queue");
 
 pub(super) const COMMANDS: &[Command] = &[
-    Command {
-        name: "sendMessage",
-        about: "Send a message",
-        example: "-t orders -p 'two books' -k order-1 -c new",
-        flags: &[
-            TOPIC,
-            flag('p', "body", Text, "The body").required(),
-            flag('k', "key", Text, "Keys, between blanks"),
-            flag('c', "tags", Text, "The tag"),
-            flag('b', "broker", Text, "To the broker of this name"),
-            QUEUE.called("qid").needs("broker"),
-            flag('m', "msgTraceEnable", Unsupported, "Not supported: `rmq-lite message show` needs no trace"),
-        ],
-        run: |tool| Box::pin(send(tool)),
-    },
     Command {
         name: "consumeMessage",
         about: "Print the first messages of a topic; commits nothing",
@@ -160,6 +144,19 @@ pub(super) const COMMANDS: &[Command] = &[
         run: |tool| Box::pin(by_offset(tool)),
     },
     Command {
+        name: "queryMsgTraceById",
+        about: "Show who sent and who consumed a message, if their clients write traces",
+        example: "-i 7F00000100002A139A5576C3A0A80001",
+        flags: &[
+            ID,
+            flag('t', "traceTopic", Text, "The topic of the traces").or(TRACE_TOPIC),
+            BEGIN,
+            END,
+            flag('c', "maxNum", Int, "At most so many messages with traces of each broker").or("64"),
+        ],
+        run: |tool| Box::pin(trace::show(tool)),
+    },
+    Command {
         name: "queryCq",
         about: "Show entries of a consume queue",
         example: "-t orders -q 0 -i 0",
@@ -176,7 +173,11 @@ pub(super) const COMMANDS: &[Command] = &[
 ];
 
 /// Keeps the queues of a broker and with a number, as far as these are given; at least one.
-fn select(mut queues: Vec<Queue>, broker: Option<&str>, id: Option<i32>) -> anyhow::Result<Vec<Queue>> {
+pub(super) fn select(
+    mut queues: Vec<Queue>,
+    broker: Option<&str>,
+    id: Option<i32>,
+) -> anyhow::Result<Vec<Queue>> {
     queues.retain(|queue| {
         broker.is_none_or(|name| queue.broker_name == name) && id.is_none_or(|id| queue.queue_id == id)
     });
@@ -191,38 +192,6 @@ fn select(mut queues: Vec<Queue>, broker: Option<&str>, id: Option<i32>) -> anyh
 async fn queues(tool: &Tool, broker: Option<&str>, id: Option<i32>) -> anyhow::Result<Vec<Queue>> {
     tool.cluster.topics_with(&[tool.text('t')]).await?;
     select(tool.cluster.queues(tool.text('t')).await?, broker, id)
-}
-
-async fn send(tool: &Tool) -> anyhow::Result<()> {
-    let topic = tool.text('t');
-    let queues = if tool.cluster.route(topic).await?.is_some() {
-        tool.cluster.queues_to_write(topic).await?
-    } else {
-        // Brokers that have this topic make others at their first message; any topic has a queue 0.
-        select(tool.cluster.queues_to_write(AUTO_CREATE_TOPIC).await?, None, Some(0))?
-    };
-    let queues = select(queues, tool.given_text('b'), tool.given('i'))?;
-    let queue = &queues[fastrand::usize(..queues.len())];
-    let keys: Vec<_> = tool.text('k').split_whitespace().collect();
-    let message = new_messages(
-        json!({"topic": topic, "body": tool.text('p'), "tag": tool.given_text('c'), "keys": keys}),
-    )?;
-    let (mut header, body) = message[0].request(1, Clock::new().now_ms()).map_err(anyhow::Error::msg)?;
-    header.queue_id = queue.queue_id;
-    let answer = tool
-        .cluster
-        .call(&queue.address, Request::new(request::SEND_MESSAGE_V2, &header).with_body(body))
-        .await?;
-    let status = match answer.code {
-        response::SUCCESS => "SEND_OK",
-        response::FLUSH_DISK_TIMEOUT => "FLUSH_DISK_TIMEOUT",
-        response::FLUSH_SLAVE_TIMEOUT => "FLUSH_SLAVE_TIMEOUT",
-        response::SLAVE_NOT_AVAILABLE => "SLAVE_NOT_AVAILABLE",
-        code => bail!("{} answers {code}: {}", queue.address, answer.remark.unwrap_or_default()),
-    };
-    let id = property(header.properties.as_deref().unwrap_or_default(), property_name::UNIQ_KEY);
-    let table = Layout("%-32s  %-4s  %-20s    %s").head("Broker Name,QID,Send Result,MsgId")?;
-    table.row(&[&queue.broker_name, &queue.queue_id, &status, &id.unwrap_or_default()])
 }
 
 /// A part of a queue that is read.
@@ -268,8 +237,8 @@ impl<'a> Walk<'a> {
     }
 }
 
-fn described(Queue { topic, broker_name, queue_id, .. }: &Queue) -> String {
-    format!("MessageQueue [topic={topic}, brokerName={broker_name}, queueId={queue_id}]")
+pub(super) fn described(Queue { topic, broker_name, queue_id, .. }: &Queue) -> String {
+    java::queue(topic, broker_name, *queue_id)
 }
 
 async fn consume(tool: &Tool) -> anyhow::Result<()> {
@@ -342,7 +311,7 @@ async fn print_queue(tool: &Tool) -> anyhow::Result<()> {
     }
     let mut counts = Vec::from_iter(counts);
     counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
-    counts.iter().try_for_each(|(tag, count)| stored::print(&format!("Tag: {tag:<30} Count: {count}")))
+    counts.iter().try_for_each(|(tag, count)| print_foreign(&format!("Tag: {tag:<30} Count: {count}")))
 }
 
 async fn by_offset(tool: &Tool) -> anyhow::Result<()> {
@@ -357,11 +326,15 @@ async fn by_offset(tool: &Tool) -> anyhow::Result<()> {
 }
 
 /// Asks the index of each broker; returns each record with its broker's address, the oldest first.
-async fn search(tool: &Tool, header: &QueryMessageRequestHeader) -> anyhow::Result<Vec<(String, Bytes)>> {
+async fn search(
+    tool: &Tool,
+    brokers: &[BrokerData],
+    header: &QueryMessageRequestHeader,
+) -> anyhow::Result<Vec<(String, Bytes)>> {
     let (topic, key) = (&*header.topic, &*header.key);
     let name = if header.unique_key_query { property_name::UNIQ_KEY } else { property_name::KEYS };
     let mut found = BTreeMap::new();
-    for address in addresses(&tool.brokers_of_topic().await?) {
+    for address in addresses(brokers) {
         let answer = tool.cluster.ask(address, Request::new(request::QUERY_MESSAGE, header)).await;
         let Some(answer) = unless_refused(answer)? else { continue };
         for (bytes, record) in MessageRecord::decode_with_bytes(&answer.body) {
@@ -390,15 +363,20 @@ fn id_query(tool: &Tool, id: &str) -> QueryMessageRequestHeader {
     }
 }
 
-async fn by_key(tool: &Tool) -> anyhow::Result<()> {
-    let header = QueryMessageRequestHeader {
-        max_num: tool.get('m'),
+/// Makes the query for a key between the times of `-b` and `-e`.
+fn key_query(tool: &Tool, key: &str, max_num: i32) -> QueryMessageRequestHeader {
+    QueryMessageRequestHeader {
+        max_num,
         begin_timestamp: tool.get('b'),
         end_timestamp: tool.given('e').unwrap_or(i64::MAX),
         unique_key_query: false,
-        ..id_query(tool, tool.text('k'))
-    };
-    let found = search(tool, &header).await?;
+        ..id_query(tool, key)
+    }
+}
+
+async fn by_key(tool: &Tool) -> anyhow::Result<()> {
+    let header = key_query(tool, tool.text('k'), tool.get('m'));
+    let found = search(tool, &tool.brokers_of_topic().await?, &header).await?;
     let table = Layout("%-50s %4s %40s").head("Message ID,QID,Offset")?;
     for (_, bytes) in found {
         let record = MessageRecord::decode(&bytes)?;
@@ -409,10 +387,11 @@ async fn by_key(tool: &Tool) -> anyhow::Result<()> {
 
 /// Finds a message by the id of its place in a log, else by that of its producer; the two can look alike.
 async fn find(tool: &Tool, id: &str) -> anyhow::Result<(String, Bytes)> {
+    let brokers = tool.brokers_of_topic().await?;
     if let Ok((_, offset)) = parse_offset_message_id(id) {
         let header = ViewMessageRequestHeader { topic: Some(tool.text('t').into()), offset };
         // Not the host in the id, which cannot be reached from outside a container.
-        for address in addresses(&tool.brokers_of_topic().await?) {
+        for address in addresses(&brokers) {
             let answer =
                 tool.cluster.call(address, Request::new(request::VIEW_MESSAGE_BY_ID, &header)).await?;
             if MessageRecord::decode(&answer.body).is_ok_and(|record| record.offset_message_id() == id) {
@@ -420,7 +399,7 @@ async fn find(tool: &Tool, id: &str) -> anyhow::Result<(String, Bytes)> {
             }
         }
     }
-    Ok(search(tool, &id_query(tool, id)).await?.remove(0))
+    Ok(search(tool, &brokers, &id_query(tool, id)).await?.remove(0))
 }
 
 async fn by_id(tool: &Tool) -> anyhow::Result<()> {
@@ -436,7 +415,7 @@ async fn by_id(tool: &Tool) -> anyhow::Result<()> {
 }
 
 async fn by_unique_key(tool: &Tool) -> anyhow::Result<()> {
-    let found = search(tool, &id_query(tool, tool.text('i'))).await?;
+    let found = search(tool, &tool.brokers_of_topic().await?, &id_query(tool, tool.text('i'))).await?;
     for (copy, (address, bytes)) in found.iter().enumerate().take(if tool.get('a') { usize::MAX } else { 1 })
     {
         let record = MessageRecord::decode(bytes)?;

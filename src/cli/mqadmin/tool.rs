@@ -3,6 +3,8 @@
 //! Takes the place of `DefaultMQAdminExt`.
 
 use std::collections::BTreeSet;
+use std::io::{IsTerminal as _, Write as _};
+use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use clap::ArgMatches;
@@ -221,4 +223,23 @@ pub(super) fn unless_refused<T>(answer: anyhow::Result<T>) -> anyhow::Result<Opt
 /// Returns how many messages a group has not consumed.
 pub(super) fn lag(progress: &ConsumeStats) -> i64 {
     progress.offset_table.values().map(|queue| queue.broker_offset - queue.consumer_offset).sum()
+}
+
+/// Prints text that comes from a client, which does not decide what a terminal does.
+pub(super) fn print_foreign(line: &str) -> anyhow::Result<()> {
+    let is_seen = std::io::stdout().is_terminal();
+    print_line(line.replace(|one: char| is_seen && one.is_control() && !matches!(one, '\n' | '\t'), " "))
+}
+
+/// Writes a file, and makes its directory.
+pub(super) fn save(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
+    let folder = path.parent().unwrap_or(path);
+    let write = || {
+        std::fs::create_dir_all(folder)?;
+        // Renamed into place, so that a link of that name is not followed.
+        let mut file = tempfile::NamedTempFile::new_in(folder)?;
+        file.write_all(bytes)?;
+        file.persist(path).map(drop).map_err(std::io::Error::from)
+    };
+    write().with_context(|| format!("cannot write {}", path.display()))
 }

@@ -305,6 +305,7 @@ async fn stats(tool: &Tool) -> anyhow::Result<()> {
     for topic in topics {
         let brokers = tool.listed_route(&topic).await?.broker_datas;
         let (rate_in, count_in) = traffic(tool, &brokers, "TOPIC_PUT_NUMS", &topic).await?;
+        let rate_in = format!("{rate_in:.2}");
         let groups = tool.readers(&brokers, &topic).await?;
         if groups.is_empty() && (with_idle || count_in > 0) {
             table.row(&[&topic, &"", &0, &rate_in, &"", &count_in, &"NO_CONSUMER"])?;
@@ -314,7 +315,15 @@ async fn stats(tool: &Tool) -> anyhow::Result<()> {
                 traffic(tool, &brokers, "GROUP_GET_NUMS", &format!("{topic}@{group}")).await?;
             let lag = lag(&tool.progress(&brokers, &group, Some(&topic)).await?).max(0);
             if with_idle || count_in + count_out > 0 {
-                table.row(&[&topic, &group, &lag, &rate_in, &rate_out, &count_in, &count_out])?;
+                table.row(&[
+                    &topic,
+                    &group,
+                    &lag,
+                    &rate_in,
+                    &format!("{rate_out:.2}"),
+                    &count_in,
+                    &count_out,
+                ])?;
             }
         }
     }
@@ -322,12 +331,12 @@ async fn stats(tool: &Tool) -> anyhow::Result<()> {
 }
 
 /// Returns a counter's rate in the last minute, and its sum over the longest span that has been sampled.
-async fn traffic(
+pub(super) async fn traffic(
     tool: &Tool,
     brokers: &[BrokerData],
     counter: &str,
     key: &str,
-) -> anyhow::Result<(String, i64)> {
+) -> anyhow::Result<(f64, i64)> {
     let header = ViewBrokerStatsDataRequestHeader { stats_name: counter.into(), stats_key: key.into() };
     let (mut rate, mut count) = (0.0, 0);
     for address in addresses(brokers) {
@@ -338,5 +347,5 @@ async fn traffic(
         count +=
             [stats_day.sum, stats_hour.sum, stats_minute.sum].into_iter().find(|sum| *sum != 0).unwrap_or(0);
     }
-    Ok((format!("{rate:.2}"), count))
+    Ok((rate, count))
 }

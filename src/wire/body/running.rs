@@ -1,7 +1,7 @@
 //! A client's answers to questions that a broker passes on for an admin tool.
 //!
 //! Mirrors `ConsumerRunningInfo`, `ProcessQueueInfo`, `ConsumeStatus` and `ConsumeMessageDirectlyResult`. The broker
-//! passes these bodies through unread; only tests read them.
+//! passes these bodies through unread; admin tools read them.
 
 #![allow(missing_docs)] // fields are just the Java names
 

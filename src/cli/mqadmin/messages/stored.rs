@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::io::{IsTerminal as _, Write as _};
 use std::path::PathBuf;
 
 use anyhow::Context as _;
@@ -10,7 +9,7 @@ use anyhow::Context as _;
 use crate::broker::message::search::BODY_BYTES_MAX;
 use crate::cli::cluster::Refused;
 use crate::cli::mqadmin::java;
-use crate::cli::mqadmin::tool::Tool;
+use crate::cli::mqadmin::tool::{Tool, print_foreign, save};
 use crate::cli::print_line;
 use crate::wire::body::connection::ConsumerConnection;
 use crate::wire::body::heartbeat::{ConsumeType, MessageModel};
@@ -24,14 +23,8 @@ pub(super) struct Stored<'a> {
     pub(super) bounds: Option<(i64, i64)>,
 }
 
-/// Prints a line with parts of a message, whose sender does not decide what a terminal does.
-pub(super) fn print(line: &str) -> anyhow::Result<()> {
-    let is_seen = std::io::stdout().is_terminal();
-    print_line(line.replace(|one: char| is_seen && one.is_control() && !matches!(one, '\n' | '\t'), " "))
-}
-
 fn field(name: &str, value: impl Display) -> anyhow::Result<()> {
-    print(&format!("{name:<20} {value}"))
+    print_foreign(&format!("{name:<20} {value}"))
 }
 
 impl Stored<'_> {
@@ -66,7 +59,7 @@ impl Stored<'_> {
         let body = self.record.unpacked_body(BODY_BYTES_MAX);
         let bytes: Vec<i8> = body.iter().map(|byte| *byte as i8).collect();
         let text = if with_body { String::from_utf8_lossy(&body) } else { "NOT PRINT BODY".into() };
-        print(&format!(
+        print_foreign(&format!(
             "MSGID: {id} MessageExt [brokerName={broker}, queueId={queue_id}, storeSize={total_size}, queueOffset={queue_offset}, \
              sysFlag={sys_flag}, bornTimestamp={born_timestamp}, bornHost=/{born_host}, storeTimestamp={store_timestamp}, \
              storeHost=/{store_host}, msgId={offset_id}, commitLogOffset={physical_offset}, bodyCRC={body_crc}, \
@@ -107,16 +100,12 @@ impl Stored<'_> {
         field("Message Body Path:", path.display())
     }
 
-    fn save_body(&self, copy: usize) -> std::io::Result<PathBuf> {
+    fn save_body(&self, copy: usize) -> anyhow::Result<PathBuf> {
         // The sender chooses the id, and must not choose the file.
         let id = self.record.message_id().replace(|one: char| !one.is_ascii_alphanumeric(), "_");
         let folder = std::env::temp_dir().join("rocketmq/msgbodys");
         let path = folder.join(if copy == 0 { id } else { format!("{id}_{copy}") });
-        std::fs::create_dir_all(&folder)?;
-        // Renamed into place, so that a link of that name is not followed.
-        let mut file = tempfile::NamedTempFile::new_in(&folder)?;
-        file.write_all(&self.record.unpacked_body(BODY_BYTES_MAX))?;
-        file.persist(&path)?;
+        save(&path, &self.record.unpacked_body(BODY_BYTES_MAX))?;
         Ok(path)
     }
 

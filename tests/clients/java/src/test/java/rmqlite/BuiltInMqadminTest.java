@@ -5,6 +5,9 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.alibaba.fastjson.JSON;
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -58,8 +61,9 @@ class BuiltInMqadminTest extends ClientTest {
                 for (Object each : command.buildCommandlineOptions(new Options()).getOptions()) {
                     Option option = (Option) each;
                     String letter = option.getOpt() == null ? "" : "-" + option.getOpt() + ", ";
-                    // One long name of Apache's has a blank in it.
-                    String flag = letter + "--" + option.getLongOpt().trim().replace("print msg", "printMsg") + (option.hasArg() ? " <" : "  ");
+                    // Some long names of Apache's have a blank in them.
+                    String word = Pattern.compile(" (.)").matcher(option.getLongOpt().trim()).replaceAll(found -> found.group(1).toUpperCase());
+                    String flag = letter + "--" + word + (option.hasArg() ? " <" : "  ");
                     checks.add(() -> assertTrue(help.contains(flag), name + " has no " + flag));
                 }
             }
@@ -76,6 +80,8 @@ class BuiltInMqadminTest extends ClientTest {
         topicsAndGroups();
         messagesAndClients();
         offsets();
+        measuredSends();
+        traces();
         servers();
         assertAll(checks);
         assertEquals(builtIn(), compared);
@@ -140,7 +146,83 @@ class BuiltInMqadminTest extends ClientTest {
             .findFirst().orElseThrow().replaceAll("\\d+$", ""));
         same("consumerProgress -g billing -t orders -s true", ANY_RATE);
         same("consumerProgress", text -> ANY_ORDER.apply(text.replaceAll("(?<=CLUSTERING {6})\\d", "0")));
+        consumerStatus(consumer.buildMQClientId());
+        exports();
         consumer.shutdown();
+    }
+
+    private void consumerStatus(String client) throws Exception {
+        // The properties, before the first blank line, are in a hash table.
+        UnaryOperator<String> state = text -> ANY_ORDER.apply(text.substring(0, text.indexOf("\n\n")))
+            + text.substring(text.indexOf("\n\n")).replaceAll("(?<=lastPullTimestamp=)\\d{17}|[ \\d]{11}\\.\\d\\d", "N");
+        same("consumerStatus -g billing -i " + client, state);
+        same("consumerStatus -g billing -b BROKER -s -i " + client, text -> state.apply(text.replaceAll("(?s)(?<=jstack#\n).+TID: .+", "STACKS")));
+        String ours = ours("consumerStatus -g billing");
+        String apaches = compare("consumerStatus", ours, apaches("consumerStatus -g billing"), text -> text.replaceAll("\\d{13}/", "TIME/"));
+        UnaryOperator<String> file = text -> text.replaceAll("(?s).* (\\d{13}/\\S+).*", "$1");
+        compare("consumerStatus in its file", Files.readString(home.resolve(file.apply(ours))), Files.readString(Path.of(file.apply(apaches))), state);
+        // Apache's tool shares out the queues in the order of a hash table, and ours as consumers do.
+        String allocate = "allocateMQ -t orders -i a,b,c";
+        same(allocate, text -> text.replaceAll("\\d", "N"));
+        assertEquals("01", ours(allocate).replaceAll("\\D", ""));
+    }
+
+    private void exports() throws Exception {
+        for (String flags : List.of("-c DefaultCluster", "-c DefaultCluster -t -s", "-c DefaultCluster -g", "-b BROKER -t", "-b BROKER -g")) {
+            sameFile("exportMetadata " + flags);
+        }
+        sameFile("exportConfigs -c DefaultCluster");
+        sameFile("exportMetrics -c DefaultCluster");
+        same("exportPopRecord -c DefaultCluster");
+        // Apache's tool reads this flag the wrong way round.
+        assertEquals(apaches("exportPopRecord -b BROKER -d false"), ours("exportPopRecord -b BROKER -d true"));
+    }
+
+    /** Compares an export, and the JSON that it writes but for its time, rates and the use of the disk. */
+    private void sameFile(String export) throws Exception {
+        String command = export + " -f " + home;
+        String said = ours(command);
+        Path file = Path.of(said.split(" ")[1]);
+        String ours = Files.readString(file);
+        Files.delete(file);
+        compare(command, said, apaches(command), UnaryOperator.identity());
+        String apaches = Files.readString(file);
+        String changing = "(?<=(exportTime|Tps|DiskRatio)\":\"?)[\\d.E-]+";
+        checks.add(() -> assertEquals(JSON.parse(apaches.replaceAll(changing, "0")), JSON.parse(ours.replaceAll(changing, "0")), command));
+    }
+
+    private void measuredSends() throws Exception {
+        ours("updateTopic -b BROKER -t timed -r 2 -w 2");
+        same("checkMsgSendRT -t timed -a 3 -s 5", text -> text.replaceAll("(?m)\\d+$|\\d+(?=\\.)", "MS"));
+        assertEquals(6, apaches("printMsg -t timed").lines().filter(line -> line.endsWith("BODY: aaaaa")).count());
+        same("sendMsgStatus -b a -c 2", text -> text.replaceAll("(?<=rt=|queueOffset=)\\d+|[0-9A-F]{32,}", "N"));
+        sameRound("clusterRT -a 3 -i 600", 2, "0" + " ".repeat(15) + "\n", text -> text.replaceAll("\\d[\\d.]{3}[\\d ]{4}", "MS"));
+        sameRound("clusterRT -a 3 -i 600 -c DefaultCluster -p true -m cellar", 1, "\n", text -> text.replaceAll("\\d+", "N"));
+    }
+
+    /** Compares the first round of a command that never ends; it has so many lines, and ends with this text. */
+    private void sameRound(String command, int lines, String end, UnaryOperator<String> view) throws Exception {
+        Process ours = Program.start(home, "mqadmin", words(command + " -n " + server.namesrv()));
+        try (BufferedReader said = new BufferedReader(new InputStreamReader(ours.getInputStream(), StandardCharsets.UTF_8))) {
+            compare(command, said.lines().limit(lines).collect(Collectors.joining("\n")),
+                Mqadmin.runUntilItSays(server, end, words(command)).output.lines().limit(lines).collect(Collectors.joining("\n")), view);
+        } finally {
+            ours.destroy();
+        }
+    }
+
+    private void traces() throws Exception {
+        ours("updateTopic -b BROKER -t traced -r 1 -w 1");
+        DefaultMQProducer producer = new DefaultMQProducer("tracing", true, null);
+        introduce(producer, server, "p");
+        closing(producer::shutdown);
+        producer.start();
+        // Its trace shares a message with that of the next.
+        producer.send(message("traced", "another"));
+        String query = "queryMsgTraceById -i " + producer.send(message("traced", "wanted")).getMsgId();
+        tracingConsumer(server, "tracers", "traced");
+        Until.holds("the traces are written", SOON.plusSeconds(15), () -> apaches(query).matches("(?s).*\nPub .*\nSub .*"));
+        same(query);
     }
 
     private void offsets() throws Exception {

@@ -77,6 +77,18 @@ abstract class ClientTest {
         client.setMqClientApiTimeout(10_000);
     }
 
+    /** Starts a consumer that writes traces. */
+    Received tracingConsumer(Server server, String group, String topic) throws Exception {
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group, true, null);
+        introduce(consumer, server, "c");
+        consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+        consumer.subscribe(topic, "*");
+        closing(consumer::shutdown);
+        Received received = new Received(consumer);
+        consumer.start();
+        return received;
+    }
+
     DefaultMQProducer producer(Server server) throws MQClientException {
         DefaultMQProducer producer = newProducer(server);
         producer.start();

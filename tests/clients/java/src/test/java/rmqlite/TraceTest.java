@@ -4,12 +4,10 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.List;
-import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.LocalTransactionState;
 import org.apache.rocketmq.client.producer.TransactionListener;
 import org.apache.rocketmq.client.producer.TransactionMQProducer;
-import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.junit.jupiter.api.AfterEach;
@@ -26,17 +24,6 @@ class TraceTest extends ClientTest {
         closeAllNow();
     }
 
-    private Received tracingConsumer(String group, String topic) throws Exception {
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group, true, null);
-        introduce(consumer, server, "c");
-        consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
-        consumer.subscribe(topic, "*");
-        closing(consumer::shutdown);
-        Received received = new Received(consumer);
-        consumer.start();
-        return received;
-    }
-
     /** Who sent a message, who consumed it, and how it went. */
     @Test
     void sentAndConsumed() throws Exception {
@@ -47,7 +34,7 @@ class TraceTest extends ClientTest {
         introduce(producer, server, "p");
         closing(producer::shutdown);
         producer.start();
-        Received received = tracingConsumer(group, topic);
+        Received received = tracingConsumer(server, group, topic);
         String id = producer.send(message(topic, "traced")).getMsgId();
         received.awaitAll(List.of("traced"), SOON);
         Until.holds("mqadmin shows the trace", SOON.plusSeconds(15), () -> {
