@@ -12,8 +12,8 @@ use crate::config::keys::BrokerKeys;
 use crate::config::{Role, Settings};
 
 /// Where "any free port" is looked for first: below the ports that systems take for outgoing connections, so that
-/// a server that is started again on its port finds it free.
-const FREE_PORTS: std::ops::Range<u16> = 15_000..32_000;
+/// a server that is started again on its port finds it free. Apache's example files for a Raft group use the ports 309xx.
+const FREE_PORTS: std::ops::Range<u16> = 15_000..30_900;
 /// Connections to the console that may wait to be accepted.
 const WEB_BACKLOG: i32 = 128;
 /// Connections to the gRPC endpoint that may wait to be accepted.
