@@ -69,7 +69,7 @@ pub use error::{Error, PutError};
 pub use options::{FlushDiskType, StoreOptions};
 pub use progress::{RecoveryLine, RecoveryListener};
 pub use put::QueueSlot;
-pub use quorum::{Deletion, FindBounds, LogBounds};
+pub use quorum::{Deletion, DeletionKind, FindBounds, LogBounds};
 pub use read::RecordFilter;
 pub use receipt::Receipt;
 pub use replica::ReplicaError;
@@ -290,7 +290,7 @@ impl MessageStore {
     /// are deleted, but no start puts them back into queues. In a Raft group it happens when a majority knows of it.
     pub fn delete_topic(&self, topic: &str) -> Result<(), Error> {
         if self.quorum.is_some() {
-            return self.ask_for_deletion(topic, false);
+            return self.ask_for_deletion(topic, DeletionKind::Topic);
         }
         self.dispatch_and_wait();
         let mut dispatcher = self.hold_dispatch();

@@ -17,7 +17,7 @@ use super::files::{Found, Journal, Record, Snapshot, Vote};
 use super::state::{ADOPTED_INDEX, FIRST_TERM, MemberChange, Payload, Rows, State, deletion_of, row_of};
 use super::{DIRECTORY, Error, RaftOptions};
 use crate::lifecycle::blocking;
-use crate::store::{self, Deletion, LogBounds, MessageStore};
+use crate::store::{self, Deletion, DeletionKind, LogBounds, MessageStore};
 
 /// Bytes before an offset by which two members compare their commit logs.
 const COMPARED_BYTES: i64 = 4_096;
@@ -277,13 +277,13 @@ impl Log {
 
     /// Makes the commit log before `end` readable, except what these deletions hide.
     fn dispatch(&self, end: i64, deletions: &[Deletion]) -> Result<(), store::Error> {
-        self.delete(deletions, false)?;
+        self.delete(deletions, DeletionKind::Topic)?;
         self.store.commit_until(end);
-        self.delete(deletions, true)
+        self.delete(deletions, DeletionKind::Messages)
     }
 
-    fn delete(&self, deletions: &[Deletion], keeping_queues: bool) -> Result<(), store::Error> {
-        let mut chosen = deletions.iter().filter(|deletion| deletion.keeps_queues == keeping_queues);
+    fn delete(&self, deletions: &[Deletion], kind: DeletionKind) -> Result<(), store::Error> {
+        let mut chosen = deletions.iter().filter(|deletion| deletion.kind == kind);
         chosen.try_for_each(|deletion| blocking(|| self.store.apply_deletion(deletion)))
     }
 
@@ -336,7 +336,7 @@ impl Log {
     pub(super) fn install(&self, state: State) -> Result<(), Error> {
         self.close();
         // A start dispatches all that a snapshot covers.
-        self.delete(&state.deletions(), false)?;
+        self.delete(&state.deletions(), DeletionKind::Topic)?;
         Ok(self.snapshot_work(state, self.journal.end())()?)
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use ::raft::eraftpb::ConfState;
 
-use crate::store::Deletion;
+use crate::store::{Deletion, DeletionKind};
 
 /// Term of the state with which every member begins; leaders have later ones.
 pub(super) const FIRST_TERM: u64 = 1;
@@ -147,12 +147,16 @@ impl State {
 
 /// Returns the key and the value of the row that stands for a deletion.
 pub(super) fn row_of(deletion: &Deletion) -> (String, String) {
-    let table = if deletion.keeps_queues { EMPTIED } else { DELETED };
+    let table = match deletion.kind {
+        DeletionKind::Topic => DELETED,
+        DeletionKind::Messages => EMPTIED,
+    };
     (format!("{table}{}", deletion.topic), deletion.before.to_string())
 }
 
 /// Returns the deletion that a row stands for, if it does.
 pub(super) fn deletion_of(key: &str, value: &str) -> Option<Deletion> {
     let topic = key.strip_prefix(DELETED).or_else(|| key.strip_prefix(EMPTIED))?.to_owned();
-    Some(Deletion { topic, before: value.parse().ok()?, keeps_queues: key.starts_with(EMPTIED) })
+    let kind = if key.starts_with(EMPTIED) { DeletionKind::Messages } else { DeletionKind::Topic };
+    Some(Deletion { topic, before: value.parse().ok()?, kind })
 }

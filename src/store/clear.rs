@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 
 use super::deleted::{self, DeletedTopics};
-use super::{Disk, Error, FileSystem as _, MessageStore, PhysicalOffset, StoreOptions};
+use super::{DeletionKind, Disk, Error, FileSystem as _, MessageStore, PhysicalOffset, StoreOptions};
 use crate::wire::message::MessageRecord;
 
 /// Name of the directory beside that of the queues in which the files of former queues wait to be deleted.
@@ -63,7 +63,7 @@ impl MessageStore {
     /// not notice. Blocks for the disk once. In a Raft group it happens when a majority knows of it.
     pub fn empty_topic(&self, topic: &str) -> Result<(), Error> {
         if self.quorum.is_some() {
-            return self.ask_for_deletion(topic, true);
+            return self.ask_for_deletion(topic, DeletionKind::Messages);
         }
         let mut dispatcher = self.hold_dispatch();
         self.dispatch_held(&mut dispatcher);

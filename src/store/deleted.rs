@@ -13,7 +13,7 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use super::disk::{FileSystem, replace};
-use super::{Deletion, Error, StoreOptions};
+use super::{Deletion, DeletionKind, Error, StoreOptions};
 
 const FORMAT: &str = "rmq-lite deleted topics 1";
 /// Stands for every topic; no topic can have this name.
@@ -72,8 +72,9 @@ impl DeletedTopics {
 
     /// Returns every line.
     pub(super) fn all(&self) -> impl Iterator<Item = Deletion> {
-        [(&self.ends, false), (&self.emptied, true)].into_iter().flat_map(|(ends, keeps_queues)| {
-            ends.iter().map(move |(topic, &before)| Deletion { topic: topic.clone(), before, keeps_queues })
+        let tables = [(&self.ends, DeletionKind::Topic), (&self.emptied, DeletionKind::Messages)];
+        tables.into_iter().flat_map(|(ends, kind)| {
+            ends.iter().map(move |(topic, &before)| Deletion { topic: topic.clone(), before, kind })
         })
     }
 

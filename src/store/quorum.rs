@@ -37,8 +37,17 @@ pub struct Deletion {
     pub topic: String,
     /// Those before this byte of the log.
     pub before: i64,
-    /// Whether the queues stay and go on with their next offset.
-    pub keeps_queues: bool,
+    /// What becomes of its queues.
+    pub kind: DeletionKind,
+}
+
+/// How much of a topic is deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeletionKind {
+    /// Its messages and its queues.
+    Topic,
+    /// Only its messages: the queues stay and go on with their next offset.
+    Messages,
 }
 
 /// What only the store of a member has. Its lock is taken after the put lock.
@@ -232,16 +241,16 @@ impl MessageStore {
     }
 
     /// Asks the group to delete what a topic has by now. A member that does not lead asks for nothing.
-    pub(super) fn ask_for_deletion(&self, topic: &str, keeps_queues: bool) -> Result<(), Error> {
+    pub(super) fn ask_for_deletion(&self, topic: &str, kind: DeletionKind) -> Result<(), Error> {
         let _tail = self.lock_tail()?;
         let before = self.log.written();
         if self.queues.has_topic(topic)
             && let Some(term) = &mut *self.quorum().term()
         {
-            if !keeps_queues {
+            if kind == DeletionKind::Topic {
                 term.closed.insert(topic.to_owned(), before);
             }
-            term.asked.push(Deletion { topic: topic.to_owned(), before, keeps_queues });
+            term.asked.push(Deletion { topic: topic.to_owned(), before, kind });
         }
         Ok(())
     }
@@ -253,10 +262,10 @@ impl MessageStore {
 
     /// Carries out a committed deletion; a second time it changes nothing. One that keeps the queues must follow the dispatch
     /// of its messages, any other must come before the dispatch of the topic's next message. Blocks for the disk.
-    pub fn apply_deletion(&self, Deletion { topic, before, keeps_queues }: &Deletion) -> Result<(), Error> {
+    pub fn apply_deletion(&self, Deletion { topic, before, kind }: &Deletion) -> Result<(), Error> {
         let mut dispatcher = self.hold_dispatch();
         let (before, log_min) = (*before, self.log.min());
-        if *keeps_queues {
+        if *kind == DeletionKind::Messages {
             if before > self.deleted().end_of(topic).max(log_min) {
                 self.deleted().empty(&*self.disk, topic, log_min, before)?;
             }
