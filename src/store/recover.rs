@@ -124,14 +124,7 @@ pub(crate) fn open(
     let mut walked = found.walk(from, options.check_crc_on_recover, progress);
     let bounds = bounds.map(|of| of(walked.end));
     if let Some(LogBounds { end, .. }) = bounds {
-        if end > walked.end || end < found.log_min || end < reached && found.last_exit.lost_nothing() {
-            let what = format!(
-                "the files in raft/ say that the log ends there, and it has bytes {} to {}; move this member's directory \
-                 away, and it gets a copy from its group",
-                found.log_min, walked.end
-            );
-            return Err(Error::Corrupt { path: options.commit_log_dir, position: end as u64, what });
-        }
+        found.check_member_end(&options, end, reached, walked.end)?;
         walked.end = end;
     }
     let from = from.min(walked.end);
@@ -245,6 +238,26 @@ impl OnDisk {
             index.delete_all()?;
         }
         Ok(Self { disk, files, appenders, queues, index, checkpoint, deleted, last_exit, missing, log_min })
+    }
+
+    /// Refuses the `end` that Raft's files give a member's log if it is outside the log, or would cut off what the queues
+    /// have `reached` although the last exit lost nothing.
+    fn check_member_end(
+        &self,
+        options: &StoreOptions,
+        end: i64,
+        reached: i64,
+        log_end: i64,
+    ) -> Result<(), Error> {
+        if end > log_end || end < self.log_min || end < reached && self.last_exit.lost_nothing() {
+            let what = format!(
+                "the files in raft/ say that the log ends there, and it has bytes {} to {log_end}; move this member's \
+                 directory away, and it gets a copy from its group",
+                self.log_min
+            );
+            return Err(Error::Corrupt { path: options.commit_log_dir.clone(), position: end as u64, what });
+        }
+        Ok(())
     }
 
     /// Decides from where on the log is checked, by the quickest way that the last exit allows.
