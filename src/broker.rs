@@ -277,7 +277,8 @@ impl Broker {
         if let Some(saved) = persist::load(&broker.config_dir.join(OFFSETS_FILE))? {
             broker.offsets.restore(saved);
         }
-        broker.adopt_topics_of_the_store(PhysicalOffset(0));
+        let known_until = broker.slave().map(|slave| slave.load_topics_at(&broker));
+        broker.adopt_topics_of_the_store(known_until.unwrap_or_default());
         Ok(Arc::new(broker))
     }
 
@@ -549,6 +550,9 @@ impl Broker {
             && let Err(cause) = self.timers.save(self, last && self.is_stopping() && !self.is_slave())
         {
             unsaved.insert(TIMERS_FILE, cause.to_string());
+        }
+        if last && let Some(Err(cause)) = self.slave().map(|slave| slave.save_topics_at(self)) {
+            unsaved.insert(slave::TOPICS_AT_FILE, cause.to_string());
         }
         unsaved
     }

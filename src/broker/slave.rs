@@ -43,6 +43,8 @@ const CALL_LIMIT: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The master's offsets at the last copy; an offset here that differs was committed here.
 const MASTERS_OFFSETS_FILE: &str = "masterOffset.json";
+/// Where the log ended here when the master's topics were last copied before a stop.
+pub(super) const TOPICS_AT_FILE: &str = "topicsCopiedAt.json";
 /// Bytes of a timer checkpoint as Apache writes it.
 const TIMER_CHECKPOINT_BYTES: usize = 56;
 
@@ -112,6 +114,22 @@ impl Slave {
     /// Says whether the master's address is known.
     pub(crate) fn knows_master(&self) -> bool {
         self.master.borrow().is_some()
+    }
+
+    /// Saves up to where in the log `topics.json` has every topic that the master has not deleted. Blocks.
+    pub(super) fn save_topics_at(&self, broker: &Broker) -> Result<(), persist::PersistError> {
+        let at = self.copied().topics_at;
+        broker.topics.save()?;
+        persist::save(&broker.config_dir.join(TOPICS_AT_FILE), &at.0)
+    }
+
+    /// Takes over what [`Slave::save_topics_at`] saved, and returns it. If that is unreadable, or beyond the log, it is 0:
+    /// a topic too many is better than one that cannot be read.
+    pub(super) fn load_topics_at(&self, broker: &Broker) -> PhysicalOffset {
+        let saved = persist::load(&broker.config_dir.join(TOPICS_AT_FILE)).ok().flatten().map(PhysicalOffset);
+        let at = saved.filter(|at| *at <= broker.store.max_physical_offset()).unwrap_or_default();
+        self.copied().topics_at = at;
+        at
     }
 
     /// Starts following the log and copying the tables.
@@ -405,6 +423,19 @@ mod tests {
         assert_eq!((knows("Deleted"), knows("New")), (false, true));
         follow(&slave, &master);
         copied_until(&slave, || !knows("New")).await;
+    }
+
+    /// The same holds for a slave that is started again, however often.
+    #[tokio::test]
+    async fn a_restart_brings_no_deleted_topic_back() {
+        let (master, mut slave) = (Kit::start(&[]).await, slave().await);
+        receive(&slave, "Deleted");
+        follow(&slave, &master);
+        copied_until(&slave, || slave.broker.hears_master()).await;
+        slave = slave.restart(&[]).await;
+        receive(&slave, "New");
+        slave = slave.restart(&[]).await;
+        assert_eq!(["Deleted", "New"].map(|topic| slave.broker.topics.get(topic).is_some()), [false, true]);
     }
 
     /// The master's offsets are taken over once they are saved, however often that fails.
