@@ -6,6 +6,7 @@
 //! `purge --delete` removes the topic with all its letters instead.
 
 use std::io::Write as _;
+use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
@@ -15,7 +16,8 @@ use serde::Serialize;
 use super::admin::confirm;
 use super::args::{DlqArgs, DlqCommand, LettersArgs, PurgeArgs, ResendArgs};
 use super::cluster::{Cluster, Queue};
-use super::instance;
+use super::terminal::Progress;
+use super::{instance, print_line};
 use crate::broker::name::DLQ_PREFIX;
 use crate::broker::retry::dead_letter::properties_of_resent;
 use crate::config::keys::did_you_mean;
@@ -85,6 +87,15 @@ pub(super) struct Part {
     open: i64,
 }
 
+impl Part {
+    /// Shows how far a job is that has come to an offset; with `all` it began before the open letters.
+    fn show_progress(&self, progress: &Progress, phase: &'static str, all: bool, at: i64) {
+        let first = if all { self.min } else { self.open };
+        let (done, letters) = (at - first, (self.max - first).max(1));
+        progress.show(phase, Some(done as f64 / letters as f64), || format!("{done} of {letters} letters"));
+    }
+}
+
 /// Finds a group's dead letters; an error when it has none.
 async fn parts(cluster: &Cluster, group: &str, broker: Option<&str>) -> anyhow::Result<Vec<Part>> {
     let group = group.strip_prefix(DLQ_PREFIX).unwrap_or(group);
@@ -130,15 +141,15 @@ async fn list(cluster: &Cluster, json: bool) -> anyhow::Result<()> {
         groups.push(Group { group: group.to_owned(), topic, messages, open, problem });
     }
     if json {
-        println!("{}", serde_json::to_string(&groups)?);
+        print_line(serde_json::to_string(&groups)?)?;
     } else if groups.is_empty() {
-        println!("no group has dead letters");
+        print_line("no group has dead letters")?;
     } else {
-        println!("{:>10} {:>10}  group", "letters", "open");
+        print_line(format_args!("{:>10} {:>10}  group", "letters", "open"))?;
         let shown = |count: Option<i64>| count.map_or_else(|| "?".to_owned(), |count| count.to_string());
         for Group { group, messages, open, problem, .. } in groups {
             let problem = problem.map_or(String::new(), |problem| format!(" ({problem})"));
-            println!("{:>10} {:>10}  {group}{problem}", shown(messages), shown(open));
+            print_line(format_args!("{:>10} {:>10}  {group}{problem}", shown(messages), shown(open)))?;
         }
     }
     Ok(())
@@ -184,14 +195,15 @@ async fn show(cluster: &Cluster, wish: &LettersArgs) -> anyhow::Result<()> {
         Ok(())
     })
     .await?;
+    warn_of_limit(letters.len(), wish);
     if wish.json {
-        println!("{}", serde_json::to_string(&letters)?);
+        print_line(serde_json::to_string(&letters)?)?;
         return Ok(());
     }
     for letter in &letters {
         let dead = jiff::Timestamp::from_millisecond(letter.store_timestamp)?;
         let dead = dead.to_zoned(jiff::tz::TimeZone::system()).strftime("%F %T").to_string();
-        println!(
+        print_line(format_args!(
             "{}/{} {}  {dead}  {} after {} tries  {}",
             letter.broker_name,
             letter.queue_id,
@@ -199,13 +211,22 @@ async fn show(cluster: &Cluster, wish: &LettersArgs) -> anyhow::Result<()> {
             letter.origin_topic.as_deref().unwrap_or("(no topic)"),
             letter.reconsume_times,
             letter.msg_id
-        );
-        println!("    {}", preview(letter));
+        ))?;
+        print_line(format_args!("    {}", preview(letter)))?;
     }
     if letters.is_empty() && wish.max > 0 {
-        println!("no letter is open{}", if wish.all { "" } else { "; --all shows those dealt with, too" });
+        print_line(format_args!(
+            "no letter is open{}",
+            if wish.all { "" } else { "; --all shows those dealt with, too" }
+        ))?;
     }
     Ok(())
+}
+
+fn warn_of_limit(count: usize, wish: &LettersArgs) {
+    if count == wish.max {
+        eprintln!("rmq-lite: stopped at --max {count}; there may be more letters");
+    }
 }
 
 fn preview(letter: &Letter) -> String {
@@ -220,31 +241,25 @@ fn preview(letter: &Letter) -> String {
     line
 }
 
-async fn export(
-    cluster: &Cluster,
-    wish: &LettersArgs,
-    output: Option<&std::path::Path>,
-) -> anyhow::Result<()> {
-    let mut out: Box<dyn std::io::Write> = match output {
-        Some(path) => {
-            let file = std::fs::File::create(path);
-            Box::new(std::io::BufWriter::new(
-                file.with_context(|| format!("cannot create {}", path.display()))?,
-            ))
-        }
-        None => Box::new(std::io::stdout().lock()),
+async fn export(cluster: &Cluster, wish: &LettersArgs, output: Option<&Path>) -> anyhow::Result<()> {
+    let create = |path: &Path| {
+        std::fs::File::create(path).with_context(|| format!("cannot create {}", path.display()))
     };
-    let mut count = 0;
+    let mut file = output.map(create).transpose()?.map(std::io::BufWriter::new);
+    let (mut count, progress) = (0, Progress::new());
     for_each_letter(cluster, wish, |part, record| {
-        serde_json::to_writer(&mut out, &letter(&part.queue, record))?;
-        out.write_all(b"\n")?;
+        let line = serde_json::to_string(&letter(&part.queue, record))?;
         count += 1;
-        Ok(())
+        let Some(file) = &mut file else { return print_line(line) };
+        part.show_progress(&progress, "exporting", wish.all, record.queue_offset + 1);
+        Ok(writeln!(file, "{line}")?)
     })
     .await?;
-    out.flush()?;
+    drop(progress);
+    file.map_or(Ok(()), |mut file| file.flush())?;
+    warn_of_limit(count, wish);
     if let Some(path) = output {
-        println!("{count} letters are in {}", path.display());
+        print_line(format_args!("{count} letters are in {}", path.display()))?;
     }
     Ok(())
 }
@@ -334,7 +349,7 @@ pub(super) async fn resend_open(
     count: &mut usize,
 ) -> anyhow::Result<()> {
     for part in &parts(cluster, &wish.group, wish.broker.as_deref()).await? {
-        resend_part(cluster, part, wish, count).await?;
+        resend_part(cluster, part, wish, count, |_| ()).await?;
     }
     Ok(())
 }
@@ -347,26 +362,32 @@ async fn resend(cluster: &Cluster, wish: &ResendArgs) -> anyhow::Result<()> {
     let mut count = 0;
     for part in &mut parts {
         let outcome = if wish.offset.is_empty() {
-            resend_part(cluster, part, wish, &mut count).await
+            let progress = Progress::new();
+            let reached = |at| part.show_progress(&progress, "sending", wish.all, at);
+            resend_part(cluster, part, wish, &mut count, reached).await
         } else {
             resend_some(cluster, part, wish, &mut count).await
         };
         outcome.with_context(|| format!("stopped after {count} letters"))?;
     }
     if wish.json {
-        println!("{}", serde_json::json!({ "group": wish.group, "resent": count }));
+        print_line(serde_json::json!({ "group": wish.group, "resent": count }))?;
     } else {
-        println!("{count} {} sent again", if count == 1 { "letter was" } else { "letters were" });
+        print_line(format_args!(
+            "{count} {} sent again",
+            if count == 1 { "letter was" } else { "letters were" }
+        ))?;
     }
     Ok(())
 }
 
-/// Sends the open letters of a queue again, and commits the offset after them, batch by batch.
+/// Sends the open letters of a queue again, and commits the offset after them, batch by batch; `reached` hears of each.
 async fn resend_part(
     cluster: &Cluster,
     part: &Part,
     wish: &ResendArgs,
     count: &mut usize,
+    reached: impl Fn(i64),
 ) -> anyhow::Result<()> {
     let mut at = if wish.all { part.min } else { part.open };
     while at < part.max && *count < wish.max {
@@ -394,6 +415,7 @@ async fn resend_part(
             break;
         }
         at = done;
+        reached(at);
     }
     Ok(())
 }
@@ -450,11 +472,13 @@ async fn purge(cluster: &Cluster, wish: &PurgeArgs) -> anyhow::Result<()> {
         }
     }
     if wish.json {
-        println!("{}", serde_json::json!({ "group": wish.group, "purged": count, "deleted": wish.delete }));
+        print_line(serde_json::json!({ "group": wish.group, "purged": count, "deleted": wish.delete }))?;
     } else if wish.delete {
-        println!("{count} letters were deleted with their topic");
+        print_line(format_args!("{count} letters were deleted with their topic"))?;
     } else {
-        println!("{count} letters are no longer open; --all still shows them, --delete removes them");
+        print_line(format_args!(
+            "{count} letters are no longer open; --all still shows them, --delete removes them"
+        ))?;
     }
     Ok(())
 }

@@ -4,6 +4,9 @@
 use crate::cli::Home;
 use crate::kit::left_out;
 
+/// Gives the group `g` two dead letters.
+const DEAD_LETTERS: &str = "rmq-lite group create g --retries 0 && rmq-lite send t x --count 2 && rmq-lite consume t -g g --count 2 --nack";
+
 /// Says whether a program is installed; if not, the test says that it is left out.
 pub fn has(home: &Home, program: &str) -> bool {
     let is_there = home.shell(&format!("command -v {program}")).output().unwrap().status.success();
@@ -48,6 +51,9 @@ fn progress() {
     };
     let server = home.start(&[]);
     both("bench producer --rate 100 --duration 3 --connections 1", "load");
+    home.says(DEAD_LETTERS);
+    both("dlq export g -o letters.jsonl", "exporting");
+    both("dlq resend g --all", "sending");
     home.says("rmq-lite stop");
     drop(server);
     both("store check", "checking messages");
@@ -62,6 +68,20 @@ fn progress() {
     );
     let (before, after) = start.split_once("is ready").unwrap();
     assert!(before.contains("checking messages ░") && !after.contains('░'), "{start:?}");
+}
+
+/// `dlq` says when it leaves letters out, and ends quietly when nobody reads on, as after `| head`.
+#[test]
+fn dead_letters_in_a_pipe() {
+    let home = Home::new();
+    let _server = home.start(&[]);
+    home.says(DEAD_LETTERS);
+    for command in ["show g", "export g"] {
+        assert!(home.says(&format!("rmq-lite dlq {command} --max 1 2>&1")).contains("there may be more"));
+        let (_, closed) = std::io::pipe().unwrap();
+        let output = home.shell(&format!("rmq-lite dlq {command}")).stdout(closed).output().unwrap();
+        assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+    }
 }
 
 /// Messages, help, log lines and exercises have colours only at a terminal, and not with `NO_COLOR`.
