@@ -111,7 +111,7 @@ async fn answer_checks(broker: &str, clock: &Clock, life: &Lifecycle) {
     };
     let routes = Arc::new(Routes::new().on(code::CHECK_TRANSACTION_STATE, Lane::Client, check));
     let client = Client::connect_serving(broker, routes, Arc::new(Nothing), clock, life).await.unwrap();
-    let member = r#"{"clientID":"c","producerDataSet":[{"groupName":"tellers"}]}"#;
+    let member = r#"{"clientID":"c","producerDataSet":[{"groupName":"transfers"}]}"#;
     client.call(request(code::HEART_BEAT, &[]).with_body(member), LIMIT).await.unwrap();
     let mut open = BTreeSet::from(["t1", "t2", "t3", "t4"]);
     while !open.is_empty() {
@@ -120,7 +120,7 @@ async fn answer_checks(broker: &str, clock: &Clock, life: &Lifecycle) {
         let key = half.property(property_name::KEYS).unwrap();
         let decision = if ["t1", "t3"].contains(&key) { TRANSACTION_COMMIT } else { TRANSACTION_ROLLBACK };
         let fields = [
-            ("producerGroup", "tellers"),
+            ("producerGroup", "transfers"),
             ("tranStateTableOffset", &header.tran_state_table_offset.to_string()),
             ("commitLogOffset", &header.commit_log_offset.to_string()),
             ("commitOrRollback", &decision.to_string()),

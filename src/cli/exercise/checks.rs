@@ -78,10 +78,12 @@ impl<'a> Attempt<'a> {
         Ok(())
     }
 
-    /// Says whether a group has committed all of a topic with one queue.
-    fn is_through(&self, group: &str, topic: &str) -> bool {
-        let next = self.state.progress.get(&format!("{topic}@{group}")).and_then(|queues| queues.get(&0));
-        self.all(topic).all(|record| next.is_some_and(|next| record.queue_offset < *next))
+    /// Says whether a group has committed or acknowledged all messages with a key. Its offset does not tell: a pop moves that.
+    fn is_through(&self, group: &str, topic: &str, key: &str) -> bool {
+        let is_end = |step: &Step| {
+            ["offset passed", "consumed"].contains(&step.what) && step.group.as_deref() == Some(group)
+        };
+        self.broker.timeline(Some(topic), key).iter().all(|timeline| timeline.steps.iter().any(is_end))
     }
 
     /// Requires that a topic has the steps of an order once, and in order.
@@ -131,7 +133,7 @@ pub(super) fn booked_once(attempt: &Attempt<'_>) -> Verdict {
     }
     // Until then a second booking may still come.
     require!(
-        attempt.is_through("billing", "payments"),
+        PAYMENTS.iter().all(|key| attempt.is_through("billing", "payments", key)),
         "Right so far, but not all is committed. Clients take up to ten seconds; check again.",
         "目前正确，但消费位点尚未全部提交。客户端最多需要十秒，请再次检查。"
     );
@@ -141,8 +143,13 @@ pub(super) fn booked_once(attempt: &Attempt<'_>) -> Verdict {
 pub(super) fn paid_order_shipped(attempt: &Attempt<'_>) -> Verdict {
     attempt.handled("shipping", "orders", PAID_ORDER)?;
     let events = attempt.broker.events.snapshot();
-    let mut own = events.all().filter(|(_, names)| &*names.group == "shipping");
-    let is_alone = own.all(|(event, _)| event.messages <= 1)
+    let paid = attempt.messages("orders", PAID_ORDER).next().map_or(0, |order| order.queue_offset);
+    let mut deliveries = events.all().filter(|(event, names)| {
+        event.what == What::Delivered && &*names.group == "shipping" && &*names.topic == "orders"
+    });
+    // A delivery may have one message, if the paid order is among those that it went through.
+    let is_alone = deliveries
+        .all(|(event, _)| event.messages <= (event.from..event.to).contains(&paid).into())
         && attempt.all(DONE).count() == attempt.messages(DONE, PAID_ORDER).count();
     require!(is_alone, "The consumer also gets orders that are not paid.", "消费者还收到了未付款的订单。");
     Ok(())
@@ -158,7 +165,7 @@ pub(super) fn invoice_printed(attempt: &Attempt<'_>) -> Verdict {
         "{INVOICE} 还没有回到 Topic invoices。"
     );
     let verdict = attempt.handled("printers", "invoices", INVOICE);
-    let is_hopeful = verdict.is_ok() || attempt.steps("invoices", INVOICE, &["failed"]).is_empty();
+    let is_hopeful = verdict.is_ok() || attempt.steps("invoices", INVOICE, &["failed", "retry"]).is_empty();
     require!(is_hopeful, "{INVOICE} came back and failed again.", "{INVOICE} 已重新投递，但再次消费失败。");
     verdict
 }
@@ -189,8 +196,8 @@ pub(super) fn transfers_decided(attempt: &Attempt<'_>) -> Verdict {
             attempt.steps("transfers", key, &["committed", "rolled back"]).pop().map(|step| step.what);
         require!(
             decision.is_some(),
-            "No producer of the group tellers has decided about {key}.",
-            "生产者组 tellers 还没有对 {key} 作出决定。"
+            "No producer of the group transfers has decided about {key}.",
+            "生产者组 transfers 还没有对 {key} 作出决定。"
         );
         let is_committed = decision == Some("committed");
         require!(

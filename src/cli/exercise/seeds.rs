@@ -92,10 +92,11 @@ pub(super) fn no_reminders() -> Vec<Line> {
     vec![topic("reminders", 1)]
 }
 
+/// The group has the name of the topic, because that is the group of every producer that comes by gRPC.
 pub(super) fn half_messages() -> Vec<Line> {
     let half = |(key, _)| MessageLine {
         half: true,
-        ..message("transfers", 0, "30", &[(KEYS, key), (PGROUP, "tellers")])
+        ..message("transfers", 0, "30", &[(KEYS, key), (PGROUP, "transfers")])
     };
     std::iter::once(topic("transfers", 1)).chain(TRANSFERS.map(half).map(Line::Message)).collect()
 }

@@ -194,8 +194,10 @@ pub(super) static TASKS: [Task; 8] = [
                 "延时等级是这个列表中的序号：1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h。",
             ],
             [
-                "Use setDelayTimeLevel(16), or since 5.0 setDelayTimeSec(1800).",
-                "使用 setDelayTimeLevel(16)；5.0 起也可以用 setDelayTimeSec(1800)。",
+                "Use setDelayTimeLevel(16), or since 5.0 setDelayTimeSec(1800). By gRPC, set the delivery \
+                 timestamp.",
+                "使用 setDelayTimeLevel(16)；5.0 起也可以用 setDelayTimeSec(1800)。\
+                 gRPC 客户端请设置 delivery timestamp。",
             ],
         ],
         lesson: [
@@ -210,15 +212,17 @@ pub(super) static TASKS: [Task; 8] = [
         title: ["Finish the transactions of a producer that died", "了结宕机生产者留下的事务"],
         text: [
             "A teller died and left the half messages t1 to t4 for the topic transfers. The books show \
-             that only t1 and t3 were paid. Start a producer of the group tellers that gives the server \
+             that only t1 and t3 were paid. Start a producer of the group transfers that gives the server \
              the right answer about each.",
             "一个柜员程序宕机，留下了发往 Topic transfers 的半消息 t1 到 t4。\
-             账本显示只有 t1 和 t3 已扣款。请启动生产者组 tellers 的一个生产者，正确应答服务器对每条消息的回查。",
+             账本显示只有 t1 和 t3 已扣款。请启动生产者组 transfers 的一个生产者，正确应答服务器对每条消息的回查。",
         ],
         hints: [
             [
-                "The server asks any producer of the group, by calling checkLocalTransaction.",
-                "服务器会回查组内任意一个生产者，即调用 checkLocalTransaction。",
+                "The server asks any producer of the group, by calling checkLocalTransaction. By gRPC, it asks \
+                 the transaction checker of any producer of the topic.",
+                "服务器会回查组内任意一个生产者，即调用 checkLocalTransaction。\
+                 对 gRPC 客户端，则回查该 Topic 任意一个生产者的 TransactionChecker。",
             ],
             [
                 "A half message is sent before the payment, so it does not prove that there was one.",

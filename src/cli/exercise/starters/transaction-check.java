@@ -7,7 +7,7 @@ import org.apache.rocketmq.common.message.*;
 class Exercise {
     static void run(Clients clients) throws Exception {
         Set<String> books = new HashSet<>(Set.of("t1", "t3"));
-        clients.transactionProducer("tellers", "transfers", new TransactionListener() {
+        clients.transactionProducer("transfers", "transfers", new TransactionListener() {
             @Override
             public LocalTransactionState executeLocalTransaction(Message message, Object argument) {
                 books.add(message.getKeys());

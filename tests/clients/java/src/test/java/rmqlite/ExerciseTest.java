@@ -1,17 +1,14 @@
 package rmqlite;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
+import static rmqlite.Exercise.LIMIT;
+import static rmqlite.Exercise.say;
 
-import java.io.BufferedReader;
-import java.io.InputStreamReader;
 import java.net.URL;
 import java.net.URLClassLoader;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.time.Duration;
 import java.util.concurrent.Callable;
 import javax.tools.ToolProvider;
 import org.junit.jupiter.api.Test;
@@ -22,12 +19,8 @@ import org.junit.jupiter.api.io.TempDir;
  * passes with the change that the last hint names. In English with the 5.x client, in Chinese with the 4.x client.
  */
 class ExerciseTest extends ClientTest {
-    private static final Duration LIMIT = Duration.ofSeconds(60);
-
     @TempDir
     Path home;
-    private Process exercise;
-    private BufferedReader told;
     private String namesrv;
     /** What the learner does once the program runs. */
     private Callable<?> byHand = () -> null;
@@ -80,37 +73,25 @@ class ExerciseTest extends ClientTest {
         solve(8, say("has not reported", "没有报告"), "consumer(\"shop\")", "consumer(service)");
     }
 
-    private static String say(String english, String chinese) {
-        return Oracle.client4() ? chinese : english;
-    }
-
     /** The changes are pairs: a text of the starter program, and what takes its place. */
     private void solve(int number, String fault, String... changes) throws Exception {
         Program.says(home, "rmq-lite", "demo", "exercise", "" + number, "--starter", "project");
-        exercise = Program.start(home, "rmq-lite", "demo", "exercise", "" + number, "--lang", say("en", "zh"));
-        try {
-            told = new BufferedReader(new InputStreamReader(exercise.getInputStream(), UTF_8));
-            for (String text = paragraph(); !text.startsWith(say("keys", "按键")); text = paragraph()) {
-                namesrv = text.replaceAll(".*NAMESRV_ADDR=(\\S+).*", "$1");
-            }
+        try (Exercise exercise = new Exercise(home, number)) {
+            namesrv = exercise.namesrv;
             Path source = home.resolve("project/src/main/java/Exercise.java");
             try (AutoCloseable program = run(source)) {
-                Until.holds("the check says: " + fault, LIMIT, () -> checkSays(fault));
+                exercise.awaitFault(fault);
             }
-            assertTrue(type("").startsWith(say("not yet", "未完成")), "also when the program has ended");
+            assertTrue(exercise.isOpen(), "also when the program has ended");
 
             String mended = Files.readString(source);
             for (int at = 0; at < changes.length; at += 2) {
                 mended = mended.replace(changes[at], changes[at + 1]);
             }
             Files.writeString(source, mended);
-            type("r");
+            exercise.reset();
             closing(run(source));
-            Until.holds("it is solved", LIMIT, () -> !type("").startsWith(say("not yet", "未完成")));
-            assertEquals(0, exercise.waitFor());
-        } finally {
-            exercise.destroy();
-            exercise.waitFor();
+            exercise.awaitSolved();
         }
     }
 
@@ -122,29 +103,5 @@ class ExerciseTest extends ClientTest {
         AutoCloseable program = (AutoCloseable) loader.loadClass("Clients").getConstructor(String.class).newInstance(namesrv);
         byHand.call();
         return program;
-    }
-
-    /** Throws what the check says instead, so that a wait in vain shows it. */
-    private boolean checkSays(String text) throws Exception {
-        String verdict = type("");
-        if (!verdict.replace(" ", "").contains(text.replace(" ", ""))) {
-            throw new IllegalStateException(verdict);
-        }
-        return true;
-    }
-
-    private String type(String line) throws Exception {
-        exercise.getOutputStream().write((line + "\n").getBytes(UTF_8));
-        exercise.getOutputStream().flush();
-        return paragraph();
-    }
-
-    private String paragraph() throws Exception {
-        StringBuilder text = new StringBuilder();
-        for (String line = told.readLine(); !"".equals(line); line = told.readLine()) {
-            assertNotNull(line, "the exercise has ended: " + text);
-            text.append(line);
-        }
-        return text.toString().trim();
     }
 }
