@@ -16,6 +16,7 @@ use super::cluster::{Cluster, Queue};
 use super::offset::Place;
 use super::{instance, print_line, terminal};
 use crate::broker::filter::Filter;
+use crate::broker::filter::tag::asks_for;
 use crate::broker::message::search::{BODY_BYTES_MAX, FoundMessage, Wanted};
 use crate::broker::name::{TOOLS_CONSUMER_GROUP, is_system_topic, retry_topic};
 use crate::clock::{Clock, parse_span};
@@ -38,7 +39,7 @@ const PREVIEW_CHARS: usize = 200;
 /// Which messages are printed, and how.
 #[derive(Clone, Debug, Args)]
 pub struct Selection {
-    /// Only messages with this tag
+    /// Only messages with this tag, or with one of several: 'new || paid'
     #[arg(long)]
     pub tag: Option<String>,
     /// Only messages with this key or id
@@ -137,6 +138,8 @@ impl Filters {
 /// Prints those messages that are wanted.
 struct Printer {
     filters: Filters,
+    /// A tag expression.
+    tags: String,
     json: bool,
     in_colour: bool,
 }
@@ -153,19 +156,20 @@ impl Selection {
 
     fn printer(&self) -> anyhow::Result<Printer> {
         let sql = self.sql.as_deref().map(|sql| Filter::compile("SQL92", sql)).transpose();
-        let wanted = Wanted {
-            tag: self.tag.clone(),
-            key: self.key.clone(),
-            json: self.json_body.clone(),
-            ..Wanted::default()
-        };
+        let wanted = Wanted { key: self.key.clone(), json: self.json_body.clone(), ..Wanted::default() };
         let in_colour = terminal::has_colour(&std::io::stdout());
         let filters = Filters { wanted, sql: sql.context("--sql")? };
-        Ok(Printer { filters, json: self.json, in_colour })
+        let tags = self.tag.as_deref().unwrap_or("*").to_owned();
+        Ok(Printer { filters, tags, json: self.json, in_colour })
     }
 }
 
 impl Printer {
+    /// Returns the message of a record, if it is to be printed.
+    fn take(&self, bytes: &[u8]) -> Option<FoundMessage> {
+        self.filters.take(bytes).filter(|message| asks_for(&self.tags, message.tag.as_deref()))
+    }
+
     /// Prints a message of a topic, which for a retry or a dead letter is not the one that it was sent to.
     fn print(&self, stored_in: &str, message: &FoundMessage) -> anyhow::Result<()> {
         if self.json {
@@ -265,7 +269,7 @@ impl Watched {
                 match lane.read(&self.cluster, TOOLS_CONSUMER_GROUP).await {
                     Ok(records) if records.is_empty() => break,
                     Ok(records) => {
-                        let wanted = records.iter().filter_map(|bytes| printer.filters.take(bytes));
+                        let wanted = records.iter().filter_map(|bytes| printer.take(bytes));
                         come.extend(wanted.map(|message| (lane.queue.topic.clone(), message)));
                     }
                     Err(cause) if self.is_lenient => {
@@ -375,7 +379,7 @@ pub(super) async fn consume(args: ConsumeArgs) -> anyhow::Result<ExitCode> {
                 else {
                     continue;
                 };
-                if let Some(message) = printer.filters.take(&bytes) {
+                if let Some(message) = printer.take(&bytes) {
                     printer.print(&lane.queue.topic, &message)?;
                     if args.nack {
                         send_back(&cluster, &lane.queue, &args.group, &message).await?;

@@ -4,6 +4,7 @@
 use super::status::Failure;
 use super::v2::{self, Code, FilterType, MessageType};
 use crate::broker::Broker;
+use crate::broker::filter::tag::asks_for;
 use crate::broker::name::{self, GROUP_BYTES_MAX, SYSTEM_GROUP_PREFIX, TOPIC_BYTES_MAX};
 use crate::wire::body::topic::TopicConfig;
 
@@ -134,10 +135,7 @@ pub(super) fn expression(expression: Option<&v2::FilterExpression>) -> (&'static
 /// Says whether a tag expression asks for a message with this tag. An expression in SQL asks for all.
 pub(super) fn has_tag(expression: Option<&v2::FilterExpression>, tag: Option<&str>) -> bool {
     let (kind, text) = self::expression(expression);
-    kind != "TAG" || text.trim() == "*" || {
-        let tag = tag.unwrap_or_default();
-        text.split("||").map(str::trim).any(|asked| asked == tag)
-    }
+    kind != "TAG" || asks_for(text, tag)
 }
 
 /// Returns the types of messages that a topic takes: those of its attribute `message.type`. A topic without it takes

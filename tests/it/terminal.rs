@@ -256,6 +256,25 @@ async fn consume_from() {
     rig.server.stop().await;
 }
 
+/// `--tag` takes what a consumer subscribes with.
+#[tokio::test]
+async fn tag_expressions() {
+    let rig = web::rig().await;
+    for flags in ["--tag a", "--tag b", "--tag c", ""] {
+        text(&rig, &format!("send jobs x {flags}")).await;
+    }
+    for command in ["tail jobs", "consume jobs -g g --peek"] {
+        for (tags, count) in [("a", 1), ("a || c", 2), ("*", 4), ("d", 0)] {
+            assert_eq!(
+                text(&rig, &format!("{command} --tag '{tags}'")).await.lines().count(),
+                count,
+                "{tags}"
+            );
+        }
+    }
+    rig.server.stop().await;
+}
+
 /// `tail` shows retries and dead letters; these are deleted only after a yes, and a misspelt group gets a near name.
 #[tokio::test]
 async fn retries_and_dead_letters() {

@@ -20,6 +20,11 @@ pub enum TagFilter {
     AnyOf(SmallVec<[i64; 4]>),
 }
 
+/// Says whether an expression asks for a message with this tag, by its text as a client does.
+pub fn asks_for(expression: &str, tag: Option<&str>) -> bool {
+    expression.trim() == "*" || expression.split("||").any(|asked| asked.trim() == tag.unwrap_or_default())
+}
+
 impl TagFilter {
     /// Compiles an expression; empty text, `*` and more than a thousand different tags mean every message.
     pub fn parse(expression: &str) -> Self {

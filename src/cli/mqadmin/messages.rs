@@ -11,6 +11,7 @@ use super::flags::Kind::{Bool, Int, Long, Switch, Text, Time, Unsupported};
 use super::flags::{Flag, ROUTE_OF, TOPIC, UTF_8, flag};
 use super::java::{self, Layout};
 use super::tool::{Tool, addresses, print_foreign, unless_refused};
+use crate::broker::filter::tag::asks_for;
 use crate::broker::name::{TOOLS_CONSUMER_GROUP, TRACE_TOPIC};
 use crate::cli::cluster::Queue;
 use crate::cli::print_line;
@@ -229,9 +230,8 @@ impl<'a> Walk<'a> {
     /// Returns the selected messages among pulled records that have one of these tags.
     fn messages<'b>(&self, records: &'b [u8], tags: &str) -> anyhow::Result<Vec<Stored<'b>>> {
         let mut records = MessageRecord::decode_all(records).collect::<Result<Vec<_>, _>>()?;
-        let is_wanted = |tag| tags == "*" || tags.split("||").any(|wanted| Some(wanted.trim()) == tag);
         records.retain(|record| {
-            record.queue_offset < self.offsets.end && is_wanted(record.property(property_name::TAGS))
+            record.queue_offset < self.offsets.end && asks_for(tags, record.property(property_name::TAGS))
         });
         Ok(records.into_iter().map(|record| Stored { record, bounds: Some(self.bounds) }).collect())
     }
