@@ -52,11 +52,16 @@ fn record(number: u8, language: &str, columns: u16, [answers @ .., solved]: [&st
     }
     let shown = terminal.screen();
     assert!(shown.contains(if language == "en" { "  task  " } else { "  任务  " }), "{shown}");
-    solve(number, shown.lines().find_map(|line| Some(&line[line.find("export ")?..])).unwrap());
+    solve(number, export_in(&shown));
     let (code, shown) = (terminal.end("\n\u{4}"), terminal.screen());
     terminal.keep(&format!("exercise-{number}-{language}-{columns}"));
     assert!(code == Some(0) && shown.contains(solved), "{shown}");
     assert!(shown.lines().all(|line| console::measure_text_width(line) <= columns.into()), "{shown}");
+}
+
+/// Returns the command that points clients at the server of an exercise.
+fn export_in(shown: &str) -> &str {
+    shown.lines().find_map(|line| Some(&line[line.find("export ")?..])).unwrap()
 }
 
 /// Does what a task asks for, by commands where there are any; `export` names its server.
@@ -133,6 +138,26 @@ async fn answer_checks(broker: &str, clock: &Clock, life: &Lifecycle) {
             open.remove(key);
         }
     }
+}
+
+/// A pull that overtakes its heartbeat gets every message; the verdict is still about the consumer's subscription.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unfiltered_pull_is_not_the_learners_fault() {
+    let (home, clock, life) = (Home::new(), Clock::new(), Lifecycle::new());
+    let mut terminal = Terminal::run("demo exercise 4", 200);
+    let shown = terminal.answer("", "keys");
+    let run = |line: &str| home.says(&format!("set -e; {}; {line}", export_in(&shown)));
+    run("rmq-lite consume orders -g shipping; rmq-lite send done x --key order-2");
+    let brokers: serde_json::Value = serde_json::from_str(&run("rmq-lite broker list --json")).unwrap();
+    let client = Client::connect(brokers[0]["address"].as_str().unwrap(), &clock, &life).await.unwrap();
+    let verdicts = [("paid", "has received order-2"), ("PAID || CREATED", "not paid"), ("PAID", "solved")];
+    for ((tags, said), version) in verdicts.into_iter().zip(1..) {
+        let subscription = json!({"topic": "orders", "subString": tags, "subVersion": version});
+        let member = json!({"clientID": "c", "consumerDataSet": [{"groupName": "shipping", "subscriptionDataSet": [subscription]}]});
+        client.call(request(code::HEART_BEAT, &[]).with_body(member.to_string()), LIMIT).await.unwrap();
+        terminal.answer("\n", said);
+    }
+    assert_eq!(terminal.end(""), Some(0));
 }
 
 /// All eight are listed; leaving early is a failure, and leaves nothing behind.

@@ -5,9 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use super::seeds::{DONE, INVOICE, ORDERS, PAID_ORDER, PAYMENTS, SALES, STEPS, TRANSFERS};
+use super::seeds::{DONE, INVOICE, ORDERS, PAID_ORDER, PAYMENTS, SALES, STEPS, TAGGED_ORDERS, TRANSFERS};
 use crate::broker::Broker;
 use crate::broker::event::What;
+use crate::broker::filter::is_tag;
+use crate::broker::filter::tag::asks_for;
 use crate::broker::message::timeline::Step;
 use crate::broker::name::is_system_group;
 use crate::broker::snapshot::Snapshot;
@@ -141,17 +143,33 @@ pub(super) fn booked_once(attempt: &Attempt<'_>) -> Verdict {
 }
 
 pub(super) fn paid_order_shipped(attempt: &Attempt<'_>) -> Verdict {
+    // While the consumer runs its tags count: a pull that overtakes its heartbeat gets everything, and the client filters.
+    let subscription =
+        attempt.broker.consumers.with_subscription("shipping", "orders", |known, _| known.data.clone());
+    let tags = subscription.ok().filter(|data| is_tag(&data.expression_type)).map(|data| data.sub_string);
+    require!(
+        tags.as_ref().is_none_or(|tags| asks_for(tags, Some("PAID"))),
+        "No consumer of the group shipping has received {PAID_ORDER}.",
+        "消费组 shipping 还没有消费者收到 {PAID_ORDER}。"
+    );
     attempt.handled("shipping", "orders", PAID_ORDER)?;
+    let gets_unpaid =
+        TAGGED_ORDERS.iter().filter(|(key, _)| *key != PAID_ORDER).any(|(key, tag)| match &tags {
+            Some(tags) => asks_for(tags, Some(tag)),
+            None => attempt
+                .steps("orders", key, &["delivered"])
+                .iter()
+                .any(|step| step.group.as_deref() == Some("shipping")),
+        });
     let events = attempt.broker.events.snapshot();
-    let paid = attempt.messages("orders", PAID_ORDER).next().map_or(0, |order| order.queue_offset);
-    let mut deliveries = events.all().filter(|(event, names)| {
-        event.what == What::Delivered && &*names.group == "shipping" && &*names.topic == "orders"
-    });
-    // A delivery may have one message, if the paid order is among those that it went through.
-    let is_alone = deliveries
-        .all(|(event, _)| event.messages <= (event.from..event.to).contains(&paid).into())
-        && attempt.all(DONE).count() == attempt.messages(DONE, PAID_ORDER).count();
-    require!(is_alone, "The consumer also gets orders that are not paid.", "消费者还收到了未付款的订单。");
+    let got_several = tags.is_none()
+        && events.all().any(|(event, names)| &*names.group == "shipping" && event.messages > 1);
+    let reports_others = attempt.all(DONE).count() > attempt.messages(DONE, PAID_ORDER).count();
+    require!(
+        !(gets_unpaid || got_several || reports_others),
+        "The consumer also gets orders that are not paid.",
+        "消费者还收到了未付款的订单。"
+    );
     Ok(())
 }
 

@@ -12,6 +12,9 @@ pub(super) const ORDERS: [&str; 3] = ["A", "B", "C"];
 pub(super) const STEPS: [&str; 4] = ["create", "pay", "ship", "finish"];
 pub(super) const PAYMENTS: [&str; 7] = ["p1", "p2", "p2", "p3", "p4", "p5", "p4"];
 pub(super) const PAID_ORDER: &str = "order-2";
+/// Each key with its tag.
+pub(super) const TAGGED_ORDERS: [(&str, &str); 3] =
+    [("order-1", "CREATED"), (PAID_ORDER, "PAID"), ("order-3", "CANCELLED")];
 pub(super) const INVOICE: &str = "invoice-7";
 /// Each with whether it is in the books.
 pub(super) const TRANSFERS: [(&str, bool); 4] = [("t1", true), ("t2", false), ("t3", true), ("t4", false)];
@@ -71,8 +74,8 @@ pub(super) fn payments() -> Vec<Line> {
 }
 
 pub(super) fn tagged_orders() -> Vec<Line> {
-    let orders = [("order-1", "CREATED"), (PAID_ORDER, "PAID"), ("order-3", "CANCELLED")];
-    let orders = orders.map(|(key, tag)| message("orders", 0, "two books", &[(KEYS, key), (TAGS, tag)]));
+    let orders =
+        TAGGED_ORDERS.map(|(key, tag)| message("orders", 0, "two books", &[(KEYS, key), (TAGS, tag)]));
     for_consumers("orders", 1, &["shipping"], orders)
 }
 

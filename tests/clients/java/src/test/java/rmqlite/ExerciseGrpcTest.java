@@ -82,6 +82,7 @@ class ExerciseGrpcTest extends ClientTest {
             report(next(consumer), "shipped");
             exercise.awaitFault("that are not paid");
             consumer.close();
+            exercise.awaitFault("that are not paid");
             exercise.reset();
             push("shipping", "orders", "PAID", order -> report(order, "shipped"));
             exercise.awaitSolved();
