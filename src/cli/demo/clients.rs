@@ -3,7 +3,6 @@
 //! They do what the libraries of Apache do and no more than a lesson needs; only heartbeats are sent in the background, so
 //! that a lesson reads like a script. Every wait for the server has a limit, after which the lesson fails.
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +23,7 @@ use crate::wire::body::heartbeat::{
     MessageModel, ProducerData, SubscriptionData,
 };
 use crate::wire::body::lock::{LockBatchRequestBody, LockBatchResponseBody};
-use crate::wire::body::message_queue::MessageQueue;
+use crate::wire::body::message_queue::{MessageQueue, average_share};
 use crate::wire::code::{request, response};
 use crate::wire::command::Request;
 use crate::wire::fastjson;
@@ -417,7 +416,7 @@ impl<'a> Consumer<'a> {
                 ids.sort_unstable();
                 let at = ids.iter().position(|id| *id == self.line.client_id);
                 let at = at.with_context(|| format!("the server does not know {}", self.line.client_id))?;
-                return Ok(queues[part(at, members, queues.len())].to_vec());
+                return Ok(queues[average_share(at, members, queues.len())].to_vec());
             }
             self.members_changed().await?;
         }
@@ -563,11 +562,4 @@ fn consumer_data(group: &str, topics: impl IntoIterator<Item = String>) -> Consu
         subscription_data_set: topics.into_iter().map(subscription).collect(),
         ..ConsumerData::default()
     }
-}
-
-/// Returns the places of the queues that member `at` of so many gets, as `AllocateMessageQueueAveragely` does.
-fn part(at: usize, members: usize, queues: usize) -> Range<usize> {
-    let (each, more) = (queues / members, queues % members);
-    let from = at * each + at.min(more);
-    from..from + each + usize::from(at < more)
 }
