@@ -186,7 +186,7 @@ pub(super) fn change_invisible_duration(
         })?;
     let topic = changed.kind.stored_topic(topic, group);
     let place = Place { topic: &topic, group, queue_id: changed.queue_id };
-    broker.pop.retries.add(place, changed.receipt, changed.queue_offset, broker.clock.now_ms());
+    broker.pop.retries.add(&broker, place, changed.receipt, changed.queue_offset);
     Ok(changed.text(&broker.keys().broker_name))
 }
 

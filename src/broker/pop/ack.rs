@@ -195,7 +195,7 @@ pub(crate) fn change_message_invisible_time(
     let receipt = receipt(broker, &header.extra_info)?;
     let changed = change_invisible_time(broker, place, &receipt, header.offset, header.invisible_time)?;
     if let Changed::To(receipt) = changed {
-        broker.pop.retries.add(place, receipt, header.offset, broker.clock.now_ms());
+        broker.pop.retries.add(broker, place, receipt, header.offset);
     }
     let (Changed::To(changed) | Changed::Nothing(changed)) = changed;
     Ok(Reply::success()

@@ -19,11 +19,18 @@ use crate::remoting::Refusal;
 use crate::store::QueueOffset;
 use crate::wire::message::MessageRecord;
 
-/// The receipts of retries until they are due.
+/// The receipts of retries, and about as many that no longer wait.
 ///
 /// Lock order: before all other locks of pops, and before those of the store.
 #[derive(Default)]
-pub(crate) struct Retries(Mutex<ByTime>);
+pub(crate) struct Retries(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    all: ByTime,
+    /// How many were left when those that no longer wait were last dropped.
+    left: usize,
+}
 
 /// By the time when they are due, and a number that orders those of one time.
 type ByTime = BTreeMap<(i64, i64), Arc<Retry>>;
@@ -36,13 +43,15 @@ pub(crate) struct Retry {
 }
 
 impl Retries {
-    /// Keeps the receipt that a consumer has got for a change of the invisible time, and drops those that are due.
-    pub(crate) fn add(&self, place: Place<'_>, receipt: ReceiptHandle, queue_offset: i64, now_ms: i64) {
+    /// Keeps the receipt that a consumer has got for a change of the invisible time.
+    pub(crate) fn add(&self, broker: &Broker, place: Place<'_>, receipt: ReceiptHandle, queue_offset: i64) {
         let retry = Arc::new(Retry { key: Key::new(place, &receipt), receipt, queue_offset });
         let due_ms = receipt.revive_time_ms();
-        let mut all = self.lock();
-        while let Some(due) = all.first_entry().filter(|first| first.key().0 <= now_ms) {
-            due.remove();
+        let State { all, left } = &mut *self.lock();
+        // A consumer that asks for hours and then acknowledges would otherwise leave its receipts here for hours.
+        if all.len() > 2 * *left {
+            all.retain(|_, former| former.waits(broker));
+            *left = all.len();
         }
         if receipt.revive_queue_id == ORDERLY {
             all.retain(|_, former| !retry.replaces(former));
@@ -52,14 +61,20 @@ impl Retries {
         all.insert((due_ms, number), retry);
     }
 
-    fn lock(&self) -> MutexGuard<'_, ByTime> {
+    /// Counts the receipts in memory.
+    #[cfg(test)]
+    pub(super) fn kept(&self) -> usize {
+        self.lock().all.len()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Returns the retries that wait now; takes time in proportion to them.
 pub(crate) fn waiting(broker: &Broker) -> ByTime {
-    let mut all = broker.pop.retries.lock().clone();
+    let mut all = broker.pop.retries.lock().all.clone();
     all.retain(|_, retry| retry.waits(broker));
     all
 }

@@ -75,3 +75,15 @@ async fn in_order() {
     }
     assert_eq!(bodies(&pop(&mut client, &order).await), ["b"]);
 }
+
+/// Receipts of acknowledged messages do not pile up until their time.
+#[tokio::test]
+async fn finished_ones_are_forgotten() {
+    let (kit, mut client) = with_messages(&["a"; 20]).await;
+    for _ in 0..20 {
+        let got = pop(&mut client, &[("maxMsgNums", "1")]).await.remove(0);
+        change(&mut client, &got, "900000").await;
+        assert!(end(&kit, "a", false));
+    }
+    assert_eq!(kit.broker.pop.retries.kept(), 1);
+}
