@@ -27,8 +27,8 @@ const NOT_YET: &[(&str, &str)] = &[
         "every port takes plain and TLS connections, with a certificate that is signed by itself, as Apache's test mode",
     ),
     (
-        "`demo --bring` in place of one client within a step, or in the lessons about brokers",
-        "your client gets [one task for each other lesson](lessons.md#your-own-client)",
+        "`demo --bring` in place of a client that dies on cue, or of the one that copies the pile in `backlog`",
+        "these stay built in, and yours has [steps of its own](lessons.md#your-own-client) beside them",
     ),
     (
         "Access control (ACL)",
@@ -136,7 +136,8 @@ const GRPC: &[(&str, &str)] = &[
         "ReceiveMessage",
         "answered as soon as there is a message, also when that is a retry, and after the time that the client asks for, not \
          after 5 to 20 s; messages of a message group come in order, whatever the group's `consumeMessageOrderly`; a group may \
-         have members of both protocols, who share the queues; compressed bodies of remoting producers are handed out inflated",
+         have members of both protocols, who share the queues, or the messages if the group's mode is set to POP; compressed \
+         bodies of remoting producers are handed out inflated",
     ),
     (
         "AckMessage",
