@@ -32,7 +32,7 @@ import {say, sayRefusal} from './words.js';
 /** @typedef {{topic: string, to?: string, queue_id?: number, offsets?: Record<string, number>, dry_run?: boolean}} OffsetsWish */
 /** @typedef {{client_id: string, properties: Record<string, string>, threads: string | null,
  *   queues: {topic: string, queue_id: number, messages: number, locked: boolean}[]}} RunningClient */
-/** @typedef {{group: string, topic: string, queue_id: number, client_id: string, expires_ms: number}} QueueLock */
+/** @typedef {{group: string, topic: string, queue_id: number, client_id: string | null, expires_ms: number}} QueueLock */
 /** @typedef {{running: boolean, role?: string, paused?: boolean, in_sync?: number, wanted?: number,
  *   slaves?: {address: string, in_sync: boolean, lag_bytes: number, lag_ms: number}[]}} MasterSlot */
 /** @typedef {{id: string, address: string, votes: boolean, role: string, committed_index: number | null, applied_index: number | null,

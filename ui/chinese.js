@@ -391,6 +391,7 @@ export const chinese = {
   'A group that goes on where {0} does': '从 {0} 的进度继续消费的新消费组',
   all: '全部',
   'in order, by {0} until {1}': '顺序消费，由 {0} 持有至 {1}',
+  'in order, held until {0}': '顺序消费，锁定至 {0}',
   Live: '实时',
   'As it happens': '实时动态',
   'Go on': '继续',

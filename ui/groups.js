@@ -4,7 +4,7 @@ import {useEffect, useState} from 'preact/hooks';
 import * as api from './api.js';
 import {NothingYet} from './connect.js';
 import {Doctor} from './doctor.js';
-import {ago, brief, clientKind, clock, count, queueName, rate, span} from './format.js';
+import {ago, brief, clientKind, count, heldBy, queueName, rate, span} from './format.js';
 import {List, Quiet} from './list.js';
 import {useFresh, useRate} from './live.js';
 import {Badge, Dialog, html, Nothing, Online, Panel, Problem, Sure, typed, useAction} from './parts.js';
@@ -135,7 +135,7 @@ function CopyGroup({group, onClose}) {
 function Progress({group, locks, now}) {
   const held = (/** @type {api.GroupQueue} */ {topic, queue_id}) => {
     const lock = locks.find((lock) => lock.group === group.name && lock.topic === topic && lock.queue_id === queue_id);
-    return lock && say`in order, by ${lock.client_id} until ${clock(lock.expires_ms, now)}`;
+    return lock && heldBy(lock, now);
   };
   const isRetry = (/** @type {string} */ topic) => topic.startsWith('%RETRY%');
   if (group.topics.length === 0) return html`<${Nothing}>${say`Subscribes to nothing.`}<//>`;

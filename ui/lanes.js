@@ -1,7 +1,7 @@
 // Messages as they stand in their queues: a lane for each, coloured by what is to keep them in order.
 
 import * as api from './api.js';
-import {clock, queueName, span} from './format.js';
+import {heldBy, queueName, span} from './format.js';
 import {useFresh} from './live.js';
 import {html} from './parts.js';
 import {to} from './route.js';
@@ -48,8 +48,8 @@ export function Lanes({messages, topic, overview, now}) {
     ${[...lanes].toSorted(([one], [other]) => one.localeCompare(other, undefined, {numeric: true})).map(([queue, lane]) => {
       const held = (locks.value ?? []).filter((lock) => lock.queue_id === lane[0].queue_id);
       return html`<div class="lane" key=${queue}><h3>${say`Queue ${queue}`}</h3>
-        ${held.map(({group, client_id, expires_ms, waiting}) => html`<p key=${group} class="under"><a href=${to('groups', group)}>${group}</a>${
-          ' · '}${say`in order, by ${client_id} until ${clock(expires_ms, now)}`}${
+        ${held.map(({waiting, ...lock}) => html`<p key=${lock.group} class="under"><a href=${to('groups', lock.group)}>${lock.group}</a>${
+          ' · '}${heldBy(lock, now)}${
           waiting && html` · <a href=${to('messages', waiting.id)}>${say`the next one waits for ${span(now - waiting.stored_ms)}`}</a>`}</p>`)}
         <ol>${lane.map((message) => html`<li key=${message.offset_id}><a class=${`chip ${message.state}`} style=${{'--hue': hue(orderedBy(message))}}
           href=${to('messages', message.id)}>${(orderedBy(message) || message.body || message.id).slice(0, LABEL)}${

@@ -73,7 +73,7 @@ pub(super) const LOCKS: usize = 64;
 pub struct Pop {
     pub(super) log: ReviveLog,
     pub(crate) retries: Retries,
-    pub(super) orders: OrderTable,
+    pub(crate) orders: OrderTable,
     pub(super) modes: RequestModes,
     locks: [Mutex<()>; LOCKS],
     hasher: RandomState,

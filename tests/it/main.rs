@@ -27,6 +27,7 @@ mod permissions;
 mod plain;
 mod pty;
 mod race;
+mod readers;
 mod registration;
 mod requests;
 mod scarcity;

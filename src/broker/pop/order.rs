@@ -52,6 +52,15 @@ pub(crate) struct Place<'a> {
     pub(crate) queue_id: i32,
 }
 
+/// A queue of which a group gets nothing more until it has finished what it popped.
+pub(crate) struct BlockedQueue {
+    pub(crate) topic: String,
+    pub(crate) group: String,
+    pub(crate) queue_id: i32,
+    pub(crate) pop_time_ms: i64,
+    pub(crate) until_ms: i64,
+}
+
 impl OrderInfo {
     fn offset(&self, at: usize) -> i64 {
         self.offset_list[0] + if at == 0 { 0 } else { self.offset_list[at] }
@@ -116,6 +125,24 @@ impl OrderTable {
             return None;
         }
         info.blocked_until_ms(now_ms)
+    }
+
+    /// Returns every queue that is blocked.
+    pub(crate) fn blocked(&self, now_ms: i64) -> Vec<BlockedQueue> {
+        let mut all = Vec::new();
+        for (key, queues) in &self.lock().content.table {
+            let Some((topic, group)) = key.split_once('@') else { continue };
+            all.extend(queues.iter().filter_map(|(queue_id, info)| {
+                info.blocked_until_ms(now_ms).map(|until_ms| BlockedQueue {
+                    topic: topic.to_owned(),
+                    group: group.to_owned(),
+                    queue_id: *queue_id,
+                    pop_time_ms: info.pop_time,
+                    until_ms,
+                })
+            }));
+        }
+        all
     }
 
     /// Writes down what a pop gave out; returns the messages that were given out before, with how often.

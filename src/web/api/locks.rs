@@ -1,11 +1,16 @@
 //! `/locks`: queues that clients of orderly groups hold.
 
+use std::collections::HashMap;
+use std::net::SocketAddr;
+
 use axum::extract::State;
 use axum::routing::get;
 use serde::Serialize;
 
 use super::{Found, Resource, Shared, of_broker};
 use crate::broker::Broker;
+use crate::broker::event::What;
+use crate::broker::pop::order::BlockedQueue;
 
 pub(super) fn resource() -> Resource {
     Resource { routes: vec![("/locks", get(locks))], openapi: OPENAPI }
@@ -22,7 +27,7 @@ pub(super) struct QueueLock {
     group: String,
     topic: String,
     queue_id: i32,
-    client_id: String,
+    client_id: Option<String>,
     renewed_ms: i64,
     expires_ms: i64,
 }
@@ -40,9 +45,10 @@ pub(super) fn queue_locks(broker: &Broker) -> Vec<QueueLock> {
             queue_id: queue.queue_id,
             renewed_ms: lock.last_update_ms,
             expires_ms: lock.expires_ms(),
-            client_id: lock.client_id.to_string(),
+            client_id: Some(lock.client_id.to_string()),
         })
         .filter(|lock| lock.expires_ms >= now_ms)
+        .chain(pop_locks(broker, now_ms))
         .collect();
     locks.sort_unstable_by(|one, other| {
         let key = |lock: &QueueLock| (lock.group.clone(), lock.topic.clone(), lock.queue_id);
@@ -51,12 +57,39 @@ pub(super) fn queue_locks(broker: &Broker) -> Vec<QueueLock> {
     locks
 }
 
+/// Returns the queues that orderly pops hold. Their table names no client, so the event of the delivery has to.
+fn pop_locks(broker: &Broker, now_ms: i64) -> Vec<QueueLock> {
+    let blocked = broker.pop.orders.blocked(now_ms);
+    let Some(oldest_ms) = blocked.iter().map(|queue| queue.pop_time_ms).min() else { return Vec::new() };
+    let events = broker.events.snapshot();
+    let receivers: HashMap<_, _> = events
+        .all()
+        .filter(|(event, _)| event.what == What::Delivered && event.at_ms >= oldest_ms)
+        .map(|(event, names)| ((&*names.group, &*names.topic, event.queue_id, event.at_ms), names.client))
+        .collect();
+    let lock = |BlockedQueue { topic, group, queue_id, pop_time_ms, until_ms }| {
+        let receiver = receivers.get(&(&*group, &*topic, queue_id, pop_time_ms));
+        let client_id = receiver.map(|address| client_name(broker, &group, *address));
+        QueueLock { group, topic, queue_id, client_id, renewed_ms: pop_time_ms, expires_ms: until_ms }
+    };
+    blocked.into_iter().map(lock).collect()
+}
+
+/// Returns the id of the group's member at an address, or the address if there is none.
+fn client_name(broker: &Broker, group: &str, address: SocketAddr) -> String {
+    let id = broker.consumers.with_group(group, |online| {
+        let member = online.members.values().find(|member| member.peer.address() == address);
+        member.map(|member| member.client_id.clone())
+    });
+    id.flatten().unwrap_or_else(|| address.to_string())
+}
+
 /// This resource's part of the OpenAPI document.
 const OPENAPI: &str = r##"{
   "paths": {
     "/locks": {
       "get": {
-        "summary": "Queues that clients of orderly groups hold",
+        "summary": "Queues that clients of orderly groups hold: by a lock, or by messages that they have popped and not finished",
         "responses": {
           "200": {
             "description": "OK",
@@ -76,11 +109,14 @@ const OPENAPI: &str = r##"{
         "group": {"type": "string"},
         "topic": {"type": "string"},
         "queue_id": {"type": "integer", "format": "int32"},
-        "client_id": {"type": "string", "description": "the client that alone consumes the queue"},
+        "client_id": {
+          "type": ["string", "null"],
+          "description": "the client that alone consumes the queue. After a pop: its address if it is no member, and null if the delivery is no longer known"
+        },
         "renewed_ms": {
           "type": "integer",
           "format": "int64",
-          "description": "when it was last renewed, milliseconds since 1970"
+          "description": "when it was last renewed or popped, milliseconds since 1970"
         },
         "expires_ms": {"type": "integer", "format": "int64", "description": "until when it holds unless it is renewed"}
       }
