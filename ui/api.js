@@ -24,7 +24,7 @@ import {say, sayRefusal} from './words.js';
  *   message_model: string | null, lag: number | null, outstanding: number | null, in_flight: number, retrying: number,
  *   delayed: number, dead_letters: number, messages_out?: number, topics: GroupTopic[]}} Group */
 /** @typedef {{client_id: string, address: string, language: string, version: string, last_heard_ms: number,
- *   protocol?: string, subscriptions?: string | null}} Member */
+ *   protocol?: string, subscriptions?: string | null, pops?: boolean, last_read?: Record<string, number[]>}} Member */
 /** @typedef {Member & {produces: string[], consumes: string[]}} ConnectedClient */
 /** @typedef {{topic: string, broker_name?: string, queue_id: number, min_offset: number, max_offset: number, committed: number | null,
  *   lag: number | null, waiting?: {id: string, stored_ms: number} | null}} GroupQueue */

@@ -19,6 +19,8 @@ import {say} from './words.js';
 /** Lag from which it is shown in red, not just in amber. */
 const MUCH_LAG = 1000;
 
+const isRetry = (/** @type {string} */ topic) => topic.startsWith('%RETRY%');
+
 /** @param {{lag: number | null}} props null is not known here: broadcasting clients keep their own offsets */
 export function Lag({lag}) {
   if (lag === null) return html`<span class="quiet" title=${say`Each client keeps its own offsets`}>–</span>`;
@@ -110,10 +112,23 @@ export function GroupPage({name, live: {overview, now}}) {
         <thead><tr><th scope="col">${say`Client`}</th><th scope="col" class="number">${say`Heard`}</th></tr></thead>
         <tbody>${value.clients.map((client) => html`<tr key=${client.client_id + client.address}>
           <td><button type="button" class="link" onClick=${() => setOpen(client.client_id)}>${client.client_id}</button><span class="under">${clientKind(client)}</span>
+            <${Reads} member=${client} />
             ${wishes.size > 1 && client.subscriptions && html`<${Badge} tone="bad">${client.subscriptions}<//>`}</td>
           <td class="number">${ago(client.last_heard_ms, now)}</td></tr>`)}</tbody>
       </table>`}<//>
     </div>`;
+}
+
+/** The queues from which a member last got messages; brokers elsewhere do not tell. @param {{member: api.Member}} props */
+function Reads({member: {pops, last_read}}) {
+  if (!last_read) return null;
+  const lines = Object.entries(last_read).map(([topic, ids]) => {
+    const name = isRetry(topic) ? say`retries` : topic;
+    return ids.length === 1 ? say`last read ${name}, queue ${ids[0]}` : say`last read ${name}, queues ${ids.join(', ')}`;
+  });
+  if (lines.length === 0) lines.push(say`no queue known from recent deliveries`);
+  if (pops) lines.unshift(say`pops, so it can share queues with others`);
+  return lines.map((line) => html`<span class="under">${line}</span>`);
 }
 
 /** Asks for the name of a group that goes on where this one does. @param {{group: string, onClose: () => void}} props */
@@ -137,7 +152,6 @@ function Progress({group, locks, now}) {
     const lock = locks.find((lock) => lock.group === group.name && lock.topic === topic && lock.queue_id === queue_id);
     return lock && heldBy(lock, now);
   };
-  const isRetry = (/** @type {string} */ topic) => topic.startsWith('%RETRY%');
   if (group.topics.length === 0) return html`<${Nothing}>${say`Subscribes to nothing.`}<//>`;
   return html`<table class="progress">
     <thead><tr><th scope="col">${say`Topic`}</th><th scope="col" class="number">${say`Queue`}</th>

@@ -7,6 +7,7 @@
 
 pub(crate) mod connections;
 pub mod order_lock;
+mod reads;
 mod wish;
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};

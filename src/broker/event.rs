@@ -40,6 +40,8 @@ pub struct Event {
     pub queue_id: i32,
     /// Number of messages in a delivery; a filter can make it smaller than the distance between `from` and `to`.
     pub messages: u32,
+    /// Whether a delivery answers a pop and not a pull.
+    pub popped: bool,
     /// What happened.
     pub what: What,
 }
@@ -221,7 +223,7 @@ pub(crate) struct EventSnapshot {
 
 impl EventSnapshot {
     /// Returns the events, the oldest first, with their names.
-    pub(crate) fn all(&self) -> impl Iterator<Item = (&Event, &Names)> {
+    pub(crate) fn all(&self) -> impl DoubleEndedIterator<Item = (&Event, &Names)> {
         self.events.iter().map(|event| (event, &*self.names[event.names as usize]))
     }
 }
@@ -274,12 +276,13 @@ impl Events {
         range: (QueueOffset, QueueOffset),
         messages: usize,
         client: SocketAddr,
+        popped: bool,
     ) {
         let messages = u32::try_from(messages).unwrap_or(u32::MAX);
         let (from, to, what) = (range.0.0, range.1.0, What::Delivered);
         let mut state = self.lock();
         let names = state.number(group, topic, client);
-        self.add(state, Event { at_ms, from, to, names, queue_id, messages, what });
+        self.add(state, Event { at_ms, from, to, names, queue_id, messages, popped, what });
     }
 
     /// Records that a group has consumed everything before `offset`.
@@ -346,7 +349,7 @@ impl Events {
 
 impl Event {
     fn at(at_ms: i64, offset: i64, names: u32, queue_id: i32, what: What) -> Self {
-        Self { at_ms, from: offset, to: offset, names, queue_id, messages: 0, what }
+        Self { at_ms, from: offset, to: offset, names, queue_id, messages: 0, popped: false, what }
     }
 }
 
@@ -468,7 +471,16 @@ mod tests {
         let mut wanted = std::collections::VecDeque::new();
         for at in 0..3 * NAMES_MAX {
             let (group, topic) = (format!("group-{}", at % 50_000), format!("topic-{}", at % 7));
-            events.delivered(at as i64, &group, &topic, 1, (QueueOffset(2), QueueOffset(3)), 1, client(at));
+            events.delivered(
+                at as i64,
+                &group,
+                &topic,
+                1,
+                (QueueOffset(2), QueueOffset(3)),
+                1,
+                client(at),
+                false,
+            );
             events.committed(at as i64, "", &topic, 1, QueueOffset(2));
             wanted.push_back((group, topic.clone(), client(at)));
             wanted.push_back((String::new(), topic, NOBODY));

@@ -557,6 +557,7 @@ impl Request {
                 range,
                 count,
                 self.client,
+                true,
             );
             popped.count += count;
             popped.bytes += found.message_bytes;

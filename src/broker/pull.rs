@@ -459,6 +459,7 @@ impl Pull {
                 (self.offset, found.next_begin_offset),
                 found.message_count,
                 self.client,
+                false,
             );
             reply.body = Body::Many(found.records);
         } else {

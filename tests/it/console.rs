@@ -122,6 +122,8 @@ async fn tells_what_the_server_tells() {
         "last_heard_ms",
         "silent_ms",
         "subscriptions",
+        "pops",
+        "last_read",
         "waiting",
     ];
     for list in ["brokers", "totals", "topics", "groups", "dead_letters"] {

@@ -3,7 +3,7 @@
 use rmq_lite::wire::code::{request, response};
 use serde_json::json;
 
-use crate::kit::{Rig, request};
+use crate::kit::{LIMIT, Rig, pull_request, request};
 use crate::web::{join, json, post, rig};
 
 /// Pops queue 1 of `T` in order, and holds it for five minutes.
@@ -40,5 +40,30 @@ async fn an_orderly_pop_is_a_lock() {
     assert_eq!(locks[1]["client_id"], json(&rig.server, "/api/v1/groups/G").await["clients"][0]["address"]);
     assert_eq!(post(&rig.server, "/api/v1/clock", r#"{"advance": "5m"}"#).await.0, 200);
     assert_eq!(json(&rig.server, "/api/v1/locks").await, json!([]));
+    rig.server.stop().await;
+}
+
+/// A member reads the queues that it got messages from, until another client pulls them.
+#[tokio::test]
+async fn members_have_their_queues() {
+    let rig = rig().await;
+    let reads = async |group: &str| {
+        let member = &json(&rig.server, &format!("/api/v1/groups/{group}")).await["clients"][0];
+        json!([member["pops"], member["last_read"]])
+    };
+    for queue_id in 0..3 {
+        rig.send("T", queue_id, "one", "TAGS\u{1}a\u{2}").await;
+    }
+    join(&rig, "pullers", "T").await;
+    assert_eq!(reads("pullers").await, json!([false, {}]));
+    for queue_id in [2, 0] {
+        rig.ask(pull_request("T", queue_id, 0, "*", 0)).await;
+    }
+    assert_eq!(reads("pullers").await, json!([false, {"T": [0, 2]}]));
+    rig.client().await.call(pull_request("T", 0, 0, "*", 0), LIMIT).await.unwrap();
+    assert_eq!(reads("pullers").await, json!([false, {"T": [2]}]));
+    join(&rig, "G", "T").await;
+    pop(&rig, "G").await;
+    assert_eq!(reads("G").await, json!([true, {"T": [1]}]));
     rig.server.stop().await;
 }

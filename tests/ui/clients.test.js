@@ -99,6 +99,7 @@ test('a member tells of itself, consumes what it is given, goes back, and is dis
   await gets('billing', 'a', 'b');
   await visit(page, '#/groups/billing');
   await page.getByText(/^java .*, remoting, 127/).waitFor();
+  await panel(page, 'clients').getByText('last read orders, queue 0').waitFor();
   await answer(/@billing/, 'Close', async (dialog) => {
     await dialog.getByText(/^orders, queue 0/).waitFor();
     await dialog.getByText('Its threads').click();

@@ -1,6 +1,6 @@
 //! `/groups`: consumer groups with their clients and their progress, and where they are to go on.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::Json;
 use axum::extract::rejection::{JsonRejection, PathRejection};
@@ -292,6 +292,9 @@ struct GroupMember {
     client: Client,
     /// What it subscribes to by itself, such as `orders (paid), refunds`; null for one that chooses its queues.
     subscriptions: Option<String>,
+    pops: bool,
+    /// The queues of each topic from which it last got messages.
+    last_read: BTreeMap<String, BTreeSet<i32>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -370,9 +373,15 @@ pub(super) fn group_detail(broker: &Broker, name: &str) -> Option<GroupDetail> {
     if online.is_none() && broker.groups.get(name).is_none() {
         return None;
     }
-    let client = |member: Member| GroupMember {
-        client: Client::of(broker, &member),
-        subscriptions: member.wish.map(|wish| wish.subscriptions.clone()),
+    let reads = broker.reads_of(name);
+    let client = |member: Member| {
+        let reads = reads.get(&member.peer.address()).cloned().unwrap_or_default();
+        GroupMember {
+            client: Client::of(broker, &member),
+            subscriptions: member.wish.map(|wish| wish.subscriptions.clone()),
+            pops: reads.pops || member.peer.is_inside(),
+            last_read: reads.queues,
+        }
     };
     let shared = broker.keeps_offsets_of(name);
     let popped = broker.popped();
@@ -623,6 +632,12 @@ const OPENAPI: &str = r##"{
             "subscriptions": {
               "type": ["string", "null"],
               "description": "topics and filters of this client, such as `orders (paid), refunds`; null for one that chooses its queues"
+            },
+            "pops": {"type": "boolean", "description": "whether it comes by gRPC or was seen to pop; not from `rmq-lite console`"},
+            "last_read": {
+              "type": "object",
+              "additionalProperties": {"type": "array", "items": {"type": "integer"}},
+              "description": "by topic, the queues from which it got messages within the broker's last 20,000 events, without those that another member has taken over since; not from `rmq-lite console`"
             }
           }
         }
