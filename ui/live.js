@@ -45,10 +45,15 @@ export function useLive() {
       if (document.hidden || source) return;
       stream.since = performance.now();
       source = new EventSource('/api/v1/events?changes=true');
+      let isFirst = true;
       source.addEventListener('changed', ({data}) => {
         const changed = /** @type {api.Changed} */ (JSON.parse(data));
         stream.pause = changed.pause_ms;
-        setNews((before) => [...changed.news, ...before].slice(0, NEWS_MAX));
+        // A stream begins with the last minute, of which an earlier one may have told.
+        const retold = isFirst ? changed.news : [];
+        isFirst = false;
+        const stays = (/** @type {api.News} */ old) => !retold.some(({what, name}) => what === old.what && name === old.name);
+        setNews((before) => [...changed.news, ...before.filter(stays)].slice(0, NEWS_MAX));
         for (const what of changed.what) changes.dispatchEvent(new Event(what));
       });
       // A browser would give up after a refusal, such as that of a server that starts; and it does not say what is wrong.

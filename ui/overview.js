@@ -51,9 +51,9 @@ export function ListPage({page, query, live}) {
     onText=${(/** @type {string} */ text) => location.replace(to(page, '', {with: text}))} /></div><${Lists} live=${live} part=${part} only=${page} />`;
 }
 
-/** What has changed in the last minute while the page was open. @param {{live: Live}} props */
+/** What has changed in the last minute. @param {{live: Live}} props */
 function Recently({live: {news, now}}) {
-  const recent = news.filter(({at_ms}) => Math.abs(now - at_ms) < NEWS_MS);
+  const recent = news.filter(({at_ms}) => Math.abs(now - at_ms) < NEWS_MS).sort((one, other) => other.at_ms - one.at_ms);
   const told = (/** @type {api.News} */ {what, name, count: number}) => {
     const link = html`<a href=${to({made: 'topics', deleted: 'find', members: 'groups', dead: 'letters'}[what], name)}>${name}</a>`;
     if (what === 'made') return say`Topic ${link} is new.`;
@@ -62,7 +62,7 @@ function Recently({live: {news, now}}) {
     return number === 0 ? say`${link} has no member any more.` : number === 1 ? say`${link} has 1 member now.` : say`${link} has ${count(number)} members now.`;
   };
   return html`<${Panel} id="recent" title=${say`In the last minute`}>${recent.length === 0 && html`<${Nothing}>${say`Nothing so far.`}<//>`}<ul class="recent">
-    ${recent.map((one) => html`<li key=${`${one.at_ms} ${one.what} ${one.name}`}><span class="quiet">${clock(one.at_ms, now)}</span> ${told(one)}</li>`)}</ul><//>`;
+    ${recent.map((one) => html`<li><span class="quiet">${clock(one.at_ms, now)}</span> ${told(one)}</li>`)}</ul><//>`;
 }
 
 /** Topics, groups and dead letters whose name has this part. @param {{live: Live, part: string, only?: string}} props */

@@ -29,7 +29,7 @@ async fn json(rig: &Rig, words: &[&str]) -> Value {
 }
 
 /// Sends messages and turns them into dead letters of a group at once.
-async fn make_letters(rig: &Rig, topic: &str, group: &str, bodies: &[&str]) {
+pub async fn make_letters(rig: &Rig, topic: &str, group: &str, bodies: &[&str]) {
     for body in bodies {
         let properties =
             format!("TAGS\u{1}a\u{2}KEYS\u{1}k\u{2}UNIQ_KEY\u{1}ID{body}\u{2}colour\u{1}blue\u{2}");

@@ -6,8 +6,9 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
+use crate::dlq::make_letters;
 use crate::kit::{LIMIT, pull_request, request};
-use crate::web::{Lists, commit, conforms, connect, get, join, json, rig};
+use crate::web::{Lists, commit, conforms, connect, get, join, json, post, rig};
 
 /// A client of `/events`.
 struct Listener {
@@ -120,6 +121,33 @@ async fn changes_are_told() {
     rig.server.stop().await;
 }
 
+/// The first event has the news of the last minute, and no older ones.
+#[tokio::test]
+async fn changes_begin_with_the_last_minute() {
+    let rig = rig().await;
+    make_letters(&rig, "old", "G", &["a"]).await;
+    join(&rig, "early", "old").await;
+    assert_eq!(post(&rig.server, "/api/v1/clock", r#"{"advance": "61s"}"#).await.0, 200);
+    make_letters(&rig, "new", "G", &["b", "c"]).await;
+    join(&rig, "G", "new").await;
+    rig.ask(request(request::UNREGISTER_CLIENT, &[("clientID", "c@1"), ("consumerGroup", "G")])).await;
+    rig.ask(request(request::DELETE_TOPIC_IN_BROKER, &[("topic", "old")])).await;
+    let first = Listener::start(&rig.server, "?changes=true", "").await.next().await.data;
+    let news = first["news"].as_array().unwrap().iter();
+    let mut news: Vec<_> = news.map(|one| json!([one["what"], one["name"], one["count"]])).collect();
+    // Several may share a millisecond.
+    news.sort_by_key(|one| one[0].to_string());
+    let wanted = [
+        ("dead", "G", 2),
+        ("deleted", "old", 0),
+        ("made", "new", 0),
+        ("members", "G", 0),
+        ("members", "G", 1),
+    ];
+    assert_eq!(json!(news), json!(wanted));
+    rig.server.stop().await;
+}
+
 /// A request that cannot be served is told why; listeners have so many places, which are free again when they go.
 #[tokio::test]
 async fn listeners_are_few() {
@@ -134,6 +162,23 @@ async fn listeners_are_few() {
     assert_eq!(Listener::start(&rig.server, "", "").await.status, 503);
     listeners.pop();
     let free = async { while Listener::start(&rig.server, "", "").await.status != 200 {} };
+    tokio::time::timeout(LIMIT, free).await.expect("a place is free again");
+    rig.server.stop().await;
+}
+
+/// Those who listen for changes take the same places, and give them back.
+#[tokio::test]
+async fn listeners_for_changes_are_few() {
+    let rig = rig().await;
+    let mut listeners = Vec::new();
+    while listeners.len() < 64 {
+        listeners.push(Listener::start(&rig.server, "?changes=true", "").await);
+    }
+    for query in ["", "?changes=true"] {
+        assert_eq!(Listener::start(&rig.server, query, "").await.status, 503);
+    }
+    listeners.pop();
+    let free = async { while Listener::start(&rig.server, "?changes=true", "").await.status != 200 {} };
     tokio::time::timeout(LIMIT, free).await.expect("a place is free again");
     rig.server.stop().await;
 }

@@ -495,6 +495,24 @@ test('what waits has pages', async () => {
   await page.close();
 });
 
+test('the last minute begins before the page is opened, and a tab that comes back has nothing twice', async () => {
+  await change('PUT', 'topics/earlier', {});
+  const page = await open();
+  const news = (topic) => panel(page, 'recent').getByText(`Topic ${topic} is new.`);
+  const hide = (value) => page.evaluate((value) => {
+    Object.defineProperty(document, 'hidden', {value, configurable: true});
+    document.dispatchEvent(new Event('visibilitychange'));
+  }, value);
+  await news('earlier').waitFor();
+  await hide(true);
+  await change('PUT', 'topics/meanwhile', {});
+  await hide(false);
+  await news('meanwhile').waitFor();
+  assert.equal(await news('earlier').count(), 1);
+  await shoot(page, 'last-minute');
+  await page.close();
+});
+
 test('a stream that breaks goes on where it was', async (t) => {
   const sockets = [];
   let isBroken = false;

@@ -128,6 +128,8 @@ struct State {
     version: DataVersion,
     /// Since when a topic has been provisional, in milliseconds.
     provisional: HashMap<String, i64>,
+    /// When a topic was created, in milliseconds; kept as long as `deleted`.
+    created: HashMap<String, i64>,
     /// When a topic was deleted, in milliseconds.
     deleted: HashMap<String, i64>,
     /// Topics that were created, changed or deleted since they were last printed.
@@ -248,6 +250,12 @@ impl TopicTable {
         let mut all: Vec<_> = real.map(|(_, topic)| topic.config.clone()).collect();
         all.sort_unstable_by(|one, other| one.topic_name.cmp(&other.topic_name));
         all
+    }
+
+    /// Returns the topics that were created in the last minutes and those that were deleted, each with its time.
+    pub(crate) fn created_and_deleted(&self) -> (HashMap<String, i64>, HashMap<String, i64>) {
+        let state = self.lock();
+        (state.created.clone(), state.deleted.clone())
     }
 
     /// Returns the version of the table, which grows with every change.
@@ -455,6 +463,7 @@ impl TopicTable {
         let mut state = self.lock();
         let topics = self.topics.pin();
         // These times may lie in the future of a clock that was taken back.
+        state.created.clear();
         state.deleted.clear();
         state.provisional.retain(|topic, _| topics.contains_key(&**topic));
         let gone: Vec<Arc<TopicConfig>> =
@@ -525,6 +534,7 @@ impl TopicTable {
         }
         self.provisional.store(state.provisional.len(), Ordering::Release);
         let Some(config) = self.get(topic) else { return };
+        state.created.insert(topic.to_owned(), self.clock.now_ms());
         state.deleted.remove(topic);
         state.unprinted.insert(topic.to_owned());
         self.count_change(&mut state);
@@ -537,6 +547,7 @@ impl TopicTable {
     pub fn expire_provisional(&self) -> Vec<String> {
         let now_ms = self.clock.now_ms();
         let mut state = self.lock();
+        state.created.retain(|_, created_ms| now_ms - *created_ms < DELETED_MS);
         state.deleted.retain(|_, deleted_ms| now_ms - *deleted_ms < DELETED_MS);
         let topics = self.topics.pin();
         let old = |topic: &str, since_ms: i64| {
@@ -608,7 +619,11 @@ impl TopicTable {
         let topics = self.topics.pin();
         for config in configs {
             state.deleted.remove(&config.topic_name);
-            state.provisional.remove(&config.topic_name);
+            if state.provisional.remove(&config.topic_name).is_some()
+                || !topics.contains_key(&*config.topic_name)
+            {
+                state.created.insert(config.topic_name.clone(), self.clock.now_ms());
+            }
             state.unprinted.insert(config.topic_name.clone());
             let message_groups = self.message_groups(&config.topic_name).unwrap_or_default();
             let topic = Topic { message_groups, ..Topic::new(config.clone()) };

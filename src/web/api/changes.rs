@@ -3,6 +3,7 @@
 //! Changes come by many ways: clients, admin tools, HTTP, replication, timers. None of them knows of listeners. Instead the
 //! stream compares the versions and counters that the parts keep anyway, four times a second.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
@@ -15,11 +16,14 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::{Stream, StreamExt as _, stream};
 use serde::Serialize;
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::conditions::Deadline;
 use super::replication;
-use super::topics::{TopicKind, kind};
+use super::topics::{TopicKind, kind, last_stored_ms};
 use crate::broker::doctor::PATIENCE;
+use crate::broker::event::What;
+use crate::broker::topic::queue_ids;
 use crate::broker::{Broker, name};
 use crate::web::{Shown, read};
 
@@ -33,6 +37,8 @@ const PAUSE_EACH: Duration = Duration::from_millis(2);
 const DOCTOR_PAUSES: u32 = 10;
 /// Most news of one event.
 const NEWS_MAX: usize = 8;
+/// How far the news of the first event go back.
+const NEWS_MS: i64 = 60_000;
 
 /// What can be old.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -95,9 +101,9 @@ pub(crate) fn fingerprint(state: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(state)
 }
 
-/// Begins with an event that calls everything old, and goes on while brokers stop and start.
-pub(super) fn listen(shown: Arc<Shown>, writes: Writes) -> Response {
-    let watcher = Watcher { shown, writes, seen: BTreeMap::new(), census: None };
+/// Begins with an event that calls everything old and has the last minute's news, and goes on while brokers stop and start.
+pub(super) fn listen(shown: Arc<Shown>, writes: Writes, place: OwnedSemaphorePermit) -> Response {
+    let watcher = Watcher { shown, writes, seen: BTreeMap::new(), census: None, _place: place };
     Changed::answer(stream::unfold((watcher, Duration::ZERO), async |(mut watcher, mut pause)| {
         loop {
             tokio::time::sleep(pause).await;
@@ -120,12 +126,14 @@ struct Watcher {
     seen: BTreeMap<Subject, (u64, Deadline)>,
     /// `None` while no broker runs.
     census: Option<Census>,
+    _place: OwnedSemaphorePermit,
 }
 
 impl Watcher {
     fn look(&mut self) -> Option<Changed> {
         let broker = self.shown.broker();
         let broker = broker.as_deref();
+        let is_first = self.seen.is_empty();
         let (mut what, mut news) = (Vec::new(), Vec::new());
         for subject in [Subject::Figures, Subject::Clients, Subject::Findings] {
             if self.seen.get(&subject).is_some_and(|(_, due)| !due.left().is_zero()) {
@@ -147,6 +155,9 @@ impl Watcher {
                     news = census.since(&before, self.shown.clock.now_ms());
                 }
             }
+        }
+        if is_first && let (Some(broker), Some(census)) = (broker, &self.census) {
+            news = census.last_minute(broker);
         }
         (!what.is_empty()).then(|| Changed { what, news, pause_ms: self.pause().as_millis() })
     }
@@ -223,6 +234,36 @@ impl Census {
         census
     }
 
+    /// Returns what the broker still knows of the minute before this census, the latest first.
+    fn last_minute(&self, broker: &Broker) -> Vec<News> {
+        let since_ms = broker.clock.now_ms() - NEWS_MS;
+        let mut news = self.member_news(broker);
+        news.extend(self.letters.keys().filter_map(|group| dead_letter_news(broker, group, since_ms)));
+        let (created, deleted) = broker.topics.created_and_deleted();
+        for (what, topics) in [("deleted", deleted), ("made", created)] {
+            let of_users = topics.into_iter().filter(|(topic, _)| kind(broker, topic) == TopicKind::Normal);
+            news.extend(of_users.map(|(name, at_ms)| News { at_ms, what, name, count: 0 }));
+        }
+        news.retain(|one| one.at_ms >= since_ms);
+        news.sort_by_key(|one| Reverse(one.at_ms));
+        news.truncate(NEWS_MAX);
+        news
+    }
+
+    /// Counts back from the members that groups have now, through the latest that came and went.
+    fn member_news(&self, broker: &Broker) -> Vec<News> {
+        let (events, mut members) = (broker.events.snapshot(), self.members.clone());
+        let news = events.all().rev().filter_map(|(event, names)| {
+            let What::Member { joined, producer: false } = event.what else { return None };
+            let known = members.get_mut(&*names.group)?;
+            // One may have joined since the census.
+            let count = (*known).max(i64::from(joined));
+            *known = if joined { count - 1 } else { count + 1 };
+            Some(News { at_ms: event.at_ms, what: "members", name: names.group.to_string(), count })
+        });
+        news.take(NEWS_MAX).collect()
+    }
+
     fn since(&self, before: &Self, at_ms: i64) -> Vec<News> {
         let made = self.topics.difference(&before.topics).map(|topic| ("made", topic, 0));
         let deleted = before.topics.difference(&self.topics).map(|topic| ("deleted", topic, 0));
@@ -236,4 +277,19 @@ impl Census {
         let all = made.chain(deleted).chain(members).chain(dead).take(NEWS_MAX);
         all.map(|(what, name, count)| News { at_ms, what, name: name.clone(), count }).collect()
     }
+}
+
+/// Counts a group's dead letters since a time. They are read from the store, because not all of them leave an event.
+fn dead_letter_news(broker: &Broker, group: &str, since_ms: i64) -> Option<News> {
+    let topic = name::dlq_topic(group);
+    let config = broker.topics.get(&topic)?;
+    let (mut at_ms, mut count) = (since_ms, 0);
+    for queue_id in queue_ids(&config) {
+        let (_, end) = broker.queue_bounds(&topic, queue_id);
+        if let Some(last_ms) = last_stored_ms(broker, &topic, queue_id, end).filter(|ms| *ms >= since_ms) {
+            at_ms = at_ms.max(last_ms);
+            count += end - broker.offset_at(&topic, queue_id, since_ms);
+        }
+    }
+    (count > 0).then(|| News { at_ms, what: "dead", name: group.to_owned(), count })
 }

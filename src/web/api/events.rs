@@ -83,16 +83,13 @@ async fn listen(
         if query.sample || query.topic.or(query.group).or(query.what).is_some() {
             return Err(Problem::bad_request("changes cannot be combined with topic, group, what or sample"));
         }
-        return Ok(changes::listen(shown, writes));
+        return Ok(changes::listen(shown, writes, take_place(places)?));
     }
     let interest =
         Interest::new(query.topic, query.group, query.what.as_deref()).map_err(Problem::bad_request)?;
     let former = former_position(&headers)?;
     let broker = running_broker(&shown)?;
-    let place = places.try_acquire_owned().map_err(|_| {
-        let detail = format!("{LISTENERS_MAX} clients listen already; try again when one has gone");
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail)
-    })?;
+    let place = take_place(places)?;
     let listener = read(move || {
         let feed = Feed::new(&broker, interest, former);
         // Tells the client where it is, so that it misses nothing if it comes back before anything has happened.
@@ -113,6 +110,13 @@ async fn listen(
     })
     .await?;
     Ok(Sse::new(stream::unfold(listener, next)).keep_alive(KeepAlive::default()).into_response())
+}
+
+fn take_place(places: Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Problem> {
+    places.try_acquire_owned().map_err(|_| {
+        let detail = format!("{LISTENERS_MAX} clients listen already; try again when one has gone");
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail)
+    })
 }
 
 async fn replaced(status: Option<watch::Receiver<Status>>) {
@@ -216,7 +220,7 @@ const OPENAPI: &str = r##"{
             "name": "changes",
             "in": "query",
             "schema": {"type": "boolean"},
-            "description": "`true`, alone: only events of the type `changed`, whose data is `Changed`. The first comes at once, and the stream outlasts the broker"
+            "description": "`true`, alone: only events of the type `changed`, whose data is `Changed`. The first comes at once with the news of the last minute, and the stream outlasts the broker"
           },
           {
             "name": "Last-Event-ID",
