@@ -17,7 +17,7 @@ import {say, sayRefusal} from './words.js';
 /** @typedef {{broker_name?: string, queue_id: number, min_offset: number, max_offset: number, messages: number,
  *   last_stored_ms: number | null}} Queue */
 /** @typedef {{group: string, online: boolean, lag: number | null}} Reader */
-/** @typedef {Topic & {provisional: boolean, queues: Queue[], groups: Reader[]}} TopicDetail */
+/** @typedef {Topic & {provisional: boolean, messages_out?: number, queues: Queue[], groups: Reader[]}} TopicDetail */
 /** @typedef {{queues?: number, message_type?: string, readable?: boolean, writable?: boolean}} TopicWish */
 /** @typedef {{topic: string, kind: TopicKind, subscription: string | null, lag: number | null}} GroupTopic */
 /** @typedef {{name: string, system: boolean, online: boolean, members: number, consume_type: string | null,

@@ -344,6 +344,7 @@ export const chinese = {
   '{0}. The figures are old; trying again …': '{0}。数据已过时，正在重试……',
   '{0}. Trying again …': '{0}。正在重试……',
   '{0}/s in': '流入 {0}/秒',
+  '{0}/s in, {1}/s out': '流入 {0}/秒，流出 {1}/秒',
   'Have it consume a message, by its id': '让它消费一条消息（按 ID）',
   'Consume it': '消费',
   'Consumed in {0} ms.': '已消费，用时 {0} 毫秒。',

@@ -56,7 +56,8 @@ function Marks({topic}) {
 /** The page of one topic. @param {{name: string, query: URLSearchParams, live: Live}} props */
 export function TopicPage({name, query, live: {overview, now}}) {
   const {value, error, again} = useFresh(() => api.topic(name), overview, name);
-  const pace = Math.max(0, useRate(value, value?.messages_in));
+  const rateIn = rate(Math.max(0, useRate(value, value?.messages_in)));
+  const rateOut = rate(Math.max(0, useRate(value, value?.messages_out)));
   const [open, setOpen] = useState('');
   const close = () => {
     setOpen('');
@@ -81,7 +82,7 @@ export function TopicPage({name, query, live: {overview, now}}) {
       <p>${value.messages === 1 ? say`Its message goes with it.` : say`Its ${count(value.messages)} messages go with it.`}
         ${value.groups.length > 0 && say` So does what ${value.groups.map((group) => group.group).join(', ')} consumed of it.`}</p><//>`}
     <div class="panels">
-      <${Panel} id="queues" title=${say`Queues`} tally=${say`${rate(pace)}/s in`}><table>
+      <${Panel} id="queues" title=${say`Queues`} tally=${value.messages_out === undefined ? say`${rateIn}/s in` : say`${rateIn}/s in, ${rateOut}/s out`}><table>
         <thead><tr><th scope="col">${say`Queue`}</th><th scope="col" class="number">${say`First`}</th>
           <th scope="col" class="number">${say`Next`}</th><th scope="col" class="number">${say`Messages`}</th>
           <th scope="col" class="number wide">${say`Latest`}</th></tr></thead>

@@ -65,5 +65,6 @@ async fn members_have_their_queues() {
     join(&rig, "G", "T").await;
     pop(&rig, "G").await;
     assert_eq!(reads("G").await, json!([true, {"T": [1]}]));
+    assert_eq!(json(&rig.server, "/api/v1/topics/T").await["messages_out"], 4, "three pulls and a pop");
     rig.server.stop().await;
 }

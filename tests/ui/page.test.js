@@ -495,6 +495,29 @@ test('what waits has pages', async () => {
   await page.close();
 });
 
+test('what an orderly pop takes is a rate of its topic, a lock, and a queue of its member', async () => {
+  await change('PUT', 'topics/turns', {queues: 1});
+  await change('POST', 'messages', {topic: 'turns', body: 'first'});
+  const desk = await client();
+  await desk.subscribe({takers: 'turns'});
+  const page = await open({hash: '#/topics/turns?view=lanes'});
+  await until('messages go out', async () => {
+    // The same attempt gets its message again.
+    await desk.call(200050, {
+      consumerGroup: 'takers', topic: 'turns', queueId: '0', maxMsgNums: '1', invisibleTime: '600000', pollTime: '0', bornTime: '0', initMode: '0',
+      order: 'true', attemptId: 'a',
+    });
+    return panel(page, 'queues').getByText(/\/s in, [\d.]*[1-9][\d.]*\/s out/).isVisible();
+  });
+  await page.locator('.lane').getByText(/in order, by desk@1 until \d/).waitFor();
+  await shoot(page, 'pop-lanes');
+  await visit(page, '#/groups/takers');
+  for (const text of ['in order, by desk@1', 'pops, so it', 'last read turns, queue 0']) await page.getByText(text).waitFor();
+  await shoot(page, 'pop-group');
+  desk.close();
+  await page.close();
+});
+
 test('the last minute begins before the page is opened, and a tab that comes back has nothing twice', async () => {
   await change('PUT', 'topics/earlier', {});
   const page = await open();

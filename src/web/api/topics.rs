@@ -180,6 +180,8 @@ pub(super) struct TopicDetail {
     topic: Topic,
     /// Made because a client asked for it, and removed unless it is used. Lists leave such topics out.
     provisional: bool,
+    /// Messages given to all groups since the broker started.
+    messages_out: u64,
     queues: Vec<Queue>,
     groups: Vec<Reader>,
 }
@@ -228,7 +230,8 @@ fn topic(broker: &Broker, config: &TopicConfig, messages_in: u64) -> Topic {
 /// Reads one topic with its queues and readers; `None` when there is no such topic.
 pub(super) fn topic_detail(broker: &Broker, name: &str) -> Option<TopicDetail> {
     let config = broker.topics.get(name)?;
-    let stored = broker.stats.find_topic(name).map_or(0, |stats| stats.stored().0);
+    let stats = broker.stats.find_topic(name);
+    let stored = stats.as_ref().map_or(0, |stats| stats.stored().0);
     let queue = |queue_id| {
         let (min_offset, max_offset) = broker.queue_bounds(name, queue_id);
         let last_stored_ms = last_stored_ms(broker, name, queue_id, max_offset);
@@ -245,6 +248,8 @@ pub(super) fn topic_detail(broker: &Broker, name: &str) -> Option<TopicDetail> {
     Some(TopicDetail {
         topic: topic(broker, &config, stored),
         provisional: broker.topics.is_provisional(name),
+        messages_out: stats
+            .map_or(0, |stats| stats.groups().values().map(|group| group.handed_out().0).sum()),
         queues: queue_ids(&config).map(queue).collect(),
         groups: groups.into_iter().map(reader).collect(),
     })
@@ -409,6 +414,7 @@ const OPENAPI: &str = r##"{
               "type": "boolean",
               "description": "made because a client asked for it; goes away unless used; no list has it before"
             },
+            "messages_out": {"type": "integer", "format": "int64", "description": "given to all groups since the start; not from `rmq-lite console`"},
             "queues": {"type": "array", "items": {"$ref": "#/components/schemas/Queue"}},
             "groups": {"type": "array", "items": {"$ref": "#/components/schemas/Reader"}}
           }
