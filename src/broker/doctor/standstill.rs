@@ -134,14 +134,14 @@ fn stuck(look: &Look<'_>, wanted: Cause) -> Vec<Stuck> {
             of == group && queue.topic == *topic && queue.queue_id == *queue_id && lock.expires_ms() >= now_ms
         });
         let receiver = |at: i64| {
-            let deliveries = events.all().filter(|(event, names)| {
+            let latest = events.all().rfind(|(event, names)| {
                 event.what == What::Delivered
                     && event.queue_id == *queue_id
                     && (event.from..event.to).contains(&at)
                     && *names.group == **group
                     && *names.topic == **topic
             });
-            deliveries.last().map(|(_, names)| names.client.to_string())
+            latest.map(|(_, names)| names.client.to_string())
         };
         let receiver = stand.at.and_then(receiver);
         // The event may be too old to be known.
