@@ -1,8 +1,12 @@
 //! `message`: finds messages of a topic, and shows one with what became of it, of this server or of any cluster.
 
+use std::io::Read as _;
 use std::process::ExitCode;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
+use flate2::read::GzDecoder;
 use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, facts, in_url, rows, table};
@@ -13,6 +17,9 @@ use crate::server::http;
 
 /// Characters of a body that a row has.
 const PREVIEW_CHARS: usize = 60;
+/// Most bytes that a body is unpacked to, and that are shown in hexadecimal.
+const UNPACKED_BYTES_MAX: u64 = 4 << 20;
+const HEX_BYTES_MAX: usize = 256;
 
 /// Flags of `message`.
 #[derive(Clone, Debug, Args)]
@@ -171,13 +178,25 @@ fn text(message: &Value) -> String {
     format!("{}\n{properties}\n{steps}\n{}", facts(message, &members), body(message))
 }
 
-/// Returns the body as a person reads it: JSON with a member a line.
+/// Returns the body as a person reads it: text, also out of gzip, or else its first bytes.
 fn body(message: &Value) -> String {
     let body = message["body"].as_str().unwrap_or_default();
+    if message["body_encoding"] == "text" {
+        return readable(body);
+    }
+    let (bytes, mut unpacked) = (STANDARD.decode(body).unwrap_or_default(), String::new());
+    let mut gzip = GzDecoder::new(&*bytes).take(UNPACKED_BYTES_MAX + 1);
+    if gzip.read_to_string(&mut unpacked).is_ok() && gzip.limit() > 0 {
+        return format!("unpacked from gzip:\n{}", readable(&unpacked));
+    }
+    let line = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(" ");
+    let lines: Vec<_> = bytes[..bytes.len().min(HEX_BYTES_MAX)].chunks(16).map(line).collect();
+    format!("{}, which --json has in base64; it begins with\n{}", body_of(message, 0), lines.join("\n"))
+}
+
+/// Returns JSON with a member a line, and other text as it is.
+fn readable(body: &str) -> String {
     match serde_json::from_str::<Value>(body) {
-        _ if message["body_encoding"] != "text" => {
-            format!("{}, which --json has in base64", body_of(message, 0))
-        }
         Ok(object) if object.is_object() || object.is_array() => format!("{object:#}"),
         // Whoever sends a message does not decide what a terminal does.
         _ => body.replace(|one: char| one.is_control() && !matches!(one, '\n' | '\t'), " "),

@@ -70,7 +70,7 @@ pub struct SendArgs {
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub count: usize,
     /// At most so many messages a second
-    #[arg(long, value_name = "NUMBER")]
+    #[arg(long, value_name = "NUMBER", value_parser = positive)]
     pub rate: Option<f64>,
     /// NameServers, `host:port` separated by `;` [default: $NAMESRV_ADDR, else the server that runs here, else 127.0.0.1:9876]
     #[arg(long, short = 'n', value_name = "LIST")]
@@ -184,7 +184,7 @@ impl Sender<'_> {
                 };
                 print_line(line)?;
             }
-            if let Some(rate) = self.args.rate.filter(|rate| *rate > 0.0) {
+            if let Some(rate) = self.args.rate {
                 self.clock.sleep(Duration::from_secs_f64((1.0 / rate).min(PAUSE_MAX_SECONDS))).await;
             }
         }
@@ -229,4 +229,11 @@ impl Sender<'_> {
             json!({"id": id, "topic": topic, "broker_name": broker_name, "queue_id": queue_id, "queue_offset": queue_offset}),
         )
     }
+}
+
+fn positive(text: &str) -> Result<f64, &'static str> {
+    text.parse()
+        .ok()
+        .filter(|rate| *rate > 0.0)
+        .ok_or("must be a number above 0; without --rate there is no limit")
 }

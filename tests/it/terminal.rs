@@ -207,6 +207,39 @@ async fn messages() {
     rig.server.stop().await;
 }
 
+/// A body in gzip is shown unpacked, unless it is broken or huge; then, like other bytes, in hexadecimal.
+#[tokio::test]
+async fn bodies_are_decoded() {
+    let rig = rig().await;
+    let packed = |text: &str| {
+        let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        std::io::Write::write_all(&mut gzip, text.as_bytes()).unwrap();
+        gzip.finish().unwrap()
+    };
+    for (id, body, wanted) in [
+        ("JSON", packed("[1]"), "unpacked from gzip:\n[\n  1\n]\n"),
+        ("ESCAPE", packed("a\u{1b}b"), "unpacked from gzip:\na b\n"),
+        ("BROKEN", packed("[1]")[..12].to_vec(), "it begins with\n1f 8b 08"),
+        ("HUGE", packed(&"a".repeat(5 << 20)), "it begins with\n1f 8b 08"),
+        ("BYTES", vec![0xff, 0], "it begins with\nff 00\n"),
+    ] {
+        let sent = rig
+            .ask(crate::kit::send_request("orders", 0, &format!("UNIQ_KEY\u{1}{id}\u{2}")).with_body(body))
+            .await;
+        let shown = text(&rig, &format!("message show {}", sent.fields.get("msgId").unwrap())).await;
+        assert!(shown.contains(wanted), "{id}: {shown}");
+    }
+    rig.server.stop().await;
+}
+
+/// A rate of 0 is not taken for "as fast as possible".
+#[test]
+fn rates_are_positive() {
+    let home = tempfile::tempdir().unwrap();
+    let ended = crate::pty::command("send orders 1 --rate 0", home.path()).output().unwrap();
+    assert!(String::from_utf8_lossy(&ended.stderr).contains("a number above 0"), "{ended:?}");
+}
+
 /// Clients, clusters and brokers are listed and shown, and a broker's configuration is changed.
 #[tokio::test]
 async fn clients_and_brokers() {
