@@ -31,8 +31,9 @@ use crate::web::{Shown, read};
 const PERIOD: Duration = Duration::from_millis(250);
 /// The shortest pause between two events.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// The pause for each topic and group: with it, what a page reads after each event takes less than 2 % of a core.
-const PAUSE_EACH: Duration = Duration::from_millis(2);
+/// The pause for each topic and for each group, whose figures cost more: with them, what a page reads after each event takes
+/// less than 2 % of a core.
+const PAUSE_EACH: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(10));
 /// The doctor costs more than figures do, and is asked once in so many pauses.
 const DOCTOR_PAUSES: u32 = 10;
 /// Most news of one event.
@@ -163,8 +164,10 @@ impl Watcher {
     }
 
     fn pause(&self) -> Duration {
-        let rows = self.census.as_ref().map_or(0, |census| census.topics.len() + census.members.len());
-        PAUSE_MIN.max(PAUSE_EACH * rows as u32)
+        let pause = |census: &Census| {
+            PAUSE_EACH.0 * census.topics.len() as u32 + PAUSE_EACH.1 * census.members.len() as u32
+        };
+        PAUSE_MIN.max(self.census.as_ref().map(pause).unwrap_or_default())
     }
 
     /// Returns the fingerprint of what is there without a broker, too.
