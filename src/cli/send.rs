@@ -97,7 +97,8 @@ pub(super) async fn send(args: SendArgs) -> anyhow::Result<ExitCode> {
         let near = did_you_mean(topic, known.iter().map(String::as_str));
         bail!("there is no topic {topic} (rmq-lite topic create {topic} makes it){near}");
     }
-    let mut sender = Sender { args: &args, cluster, queues, clock: Clock::new() };
+    let turn = fastrand::usize(..queues.len());
+    let mut sender = Sender { args: &args, cluster, queues, turn, clock: Clock::new() };
     if let Some(file) = &args.file {
         let body = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
         sender.send(args.message(&body)).await?;
@@ -162,6 +163,8 @@ struct Sender<'a> {
     args: &'a SendArgs,
     cluster: Cluster,
     queues: Vec<Queue>,
+    /// Index of the last queue that was taken in turn. It begins anywhere, as in `TopicPublishInfo.selectOneMessageQueue`.
+    turn: usize,
     clock: Clock,
 }
 
@@ -191,11 +194,13 @@ impl Sender<'_> {
         Ok(())
     }
 
-    async fn send_one(&self, message: &NewMessage) -> anyhow::Result<Value> {
+    async fn send_one(&mut self, message: &NewMessage) -> anyhow::Result<Value> {
         let asked = message.request(self.queues.len() as i32, self.clock.now_ms());
         let (mut header, body) = asked.map_err(anyhow::Error::msg)?;
-        let chosen =
-            usize::try_from(header.queue_id).unwrap_or_else(|_| fastrand::usize(..self.queues.len()));
+        let chosen = usize::try_from(header.queue_id).unwrap_or_else(|_| {
+            self.turn = (self.turn + 1) % self.queues.len();
+            self.turn
+        });
         let queue = &self.queues[chosen];
         header.queue_id = queue.queue_id;
         let properties = header.properties.as_deref().unwrap_or_default();

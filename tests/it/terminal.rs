@@ -387,3 +387,16 @@ async fn the_slave_is_read_without_its_master() {
         assert!(said.contains(shown), "{words}: {said}");
     }
 }
+
+/// `send` takes the queues in turn, as a producer does, unless a key picks one.
+#[tokio::test]
+async fn sends_take_queues_in_turn() {
+    let rig = web::rig().await;
+    text(&rig, "topic create jobs --queues 4").await;
+    for (flags, step) in [("", 1), ("--order-key k", 0)] {
+        let sent = text(&rig, &format!("send jobs x --count 20 --json {flags}")).await;
+        let queue = |line| serde_json::from_str::<Value>(line).unwrap()["queue_id"].as_u64().unwrap();
+        let queues: Vec<_> = sent.lines().map(queue).collect();
+        assert_eq!(queues, (0..20).map(|at| (queues[0] + at * step) % 4).collect::<Vec<_>>());
+    }
+}
