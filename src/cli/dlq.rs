@@ -12,8 +12,9 @@ use std::process::ExitCode;
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use serde::Serialize;
+use serde_json::json;
 
-use super::admin::confirm;
+use super::admin::{confirm, table};
 use super::args::{DlqArgs, DlqCommand, LettersArgs, PurgeArgs, ResendArgs};
 use super::cluster::{Cluster, Queue};
 use super::terminal::Progress;
@@ -30,6 +31,7 @@ use crate::wire::message::{self, MessageRecord, property_name, sys_flag, upper_h
 const BODY_BYTES_MAX: usize = 64 << 20;
 /// Characters of a body that `show` prints in a line.
 const PREVIEW_CHARS: usize = 60;
+
 /// `rmq-lite dlq …`.
 pub(super) async fn dlq(args: DlqArgs) -> anyhow::Result<ExitCode> {
     let cluster = Cluster::behind(&instance::name_servers(args.namesrv, &args.server)?);
@@ -200,27 +202,21 @@ async fn show(cluster: &Cluster, wish: &LettersArgs) -> anyhow::Result<()> {
         print_line(serde_json::to_string(&letters)?)?;
         return Ok(());
     }
-    for letter in &letters {
-        let dead = jiff::Timestamp::from_millisecond(letter.store_timestamp)?;
-        let dead = dead.to_zoned(jiff::tz::TimeZone::system()).strftime("%F %T").to_string();
-        print_line(format_args!(
-            "{}/{} {}  {dead}  {} after {} tries  {}",
-            letter.broker_name,
-            letter.queue_id,
-            letter.queue_offset,
-            letter.origin_topic.as_deref().unwrap_or("(no topic)"),
-            letter.reconsume_times,
-            letter.msg_id
-        ))?;
-        print_line(format_args!("    {}", preview(letter)))?;
+    if wish.max == 0 {
+        return Ok(());
     }
-    if letters.is_empty() && wish.max > 0 {
-        print_line(format_args!(
-            "no letter is open{}",
-            if wish.all { "" } else { "; --all shows those dealt with, too" }
-        ))?;
-    }
-    Ok(())
+    let row = |letter: &Letter| {
+        json!({
+            "broker": letter.broker_name, "queue": letter.queue_id, "offset": letter.queue_offset,
+            "dead_ms": letter.store_timestamp, "id": letter.msg_id, "topic": letter.origin_topic,
+            "tries": letter.reconsume_times, "body": preview(letter),
+        })
+    };
+    let columns = ["broker", "queue", "offset", "dead_ms", "id", "topic", "tries", "body"];
+    let columns = columns.map(|member| (member.trim_end_matches("_ms"), member));
+    let none =
+        if wish.all { "no letter is open" } else { "no letter is open; --all shows those dealt with, too" };
+    print_line(table(&letters.iter().map(row).collect::<Vec<_>>(), &columns, none).trim_end())
 }
 
 fn warn_of_limit(count: usize, wish: &LettersArgs) {
@@ -371,7 +367,7 @@ async fn resend(cluster: &Cluster, wish: &ResendArgs) -> anyhow::Result<()> {
         outcome.with_context(|| format!("stopped after {count} letters"))?;
     }
     if wish.json {
-        print_line(serde_json::json!({ "group": wish.group, "resent": count }))?;
+        print_line(json!({ "group": wish.group, "resent": count }))?;
     } else {
         print_line(format_args!(
             "{count} {} sent again",
@@ -472,7 +468,7 @@ async fn purge(cluster: &Cluster, wish: &PurgeArgs) -> anyhow::Result<()> {
         }
     }
     if wish.json {
-        print_line(serde_json::json!({ "group": wish.group, "purged": count, "deleted": wish.delete }))?;
+        print_line(json!({ "group": wish.group, "purged": count, "deleted": wish.delete }))?;
     } else if wish.delete {
         print_line(format_args!("{count} letters were deleted with their topic"))?;
     } else {
