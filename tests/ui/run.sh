@@ -51,6 +51,8 @@ else
     # A network with nothing but its loopback device, on which the server takes one address for another machine's.
     [ "$EUID" = 0 ] && own=-n || own=-rn
     elsewhere() { unshare $own sh -c 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && exec "$@"' - "$@"; }
+    # The boxes that stand in for missing letters are narrower than those, so text that is cut off would pass.
+    [ -n "$(fc-list :lang=zh-cn 2> /dev/null)" ] || missing "a Chinese font (fonts-wqy-microhei)"
     part page
     part chinese
     part size
