@@ -51,7 +51,7 @@ export function Groups({filter, live: {overview, rates}}) {
 const parts = ({in_flight, retrying, delayed}) => [
   in_flight > 0 && say`${brief(in_flight)} in flight`,
   retrying > 0 && say`${brief(retrying)} to retry`,
-  delayed > 0 && say`${brief(delayed)} wait for a retry`,
+  delayed > 0 && say`${brief(delayed)} waiting for a retry`,
 ].filter(Boolean);
 
 /** @param {{group: Group, alone?: boolean}} props `alone`: without the topics */

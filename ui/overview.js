@@ -110,7 +110,7 @@ function Glance({live: {overview, rates}}) {
     <${Tile} label=${say`Outstanding`} value=${brief(outstanding)} tone=${outstanding > 0 ? 'warn' : ''}
       note=${failed > 0 ? say`${behind}, ${brief(failed)} failed before` : behind} />
     <${Tile} label=${say`Clients`} value=${count(broker.producers + broker.consumers)}
-      note=${say`${count(broker.producers)} send, ${count(broker.consumers)} receive`} />
+      note=${say`${count(broker.producers)} sending, ${count(broker.consumers)} receiving`} />
     ${raft && html`<${Tile} label=${say`Raft group`} value=${html`<a href="#/lab">${raft.leader ?? say`nobody`}</a>`}
       tone=${raft.leader ? '' : 'warn'} note=${say`leads in term ${raft.term}`} />`}
     ${slaves.length > 0 && html`<${Tile} label=${say`Replication`} value=${say`${count(slaves.length - apart.length)} in sync`}
