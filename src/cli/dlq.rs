@@ -229,8 +229,7 @@ fn preview(letter: &Letter) -> String {
     let Some(body) = &letter.body else {
         return format!("({} bytes)", letter.body_hex.as_ref().map_or(0, String::len) / 2);
     };
-    let mut line: String =
-        body.chars().take(PREVIEW_CHARS).map(|one| if one.is_control() { ' ' } else { one }).collect();
+    let mut line: String = body.chars().take(PREVIEW_CHARS).collect();
     if line.len() < body.len() {
         line.push('…');
     }
