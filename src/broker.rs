@@ -16,7 +16,7 @@ use arc_swap::{ArcSwap, Guard};
 
 use crate::clock::Clock;
 use crate::config::NextStart;
-use crate::config::keys::{self, BrokerKeys, edit_distance_within};
+use crate::config::keys::{self, BrokerKeys};
 use crate::faults::Faults;
 use crate::ha::HaOptions;
 use crate::ha::master::Master;
@@ -30,6 +30,7 @@ pub use crate::store::persist;
 use crate::store::{self, MessageStore, PhysicalOffset, QueueOffset, StoreOptions};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::command::Command;
+use rmq_lite_text::suggest::edit_distance_within;
 
 pub mod client;
 mod consume_stats;

@@ -10,13 +10,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use rmq_lite_terminal::{OutputClosed, print_line, screen as terminal};
 
 use crate::config::{Settings, SettingsError};
 use crate::{descriptors, escape};
-
-// First, because its macros shadow `println!` and its kin in the modules that follow.
-#[macro_use]
-mod output;
 
 mod admin;
 pub mod args;
@@ -24,7 +21,6 @@ pub mod bench;
 mod brokers;
 mod client;
 mod clock;
-mod cluster;
 mod console;
 pub mod demo;
 mod dlq;
@@ -48,7 +44,6 @@ mod server_file;
 mod shell;
 mod start;
 pub mod store;
-mod terminal;
 mod topic;
 
 use args::{
@@ -57,7 +52,6 @@ use args::{
 };
 use bench::BenchArgs;
 use console::args::ConsoleArgs;
-use output::{OutputClosed, print_line};
 use store::StoreArgs;
 
 /// The command line of `rmq-lite`.
@@ -207,7 +201,7 @@ impl Invocation {
         let name = words.first().map(PathBuf::from).and_then(|path| path.file_stem().map(ToOwned::to_owned));
         match name.as_deref().and_then(std::ffi::OsStr::to_str) {
             Some("mqnamesrv") => NamesrvArgs::try_parse_from(words).map(Self::Mqnamesrv),
-            Some("mqadmin") => mqadmin::parse(words).map(Self::Mqadmin),
+            Some("mqadmin") => rmq_lite_mqadmin::parse(words).map(Self::Mqadmin),
             Some("mqbroker") => BrokerArgs::try_parse_from(apache_words(words)).map(Self::Mqbroker),
             Some("mqproxy") => BrokerArgs::try_parse_from(apache_words(words)).map(|args| {
                 // Apache's default is `cluster`.
@@ -221,7 +215,7 @@ impl Invocation {
             }),
             _ if words.get(1).is_some_and(|command| command == "broker") => own(apache_words(words)),
             _ if words.get(1).is_some_and(|command| command == "mqadmin") => {
-                mqadmin::parse(words[1..].to_vec()).map(Self::Mqadmin)
+                rmq_lite_mqadmin::parse(words[1..].to_vec()).map(Self::Mqadmin)
             }
             _ => own(words),
         }
@@ -249,7 +243,7 @@ pub fn main() -> ExitCode {
         Invocation::Mqnamesrv(args) => name_server(&args),
         Invocation::Mqbroker(args) => broker(&args),
         Invocation::Mqproxy(args) => client_runtime(mqproxy::mqproxy(args)),
-        Invocation::Mqadmin(args) => client_runtime(mqadmin::mqadmin(args)),
+        Invocation::Mqadmin(args) => client_runtime(rmq_lite_mqadmin::run(args, instance::name_servers)),
         Invocation::Own(Cli { command }) => match command {
             Command::Start(args) => match args.settings() {
                 Ok(settings) => {

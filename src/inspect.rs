@@ -12,7 +12,6 @@ pub(crate) mod import;
 pub(crate) mod repair;
 pub(crate) mod seed;
 pub(crate) mod sizes;
-pub(crate) mod typed_message;
 pub(crate) mod typed_seed;
 
 /// Is told very often what is being done, how many bytes of that are done, and about how many there are.

@@ -2,22 +2,22 @@
 //!
 //! The modules are listed in dependency order: a module uses only those above it. A message passes from `remoting`
 //! (bytes in) through `broker` (rules) to `store` (the mapped file), and back the same way; see `docs/design.md`.
+//!
+//! The default feature `cli` adds the command line. Tests that only need [`testing::TestServer`] can turn it off.
 
-mod os;
+// Its macros shadow `println!` and its kin.
+#[cfg(feature = "cli")]
+#[macro_use]
+extern crate rmq_lite_terminal;
 
-pub mod clock;
-pub mod descriptors;
-mod dial;
-mod escape;
-pub mod faults;
-pub mod lifecycle;
+pub use rmq_lite_protocol::{header, wire};
+pub use rmq_lite_remoting as remoting;
+pub use rmq_lite_system::{clock, descriptors, faults, lifecycle};
+use rmq_lite_system::{dial, os};
+use rmq_lite_text::{document, escape};
 
 pub mod config;
-mod document;
 
-pub mod wire;
-
-pub mod remoting;
 pub mod store;
 
 pub mod ha;
@@ -37,6 +37,7 @@ pub mod server;
 
 pub mod testing;
 
+#[cfg(feature = "cli")]
 pub mod cli;
 
 mod deprecated;

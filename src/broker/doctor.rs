@@ -18,9 +18,9 @@ use super::Broker;
 use super::client::ConsumerGroup;
 use super::name::{DLQ_PREFIX, RETRY_PREFIX, is_system_group};
 use super::topic::queue_ids;
-use crate::config::keys::edit_distance_within;
 use crate::store::{QueueEntry, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
+use rmq_lite_text::suggest::edit_distance_within;
 
 mod apache;
 mod connections;

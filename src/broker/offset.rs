@@ -4,7 +4,7 @@
 //! Mirrors `ConsumerOffsetManager`, the offset calls of `ConsumerManageProcessor` and those of
 //! `AdminBrokerProcessor`.
 
-pub(crate) mod commit;
+pub(crate) use rmq_lite_protocol::extension::commit;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;

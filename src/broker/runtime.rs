@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use super::Broker;
 use super::name::SCHEDULE_TOPIC;
-use super::outstanding::report::RuntimeInfoRequestHeader;
 use super::stats::Figures;
 use crate::lifecycle::blocking;
 use crate::remoting::{Answer, Call, Refusal};
@@ -22,6 +21,7 @@ use crate::wire::command::Reply;
 use crate::wire::fastjson;
 use crate::wire::fields::{NoHeader, shorten};
 use crate::wire::header::admin::ViewBrokerStatsDataRequestHeader;
+use rmq_lite_protocol::extension::progress::RuntimeInfoRequestHeader;
 
 /// GET_BROKER_RUNTIME_INFO (28).
 pub(super) fn get_broker_runtime_info(broker: &Arc<Broker>, call: Call<RuntimeInfoRequestHeader>) -> Answer {

@@ -14,7 +14,7 @@ use std::sync::{Arc, PoisonError};
 
 use super::upkeep::blocking;
 use super::{Broker, persist, store_options};
-use crate::config::keys::{BrokerKeys, Effect, Origin, did_you_mean};
+use crate::config::keys::{BrokerKeys, Effect, Origin};
 use crate::config::properties;
 use crate::remoting::{Answer, Call, Outcome, Refusal};
 use crate::store::MessageStore;
@@ -23,6 +23,7 @@ use crate::wire::code::response;
 use crate::wire::command::Reply;
 use crate::wire::fastjson;
 use crate::wire::fields::{FieldList, NoHeader, shorten};
+use rmq_lite_text::suggest::did_you_mean;
 
 /// Names of the properties that every stored message gets.
 pub(super) const OWN_PROPERTIES: [&str; 3] = ["MSG_REGION", "TRACE_ON", "CLUSTER"];

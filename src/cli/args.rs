@@ -11,13 +11,12 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 #[doc(hidden)] // the first release exported them under these names
 pub use self::{ClockCommand as ClockWish, DlqCommand as DlqWish, ReplicationCommand as ReplicationWish};
+pub use rmq_lite_terminal::{NameServerOf, VERSION};
+
 #[doc(hidden)] // the first release exported them here
 pub use super::{Cli, Command, Invocation};
 use crate::config::keys::Timings;
 use crate::config::{self, Advertise, Choices, Role, Settings, SettingsError, WebChanges};
-
-/// The program's version, as `--version` prints it.
-pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (speaks RocketMQ 5.3.3)");
 
 /// Flags of `start`.
 #[derive(Clone, Debug, Default, Args)]
@@ -338,17 +337,6 @@ pub struct Instance {
     pub name: Option<String>,
     /// Data directory of the server [default: <user's data directory>/rmq-lite/<name>]
     #[arg(long, value_name = "DIR", env = "RMQ_LITE_DATA_DIR", global = true)]
-    pub data_dir: Option<PathBuf>,
-}
-
-/// Selects the NameServer of a running server, for commands that also work on other clusters.
-#[derive(Clone, Debug, Default, Args)]
-pub struct NameServerOf {
-    /// Use the NameServer of the server with this name on this machine, whatever $NAMESRV_ADDR says
-    #[arg(long, value_name = "NAME", global = true, conflicts_with = "data_dir")]
-    pub name: Option<String>,
-    /// Use the NameServer of the server with this data directory
-    #[arg(long, value_name = "DIR", global = true)]
     pub data_dir: Option<PathBuf>,
 }
 

@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, rows, table};
 use super::args::{BrokerArgs, key_value};
-use crate::config::keys::did_you_mean;
 use crate::config::properties;
 use crate::wire::body::kv::KVTable;
 use crate::wire::code::request;
 use crate::wire::command::Request;
 use crate::wire::fields::NoHeader;
+use rmq_lite_text::suggest::did_you_mean;
 
 /// Flags of `cluster`.
 #[derive(Clone, Debug, Args)]

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, in_url, rows, table};
 use crate::broker::name::INNER_PRODUCERS;
-use crate::config::keys::did_you_mean;
 use crate::wire::body::connection::ProducerTableInfo;
 use crate::wire::code::{request, version_name};
 use crate::wire::fields::NoHeader;
+use rmq_lite_text::suggest::did_you_mean;
 
 /// Flags of `client`.
 #[derive(Clone, Debug, Args)]

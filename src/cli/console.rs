@@ -21,7 +21,6 @@ use serde_json::Value;
 use tokio::net::TcpListener;
 use tower_service::Service as _;
 
-use super::cluster::{Cluster, Refused};
 use super::start::log_to;
 use super::{instance, misused};
 use crate::config::WebChanges;
@@ -29,6 +28,7 @@ use crate::lifecycle::Lifecycle;
 use crate::os::Signals;
 use crate::web;
 use crate::web::problem::Problem;
+use rmq_lite_client::{Cluster, Refused};
 
 pub mod args;
 mod groups;

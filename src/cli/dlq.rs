@@ -16,16 +16,16 @@ use serde_json::json;
 
 use super::admin::{confirm, table};
 use super::args::{DlqArgs, DlqCommand, LettersArgs, PurgeArgs, ResendArgs};
-use super::cluster::{Cluster, Queue};
 use super::terminal::Progress;
 use super::{instance, print_line};
 use crate::broker::name::{DLQ_PREFIX, RETRY_PREFIX, normal_topic};
-use crate::broker::retry::dead_letter::properties_of_resent;
-use crate::config::keys::did_you_mean;
 use crate::wire::code::request;
 use crate::wire::command::Request;
 use crate::wire::header::send::SendMessageRequestHeader;
 use crate::wire::message::{self, MessageRecord, property_name, sys_flag, upper_hex};
+use rmq_lite_client::{Cluster, Queue};
+use rmq_lite_protocol::dead_letter::properties_of_resent;
+use rmq_lite_text::suggest::did_you_mean;
 
 mod retry_topic;
 

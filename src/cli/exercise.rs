@@ -222,7 +222,7 @@ impl Exercise {
     fn line(&self, label: Text<'_>, text: &str) -> anyhow::Result<()> {
         let label = console::pad_str(self.language.say(label), LABEL_COLUMNS, console::Alignment::Left, None);
         let label = console::style(label).bold().force_styling(terminal::has_colour(&std::io::stdout()));
-        super::output::print_unescaped_line(format_args!("  {label}{}", crate::escape::lines(text)))
+        rmq_lite_terminal::print_unescaped_line(format_args!("  {label}{}", crate::escape::lines(text)))
     }
 }
 

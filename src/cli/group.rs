@@ -9,9 +9,9 @@ use clap::{Args, Subcommand};
 use serde_json::Value;
 
 use super::admin::{Admin, AdminArgs, confirm, facts, in_url, rows, table};
-use super::cluster::Cluster;
 use crate::broker::outstanding::messages;
 use crate::wire::body::group::SubscriptionGroupConfig;
+use rmq_lite_client::Cluster;
 
 /// Stands for a figure that the cluster cannot report.
 const UNKNOWN: &str = "unknown";

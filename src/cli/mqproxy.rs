@@ -14,7 +14,6 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::args::BrokerArgs;
-use super::cluster::Cluster;
 use super::start::log_to;
 use crate::broker::GRPC_PORT_KEY;
 use crate::clock::Clock;
@@ -26,6 +25,7 @@ use crate::wire::code::request;
 use crate::wire::command::Request;
 use crate::wire::fastjson;
 use crate::wire::fields::NoHeader;
+use rmq_lite_client::Cluster;
 
 /// How long a client waits for a broker that is not there yet: containers start in any order.
 const SEARCH_LIMIT_MS: i64 = 10_000;

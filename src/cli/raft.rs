@@ -7,12 +7,12 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 use super::admin::{AdminArgs, table};
-use super::cluster::Cluster;
 use super::instance;
 use crate::broker::dledger::requests::{STEER_GROUP, SteerGroupRequestHeader};
 use crate::config::dledger::PeerAddress;
 use crate::raft::{Role, Status};
 use crate::wire::command::Request;
+use rmq_lite_client::Cluster;
 
 /// Flags of `raft`.
 #[derive(Clone, Debug, Args)]

@@ -12,9 +12,7 @@ use bytes::Bytes;
 use clap::Args;
 
 use super::args::NameServerOf;
-use super::cluster::{Cluster, Queue};
 use super::offset::Place;
-use super::output::print_unescaped_line;
 use super::{instance, print_line, terminal};
 use crate::broker::filter::Filter;
 use crate::broker::filter::tag::asks_for;
@@ -29,6 +27,8 @@ use crate::wire::command::Request;
 use crate::wire::fields::NoHeader;
 use crate::wire::header::send::ConsumerSendMsgBackRequestHeader;
 use crate::wire::message::MessageRecord;
+use rmq_lite_client::{Cluster, Queue};
+use rmq_lite_terminal::print_unescaped_line;
 
 /// How often a queue is asked for new messages.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);

@@ -9,16 +9,16 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::args::{NameServerOf, key_value};
-use super::cluster::{Cluster, Queue};
 use super::{instance, print_line};
 use crate::broker::name::validate_topic;
 use crate::clock::{Clock, parse_span};
-use crate::config::keys::did_you_mean;
-use crate::inspect::typed_message::{Decision, NewMessage, parse_time_ms};
 use crate::wire::code::request;
 use crate::wire::command::Request;
 use crate::wire::header::transaction::EndTransactionRequestHeader;
 use crate::wire::message::{parse_offset_message_id, property, property_name, sys_flag};
+use rmq_lite_client::message::{Decision, NewMessage, parse_time_ms};
+use rmq_lite_client::{Cluster, Queue};
+use rmq_lite_text::suggest::did_you_mean;
 
 mod input;
 

@@ -13,9 +13,9 @@ use clap_complete::env::Shells;
 use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate, Shell};
 
 use super::args::NameServerOf;
-use super::cluster::Cluster;
 use super::instance;
 use crate::broker::name::{is_system_group, is_system_topic, validate_group, validate_kept_topic};
+use rmq_lite_client::Cluster;
 
 /// The variable in which a script names its shell when it wants candidates.
 const ASKED_BY: &str = "_RMQ_LITE_COMPLETE";

@@ -23,7 +23,6 @@ mod table;
 mod tests;
 mod value;
 
-pub(crate) use crate::document::{edit_distance_within, nearest};
 pub use broker::BrokerKeys;
 pub use namesrv::NamesrvKeys;
 pub use value::{BrokerRole, FlushDiskType, Kind, MessageRequestMode, MetricsExporterType, Value};
@@ -222,9 +221,4 @@ struct Beside {
     unknown: BTreeMap<String, String>,
     /// Origins of the keys that were set.
     origins: BTreeMap<&'static str, Origin>,
-}
-
-/// Returns the end of the warning about an unknown key: the name that was probably meant, if one is similar enough.
-pub(crate) fn did_you_mean<'a>(key: &str, names: impl Iterator<Item = &'a str>) -> String {
-    nearest(key, names).map(|near| format!("; did you mean {near}?")).unwrap_or_default()
 }

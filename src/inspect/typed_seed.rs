@@ -10,14 +10,15 @@ use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 
 use super::export::{Line, MessageLine};
-use super::typed_message::{Decision, NEW_TOPIC_QUEUES, NewMessage, valid_name};
 use crate::broker::name::{validate_group, validate_kept_topic};
 use crate::broker::topic::perm;
 use crate::clock::check_skew_ms;
-use crate::document::{self, Content, Error, Item, Node, explain, nearest, same_name, shown, wrong_field};
+use crate::document::{self, Content, Error, Item, Node, explain, same_name, shown, wrong_field};
 use crate::wire::body::group::SubscriptionGroupConfig;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::{self, property_name};
+use rmq_lite_client::message::{Decision, NEW_TOPIC_QUEUES, NewMessage, valid_name};
+use rmq_lite_text::suggest::nearest;
 
 const SECTIONS: [&str; 4] = ["topics", "groups", "messages", "offsets"];
 /// Most queues of a topic with plain fields.

@@ -7,13 +7,14 @@
 use std::path::Path;
 use std::sync::{Arc, PoisonError};
 
-use crate::config::keys::{BrokerKeys, Effect, NamesrvKeys, Origin, did_you_mean};
+use crate::config::keys::{BrokerKeys, Effect, NamesrvKeys, Origin};
 use crate::config::properties;
 use crate::remoting::{Answer, Call, Refusal};
 use crate::store::persist;
 use crate::wire::code::response;
 use crate::wire::command::Reply;
 use crate::wire::fields::{NoHeader, shorten};
+use rmq_lite_text::suggest::did_you_mean;
 
 use super::NameServer;
 

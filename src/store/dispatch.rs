@@ -26,7 +26,7 @@ use super::{
 use crate::wire::message::{MessageRecord, for_each_property, sys_flag, tags_code};
 
 /// Topic of messages that wait for a delay level; their tag code is the time of delivery.
-pub const SCHEDULE_TOPIC: &str = "SCHEDULE_TOPIC_XXXX";
+pub use rmq_lite_protocol::name::SCHEDULE_TOPIC;
 /// Delay when the table has no levels, milliseconds.
 const UNKNOWN_LEVEL_DELAY_MS: i64 = 1_000;
 /// Most arrivals that are announced together.

@@ -53,13 +53,13 @@ mod topics;
 mod waiting;
 
 // For the console of a cluster, which takes the same requests.
-pub(crate) use crate::inspect::typed_message::NewMessage;
 pub(crate) use dead_letters::DeadLetters;
 pub(crate) use faults::read_faults;
 pub(crate) use groups::{Group, GroupTopic};
-pub(crate) use messages::{parse as new_messages, read_messages};
+pub(crate) use messages::read_messages;
 pub(crate) use overview::OverviewQuery;
 pub(super) use request_body::changes_are_json;
+pub(crate) use rmq_lite_client::message::NewMessage;
 pub(crate) use topics::{Topic, TopicKind, TopicWish};
 
 /// One resource, or a few that belong together.

@@ -6,8 +6,8 @@ use flate2::read::ZlibDecoder;
 
 use crate::wire::message::{MessageRecord, sys_flag};
 
-/// Longest unpacked body that is searched or shown, in bytes.
-pub(crate) const BODY_BYTES_MAX: usize = 16 << 20;
+pub(crate) use rmq_lite_protocol::UNPACKED_BODY_BYTES_MAX as BODY_BYTES_MAX;
+
 /// The capacity of a buffer for large bodies. The allocator maps a block of this size by itself, so only the pages in use
 /// take memory, and they return to the system with the buffer and do not stay in a thread's arena.
 const MAPPED_BYTES: usize = 33 << 20;

@@ -1,66 +1,11 @@
-//! The figures of consumer groups that Apache's admin requests cannot give, for `rmq-lite group` and `rmq-lite console`.
-//!
-//! Committed offsets say nothing about unacknowledged pops and waiting retries. So these commands add a field to
-//! GET_BROKER_RUNTIME_INFO (28), and a master of rmq-lite adds a [`ProgressReport`] to its response. Apache ignores the
-//! field, and the commands then show those figures as unknown.
+//! Fills the [`ProgressReport`] for `rmq-lite group` and `rmq-lite console`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
+use rmq_lite_protocol::extension::progress::{ALL_GROUPS, GroupProgress, ProgressReport};
 
 use crate::broker::Broker;
-use crate::header;
 use crate::wire::body::heartbeat::ConsumeType;
-use crate::wire::command::FRAME_BYTES_MAX;
-use crate::wire::fields::ByteString;
-
-/// Key of the report in the response's table; the value is JSON.
-const KEY: &str = "rmqLiteProgress";
-/// Asks for every group.
-pub(crate) const ALL_GROUPS: &str = "*";
-/// A longer report is left out, because it would not fit into a frame once it is quoted.
-const REPORT_BYTES_MAX: usize = FRAME_BYTES_MAX / 2;
-
-header! {
-    /// GET_BROKER_RUNTIME_INFO (28).
-    RuntimeInfoRequestHeader {
-        /// The group to report on, or `*`.
-        "rmqLiteProgress" => progress_of: Option<ByteString>,
-    }
-}
-
-/// What only the broker itself knows about its groups.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct ProgressReport {
-    /// How far the broker's clock is ahead of its machine's, and how fast it runs.
-    pub(crate) skew_ms: i64,
-    pub(crate) scale: f64,
-    pub(crate) groups: BTreeMap<String, GroupProgress>,
-    /// Messages stored in each topic since the broker started.
-    pub(crate) messages_in: BTreeMap<String, u64>,
-}
-
-/// The figures of one group; the first four are those of [`super::Outstanding`].
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct GroupProgress {
-    pub(crate) messages: i64,
-    pub(crate) in_flight: i64,
-    pub(crate) retrying: i64,
-    pub(crate) delayed: i64,
-    /// Messages delivered to the group since the broker started.
-    pub(crate) messages_out: u64,
-    /// Lag by topic and queue, with unacknowledged pops; queues without lag are left out.
-    pub(crate) lags: BTreeMap<String, BTreeMap<i32, i64>>,
-    /// Whether a member uses POP or gRPC. Only in a report on one group.
-    pub(crate) pops: Option<bool>,
-}
-
-impl ProgressReport {
-    /// Takes the report out of a response's table; `None` if the broker gave none.
-    pub(crate) fn take_from(table: &mut BTreeMap<String, String>) -> Option<Self> {
-        serde_json::from_str(&table.remove(KEY)?).ok()
-    }
-}
 
 impl Broker {
     /// Adds the report on one group or on all to a response's table. Reads the store, and may wait for it.
@@ -108,10 +53,7 @@ impl Broker {
                 .map(|(topic, stats)| (topic.to_string(), stats.stored().0))
                 .collect(),
         };
-        if let Some(text) = serde_json::to_string(&report).ok().filter(|text| text.len() <= REPORT_BYTES_MAX)
-        {
-            table.insert(KEY.to_owned(), text);
-        }
+        report.put_into(table);
     }
 
     fn has_popping_member(&self, group: &str) -> bool {

@@ -63,7 +63,19 @@ pub(crate) struct BlockedQueue {
     pub(crate) until_ms: i64,
 }
 
-impl OrderInfo {
+/// The state of an orderly pop's messages.
+trait PoppedMessages {
+    fn offset(&self, at: usize) -> i64;
+    fn offsets(&self) -> Vec<i64>;
+    fn is_acked(&self, at: usize) -> bool;
+    /// Says whether this is the pop of that time, and has the message unacknowledged.
+    fn holds(&self, offset: i64, pop_time_ms: i64) -> bool;
+    /// Returns until when the queue is blocked; `None` when it is free.
+    fn blocked_until_ms(&self, now_ms: i64) -> Option<i64>;
+    fn next_offset(&self) -> i64;
+}
+
+impl PoppedMessages for OrderInfo {
     fn offset(&self, at: usize) -> i64 {
         self.offset_list[0] + if at == 0 { 0 } else { self.offset_list[at] }
     }
@@ -76,13 +88,11 @@ impl OrderInfo {
         self.commit_offset_bit >> at & 1 == 1
     }
 
-    /// Says whether this is the pop of that time, and has the message unacknowledged.
     fn holds(&self, offset: i64, pop_time_ms: i64) -> bool {
         let at = self.offsets().iter().position(|known| *known == offset);
         self.pop_time == pop_time_ms && at.is_some_and(|at| !self.is_acked(at))
     }
 
-    /// Returns until when the queue is blocked; `None` when it is free.
     fn blocked_until_ms(&self, now_ms: i64) -> Option<i64> {
         let open = self.offsets().into_iter().enumerate().filter(|(at, _)| !self.is_acked(*at));
         let visible = open.map(|(_, offset)| {

@@ -19,49 +19,11 @@ use crate::remoting::Refusal;
 use crate::store::{PhysicalOffset, QueueOffset, ReadLimits};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::response;
-use crate::wire::message::{self, MessageRecord, property_name, sys_flag};
+use crate::wire::message::{MessageRecord, property_name, sys_flag};
+use rmq_lite_protocol::dead_letter::properties_of_resent;
 
-/// Properties that a message got on its way to the dead letters, or gets anew from the broker; they are not sent again.
-/// An orderly consumer writes its dead letters itself, with what its client had noted on the message
-/// (`ConsumeMessageOrderlyService.sendMessageBack`).
-const OF_THE_WAY: [&str; 23] = [
-    property_name::DELAY,
-    property_name::RETRY_TOPIC,
-    property_name::ORIGIN_MESSAGE_ID,
-    property_name::REAL_TOPIC,
-    property_name::REAL_QID,
-    property_name::WAIT,
-    property_name::TIMER_DELAY_SEC,
-    property_name::TIMER_DELAY_MS,
-    property_name::TIMER_DELIVER_MS,
-    property_name::TIMER_OUT_MS,
-    "TIMER_ENQUEUE_MS",
-    "TIMER_DEQUEUE_MS",
-    property_name::TRAN_MSG,
-    "MSG_REGION",
-    "TRACE_ON",
-    "CLUSTER",
-    "MAX_RECONSUME_TIMES",
-    "RECONSUME_TIME",
-    "CONSUME_START_TIME",
-    "MIN_OFFSET",
-    "MAX_OFFSET",
-    property_name::POP_CK,
-    property_name::FIRST_POP_TIME,
-];
 /// Most dead letters that are read at a time.
 const BATCH_MAX: usize = 32;
-
-/// Returns the properties with which a dead letter is sent again.
-pub(crate) fn properties_of_resent(properties: &str) -> String {
-    let mut kept = String::with_capacity(properties.len());
-    for (name, value) in message::properties(properties) {
-        if !OF_THE_WAY.contains(&name) {
-            message::append_property(&mut kept, name, value);
-        }
-    }
-    kept
-}
 
 /// Result of a request to resend dead letters.
 #[derive(Debug, PartialEq, Eq)]
@@ -346,6 +308,7 @@ impl Broker {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wire::message;
 
     /// A dead letter of an orderly consumer is resent with the properties that its producer set.
     #[test]

@@ -16,7 +16,6 @@ use super::picture::{Master, Picture, QueueState, addresses};
 use super::topics::{broker_name, known};
 use super::{Remote, Shared, overview};
 use crate::broker::name;
-use crate::config::keys::did_you_mean;
 use crate::web::api::{Found, asked, in_path, time_ms};
 use crate::web::problem::Problem;
 use crate::wire::body::running::{CMResult, ConsumeMessageDirectlyResult, ConsumerRunningInfo};
@@ -28,6 +27,7 @@ use crate::wire::header::client::{
 use crate::wire::header::group::DeleteSubscriptionGroupRequestHeader;
 use crate::wire::header::offset::{ResetOffsetRequestHeader, UpdateConsumerOffsetRequestHeader};
 use crate::wire::message::parse_offset_message_id;
+use rmq_lite_text::suggest::did_you_mean;
 
 pub(super) fn routes() -> Router<Arc<Remote>> {
     Router::new()

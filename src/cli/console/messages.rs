@@ -25,7 +25,6 @@ use crate::broker::message::state::{self, GroupState, MessageStates};
 use crate::broker::message::timeline::{History, Step};
 use crate::broker::name::{DLQ_PREFIX, TOOLS_CONSUMER_GROUP, dlq_topic, is_system_group};
 use crate::broker::topic::perm;
-use crate::cli::cluster::{Cluster, Queue};
 use crate::cli::read::Filters;
 use crate::clock::Clock;
 use crate::web::api::{Found, NewMessage, TopicKind, in_path, in_query, read_messages, time_ms};
@@ -34,6 +33,7 @@ use crate::wire::code::{request, response};
 use crate::wire::command::Request;
 use crate::wire::header::pull::{QueryMessageRequestHeader, ViewMessageRequestHeader};
 use crate::wire::message::{MessageRecord, parse_offset_message_id, property, property_name};
+use rmq_lite_client::{Cluster, Queue};
 
 /// Most messages of one answer, and how many there are unless told.
 const MESSAGES_MAX: usize = 1_000;

@@ -16,7 +16,6 @@ use serde_json::{Value, json};
 use super::picture::{Master, Picture, QueueState};
 use super::{Remote, Shared};
 use crate::broker::name;
-use crate::broker::outstanding::report::GroupProgress;
 use crate::broker::topic::perm;
 use crate::clock::{Clock, parse_span};
 use crate::web::api::changes::{Changed, fingerprint};
@@ -24,6 +23,7 @@ use crate::web::api::lists::{PartQuery, Rates, Row, Totals};
 use crate::web::api::{DeadLetters, Found, Group, GroupTopic, OverviewQuery, Topic, TopicKind, in_query};
 use crate::web::problem::Problem;
 use crate::wire::body::topic::TopicConfig;
+use rmq_lite_protocol::extension::progress::GroupProgress;
 
 /// How old a picture may be for somebody who asks just now.
 const FRESH: Duration = Duration::from_secs(1);

@@ -18,10 +18,6 @@ use tokio::sync::Mutex;
 
 use crate::broker::lag::queue_lag;
 use crate::broker::name;
-use crate::broker::outstanding::report::{
-    ALL_GROUPS, GroupProgress, ProgressReport, RuntimeInfoRequestHeader,
-};
-use crate::cli::cluster::{Cluster, Queue};
 use crate::clock::Clock;
 use crate::wire::body::connection::{ConsumerConnection, ProducerTableInfo};
 use crate::wire::body::group::SubscriptionGroupWrapper;
@@ -36,6 +32,10 @@ use crate::wire::fastjson;
 use crate::wire::fields::NoHeader;
 use crate::wire::header::client::GetConsumerConnectionListRequestHeader;
 use crate::wire::header::topic::GetTopicStatsInfoRequestHeader;
+use rmq_lite_client::{Cluster, Queue};
+use rmq_lite_protocol::extension::progress::{
+    ALL_GROUPS, GroupProgress, ProgressReport, RuntimeInfoRequestHeader,
+};
 
 /// Time that a master gets to tell about itself; the page waits for 5 s.
 const MASTER_LIMIT: Duration = Duration::from_secs(3);

@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 
 use super::picture::{Picture, QueueState, addresses};
 use super::{Remote, Shared, overview};
-use crate::config::keys::did_you_mean;
 use crate::web::api::{Found, TopicWish, asked, in_path};
 use crate::web::problem::Problem;
 use crate::wire::code::request;
 use crate::wire::command::Request;
+use rmq_lite_text::suggest::did_you_mean;
 
 pub(super) fn routes() -> Router<Arc<Remote>> {
     Router::new().route("/topics/{topic}", get(one).put(change).delete(delete))

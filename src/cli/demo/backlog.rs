@@ -5,7 +5,7 @@
 
 use super::clients::{Consumer, Message, Producer, World, are_same};
 use super::{Snippet, Stage};
-use crate::cli::cluster::Queue;
+use rmq_lite_client::Queue;
 
 const TOPIC: &str = "photos";
 /// The topic to which the pile is copied.

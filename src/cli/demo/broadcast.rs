@@ -3,7 +3,7 @@
 use super::clients::{Consumer, Message, Producer, World, are_same};
 use super::{Snippet, Stage};
 use crate::broker::name::retry_topic;
-use crate::cli::cluster::Queue;
+use rmq_lite_client::Queue;
 
 const TOPIC: &str = "prices";
 /// The group of which every member gets every message.

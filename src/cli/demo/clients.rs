@@ -13,7 +13,6 @@ use super::Text;
 use crate::broker::Broker;
 use crate::broker::name::{AUTO_CREATE_TOPIC, retry_topic};
 use crate::broker::topic::perm;
-use crate::cli::cluster::{Cluster, Queue};
 use crate::clock::Clock;
 use crate::lifecycle::Lifecycle;
 use crate::server::{Server, http};
@@ -39,6 +38,7 @@ use crate::wire::header::transaction::EndTransactionRequestHeader;
 use crate::wire::message::{
     MessageRecord, append_property, parse_offset_message_id, property, property_name, sys_flag,
 };
+use rmq_lite_client::{Cluster, Queue};
 
 mod brokers;
 pub(super) mod events;

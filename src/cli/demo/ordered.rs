@@ -2,8 +2,8 @@
 
 use super::clients::{Consumer, Message, Producer, World};
 use super::{Snippet, Stage, Text};
-use crate::cli::cluster::Queue;
 use crate::wire::message::java_string_hash;
+use rmq_lite_client::Queue;
 
 /// What happens to an order, in this order.
 const STEPS: [Text<'_>; 4] = [["create", "创建"], ["pay", "付款"], ["ship", "推送"], ["finish", "完成"]];

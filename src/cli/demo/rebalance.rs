@@ -2,7 +2,7 @@
 
 use super::clients::{Consumer, Message, Producer, World, are_same};
 use super::{Snippet, Stage};
-use crate::cli::cluster::Queue;
+use rmq_lite_client::Queue;
 
 const TOPIC: &str = "parcels";
 const GROUP: &str = "drivers";

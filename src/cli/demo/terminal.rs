@@ -9,8 +9,8 @@ use tokio::sync::mpsc;
 
 use super::page::Page;
 use crate::cli::OutputClosed;
-use crate::cli::terminal::{has_colour, is_screen};
 use crate::os::{self, SingleKeys};
+use rmq_lite_terminal::screen::{has_colour, is_screen};
 
 /// Columns and rows where they are not known.
 const SIZE: (usize, usize) = (80, 24);

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use super::clients::{Consumer, Decision, Message, Producer, World};
 use super::{Snippet, Stage, Text};
 use crate::broker::name::{TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC};
-use crate::cli::cluster::Queue;
 use crate::web::api::lesson::Row;
 use crate::wire::message::property_name::REAL_TOPIC;
+use rmq_lite_client::Queue;
 
 /// What Anna and Ben have together.
 const SUM: i64 = 200;

@@ -11,12 +11,12 @@ use anyhow::Context as _;
 use super::clients::{Consumer, Decision, Producer, World};
 use super::ha::{PATIENT, reconnect_slave, show};
 use super::{Snippet, Stage};
-use crate::cli::cluster::Queue;
 use crate::faults::{Fault, FaultPoint};
 use crate::lifecycle::spawn_blocking;
 use crate::os::FileExt as _;
 use crate::server::Server;
 use crate::store::{MessageStore, offline};
+use rmq_lite_client::Queue;
 
 const TOPIC: &str = "payments";
 const GROUP: &str = "ledger";

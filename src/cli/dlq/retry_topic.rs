@@ -5,9 +5,7 @@
 
 use super::parts;
 use crate::broker::name::{self, DLQ_PREFIX};
-use crate::broker::outstanding::report::{ProgressReport, RuntimeInfoRequestHeader};
 use crate::cli::args::ResendArgs;
-use crate::cli::cluster::{Cluster, Queue};
 use crate::wire::body::connection::ConsumerConnection;
 use crate::wire::body::heartbeat::ConsumeType;
 use crate::wire::body::kv::KVTable;
@@ -15,6 +13,8 @@ use crate::wire::code::{request, response};
 use crate::wire::command::Request;
 use crate::wire::fastjson;
 use crate::wire::header::client::GetConsumerConnectionListRequestHeader;
+use rmq_lite_client::{Cluster, Queue};
+use rmq_lite_protocol::extension::progress::{ProgressReport, RuntimeInfoRequestHeader};
 
 /// Returns why a resend to the group's own retry topic must be refused; `None` if it may go ahead, or goes elsewhere.
 pub(in crate::cli) async fn why_undeliverable(

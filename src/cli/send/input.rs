@@ -5,8 +5,8 @@ use std::io::{BufRead as _, Read as _};
 use anyhow::ensure;
 
 use crate::document;
-use crate::inspect::typed_message::NewMessage;
 use crate::lifecycle::spawn_blocking;
+use rmq_lite_client::message::NewMessage;
 
 /// Most bytes that are held at once: one line, or a whole JSON array or YAML file.
 const HELD_BYTES_MAX: usize = 64 << 20;

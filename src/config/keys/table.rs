@@ -104,7 +104,7 @@ macro_rules! key_table {
                 let Some(known) = Self::find(key) else {
                     let former = self.beside.unknown.insert(key.to_owned(), value.to_owned());
                     let names = Self::table().iter().map(|known| known.name);
-                    let guess = $crate::config::keys::did_you_mean(key, names);
+                    let guess = rmq_lite_text::suggest::did_you_mean(key, names);
                     return Ok($crate::config::keys::Applied {
                         key: None,
                         changed: former.as_deref() != Some(value),

@@ -243,27 +243,3 @@ fn origins() {
     assert!(keys.is_explicit("destroyMapedFileIntervalForcibly") && !keys.is_explicit("own"));
     assert!(keys.important_properties_text().starts_with("accessMessageInMemoryMaxRatio=40\naclEnable="));
 }
-
-/// The distance counts single edits; two swapped letters count once.
-#[test]
-fn distances() {
-    for (one, other, distance) in
-        [("", "", 0), ("a", "", 1), ("abc", "abc", 0), ("abc", "acb", 1), ("kitten", "sitting", 3)]
-    {
-        for limit in [distance, distance + 9] {
-            assert_eq!(edit_distance_within(one, other, limit), Some(distance));
-            assert_eq!(edit_distance_within(other, one, limit), Some(distance));
-        }
-        assert!(distance == 0 || edit_distance_within(one, other, distance - 1).is_none());
-    }
-}
-
-/// The nearest name is found if it is similar enough, and a key as long as a frame takes no time.
-#[test]
-fn nearest_name() {
-    let nearest = |key: &str| super::nearest(key, ["listenPort", "brokerName", "brokerId"].into_iter());
-    assert_eq!(nearest("lisenPort"), Some("listenPort"));
-    assert_eq!(nearest("BROKERNAMES"), Some("brokerName"));
-    assert_eq!(nearest("flush"), None);
-    assert_eq!(nearest(&"x".repeat(16 << 20)), None);
-}

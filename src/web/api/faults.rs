@@ -17,12 +17,12 @@ use super::conditions::span;
 use super::{Found, Resource, Shared, in_path, running_broker};
 use crate::broker::name::validate_kept_topic;
 use crate::broker::routes::routes;
-use crate::config::keys::did_you_mean;
 use crate::document::{self, Node};
 use crate::faults::{Event, Fault, FaultPoint, Mishap, Ordered, Scope, When};
-use crate::inspect::typed_message::valid_name;
 use crate::web::problem::Problem;
 use crate::wire::code::{SENDS, request, response};
+use rmq_lite_client::message::valid_name;
+use rmq_lite_text::suggest::did_you_mean;
 
 /// Most times that one message is stored again.
 const DUPLICATES_MAX: u32 = 100;

@@ -15,9 +15,9 @@ use super::conditions::{Asking, DELAYED, Deadline, Diagnosis, PAUSES, UNDECIDED,
 use super::{Found, Resource, Shared, asked, running_broker};
 use crate::broker::outstanding::{Outstanding, messages};
 use crate::broker::{Broker, name};
-use crate::document::edit_distance_within;
 use crate::web::problem::Problem;
 use crate::web::read;
+use rmq_lite_text::suggest::edit_distance_within;
 
 pub(super) fn resource() -> Resource {
     Resource { routes: vec![("/idle", post(idle))], openapi: OPENAPI }

@@ -9,18 +9,18 @@ use axum::extract::State;
 use axum::routing::post;
 use bytes::Bytes;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::topics::NEW_TOPIC_QUEUES;
 use super::{Found, Resource, Shared, inside, running_broker};
 use crate::broker::{Broker, send, transaction};
 use crate::document;
-use crate::inspect::typed_message::NewMessage;
 use crate::remoting::{Call, Refusal};
 use crate::web::problem::Problem;
 use crate::wire::code::request;
 use crate::wire::header::send::SendMessageRequestHeader;
 use crate::wire::message::{property, property_name};
+use rmq_lite_client::message::NewMessage;
 
 /// Most messages of one request.
 const MESSAGES_MAX: usize = 1_000;
@@ -83,11 +83,6 @@ pub(crate) fn read_messages(body: &[u8]) -> Result<Vec<NewMessage>, Problem> {
     }
     let defaults = NewMessage::default();
     nodes.into_iter().map(|node| Ok(NewMessage::read(node, &defaults)?)).collect()
-}
-
-/// Reads one message or a list of them.
-pub(crate) fn parse(messages: Value) -> Result<Vec<NewMessage>, Problem> {
-    read_messages(messages.to_string().as_bytes())
 }
 
 type SendCall = Call<SendMessageRequestHeader>;

@@ -12,11 +12,11 @@ use super::super::{Lesson, Stage, Text, ha};
 use super::{DONE, KEYS, Observer, Task, require};
 use crate::broker::event::What;
 use crate::broker::name::{SCHEDULE_TOPIC, TIMER_TOPIC, TRACE_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC};
-use crate::cli::cluster::Queue;
 use crate::server::Server;
 use crate::store::PhysicalOffset;
 use crate::wire::message::MessageRecord;
 use crate::wire::message::property_name::{KEYS as KEYS_PROPERTY, PGROUP, REAL_TOPIC};
+use rmq_lite_client::Queue;
 
 mod steps;
 

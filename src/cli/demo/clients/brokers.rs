@@ -4,13 +4,13 @@ use anyhow::Context as _;
 use serde_json::{Value, json};
 
 use super::{LIMIT, LOOK_AGAIN, Message, Producer, Refused, World};
-use crate::cli::cluster::{Cluster, Queue};
 use crate::server::Server;
 use crate::web::Which;
 use crate::wire::code::{request, response};
 use crate::wire::command::Request;
 use crate::wire::fields::NoHeader;
 use crate::wire::message::MessageRecord;
+use rmq_lite_client::{Cluster, Queue};
 
 impl World {
     /// Returns the same server for clients of another of its brokers.

@@ -9,7 +9,6 @@ use tokio::sync::mpsc;
 use super::events::{Events, Fact};
 use super::trace::{Frame, Trace};
 use super::{LIMIT, Message, World};
-use crate::cli::cluster::Queue;
 use crate::clock::Clock;
 use crate::remoting::client::Client;
 use crate::remoting::routes::Lane;
@@ -21,6 +20,7 @@ use crate::wire::fastjson;
 use crate::wire::fields::{Header, NoHeader};
 use crate::wire::header::transaction::CheckTransactionStateRequestHeader;
 use crate::wire::message::MessageRecord;
+use rmq_lite_client::Queue;
 
 /// How often a client says that it is still there (`heartbeatBrokerInterval`); the server drops it after two silent minutes.
 const HEARTBEAT: Duration = Duration::from_secs(30);

@@ -8,8 +8,8 @@ use serde_json::json;
 use crate::broker::Broker;
 use crate::broker::doctor::{Finding, PATIENCE, Severity};
 use crate::broker::name::{DLQ_PREFIX, RETRY_PREFIX};
-use crate::config::keys::nearest;
 use crate::web::problem::Problem;
+use rmq_lite_text::suggest::nearest;
 
 /// Most findings of one response.
 const FINDINGS_MAX: usize = 3;

@@ -4,7 +4,6 @@ use super::super::{DONE, Observer, Task, require};
 use super::judge_topic;
 use crate::broker::event::What;
 use crate::broker::name::is_system_topic;
-use crate::cli::cluster::Queue;
 use crate::cli::demo::clients::trace::Move;
 use crate::cli::demo::clients::{Message, Producer};
 use crate::cli::demo::explain::readable;
@@ -12,6 +11,7 @@ use crate::cli::demo::{Lesson, Stage, ha};
 use crate::server::Server;
 use crate::web::Which;
 use crate::wire::message::MessageRecord;
+use rmq_lite_client::Queue;
 
 /// Has a built-in member of the producer's `group` leave a half message behind.
 pub(super) async fn answers_for_another(

@@ -1,0 +1,425 @@
+//! Requests of the command line to NameServers and brokers, of Apache or rmq-lite: routes, offsets, pulls, sends.
+//!
+//! Takes the address of a NameServer and typed requests; returns typed answers. A refusal becomes an error with the
+//! server's remark ([`Refused`]). There is one connection per address, opened when first needed; any number of requests can be
+//! on their way. Takes the place of a client library's `MQClientAPIImpl`.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+
+use rmq_lite_protocol::extension::commit::CommitRequestHeader;
+use rmq_lite_protocol::name::TOOLS_CONSUMER_GROUP;
+use rmq_lite_protocol::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupWrapper};
+use rmq_lite_protocol::wire::body::route::{ClusterInfo, QueueData, TopicRouteData};
+use rmq_lite_protocol::wire::body::topic::TopicList;
+use rmq_lite_protocol::wire::body::topic::perm;
+use rmq_lite_protocol::wire::code::{request, response};
+use rmq_lite_protocol::wire::command::{Command, Request};
+use rmq_lite_protocol::wire::fastjson;
+use rmq_lite_protocol::wire::fields::{Header, NoHeader};
+use rmq_lite_protocol::wire::header::offset::{
+    GetMaxOffsetRequestHeader, GetMaxOffsetResponseHeader, GetMinOffsetRequestHeader,
+    QueryConsumerOffsetRequestHeader, QueryConsumerOffsetResponseHeader, SearchOffsetRequestHeader,
+};
+use rmq_lite_protocol::wire::header::pull::{PullMessageRequestHeader, PullMessageResponseHeader};
+use rmq_lite_protocol::wire::header::route::{
+    DeleteTopicFromNamesrvRequestHeader, GetRouteInfoRequestHeader,
+};
+use rmq_lite_protocol::wire::header::topic::DeleteTopicRequestHeader;
+use rmq_lite_remoting::Refusal;
+use rmq_lite_remoting::client::Client;
+use rmq_lite_system::clock::Clock;
+use rmq_lite_system::lifecycle::Lifecycle;
+use rmq_lite_text::suggest::did_you_mean;
+
+/// Limit of one call.
+const CALL_LIMIT: Duration = Duration::from_secs(10);
+/// Messages asked for in one pull.
+const PULL_BATCH_MAX: i32 = 32;
+/// Pull flag: the request carries its own subscription.
+const FLAG_SUBSCRIPTION: i32 = 4;
+
+/// The servers behind one NameServer.
+pub struct Cluster {
+    pub name_servers: Vec<String>,
+    clients: Mutex<BTreeMap<String, Arc<Client>>>,
+    clock: Clock,
+    life: Lifecycle,
+}
+
+/// One queue of a topic, and the broker that serves it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Queue {
+    pub topic: String,
+    pub broker_name: String,
+    pub address: String,
+    pub queue_id: i32,
+}
+
+/// Messages of one pull, and where the next one begins.
+pub struct Pulled {
+    pub records: Bytes,
+    pub next_offset: i64,
+}
+
+impl Cluster {
+    /// Stands for the cluster of these NameServers, `host:port` separated by `;`; connects when first needed.
+    pub fn behind(name_servers: &str) -> Self {
+        let name_servers = name_servers.split(';').map(str::trim).filter(|one| !one.is_empty());
+        Self {
+            name_servers: name_servers.map(str::to_owned).collect(),
+            clients: Mutex::default(),
+            clock: Clock::new(),
+            life: Lifecycle::new(),
+        }
+    }
+
+    async fn client(&self, address: &str) -> anyhow::Result<Arc<Client>> {
+        let clients = || self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(client) = clients().get(address).filter(|client| !client.is_closed()) {
+            return Ok(client.clone());
+        }
+        let client = Client::connect(address, &self.clock, &self.life).await;
+        let client = Arc::new(client.with_context(|| format!("cannot connect to {address}"))?);
+        clients().insert(address.to_owned(), client.clone());
+        Ok(client)
+    }
+
+    /// Calls a server and returns its answer, whatever its code.
+    pub async fn call(&self, address: &str, request: Request) -> anyhow::Result<Command> {
+        let client = self.client(address).await?;
+        client.call(request, CALL_LIMIT).await.with_context(|| format!("no answer of {address}"))
+    }
+
+    /// Calls a server; any other code than success is an error.
+    pub async fn ask(&self, address: &str, request: Request) -> anyhow::Result<Command> {
+        let answer = self.call(address, request).await?;
+        if answer.code != response::SUCCESS {
+            return Err(refused(address, &answer));
+        }
+        Ok(answer)
+    }
+
+    /// Does the same as [`Cluster::ask`], and reads the answer's body.
+    pub async fn read<T: DeserializeOwned>(
+        &self,
+        address: &str,
+        code: i32,
+        header: &impl Header,
+    ) -> anyhow::Result<T> {
+        let answer = self.ask(address, Request::new(code, header)).await?;
+        fastjson::from_slice(&answer.body)
+            .with_context(|| format!("the answer of {address} to request {code} cannot be read"))
+    }
+
+    /// Asks the first NameServer that answers.
+    pub async fn ask_name_server(&self, code: i32, header: &impl Header) -> anyhow::Result<Command> {
+        let mut last = anyhow::anyhow!("no NameServer is named");
+        for address in self.name_servers.clone() {
+            match self.call(&address, Request::new(code, header)).await {
+                Ok(answer) => return Ok(answer),
+                Err(cause) => last = cause,
+            }
+        }
+        Err(last.context("no NameServer answers; name one with -n"))
+    }
+
+    /// Sends a request to every NameServer; stops at the first that refuses it.
+    pub async fn tell_name_servers(&self, code: i32, header: &impl Header) -> anyhow::Result<()> {
+        for address in self.name_servers.clone() {
+            self.ask(&address, Request::new(code, header)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns every broker that is registered, by cluster.
+    pub async fn brokers(&self) -> anyhow::Result<ClusterInfo> {
+        let answer = self.ask_name_server(request::GET_BROKER_CLUSTER_INFO, &NoHeader).await?;
+        fastjson::from_slice(&answer.body).context("the NameServer's cluster cannot be read")
+    }
+
+    /// Returns the addresses of the masters in a cluster; none when it is unknown.
+    pub async fn masters(&self, cluster: &str) -> anyhow::Result<Vec<String>> {
+        let known = self.brokers().await?;
+        let names = known.cluster_addr_table.get(cluster).into_iter().flatten();
+        let master = |name| known.broker_addr_table.get(name)?.broker_addrs.get(&0).cloned();
+        Ok(names.filter_map(master).collect())
+    }
+
+    /// Returns the addresses of all masters.
+    pub async fn all_masters(&self) -> anyhow::Result<Vec<String>> {
+        let known = self.brokers().await?;
+        let brokers = known.broker_addr_table.into_values();
+        Ok(brokers.filter_map(|mut broker| broker.broker_addrs.remove(&0)).collect())
+    }
+
+    /// Returns the consumer groups of each master, or of a slave in its place, with its address.
+    pub async fn groups(&self) -> anyhow::Result<Vec<(String, SubscriptionGroupWrapper)>> {
+        let (mut groups, brokers) = (Vec::new(), self.brokers().await?.broker_addr_table.into_values());
+        for address in brokers.filter_map(|broker| broker.broker_addrs.into_values().next()) {
+            let known = self.read(&address, request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &NoHeader).await?;
+            groups.push((address, known));
+        }
+        Ok(groups)
+    }
+
+    /// Returns the names of all topics.
+    pub async fn topics(&self) -> anyhow::Result<Vec<String>> {
+        let answer = self.ask_name_server(request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER, &NoHeader).await?;
+        if answer.code != response::SUCCESS {
+            bail!("the NameServer answers {}: {}", answer.code, answer.remark.as_deref().unwrap_or_default());
+        }
+        let list: TopicList =
+            fastjson::from_slice(&answer.body).context("the NameServer's list cannot be read")?;
+        Ok(list.topic_list.into_iter().collect())
+    }
+
+    /// Does the same if the named topics are among them; the error has a near name.
+    pub async fn topics_with(&self, named: &[impl AsRef<str>]) -> anyhow::Result<Vec<String>> {
+        let known = self.topics().await?;
+        if let Some(unknown) =
+            named.iter().map(AsRef::as_ref).find(|topic| known.iter().all(|known| known != topic))
+        {
+            bail!("there is no topic {unknown}{}", did_you_mean(unknown, known.iter().map(String::as_str)));
+        }
+        Ok(known)
+    }
+
+    /// Fails if one of these brokers is a slave, which would refuse a change or have it overwritten by its master.
+    pub async fn ensure_masters(&self, addresses: &[String]) -> anyhow::Result<()> {
+        for (name, broker) in self.brokers().await?.broker_addr_table {
+            if broker.broker_addrs.iter().any(|(id, address)| *id != 0 && addresses.contains(address)) {
+                bail!(
+                    "the master of {name} is not running, and its slave can only be read; start the master first"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the addresses of all masters, for making something new; fails if there is none.
+    pub async fn running_masters(&self) -> anyhow::Result<Vec<String>> {
+        let masters = self.all_masters().await?;
+        anyhow::ensure!(!masters.is_empty(), "no master is running; start the master first");
+        Ok(masters)
+    }
+
+    /// Deletes a topic at these masters, and its route: in one cluster, or in all.
+    pub async fn delete_topic(
+        &self,
+        topic: &str,
+        masters: &[String],
+        cluster: Option<&str>,
+    ) -> anyhow::Result<()> {
+        self.ensure_masters(masters).await?;
+        for address in masters {
+            let header = DeleteTopicRequestHeader { topic: topic.into() };
+            self.ask(address, Request::new(request::DELETE_TOPIC_IN_BROKER, &header)).await?;
+        }
+        let header = DeleteTopicFromNamesrvRequestHeader {
+            topic: topic.into(),
+            cluster_name: cluster.map(Into::into),
+        };
+        self.tell_name_servers(request::DELETE_TOPIC_IN_NAMESRV, &header).await
+    }
+
+    /// Returns a topic's queues on every master, or on a slave while its master is away; none when the topic is unknown.
+    pub async fn queues(&self, topic: &str) -> anyhow::Result<Vec<Queue>> {
+        self.queues_of(topic, |data, _| data.read_queue_nums).await
+    }
+
+    /// Returns those of a topic's queues that take messages; none when the topic is unknown.
+    pub async fn queues_to_write(&self, topic: &str) -> anyhow::Result<Vec<Queue>> {
+        self.queues_of(
+            topic,
+            |data, id| if id != 0 || data.perm & perm::WRITE == 0 { 0 } else { data.write_queue_nums },
+        )
+        .await
+    }
+
+    /// Returns a topic's route; `None` when the topic is unknown.
+    pub async fn route(&self, topic: &str) -> anyhow::Result<Option<TopicRouteData>> {
+        let header = GetRouteInfoRequestHeader {
+            topic: topic.into(),
+            accept_standard_json_only: Some(true),
+            zone_mode: None,
+            zone_name: None,
+        };
+        let answer = self.ask_name_server(request::GET_ROUTEINFO_BY_TOPIC, &header).await?;
+        match answer.code {
+            response::SUCCESS => {}
+            response::TOPIC_NOT_EXIST => return Ok(None),
+            code => bail!("the NameServer answers {code}: {}", answer.remark.as_deref().unwrap_or_default()),
+        }
+        fastjson::from_slice(&answer.body).map(Some).context("the NameServer's route cannot be read")
+    }
+
+    /// Returns of each broker as many queues as `count` says, given the id of its member that is asked.
+    async fn queues_of(&self, topic: &str, count: fn(&QueueData, i64) -> i32) -> anyhow::Result<Vec<Queue>> {
+        let route = self.route(topic).await?.unwrap_or_default();
+        let mut queues = Vec::new();
+        for data in &route.queue_datas {
+            let broker = route.broker_datas.iter().find(|broker| broker.broker_name == data.broker_name);
+            let Some((id, address)) = broker.and_then(|broker| broker.broker_addrs.first_key_value()) else {
+                continue;
+            };
+            queues.extend((0..count(data, *id).max(0)).map(|queue_id| Queue {
+                topic: topic.to_owned(),
+                broker_name: data.broker_name.clone(),
+                address: address.clone(),
+                queue_id,
+            }));
+        }
+        queues.sort_by(|one, other| {
+            (&one.broker_name, one.queue_id).cmp(&(&other.broker_name, other.queue_id))
+        });
+        Ok(queues)
+    }
+
+    /// Returns a queue's first offset and the one after its last message.
+    pub async fn bounds(&self, queue: &Queue) -> anyhow::Result<(i64, i64)> {
+        let (topic, queue_id) = (&queue.topic, queue.queue_id);
+        let min = GetMinOffsetRequestHeader { topic: topic.as_str().into(), queue_id };
+        let max = GetMaxOffsetRequestHeader { topic: topic.as_str().into(), queue_id, committed: true };
+        let min = self.ask(&queue.address, Request::new(request::GET_MIN_OFFSET, &min)).await?;
+        let max = self.ask(&queue.address, Request::new(request::GET_MAX_OFFSET, &max)).await?;
+        Ok((offset_of(&min)?, offset_of(&max)?))
+    }
+
+    /// Returns the first message of a queue that was stored at a time or later.
+    pub async fn offset_at(&self, queue: &Queue, timestamp: i64) -> anyhow::Result<i64> {
+        let (topic, queue_id) = (queue.topic.as_str().into(), queue.queue_id);
+        let header = SearchOffsetRequestHeader { topic, queue_id, timestamp, boundary_type: None };
+        offset_of(
+            &self.ask(&queue.address, Request::new(request::SEARCH_OFFSET_BY_TIMESTAMP, &header)).await?,
+        )
+    }
+
+    /// Returns the committed offset of the tools' group in a queue; `None` when there is none.
+    pub async fn mark(&self, queue: &Queue) -> anyhow::Result<Option<i64>> {
+        self.committed(queue, TOOLS_CONSUMER_GROUP).await
+    }
+
+    /// Returns the committed offset of a group in a queue; `None` when there is none.
+    pub async fn committed(&self, queue: &Queue, group: &str) -> anyhow::Result<Option<i64>> {
+        let header = QueryConsumerOffsetRequestHeader {
+            consumer_group: group.into(),
+            topic: queue.topic.as_str().into(),
+            queue_id: queue.queue_id,
+            set_zero_if_not_found: Some(false),
+        };
+        let asked = Request::new(request::QUERY_CONSUMER_OFFSET, &header);
+        let answer = self.call(&queue.address, asked).await?;
+        match answer.code {
+            response::SUCCESS => Ok(Some(QueryConsumerOffsetResponseHeader::decode(&answer.fields)?.offset)),
+            response::QUERY_NOT_FOUND => Ok(None),
+            _ => Err(refused(&queue.address, &answer)),
+        }
+    }
+
+    /// Commits an offset of the tools' group in a queue.
+    pub async fn set_mark(&self, queue: &Queue, offset: i64) -> anyhow::Result<()> {
+        self.commit(queue, TOOLS_CONSUMER_GROUP, offset).await
+    }
+
+    /// Commits an offset of a group in a queue.
+    pub async fn commit(&self, queue: &Queue, group: &str, offset: i64) -> anyhow::Result<()> {
+        self.commit_because(queue, group, offset, None).await
+    }
+
+    /// Does the same, and tells an rmq-lite broker why the offset passes messages that were not consumed.
+    pub async fn commit_because(
+        &self,
+        queue: &Queue,
+        group: &str,
+        offset: i64,
+        reason: Option<&str>,
+    ) -> anyhow::Result<()> {
+        let header = CommitRequestHeader {
+            consumer_group: group.into(),
+            topic: queue.topic.as_str().into(),
+            queue_id: queue.queue_id,
+            commit_offset: offset,
+            reason: reason.map(Into::into),
+        };
+        self.ask(&queue.address, Request::new(request::UPDATE_CONSUMER_OFFSET, &header)).await.map(drop)
+    }
+
+    /// Makes a consumer group at a broker, or changes it.
+    pub async fn put_group(&self, address: &str, config: &SubscriptionGroupConfig) -> anyhow::Result<()> {
+        let asked = Request::new(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, &NoHeader);
+        self.ask(address, asked.with_body(fastjson::to_string(config))).await.map(drop)
+    }
+
+    /// Pulls messages from `offset` on; none at the end of the queue.
+    pub async fn pull(&self, queue: &Queue, offset: i64) -> anyhow::Result<Pulled> {
+        self.pull_for(TOOLS_CONSUMER_GROUP, queue, offset).await
+    }
+
+    /// Does the same for a group, which then goes on where it was told to, if it was.
+    pub async fn pull_for(&self, group: &str, queue: &Queue, offset: i64) -> anyhow::Result<Pulled> {
+        self.pull_at_most(group, queue, offset, None).await
+    }
+
+    /// Does the same, and takes no more than `max` messages.
+    pub async fn pull_at_most(
+        &self,
+        group: &str,
+        queue: &Queue,
+        offset: i64,
+        max: Option<usize>,
+    ) -> anyhow::Result<Pulled> {
+        let max = max.and_then(|max| i32::try_from(max).ok()).unwrap_or(PULL_BATCH_MAX);
+        let header = PullMessageRequestHeader {
+            consumer_group: group.into(),
+            topic: queue.topic.as_str().into(),
+            queue_id: queue.queue_id,
+            queue_offset: offset,
+            max_msg_nums: max.min(PULL_BATCH_MAX),
+            sys_flag: FLAG_SUBSCRIPTION,
+            commit_offset: 0,
+            suspend_timeout_millis: 0,
+            subscription: Some("*".into()),
+            sub_version: 0,
+            expression_type: Some("TAG".into()),
+            max_msg_bytes: None,
+            request_source: None,
+            proxy_froward_client_id: None,
+        };
+        let answer = self.call(&queue.address, Request::new(request::PULL_MESSAGE, &header)).await?;
+        match answer.code {
+            response::SUCCESS => {
+                let next = PullMessageResponseHeader::decode(&answer.fields)?;
+                Ok(Pulled { records: answer.body, next_offset: next.next_begin_offset })
+            }
+            response::PULL_NOT_FOUND | response::PULL_RETRY_IMMEDIATELY | response::PULL_OFFSET_MOVED => {
+                let next = PullMessageResponseHeader::decode(&answer.fields)?;
+                Ok(Pulled { records: Bytes::new(), next_offset: next.next_begin_offset })
+            }
+            _ => Err(refused(&queue.address, &answer)),
+        }
+    }
+}
+
+fn offset_of(answer: &Command) -> anyhow::Result<i64> {
+    Ok(GetMaxOffsetResponseHeader::decode(&answer.fields)?.offset)
+}
+
+/// A refusal, and who gives it.
+#[derive(Debug, thiserror::Error)]
+#[error("{} answers {}: {}", .address, .refusal.code, .refusal.remark)]
+pub struct Refused {
+    address: String,
+    /// What it says.
+    pub refusal: Refusal,
+}
+
+fn refused(address: &str, answer: &Command) -> anyhow::Error {
+    let remark = answer.remark.as_deref().unwrap_or_default().to_owned();
+    Refused { address: address.to_owned(), refusal: Refusal::new(answer.code, remark) }.into()
+}

@@ -1,0 +1,8 @@
+//! The remoting client of rmq-lite's tools: typed requests to the NameServers and brokers of any RocketMQ cluster.
+
+#![allow(missing_docs)] // fields that their names explain
+
+mod cluster;
+pub mod message;
+
+pub use cluster::{Cluster, Pulled, Queue, Refused};

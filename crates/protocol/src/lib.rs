@@ -1,0 +1,13 @@
+//! RocketMQ's formats: frames, the message record, names of topics and groups, filter expressions and `.properties` text.
+//!
+//! Everything here is a pure function: no I/O, no async, no clock.
+
+pub mod dead_letter;
+pub mod extension;
+pub mod filter;
+pub mod name;
+pub mod properties;
+pub mod wire;
+
+/// Longest unpacked body that is searched or shown, in bytes.
+pub const UNPACKED_BODY_BYTES_MAX: usize = 16 << 20;

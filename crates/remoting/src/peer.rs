@@ -1,0 +1,317 @@
+//! The other end of a connection, as handlers see and keep it: an id, an address, and requests of ours to it.
+//!
+//! A [`Peer`] has no socket. Our requests go into its [`Outbox`], which is emptied by a connection
+//! ([`super::connection`]) or by a part of this process that stands for a client of another protocol. Mirrors the uses
+//! of netty's `Channel` in Apache's handlers.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::future::poll_fn;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::task::AtomicWaker;
+use tokio::sync::{mpsc, oneshot};
+
+use super::budget::Holder;
+use rmq_lite_protocol::wire::command::{Command, Request};
+use rmq_lite_system::clock::Clock;
+
+/// Requests of ours to one peer that may wait to be written; further ones are refused.
+const OUTBOX_MAX: usize = 1024;
+/// Bytes of their bodies beyond which further requests are refused.
+pub(super) const OUTBOX_BYTES_MAX: usize = 16 << 20;
+
+static NEXT_ID: AtomicU64 = AtomicU64::new(1);
+
+/// The other end of a connection.
+pub struct Peer {
+    id: u64,
+    address: SocketAddr,
+    /// Address of the real peer, when a load balancer passes on its connection.
+    forwarded_for: OnceLock<SocketAddr>,
+    local: SocketAddr,
+    is_inside: bool,
+    /// In boxes, because the channel keeps room for many and few are ever asked.
+    outbox: mpsc::Sender<Box<Outgoing>>,
+    /// Bytes of the bodies in the outbox, and the number from which on it refuses more.
+    outbox_bytes: AtomicUsize,
+    outbox_bytes_max: usize,
+    /// Requests of the peer that wait for their answer, by lane.
+    pub(super) waiting: [AtomicUsize; 4],
+    /// Requests of ours that wait for an answer, by opaque.
+    pending: Mutex<HashMap<i32, oneshot::Sender<Command>>>,
+    next_opaque: AtomicI32,
+    last_active_ms: AtomicI64,
+    /// Whether the connection holds buffers worth giving back when it rests.
+    buffered: AtomicBool,
+    closing: AtomicBool,
+    resting: AtomicBool,
+    /// Wakes the task that empties the outbox, to close or to rest. A future for each of the two would cost every
+    /// request a lock.
+    task: AtomicWaker,
+}
+
+impl Holder for Peer {
+    fn close(&self) {
+        self.close();
+    }
+}
+
+/// A request of ours on its way to a peer.
+#[derive(Debug)]
+pub struct Outgoing {
+    /// What is asked.
+    pub request: Request,
+    /// Number that the answer repeats.
+    pub opaque: i32,
+    /// Whether no answer is wanted.
+    pub oneway: bool,
+}
+
+/// Gives out our requests to a peer. Once it is dropped the peer counts as gone, and calls that wait for its answer
+/// fail.
+pub struct Outbox {
+    peer: Arc<Peer>,
+    requests: mpsc::Receiver<Box<Outgoing>>,
+}
+
+/// Why a request of ours to a peer has no answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum CallError {
+    /// The connection has ended, or its outbox is full.
+    #[error("the peer cannot be reached")]
+    Unreachable,
+    /// No answer came in time.
+    #[error("the peer did not answer in time")]
+    TimedOut,
+}
+
+impl fmt::Debug for Peer {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "Peer({}, {})", self.id, self.address)
+    }
+}
+
+impl PartialEq for Peer {
+    fn eq(&self, other: &Self) -> bool {
+        self.id == other.id
+    }
+}
+
+impl Peer {
+    /// Makes a peer that is reached without a connection of ours: `address` is the client's, `local` the address of
+    /// this server that the client talks to.
+    ///
+    /// The holder of the outbox passes requests on, gives answers to [`Self::answered`], ends when the outbox does, and
+    /// then tells the role ([`super::Service::disconnected`]), as a listener does for its connections.
+    pub fn inside(address: SocketAddr, local: SocketAddr, clock: &Clock) -> (Arc<Self>, Outbox) {
+        Self::make(address, local, true, OUTBOX_BYTES_MAX, clock)
+    }
+
+    pub(super) fn new(
+        address: SocketAddr,
+        local: SocketAddr,
+        outbox_bytes_max: usize,
+        clock: &Clock,
+    ) -> (Arc<Self>, Outbox) {
+        Self::make(address, local, false, outbox_bytes_max, clock)
+    }
+
+    fn make(
+        address: SocketAddr,
+        local: SocketAddr,
+        is_inside: bool,
+        outbox_bytes_max: usize,
+        clock: &Clock,
+    ) -> (Arc<Self>, Outbox) {
+        let (outbox, requests) = mpsc::channel(OUTBOX_MAX);
+        let peer = Arc::new(Self {
+            id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
+            address,
+            forwarded_for: OnceLock::new(),
+            local,
+            is_inside,
+            outbox,
+            outbox_bytes: AtomicUsize::new(0),
+            outbox_bytes_max,
+            waiting: Default::default(),
+            pending: Mutex::default(),
+            next_opaque: AtomicI32::new(1),
+            last_active_ms: AtomicI64::new(clock.liveness_ms()),
+            buffered: AtomicBool::new(false),
+            closing: AtomicBool::new(false),
+            resting: AtomicBool::new(false),
+            task: AtomicWaker::new(),
+        });
+        (peer.clone(), Outbox { peer, requests })
+    }
+
+    /// Returns a number that no other peer of this process has or had.
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Says whether the peer is reached without a connection of ours.
+    pub fn is_inside(&self) -> bool {
+        self.is_inside
+    }
+
+    /// Returns the other end's address: the one that a load balancer in front names, if it speaks the PROXY protocol.
+    #[inline]
+    pub fn address(&self) -> SocketAddr {
+        self.forwarded_for.get().copied().unwrap_or(self.address)
+    }
+
+    /// Sets the address of the peer whose connection a load balancer passes on.
+    pub(super) fn forwarded_for(&self, source: SocketAddr) {
+        let _ = self.forwarded_for.set(source);
+    }
+
+    /// Returns the address of ours that the other end reached.
+    pub fn local_address(&self) -> SocketAddr {
+        self.local
+    }
+
+    /// Returns when something was last read or written, in milliseconds since 1970.
+    pub fn last_active_ms(&self) -> i64 {
+        self.last_active_ms.load(Ordering::Relaxed)
+    }
+
+    /// Notes that something was read or written.
+    pub(super) fn active(&self, now_ms: i64) {
+        self.last_active_ms.store(now_ms, Ordering::Relaxed);
+    }
+
+    /// Says whether the connection has ended and takes no more requests of ours.
+    pub fn is_closed(&self) -> bool {
+        self.outbox.is_closed()
+    }
+
+    /// Ends the connection; answers already made are still written.
+    pub fn close(&self) {
+        self.closing.store(true, Ordering::Release);
+        self.task.wake();
+    }
+
+    /// Makes a connection that has been idle since `quiet_ms` free its buffers.
+    pub(super) fn rest(&self, quiet_ms: i64) {
+        if self.last_active_ms() < quiet_ms && self.buffered.swap(false, Ordering::Relaxed) {
+            self.resting.store(true, Ordering::Release);
+            self.task.wake();
+        }
+    }
+
+    /// Notes that the connection holds buffers that [`Self::rest`] should free.
+    pub(super) fn holds_buffers(&self) {
+        self.buffered.store(true, Ordering::Relaxed);
+    }
+
+    /// Registers the task that [`Self::close`] and [`Self::rest`] wake. The task registers before it checks for them,
+    /// so that a call in between wakes it.
+    pub(super) fn listen(&self, context: &Context<'_>) {
+        self.task.register(context.waker());
+    }
+
+    /// Says whether [`Self::close`] was called.
+    pub(super) fn is_to_close(&self) -> bool {
+        self.closing.load(Ordering::Acquire)
+    }
+
+    /// Says whether [`Self::rest`] found the connection idle, once for each time.
+    pub(super) fn is_to_rest(&self) -> bool {
+        self.resting.swap(false, Ordering::Acquire)
+    }
+
+    /// Sends a request that has no answer; says whether it was taken.
+    pub fn oneway(&self, request: Request) -> bool {
+        let opaque = self.next_opaque.fetch_add(1, Ordering::Relaxed);
+        self.post(Outgoing { request, opaque, oneway: true })
+    }
+
+    /// Puts a request into the outbox; says whether there was room.
+    fn post(&self, outgoing: Outgoing) -> bool {
+        let bytes = outgoing.request.body.len();
+        if self.outbox_bytes.fetch_add(bytes, Ordering::Relaxed) < self.outbox_bytes_max
+            && self.outbox.try_send(Box::new(outgoing)).is_ok()
+        {
+            return true;
+        }
+        self.outbox_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        false
+    }
+
+    /// Sends a request and waits for the answer, at most `limit`.
+    pub async fn call(&self, request: Request, limit: Duration) -> Result<Command, CallError> {
+        let opaque = self.next_opaque.fetch_add(1, Ordering::Relaxed);
+        let (sender, answer) = oneshot::channel();
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner).insert(opaque, sender);
+        let result = if self.post(Outgoing { request, opaque, oneway: false }) {
+            match tokio::time::timeout(limit, answer).await {
+                Ok(answer) => answer.map_err(|_| CallError::Unreachable),
+                Err(_) => Err(CallError::TimedOut),
+            }
+        } else {
+            Err(CallError::Unreachable)
+        };
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner).remove(&opaque);
+        result
+    }
+
+    /// Hands an answer of the peer to the call that waits for it.
+    pub fn answered(&self, answer: Command) {
+        let waiting = self.pending.lock().unwrap_or_else(PoisonError::into_inner).remove(&answer.opaque);
+        match waiting {
+            Some(waiting) => drop(waiting.send(answer)),
+            None => {
+                tracing::debug!(target: "rmq_lite::remoting::peer", peer = %self.address, opaque = answer.opaque, "an answer nobody waits for");
+            }
+        }
+    }
+}
+
+impl Outbox {
+    /// Waits for the next request; `None` once [`Peer::close`] was called and all requests before that are taken.
+    pub async fn next(&mut self) -> Option<Outgoing> {
+        poll_fn(|context| {
+            self.peer.listen(context);
+            match self.poll_next(context) {
+                Poll::Pending if self.peer.is_to_close() => Poll::Ready(None),
+                outgoing => outgoing.map(Some),
+            }
+        })
+        .await
+    }
+
+    /// Takes the next request, or has the task woken when there is one.
+    pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Outgoing> {
+        match self.requests.poll_recv(context) {
+            Poll::Ready(Some(outgoing)) => Poll::Ready(self.taken(*outgoing)),
+            // The channel cannot end: the outbox holds the peer, which holds the sender.
+            Poll::Ready(None) | Poll::Pending => Poll::Pending,
+        }
+    }
+
+    /// Takes the next request if there is one.
+    pub(super) fn try_next(&mut self) -> Option<Outgoing> {
+        let outgoing = self.requests.try_recv().ok()?;
+        Some(self.taken(*outgoing))
+    }
+
+    fn taken(&self, outgoing: Outgoing) -> Outgoing {
+        self.peer.outbox_bytes.fetch_sub(outgoing.request.body.len(), Ordering::Relaxed);
+        outgoing
+    }
+}
+
+impl Drop for Outbox {
+    fn drop(&mut self) {
+        // In this order, because a call after `close` is refused, and an earlier one is in `pending` and fails when
+        // that is cleared.
+        self.requests.close();
+        self.peer.pending.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    }
+}

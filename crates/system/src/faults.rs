@@ -1,0 +1,451 @@
+//! The table of ordered faults: what is to go wrong, where and when, for tests and for programs that run a
+//! `rmq_lite::server::Server`.
+//!
+//! Code at a place where something can go wrong says what happens there ([`Event`]) and learns whether a fault strikes.
+//! With nothing ordered that is one relaxed load. What a topic or a request is, is not known here. Disk faults are not
+//! here but behind `store/disk.rs`.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
+
+/// Hits of one fault that are remembered.
+const HITS_KEPT: usize = 20;
+/// Most bytes that a hit keeps of a topic or a client ID. A request can have far longer ones than any that is legal.
+const HIT_TEXT_BYTES_MAX: usize = 1_024;
+/// Most faults that [`Faults::inject`] accepts. Every request is compared with each of them.
+const FAULTS_MAX: usize = 1_000;
+/// Most duplicates of all those faults together, since one request can trigger them all.
+const ALL_DUPLICATES_MAX: u64 = 1_000;
+
+/// A place where something can be made to go wrong.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FaultPoint {
+    /// Where a client's request is served.
+    Request(Mishap),
+    /// Before a message is appended: the put is refused, as on a full disk.
+    BeforeAppend,
+    /// After the append, before the flush: the put is reported as not flushed.
+    AfterAppendBeforeFlush,
+    /// At the flush of the commit log: the flush fails.
+    Flush,
+    /// Between master and slaves: these get nothing of the log for as long as the fault is ordered.
+    Replication,
+    /// The slave's acknowledgement is lost.
+    SlaveAck,
+    /// Registration at a NameServer fails.
+    NameServerRegister,
+    /// The members of a consumer group are told that their queues change, when the fault is ordered.
+    Rebalance,
+}
+
+/// What can happen to a client's request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Mishap {
+    /// It is answered with this code and text, and nothing is done for it.
+    Refuse {
+        /// The code.
+        code: i32,
+        /// The text.
+        remark: String,
+    },
+    /// It is answered so much later.
+    Delay(Duration),
+    /// The connection is closed before anything is done for it.
+    CloseBefore,
+    /// The connection is closed when it has taken effect, instead of an answer.
+    CloseAfter,
+    /// It takes effect and is never answered.
+    NoAnswer,
+    /// It is served so many times more, as if the client had repeated it.
+    Repeat(u32),
+    /// Its message is answered as stored, and is not.
+    Lose,
+}
+
+/// What a fault is limited to; what is not said is any.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Scope {
+    /// Name of the request.
+    pub request: Option<String>,
+    /// Topic that it is about.
+    pub topic: Option<String>,
+    /// Producer or consumer group that it is about.
+    pub group: Option<String>,
+    /// The client's own name.
+    pub client_id: Option<String>,
+    /// Queue that it is about.
+    pub queue_id: Option<i32>,
+}
+
+/// Which of the events in its [`Scope`] a fault strikes: those for which all that is said here holds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct When {
+    /// Only this one, counted from one.
+    pub nth: Option<u64>,
+    /// Only each such one: with 2 the second, the fourth …
+    pub every: Option<u64>,
+    /// At most so many.
+    pub times: Option<u64>,
+    /// Each with this probability, 0 to 1.
+    pub probability: Option<f64>,
+    /// Seed of the generator for that, so that a run repeats.
+    pub seed: Option<u64>,
+}
+
+/// One fault, as it is ordered.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Fault {
+    /// By which it is replaced and removed.
+    pub name: String,
+    /// What goes wrong.
+    pub point: FaultPoint,
+    /// To what it is limited.
+    pub only: Scope,
+    /// How often it strikes.
+    pub when: When,
+}
+
+impl Fault {
+    /// Makes a fault that strikes whatever comes to this place, and that has the name of the place.
+    pub fn at(point: FaultPoint) -> Self {
+        Self { name: format!("{point:?}"), point, only: Scope::default(), when: When::default() }
+    }
+
+    /// Limits it to this topic.
+    #[must_use]
+    pub fn for_topic(mut self, topic: &str) -> Self {
+        self.only.topic = Some(topic.to_owned());
+        self
+    }
+
+    /// Lets it strike so many times, then never again.
+    #[must_use]
+    pub fn times(mut self, times: u64) -> Self {
+        self.when.times = Some(times);
+        self
+    }
+}
+
+/// What happens at a place where a fault may strike, as far as it is known there.
+#[derive(Clone, Debug, Default)]
+pub struct Event<'a> {
+    /// When, milliseconds since 1970.
+    pub at_ms: i64,
+    /// Names that the request goes by, its own first.
+    pub requests: Vec<&'a str>,
+    /// The topic.
+    pub topic: Option<&'a str>,
+    /// The groups.
+    pub groups: Vec<&'a str>,
+    /// The client's own name, or its address.
+    pub client: Option<&'a str>,
+    /// The queue.
+    pub queue_id: Option<i32>,
+}
+
+/// One time that a fault has struck.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Hit {
+    /// When, milliseconds since 1970.
+    pub at_ms: i64,
+    /// Name of the request.
+    pub request: Option<String>,
+    /// The topic.
+    pub topic: Option<String>,
+    /// The client's own name, or its address.
+    pub client: Option<String>,
+}
+
+/// A fault in force, and what it has done.
+#[derive(Clone, Debug)]
+pub struct Ordered {
+    /// As it was ordered.
+    pub fault: Fault,
+    /// How often it has struck.
+    pub hits: u64,
+    /// The last times, oldest first.
+    pub last_hits: VecDeque<Hit>,
+    /// Events in its scope so far.
+    events: u64,
+    random: fastrand::Rng,
+}
+
+/// The faults in force; clones share them.
+#[derive(Clone, Default)]
+pub struct Faults {
+    inner: Arc<Inner>,
+}
+
+#[derive(Default)]
+struct Inner {
+    /// Length of the table, so that asking costs one relaxed load while it is empty.
+    count: AtomicUsize,
+    /// In the order in which they were ordered.
+    table: Mutex<Vec<Ordered>>,
+    /// Signals a change of the table.
+    changed: Notify,
+}
+
+impl Faults {
+    /// Orders a fault; a former one of the same name is replaced.
+    pub fn order(&self, fault: Fault) {
+        self.change(|table| insert(table, fault));
+    }
+
+    /// Like [`Self::order`], but within the limits for faults that come over the network. The error names the limit.
+    #[doc(hidden)]
+    pub fn inject(&self, fault: Fault) -> Result<(), String> {
+        self.change(|table| check_limits(table, &fault).map(|()| insert(table, fault)))
+    }
+
+    /// Fails as [`Self::inject`] would, and changes nothing.
+    #[doc(hidden)]
+    pub fn check_limits(&self, fault: &Fault) -> Result<(), String> {
+        check_limits(&self.table(), fault)
+    }
+
+    /// Returns the fault of this name.
+    #[doc(hidden)]
+    pub fn get(&self, name: &str) -> Option<Ordered> {
+        self.table().iter().find(|injected| injected.fault.name == name).cloned()
+    }
+
+    /// Removes the fault of this name; says whether there was one.
+    pub fn remove(&self, name: &str) -> bool {
+        self.change(|table| table.extract_if(.., |ordered| ordered.fault.name == name).count() > 0)
+    }
+
+    /// Removes every fault; returns how many there were.
+    pub fn clear(&self) -> usize {
+        self.change(|table| std::mem::take(table).len())
+    }
+
+    /// Returns every fault in force.
+    pub fn all(&self) -> Vec<Ordered> {
+        self.table().clone()
+    }
+
+    /// Says whether no fault is ordered anywhere.
+    #[inline]
+    pub fn none_ordered(&self) -> bool {
+        self.inner.count.load(Ordering::Relaxed) == 0
+    }
+
+    /// Says whether a fault is ordered at `point`, whatever it is limited to.
+    pub fn is_ordered(&self, point: &FaultPoint) -> bool {
+        !self.none_ordered() && self.table().iter().any(|ordered| ordered.fault.point == *point)
+    }
+
+    /// Waits for as long as a fault is ordered at `point`.
+    pub async fn lifted(&self, point: &FaultPoint) {
+        loop {
+            // Made before the look, so that no change after it is missed.
+            let changed = self.inner.changed.notified();
+            if !self.is_ordered(point) {
+                return;
+            }
+            changed.await;
+        }
+    }
+
+    /// Says whether a fault at `point` strikes now.
+    #[inline]
+    pub fn strikes<'a>(&self, point: FaultPoint, event: impl FnOnce() -> Event<'a>) -> bool {
+        !self.none_ordered() && !self.struck(&event(), |ordered| (*ordered == point).then_some(())).is_empty()
+    }
+
+    /// Returns what happens to a client's request.
+    pub fn mishaps(&self, event: &Event<'_>) -> Vec<Mishap> {
+        self.struck(event, |point| match point {
+            FaultPoint::Request(mishap) => Some(mishap.clone()),
+            _ => None,
+        })
+    }
+
+    /// Lets an event meet the faults of which `wanted` makes something; returns what it makes of those that strike.
+    #[cold]
+    fn struck<T>(&self, event: &Event<'_>, wanted: impl Fn(&FaultPoint) -> Option<T>) -> Vec<T> {
+        let mut table = self.table();
+        let in_scope = table.iter_mut().filter(|ordered| ordered.fault.only.includes(event));
+        let struck = in_scope.filter_map(|ordered| {
+            let made = wanted(&ordered.fault.point)?;
+            ordered.strikes(event).then_some(made)
+        });
+        struck.collect()
+    }
+
+    fn change<R>(&self, change: impl FnOnce(&mut Vec<Ordered>) -> R) -> R {
+        let mut table = self.table();
+        let result = change(&mut table);
+        self.inner.count.store(table.len(), Ordering::Relaxed);
+        drop(table);
+        self.inner.changed.notify_waiters();
+        result
+    }
+
+    fn table(&self) -> MutexGuard<'_, Vec<Ordered>> {
+        self.inner.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Adds a fault, or replaces the one of the same name.
+fn insert(table: &mut Vec<Ordered>, fault: Fault) {
+    let random = fastrand::Rng::with_seed(fault.when.seed.unwrap_or_default());
+    let ordered = Ordered { fault, hits: 0, last_hits: VecDeque::new(), events: 0, random };
+    match table.iter_mut().find(|other| other.fault.name == ordered.fault.name) {
+        Some(former) => *former = ordered,
+        None => table.push(ordered),
+    }
+}
+
+fn check_limits(table: &[Ordered], fault: &Fault) -> Result<(), String> {
+    let others = || table.iter().map(|other| &other.fault).filter(|other| other.name != fault.name);
+    if others().count() >= FAULTS_MAX {
+        return Err(format!("a server has at most {FAULTS_MAX} faults; remove one first"));
+    }
+    let duplicates = |fault: &Fault| match fault.point {
+        FaultPoint::Request(Mishap::Repeat(times)) => u64::from(times),
+        _ => 0,
+    };
+    if others().chain([fault]).map(duplicates).sum::<u64>() > ALL_DUPLICATES_MAX {
+        return Err(format!(
+            "`duplicate` of all faults adds up to at most {ALL_DUPLICATES_MAX}; remove one first"
+        ));
+    }
+    Ok(())
+}
+
+impl Scope {
+    fn includes(&self, event: &Event<'_>) -> bool {
+        fn is_one_of(wanted: Option<&String>, names: &[&str]) -> bool {
+            wanted.is_none_or(|wanted| names.contains(&wanted.as_str()))
+        }
+        is_one_of(self.request.as_ref(), &event.requests)
+            && is_one_of(self.topic.as_ref(), event.topic.as_slice())
+            && is_one_of(self.group.as_ref(), &event.groups)
+            && is_one_of(self.client_id.as_ref(), event.client.as_slice())
+            && self.queue_id.is_none_or(|wanted| event.queue_id == Some(wanted))
+    }
+}
+
+impl Ordered {
+    /// Counts an event that is in the fault's scope; says whether the fault strikes it.
+    fn strikes(&mut self, event: &Event<'_>) -> bool {
+        let kept = |text: &str| text[..text.floor_char_boundary(HIT_TEXT_BYTES_MAX)].to_owned();
+        self.events += 1;
+        let When { nth, every, times, probability, seed: _ } = self.fault.when;
+        let strikes = nth.is_none_or(|nth| self.events == nth)
+            && every.is_none_or(|every| self.events.is_multiple_of(every))
+            && times.is_none_or(|times| self.hits < times)
+            && probability.is_none_or(|chance| self.random.f64() < chance);
+        if strikes {
+            self.hits += 1;
+            if self.last_hits.len() == HITS_KEPT {
+                self.last_hits.pop_front();
+            }
+            self.last_hits.push_back(Hit {
+                at_ms: event.at_ms,
+                request: event.requests.first().map(|name| (*name).to_owned()),
+                topic: event.topic.map(kept),
+                client: event.client.map(kept),
+            });
+        }
+        strikes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns which of the first events a fault strikes, counted from one.
+    fn struck(when: When, events: u64) -> Vec<u64> {
+        let faults = Faults::default();
+        faults.order(Fault { when, ..Fault::at(FaultPoint::Flush) });
+        (1..=events).filter(|_| faults.strikes(FaultPoint::Flush, Event::default)).collect()
+    }
+
+    /// A fault strikes as often as was said; a seed repeats a run.
+    #[test]
+    fn when_faults_strike() {
+        let always = When::default();
+        assert_eq!(struck(always, 3), [1, 2, 3]);
+        assert_eq!(struck(When { nth: Some(3), ..always }, 6), [3]);
+        assert_eq!(struck(When { every: Some(2), ..always }, 7), [2, 4, 6]);
+        assert_eq!(struck(When { times: Some(2), ..always }, 7), [1, 2]);
+        assert_eq!(struck(When { every: Some(2), times: Some(2), ..always }, 7), [2, 4]);
+        let drawn = |seed| struck(When { probability: Some(0.2), seed: Some(seed), ..always }, 1_000);
+        assert!((100..300).contains(&drawn(7).len()), "{}", drawn(7).len());
+        assert_eq!(drawn(7), drawn(7));
+        assert_ne!(drawn(7), drawn(8));
+    }
+
+    /// A fault strikes, and counts, only what it is limited to; an event of which something is not known is outside.
+    #[test]
+    fn what_faults_strike() {
+        let event = || Event {
+            at_ms: 5,
+            requests: vec!["SEND_MESSAGE_V2", "SEND_MESSAGE"],
+            topic: Some("T"),
+            groups: vec!["g", "h"],
+            client: Some("c"),
+            queue_id: Some(1),
+        };
+        let text = |text: &str| Some(text.to_owned());
+        let any = Scope::default;
+        for (only, strikes) in [
+            (any(), true),
+            (Scope { request: text("SEND_MESSAGE"), ..any() }, true),
+            (Scope { request: text("SEND_MESSAGE_V2"), group: text("h"), queue_id: Some(1), ..any() }, true),
+            (Scope { request: text("PULL_MESSAGE"), ..any() }, false),
+            (Scope { topic: text("T"), client_id: text("c"), ..any() }, true),
+            (Scope { topic: text("T"), client_id: text("d"), ..any() }, false),
+            (Scope { group: text("i"), ..any() }, false),
+            (Scope { queue_id: Some(0), ..any() }, false),
+        ] {
+            let faults = Faults::default();
+            faults.order(Fault { only: only.clone(), ..Fault::at(FaultPoint::Request(Mishap::NoAnswer)) });
+            assert_eq!(faults.mishaps(&event()).len(), usize::from(strikes), "{only:?}");
+            let limited = only != Scope::default();
+            assert_eq!(faults.mishaps(&Event::default()).is_empty(), limited, "{only:?}");
+            assert!(!faults.strikes(FaultPoint::Flush, event), "another place");
+        }
+    }
+
+    /// Hits are counted, and the last ones told; a fault that is ordered anew begins anew, and one that is removed is
+    /// over.
+    #[tokio::test]
+    async fn faults_in_force() {
+        let faults = Faults::default();
+        let put = |at_ms| move || Event { at_ms, topic: Some("T"), ..Event::default() };
+        assert!(faults.none_ordered() && !faults.strikes(FaultPoint::BeforeAppend, put(0)));
+        let fault = Fault::at(FaultPoint::BeforeAppend).for_topic("T");
+        faults.order(fault.clone());
+        for at_ms in 1..=25 {
+            assert!(faults.strikes(FaultPoint::BeforeAppend, put(at_ms)));
+        }
+        let [told] = faults.all().try_into().unwrap();
+        assert_eq!((&told.fault, told.hits, told.last_hits.len()), (&fault, 25, 20));
+        let last = Hit { at_ms: 25, request: None, topic: Some("T".to_owned()), client: None };
+        assert_eq!((told.last_hits[0].at_ms, &told.last_hits[19]), (6, &last));
+
+        faults.order(fault.times(1));
+        assert_eq!(faults.all()[0].hits, 0);
+        faults.order(Fault::at(FaultPoint::Replication));
+        let lifted = faults.lifted(&FaultPoint::Replication);
+        let removed = async {
+            tokio::task::yield_now().await;
+            assert!(faults.remove("Replication") && !faults.remove("Replication"));
+        };
+        tokio::join!(lifted, removed);
+        assert_eq!((faults.clear(), faults.clear()), (1, 0));
+        assert!(faults.none_ordered() && !faults.strikes(FaultPoint::BeforeAppend, put(0)));
+    }
+}
