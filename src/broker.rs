@@ -8,11 +8,12 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
+use parking_lot::{Mutex, RwLock};
 
 use crate::clock::Clock;
 use crate::config::NextStart;
@@ -556,7 +557,7 @@ impl Broker {
     /// Writes the configuration files whose tables have changed, except `topics.json`; returns those that could not be
     /// written. `last` means that no further save follows.
     fn save_changed(&self, last: bool) -> Unsaved {
-        let _writing = self.writing_files.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = self.writing_files.lock();
         let mut unsaved = unsaved([
             (GROUPS_FILE, self.groups.save()),
             (OFFSETS_FILE, self.offsets.save(&self.config_dir.join(OFFSETS_FILE), &self.store)),
@@ -599,7 +600,7 @@ impl Broker {
                 }
             },
         ];
-        let _writing = self.writing_files.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = self.writing_files.lock();
         let results = std::thread::scope(|scope| {
             let threads = saves.map(|save| (save, std::thread::Builder::new().spawn_scoped(scope, save)));
             threads.map(|(save, thread)| match thread {

@@ -7,8 +7,9 @@
 //! version, checksum or identities, so only the records themselves can be checked.
 
 use std::io;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use crate::store::ReplicaError;
 
@@ -110,14 +111,14 @@ struct Count {
 
 impl Meter {
     fn add(&self, bytes: usize, now_ms: i64) {
-        let mut count = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut count = self.0.lock();
         *count = count.at(now_ms / 1000);
         count.now += bytes as u64;
     }
 
     /// Returns the bytes of the last second that is over.
     fn in_last_second(&self, now_ms: i64) -> u64 {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).at(now_ms / 1000).before
+        self.0.lock().at(now_ms / 1000).before
     }
 }
 

@@ -12,10 +12,11 @@
 
 use std::collections::HashMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use parking_lot::{Mutex, RwLock};
 
 use crate::clock::Clock;
 use crate::config::NextStart;
@@ -197,7 +198,7 @@ impl NameServer {
         }
         let changes = self.write(|table| {
             let (connections, changes) = table.expire(now_ms);
-            let registrants = self.registrants.lock().unwrap_or_else(PoisonError::into_inner);
+            let registrants = self.registrants.lock();
             // Closed while the table is locked: a registration is either earlier, and then its broker is not silent, or
             // it comes from a closed connection and is removed when that one ends.
             for connection in connections {
@@ -211,11 +212,11 @@ impl NameServer {
     }
 
     fn read<T>(&self, operation: impl FnOnce(&RouteTable) -> T) -> T {
-        operation(&self.table.read().unwrap_or_else(PoisonError::into_inner))
+        operation(&self.table.read())
     }
 
     fn write<T>(&self, operation: impl FnOnce(&mut RouteTable) -> T) -> T {
-        operation(&mut self.table.write().unwrap_or_else(PoisonError::into_inner))
+        operation(&mut self.table.write())
     }
 
     fn notify(&self, changes: Vec<MinBrokerChange>) {
@@ -233,7 +234,7 @@ impl NameServer {
 impl Service for NameServer {
     /// Removes the brokers that registered on the connection, at once.
     fn disconnected(&self, peer: &Arc<Peer>) {
-        let registrant = self.registrants.lock().unwrap_or_else(PoisonError::into_inner).remove(&peer.id());
+        let registrant = self.registrants.lock().remove(&peer.id());
         if registrant.is_some() {
             let changes = self.write(|table| table.disconnect(peer.id()));
             self.notify(changes);

@@ -20,10 +20,11 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -183,7 +184,7 @@ impl Member {
         rows: impl FnOnce() -> Rows,
         life: &Lifecycle,
     ) -> Result<(), Error> {
-        if let Some(inbox) = self.inbox.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(inbox) = self.inbox.lock().take() {
             log::Log::create(&self.context.store, &self.context.options, rows)?;
             life.spawn("raft", driver::run(self.context.clone(), host, inbox, life.token()));
         }

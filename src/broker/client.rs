@@ -12,8 +12,9 @@ mod tags;
 mod wish;
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 
@@ -212,14 +213,6 @@ pub struct Consumers {
 }
 
 impl Consumers {
-    fn read(&self) -> RwLockReadGuard<'_, Groups<ConsumerGroup>> {
-        self.groups.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, Groups<ConsumerGroup>> {
-        self.groups.write().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Resolves after the next heartbeat of any group.
     pub(crate) fn heard(&self) -> Notified<'_> {
         self.heard.notified()
@@ -227,7 +220,7 @@ impl Consumers {
 
     /// Returns a copy of an online group.
     pub fn group(&self, group: &str) -> Option<ConsumerGroup> {
-        self.read().by_name.get(group).cloned()
+        self.groups.read().by_name.get(group).cloned()
     }
 
     /// Returns a group as it was before its members left together, if they have done so lately, or else as it is.
@@ -236,23 +229,23 @@ impl Consumers {
             let before = online.before.as_ref().filter(|(at_ms, _)| now_ms - at_ms <= TOGETHER_MS);
             return Some(before.map_or_else(|| online.clone(), |(_, before)| ConsumerGroup::clone(before)));
         }
-        let former = self.former.lock().unwrap_or_else(PoisonError::into_inner);
+        let former = self.former.lock();
         former.iter().find(|(name, _)| name == group).map(|(_, former)| ConsumerGroup::clone(former))
     }
 
     /// Looks at an online group without a copy. `look` is called under a lock and must take no other.
     pub(crate) fn with_group<R>(&self, group: &str, look: impl FnOnce(&ConsumerGroup) -> R) -> Option<R> {
-        self.read().by_name.get(group).map(look)
+        self.groups.read().by_name.get(group).map(look)
     }
 
     /// Returns the names of the online groups.
     pub fn names(&self) -> Vec<String> {
-        self.read().by_name.keys().cloned().collect()
+        self.groups.read().by_name.keys().cloned().collect()
     }
 
     /// Returns the names of the online groups whose members share the messages and take them as they come.
     pub fn eager(&self) -> Vec<String> {
-        let groups = self.read();
+        let groups = self.groups.read();
         let eager = |group: &ConsumerGroup| {
             group.consume_type != ConsumeType::ConsumeActively
                 && group.message_model == MessageModel::Clustering
@@ -262,7 +255,7 @@ impl Consumers {
 
     /// Returns the online groups that subscribe to a topic.
     pub fn groups_of_topic(&self, topic: &str) -> Vec<String> {
-        let groups = self.read();
+        let groups = self.groups.read();
         let of_topic = groups.by_name.iter().filter(|(_, group)| group.subscriptions.contains_key(topic));
         of_topic.map(|(name, _)| name.clone()).collect()
     }
@@ -306,7 +299,7 @@ impl Consumers {
         topic: &str,
         look: impl FnOnce(&ConsumerGroup, &Subscription) -> R,
     ) -> Result<R, Refusal> {
-        let groups = self.read();
+        let groups = self.groups.read();
         let group = groups.by_name.get(group).ok_or_else(group_without_members)?;
         let found = group.subscriptions.get(topic).ok_or_else(subscription_not_exist)?;
         Ok(look(group, found))
@@ -314,13 +307,13 @@ impl Consumers {
 
     /// Returns how a group filters a topic now, if it is online, subscribes to it and its expression can be read.
     pub(crate) fn filter(&self, group: &str, topic: &str) -> Option<Arc<Filter>> {
-        let groups = self.read();
+        let groups = self.groups.read();
         groups.by_name.get(group)?.subscriptions.get(topic)?.filter.as_ref().ok().cloned()
     }
 
     /// Finds the member with this client id, the latest connection first.
     pub fn member(&self, group: &str, client_id: &str) -> Option<Member> {
-        let groups = self.read();
+        let groups = self.groups.read();
         groups
             .by_name
             .get(group)?
@@ -335,7 +328,7 @@ impl Consumers {
     /// filter has changed.
     fn heartbeat(&self, mut member: Member, data: ConsumerData) -> (bool, bool, Vec<String>) {
         let wish = Wish::of(&data);
-        let mut groups = self.write();
+        let mut groups = self.groups.write();
         groups.joined(member.peer.id(), &data.group_name);
         let group = groups.by_name.entry(data.group_name).or_default();
         member.wish = wish.map(|wish| group.shared(wish));
@@ -385,7 +378,7 @@ impl Consumers {
 
     /// Takes a connection out of one group; returns its client id and who remains.
     fn leave(&self, group: &str, peer: u64, now_ms: i64) -> Option<(String, Remaining)> {
-        let mut groups = self.write();
+        let mut groups = self.groups.write();
         let found = groups.by_name.get_mut(group)?;
         if found.members.contains_key(&peer) {
             found.remember(now_ms);
@@ -402,7 +395,7 @@ impl Consumers {
         groups.left(peer, group);
         drop(groups);
         if let Some((_, before)) = ended.and_then(|ended| ended.before) {
-            let mut former = self.former.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut former = self.former.lock();
             former.retain(|(name, _)| name != group);
             former.push_back((group.to_owned(), before));
             if former.len() > FORMER_MAX {
@@ -414,15 +407,20 @@ impl Consumers {
 
     /// Returns the members to notify of a change of a group.
     fn told(&self, group: &str) -> Vec<Arc<Peer>> {
-        self.read().by_name.get(group).map(ConsumerGroup::told).unwrap_or_default()
+        self.groups.read().by_name.get(group).map(ConsumerGroup::told).unwrap_or_default()
     }
 
     fn groups_of_peer(&self, peer: u64) -> Vec<String> {
-        self.read().of_peer.get(&peer).map(|groups| groups.iter().cloned().collect()).unwrap_or_default()
+        self.groups
+            .read()
+            .of_peer
+            .get(&peer)
+            .map(|groups| groups.iter().cloned().collect())
+            .unwrap_or_default()
     }
 
     fn silent_since(&self, limit_ms: i64) -> Vec<Arc<Peer>> {
-        let groups = self.read();
+        let groups = self.groups.read();
         let members = groups.by_name.values().flat_map(|group| group.members.values());
         members.filter(|member| member.last_update_ms < limit_ms).map(|member| member.peer.clone()).collect()
     }
@@ -447,17 +445,9 @@ pub struct Producers {
 }
 
 impl Producers {
-    fn read(&self) -> RwLockReadGuard<'_, Groups<BTreeMap<u64, Member>>> {
-        self.groups.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, Groups<BTreeMap<u64, Member>>> {
-        self.groups.write().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Keeps a member; says whether it is a new one.
     fn join(&self, group: &str, member: Member) -> bool {
-        let mut groups = self.write();
+        let mut groups = self.groups.write();
         groups.joined(member.peer.id(), group);
         if let Some(members) = groups.by_name.get_mut(group) {
             return members.insert(member.peer.id(), member).is_none();
@@ -468,28 +458,28 @@ impl Producers {
 
     /// Takes a connection out of one group; says whether it was in there.
     fn leave(&self, group: &str, peer: u64) -> bool {
-        let mut groups = self.write();
+        let mut groups = self.groups.write();
         groups.left(peer, group);
         groups.take(group, peer)
     }
 
     /// Takes a connection out of all groups; returns those that it was in.
     fn disconnected(&self, peer: u64) -> HashSet<String> {
-        let mut groups = self.write();
+        let mut groups = self.groups.write();
         let mut left = groups.of_peer.remove(&peer).unwrap_or_default();
         left.retain(|group| groups.take(group, peer));
         left
     }
 
     fn silent_since(&self, limit_ms: i64) -> Vec<Arc<Peer>> {
-        let groups = self.read();
+        let groups = self.groups.read();
         let members = groups.by_name.values().flat_map(BTreeMap::values);
         members.filter(|member| member.last_update_ms < limit_ms).map(|member| member.peer.clone()).collect()
     }
 
     /// Finds the latest connection of a client, whatever its groups.
     pub fn peer_of_client(&self, client_id: &str) -> Option<Arc<Peer>> {
-        let groups = self.read();
+        let groups = self.groups.read();
         let of_client = groups.by_name.values().flatten().filter(|(_, member)| member.client_id == client_id);
         let latest = of_client.filter(|(_, member)| !member.peer.is_closed()).max_by_key(|(id, _)| **id);
         latest.map(|(_, member)| member.peer.clone())
@@ -497,13 +487,13 @@ impl Producers {
 
     /// Returns the members of a group; empty when it is not online.
     pub fn members(&self, group: &str) -> Vec<Member> {
-        let groups = self.read();
+        let groups = self.groups.read();
         groups.by_name.get(group).map(|members| members.values().cloned().collect()).unwrap_or_default()
     }
 
     /// Returns every online group with its members.
     pub fn all(&self) -> Vec<(String, Vec<Member>)> {
-        let groups = self.read();
+        let groups = self.groups.read();
         groups
             .by_name
             .iter()
@@ -693,8 +683,8 @@ pub(super) fn check_client_config(broker: &Arc<Broker>, call: Call<NoHeader>) ->
 impl Broker {
     /// Returns the name of the client at the other end of a connection, and its groups, once it has sent a heartbeat.
     pub(super) fn client_of(&self, peer: &Peer) -> Option<(String, Vec<String>)> {
-        let consumer = self.consumers.read().client(peer.id(), |group| &group.members);
-        let producer = self.producers.read().client(peer.id(), |members| members);
+        let consumer = self.consumers.groups.read().client(peer.id(), |group| &group.members);
+        let producer = self.producers.groups.read().client(peer.id(), |members| members);
         match (consumer, producer) {
             (Some((client, groups)), Some((_, others))) => Some((client, [groups, others].concat())),
             (consumer, producer) => consumer.or(producer),

@@ -7,10 +7,11 @@
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeSet, HashSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -163,7 +164,7 @@ impl Records {
     pub(super) fn clear(&self) {
         self.connections.clear();
         self.standstill.clear();
-        *self.logged.lock().unwrap_or_else(PoisonError::into_inner) = Logged::default();
+        *self.logged.lock() = Logged::default();
     }
 }
 
@@ -219,7 +220,7 @@ impl Broker {
         let found = self.examine(false, PATIENCE, |kind| kind.is_in_memory);
         let now: HashSet<_> = found.iter().map(|finding| (finding.id, finding.subject.clone())).collect();
         let before = {
-            let mut logged = self.doctor.logged.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut logged = self.doctor.logged.lock();
             std::mem::replace(&mut logged.new, now)
         };
         self.log_once(&found, |key| before.contains(key));
@@ -253,7 +254,7 @@ impl Broker {
 
     /// Logs the findings that are meant and not in the log yet.
     fn log_once(&self, found: &[Finding], is_meant: impl Fn(&(&'static str, String)) -> bool) {
-        let mut logged = self.doctor.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.doctor.logged.lock();
         for finding in found {
             let key = (finding.id, finding.subject.clone());
             if !is_meant(&key) || logged.done.len() >= LOGGED_MAX || !logged.done.insert(key) {

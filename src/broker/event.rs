@@ -13,8 +13,9 @@ mod spans;
 use std::collections::HashMap;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use self::ledger::Ledger;
@@ -256,10 +257,6 @@ impl EventSnapshot {
 }
 
 impl Events {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds an event and wakes waiting subscribers.
     #[inline]
     fn add(&self, state: MutexGuard<'_, State>, event: Event) {
@@ -277,13 +274,13 @@ impl Events {
 
     /// Counts the events since the start but for commits, which idle consumers repeat.
     pub(crate) fn count_but_commits(&self) -> u64 {
-        let state = self.lock();
+        let state = self.state.lock();
         state.count - state.commits
     }
 
     /// Returns all events that are kept.
     pub(crate) fn snapshot(&self) -> EventSnapshot {
-        let state = self.lock();
+        let state = self.state.lock();
         let (younger, older) = state.latest.split_at(state.oldest());
         let mut events = [older, younger].concat();
         let first = state.count - events.len() as u64;
@@ -297,20 +294,20 @@ impl Events {
 
     /// Forgets all events: their messages are no more, and others get their places.
     pub(crate) fn clear(&self) {
-        self.ledger().clear();
-        let mut state = self.lock();
+        self.ledger.lock().clear();
+        let mut state = self.state.lock();
         state.cleared = state.count;
     }
 
     /// Records a pull that returned so many messages; none if its filter excluded the whole range.
     pub(crate) fn pulled(&self, read: &QueueRead<'_>, messages: usize) {
-        let filter = self.ledger().pulled(read);
+        let filter = self.ledger.lock().pulled(read);
         self.add_delivery(read, messages, false, filter);
     }
 
     /// Records a pop that returned the messages at these ascending offsets; none if its filter excluded the whole range.
     pub(crate) fn popped(&self, read: &QueueRead<'_>, taken: &[i64]) {
-        let filter = self.ledger().popped(read, taken);
+        let filter = self.ledger.lock().popped(read, taken);
         self.add_delivery(read, taken.len(), true, filter);
     }
 
@@ -320,7 +317,7 @@ impl Events {
         }
         let messages = u32::try_from(messages).unwrap_or(u32::MAX);
         let (from, to, what) = (read.offsets.start, read.offsets.end, What::Delivered);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let names = state.number(read.group, read.topic, read.client);
         let event =
             Event { at_ms: read.at_ms, from, to, names, queue_id: read.queue_id, messages, popped, what };
@@ -329,8 +326,8 @@ impl Events {
 
     /// Records that a group has consumed everything before `offset`.
     pub(crate) fn committed(&self, at_ms: i64, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) {
-        let before = self.ledger().committed((group, topic, queue_id), offset.0);
-        let mut state = self.lock();
+        let before = self.ledger.lock().committed((group, topic, queue_id), offset.0);
+        let mut state = self.state.lock();
         let names = state.number(group, topic, NOBODY);
         state.commits += 1;
         self.add_with_detail(state, Event::at(at_ms, offset.0, names, queue_id, What::Committed), before);
@@ -346,7 +343,7 @@ impl Events {
         offset: i64,
         client: SocketAddr,
     ) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let names = state.number(group, topic, client);
         self.add(state, Event::at(at_ms, offset, names, queue_id, What::Acknowledged));
     }
@@ -363,8 +360,8 @@ impl Events {
         dead: bool,
         client: SocketAddr,
     ) {
-        self.ledger().failed((group, topic, queue_id), offset, dead);
-        let mut state = self.lock();
+        self.ledger.lock().failed((group, topic, queue_id), offset, dead);
+        let mut state = self.state.lock();
         let names = state.number(group, topic, client);
         self.add(state, Event::at(at_ms, offset, names, queue_id, What::Failed { dead }));
     }
@@ -372,23 +369,23 @@ impl Events {
     /// Records a producer's decision about the half message at `half`, made on its own or because it was `asked`.
     pub(crate) fn decided(&self, at_ms: i64, half: i64, commit: bool, asked: bool, client: SocketAddr) {
         if !commit {
-            self.ledger().rolled_back(half);
+            self.ledger.lock().rolled_back(half);
         }
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let names = state.number("", "", client);
         self.add(state, Event::at(at_ms, half, names, 0, What::Decided { commit, asked }));
     }
 
     /// Records that a client has joined a group or left it, as a producer or as a consumer.
     pub(crate) fn member(&self, at_ms: i64, group: &str, joined: bool, producer: bool, client: SocketAddr) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let names = state.number(group, "", client);
         self.add(state, Event::at(at_ms, 0, names, 0, What::Member { joined, producer }));
     }
 
     /// Records that the broker stops, so that every subscriber looks once more.
     pub(crate) fn stopping(&self, at_ms: i64) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let names = state.number("", "", NOBODY);
         self.add(state, Event::at(at_ms, 0, names, 0, What::Stopping));
     }
@@ -396,19 +393,15 @@ impl Events {
 
 /// Calls that concern only the ledger.
 impl Events {
-    fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Declares that messages before this offset have a history that this process has not seen: they were stored before
     /// its start, or restored.
     pub(crate) fn observe_from(&self, log_end: PhysicalOffset) {
-        self.ledger().observed_from = log_end.0;
+        self.ledger.lock().observed_from = log_end.0;
     }
 
     /// Says whether this process has seen the whole life of the record at a physical offset.
     pub(crate) fn has_observed(&self, physical_offset: i64) -> bool {
-        physical_offset >= self.ledger().observed_from
+        physical_offset >= self.ledger.lock().observed_from
     }
 
     /// Records that a group's offset in a queue is reset from `moved.start` to `moved.end`, forward or back.
@@ -419,47 +412,47 @@ impl Events {
         moved: Range<i64>,
         log_end: PhysicalOffset,
     ) {
-        self.ledger().reset((group, topic, queue_id), moved, at_ms, log_end.0);
+        self.ledger.lock().reset((group, topic, queue_id), moved, at_ms, log_end.0);
     }
 
     /// Records that a group is done with the message at `offset`, which it had popped.
     pub(crate) fn settled(&self, queue: (&str, &str, i32), offset: i64) {
-        self.ledger().acknowledged(queue, offset);
+        self.ledger.lock().acknowledged(queue, offset);
     }
 
     /// Records that a consumer dropped the pulled message at `offset` by a filter of its own.
     pub(crate) fn dropped_by_client(&self, queue: (&str, &str, i32), offset: i64) {
-        self.ledger().dropped_by_client(queue, offset);
+        self.ledger.lock().dropped_by_client(queue, offset);
     }
 
     /// Forgets the reads of a deleted topic, whose offsets a new topic of that name uses again.
     pub(crate) fn forget_topic(&self, topic: &str) {
-        self.ledger().forget_topic(topic);
+        self.ledger.lock().forget_topic(topic);
     }
 
     /// Forgets the reads of a deleted group.
     pub(crate) fn forget_group(&self, group: &str) {
-        self.ledger().forget_group(group);
+        self.ledger.lock().forget_group(group);
     }
 
     /// Returns the ledger's entry for a group and a record.
     pub(crate) fn entry(&self, group: &str, record: &MessageRecord<'_>) -> LedgerEntry {
-        self.ledger().entry((group, record.topic, record.queue_id), record.queue_offset)
+        self.ledger.lock().entry((group, record.topic, record.queue_id), record.queue_offset)
     }
 
     /// Returns the groups that have read a topic.
     pub(crate) fn readers(&self, topic: &str) -> Vec<Arc<str>> {
-        self.ledger().readers(topic)
+        self.ledger.lock().readers(topic)
     }
 
     /// Returns the filter of a delivery, from the detail of its event.
     pub(crate) fn filter(&self, detail: i64) -> ReadFilter {
-        self.ledger().filter(detail as u32)
+        self.ledger.lock().filter(detail as u32)
     }
 
     /// Says whether the half message at a physical offset was rolled back; `None` if that is not known.
     pub(crate) fn is_rolled_back(&self, half: i64) -> Option<bool> {
-        self.ledger().is_rolled_back(half)
+        self.ledger.lock().is_rolled_back(half)
     }
 }
 
@@ -494,7 +487,7 @@ impl Subscription {
 
     /// Returns the events that are there, at most 256 at a time; `None` when there are no new ones.
     pub fn read(&mut self) -> Option<News> {
-        self.events.lock().after(&mut self.next)
+        self.events.state.lock().after(&mut self.next)
     }
 
     /// Waits for events and returns them, at most 256 at a time. No event is lost when the future is dropped. One of the
@@ -502,7 +495,7 @@ impl Subscription {
     pub async fn next(&mut self) -> News {
         loop {
             let news = {
-                let mut state = self.events.lock();
+                let mut state = self.events.state.lock();
                 if let Some(news) = state.after(&mut self.next) {
                     return news;
                 }
@@ -518,7 +511,7 @@ impl Subscription {
 impl Broker {
     /// Follows what happens to messages from now on.
     pub fn subscribe(&self) -> Subscription {
-        let next = self.events.lock().count;
+        let next = self.events.state.lock().count;
         self.subscribe_from(next)
     }
 
@@ -606,7 +599,7 @@ mod tests {
             wanted.push_back((String::new(), topic, NOBODY));
         }
         wanted.drain(..wanted.len() - EVENTS_MAX);
-        let state = events.lock();
+        let state = events.state.lock();
         assert!(state.names.len() <= NAMES_MAX && state.numbers.len() == state.names.len());
         drop(state);
         let told = events.snapshot();

@@ -1,7 +1,9 @@
 //! The broker's cache of compiled filters. The table of SQL92 subscriptions that is kept in a file is in [`data`].
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 pub use rmq_lite_protocol::filter::{Filter, FilterError, is_tag, sql, tag};
 
@@ -22,7 +24,7 @@ impl FilterCache {
         if is_tag(kind) {
             return Ok(Arc::new(Filter::compile(kind, expression)?));
         }
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         if kind == "SQL92"
             && let Some(filter) = known.get(expression)
         {
@@ -30,7 +32,7 @@ impl FilterCache {
         }
         drop(known);
         let filter = Arc::new(Filter::compile(kind, expression)?);
-        known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        known = self.known.lock();
         if known.len() >= CACHED_MAX {
             known.clear();
         }

@@ -8,8 +8,10 @@ pub(crate) use rmq_lite_protocol::extension::commit;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use self::commit::CommitRequestHeader;
 use super::persist::{self, PersistError};
@@ -77,10 +79,6 @@ impl GroupProgress {
 }
 
 impl ConsumerOffsets {
-    fn guard(&self) -> MutexGuard<'_, HashMap<String, HashMap<String, GroupProgress>>> {
-        self.groups.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn changed(&self) {
         self.version.fetch_add(1, Ordering::Release);
     }
@@ -91,7 +89,7 @@ impl ConsumerOffsets {
     }
 
     fn with<R>(&self, group: &str, topic: &str, change: impl FnOnce(&mut GroupProgress) -> R) -> R {
-        let mut groups = self.guard();
+        let mut groups = self.groups.lock();
         // The names are copied only the first time.
         if let Some(progress) = groups.get_mut(group).and_then(|topics| topics.get_mut(topic)) {
             progress.is_taken = false;
@@ -101,7 +99,7 @@ impl ConsumerOffsets {
     }
 
     fn look<R>(&self, group: &str, topic: &str, at: impl FnOnce(&GroupProgress) -> Option<R>) -> Option<R> {
-        self.guard().get(group)?.get(topic).and_then(at)
+        self.groups.lock().get(group)?.get(topic).and_then(at)
     }
 
     /// Returns a number that grows with every change worth saving.
@@ -159,7 +157,7 @@ impl ConsumerOffsets {
 
     /// Returns a group's progress by topic.
     pub(super) fn of_group(&self, group: &str) -> HashMap<String, GroupProgress> {
-        self.guard().get(group).cloned().unwrap_or_default()
+        self.groups.lock().get(group).cloned().unwrap_or_default()
     }
 
     /// Returns where the group's last pull of a queue ended.
@@ -187,7 +185,7 @@ impl ConsumerOffsets {
 
     /// Removes and returns the reset that waits for this pull.
     pub fn take_reset(&self, group: &str, topic: &str, queue_id: i32) -> Option<QueueOffset> {
-        let mut groups = self.guard();
+        let mut groups = self.groups.lock();
         let progress = groups.get_mut(group)?.get_mut(topic)?;
         progress.resets.remove(&queue_id).map(QueueOffset)
     }
@@ -229,7 +227,7 @@ impl ConsumerOffsets {
 
     /// Returns the topics in which a group has committed offsets.
     pub fn topics_of_group(&self, group: &str) -> Vec<String> {
-        let groups = self.guard();
+        let groups = self.groups.lock();
         let topics = groups.get(group).into_iter().flatten();
         topics
             .filter(|(_, progress)| !progress.committed.is_empty())
@@ -239,7 +237,7 @@ impl ConsumerOffsets {
 
     /// Returns the groups that have committed offsets in a topic.
     pub fn groups_of_topic(&self, topic: &str) -> Vec<String> {
-        let groups = self.guard();
+        let groups = self.groups.lock();
         let has = |topics: &HashMap<String, GroupProgress>| {
             topics.get(topic).is_some_and(|p| !p.committed.is_empty())
         };
@@ -248,13 +246,13 @@ impl ConsumerOffsets {
 
     /// Forgets a group.
     pub fn remove_group(&self, group: &str) {
-        self.guard().remove(group);
+        self.groups.lock().remove(group);
         self.removed();
     }
 
     /// Forgets a group's progress in one topic.
     pub(super) fn remove(&self, group: &str, topic: &str) {
-        if let Some(topics) = self.guard().get_mut(group) {
+        if let Some(topics) = self.groups.lock().get_mut(group) {
             topics.remove(topic);
         }
         self.changed();
@@ -262,7 +260,7 @@ impl ConsumerOffsets {
 
     /// Forgets every group's progress in a topic.
     pub fn remove_topic(&self, topic: &str) {
-        self.guard().retain(|_, topics| {
+        self.groups.lock().retain(|_, topics| {
             topics.remove(topic);
             !topics.is_empty()
         });
@@ -276,7 +274,7 @@ impl ConsumerOffsets {
         offsets: &[(&str, &str, i32, QueueOffset)],
         fill: impl FnOnce() -> Result<(), E>,
     ) -> Result<(), E> {
-        let mut groups = self.guard();
+        let mut groups = self.groups.lock();
         fill()?;
         for &(group, topic, queue_id, offset) in offsets {
             let progress = groups.entry(group.to_owned()).or_default().entry(topic.to_owned()).or_default();
@@ -293,7 +291,7 @@ impl ConsumerOffsets {
     /// Moves offsets in deleted or cleared topics back to the end of their queues. A crash during a deletion or a power
     /// cut after a reset leaves them further, and the group would skip the first messages of the new queue.
     pub(super) fn trim_deleted(&self, store: &MessageStore) {
-        for (group, topics) in &mut *self.guard() {
+        for (group, topics) in &mut *self.groups.lock() {
             // This group's offset is that of the last message it has read.
             let behind = i64::from(group == REVIVE_GROUP);
             for (topic, progress) in topics.iter_mut().filter(|(topic, _)| store.has_deletion(topic)) {
@@ -311,7 +309,7 @@ impl ConsumerOffsets {
     /// Forgets the progress in every topic for which `stays` is false. In the others, groups go on at the beginning of each
     /// queue that they have read, which `begin` returns; the system's own groups stay where they are.
     pub(super) fn clear(&self, stays: impl Fn(&str) -> bool, begin: impl Fn(&str, i32) -> QueueOffset) {
-        self.guard().retain(|group, topics| {
+        self.groups.lock().retain(|group, topics| {
             topics.retain(|topic, _| stays(topic));
             if !name::is_system_group(group) {
                 for (topic, progress) in &mut *topics {
@@ -337,7 +335,7 @@ impl ConsumerOffsets {
 
     /// Returns the content for `consumerOffset.json`.
     pub fn snapshot(&self) -> ConsumerOffsetSerializeWrapper {
-        let groups = self.guard();
+        let groups = self.groups.lock();
         let rows = groups.iter().flat_map(|(group, topics)| {
             let topics = topics.iter().filter(|(_, progress)| !progress.committed.is_empty());
             topics.map(move |(topic, progress)| (format!("{topic}@{group}"), progress.committed.clone()))
@@ -361,7 +359,7 @@ impl ConsumerOffsets {
 
     /// Takes over the content of `consumerOffset.json`.
     pub fn restore(&self, saved: ConsumerOffsetSerializeWrapper) {
-        let mut groups = self.guard();
+        let mut groups = self.groups.lock();
         for (key, committed) in saved.offset_table {
             if let Some((topic, group)) = key.split_once('@') {
                 let topics = groups.entry(group.to_owned()).or_default();
@@ -376,7 +374,7 @@ impl ConsumerOffsets {
     pub(super) fn take_changed(&self) -> Option<Vec<(String, BTreeMap<i32, i64>)>> {
         self.is_complete.swap(true, Ordering::Relaxed).then(|| {
             let mut rows = Vec::new();
-            for (group, topics) in &mut *self.guard() {
+            for (group, topics) in &mut *self.groups.lock() {
                 for (topic, progress) in topics {
                     if !std::mem::replace(&mut progress.is_taken, true) && !progress.committed.is_empty() {
                         rows.push((format!("{topic}@{group}"), progress.committed.clone()));
@@ -391,7 +389,7 @@ impl ConsumerOffsets {
     pub(super) fn replace(&self, offset_table: BTreeMap<String, BTreeMap<i32, i64>>) {
         let fresh = Self::default();
         fresh.take_over(offset_table);
-        std::mem::swap(&mut *self.guard(), &mut *fresh.guard());
+        std::mem::swap(&mut *self.groups.lock(), &mut *fresh.groups.lock());
         self.removed();
     }
 

@@ -7,7 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::Broker;
 use super::lag::{InvisibleMessages, queue_lag};
@@ -169,7 +171,7 @@ const NOBODY: u32 = u32::MAX;
 
 impl DelayedRetries {
     fn waiting(&self, broker: &Broker) -> HashMap<Arc<str>, i64> {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         // `waiting` leaves out levels in which nothing waits; an empty range clears them here.
         let mut ranges: BTreeMap<i32, (i64, i64)> =
             known.levels.keys().map(|level| (*level, (i64::MAX, i64::MAX))).collect();

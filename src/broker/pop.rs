@@ -10,11 +10,12 @@
 use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use bytestring::ByteString;
+use parking_lot::{Mutex, MutexGuard};
 use smallvec::SmallVec;
 
 use self::assignment::RequestModes;
@@ -102,7 +103,7 @@ impl Pop {
 
     /// Locks all queues: nothing is popped while these live.
     pub(super) fn hold(&self) -> [MutexGuard<'_, ()>; LOCKS] {
-        self.locks.each_ref().map(|lock| lock.lock().unwrap_or_else(PoisonError::into_inner))
+        self.locks.each_ref().map(|lock| lock.lock())
     }
 
     /// Forgets every check point and what orderly groups hold.
@@ -114,7 +115,7 @@ impl Pop {
     /// Locks a group's queue against other pops and orderly acknowledgements.
     fn lock(&self, place: Place<'_>) -> MutexGuard<'_, ()> {
         let hash = self.hasher.hash_one((place.topic, place.group, place.queue_id));
-        self.locks[hash as usize % LOCKS].lock().unwrap_or_else(PoisonError::into_inner)
+        self.locks[hash as usize % LOCKS].lock()
     }
 }
 

@@ -6,10 +6,11 @@
 
 pub mod address;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::Broker;
@@ -85,7 +86,7 @@ impl Registration {
     /// Makes every NameServer hear of a new or changed topic at once.
     pub fn topic_changed(&self, topic: &str) {
         for server in &self.servers {
-            server.lock().topics.push(topic.to_owned());
+            server.changed.lock().topics.push(topic.to_owned());
         }
         self.wanted.send_modify(|number| *number += 1);
     }
@@ -93,7 +94,7 @@ impl Registration {
     /// Makes every NameServer hear of the whole broker at once.
     pub fn all_changed(&self) {
         for server in &self.servers {
-            *server.lock() = Changed { all: true, topics: Vec::new() };
+            *server.changed.lock() = Changed { all: true, topics: Vec::new() };
         }
         self.wanted.send_modify(|number| *number += 1);
     }
@@ -184,15 +185,11 @@ impl Registration {
 
 impl Server {
     fn client(&self) -> Option<Arc<Client>> {
-        self.client.lock().unwrap_or_else(PoisonError::into_inner).upgrade()
+        self.client.lock().upgrade()
     }
 
     fn set_client(&self, client: &Arc<Client>) {
-        *self.client.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(client);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Changed> {
-        self.changed.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.client.lock() = Arc::downgrade(client);
     }
 }
 
@@ -202,7 +199,7 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
     let mut next_full_ms = 0;
     loop {
         let number = *wanted.borrow_and_update();
-        let changed = std::mem::take(&mut *server.lock());
+        let changed = std::mem::take(&mut *server.changed.lock());
         let now_ms = broker.clock.now_ms();
         // A table of one topic from a broker that is not registered yet would be refused as incomplete, so the
         // first registration is always the whole one.

@@ -4,11 +4,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, LazyLock, Weak};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use self::backlog::{Backlog, Entry};
@@ -108,7 +109,7 @@ pub(super) struct Requests {
 impl Requests {
     /// Returns the backlogs of the listeners that are still there.
     fn backlogs(&self) -> MutexGuard<'_, Vec<Weak<Backlog>>> {
-        let mut backlogs = self.backlogs.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut backlogs = self.backlogs.lock();
         backlogs.retain(|backlog| backlog.strong_count() > 0);
         backlogs
     }

@@ -6,8 +6,8 @@
 
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
-use std::sync::{MutexGuard, PoisonError, RwLockReadGuard, RwLockWriteGuard};
 
+use parking_lot::{MutexGuard, RwLockReadGuard, RwLockWriteGuard};
 use serde::Deserialize;
 
 use super::delay::schedule::DelayProgress;
@@ -49,7 +49,7 @@ impl Broker {
             transactions: self.transactions.lock(),
             delays: self.schedule.lock(),
             timers: self.timers.lock(),
-            _copying: self.copying.write().unwrap_or_else(PoisonError::into_inner),
+            _copying: self.copying.write(),
         }
     }
 
@@ -110,7 +110,7 @@ impl Broker {
 
     /// Keeps a reset away while a message is copied to another topic.
     pub(super) fn copying(&self) -> RwLockReadGuard<'_, ()> {
-        self.copying.read().unwrap_or_else(PoisonError::into_inner)
+        self.copying.read()
     }
 }
 

@@ -10,7 +10,7 @@
 pub mod saving;
 
 use std::net::SocketAddr;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use super::upkeep::blocking;
 use super::{Broker, persist, store_options};
@@ -94,7 +94,7 @@ pub(super) fn get_broker_config(broker: &Arc<Broker>, _: Call<NoHeader>) -> Answ
 pub(super) fn update_broker_config(broker: &Arc<Broker>, call: Call<NoHeader>) -> Outcome {
     let broker = broker.clone();
     blocking(move || {
-        let _changing = broker.configuring.lock().unwrap_or_else(PoisonError::into_inner);
+        let _changing = broker.configuring.lock();
         let configured = broker.configured.load();
         let Some(change) = Change::of(&configured.keys, &broker.keys(), &call.body)? else {
             return Ok(Reply::success());

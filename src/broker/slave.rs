@@ -11,10 +11,11 @@
 pub(super) mod metadata;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::{Broker, persist};
@@ -118,7 +119,7 @@ impl Slave {
 
     /// Saves up to where in the log `topics.json` has every topic that the master has not deleted. Blocks.
     pub(super) fn save_topics_at(&self, broker: &Broker) -> Result<(), persist::PersistError> {
-        let at = self.copied().topics_at;
+        let at = self.copied.lock().topics_at;
         broker.topics.save()?;
         persist::save(&broker.config_dir.join(TOPICS_AT_FILE), &at.0)
     }
@@ -128,7 +129,7 @@ impl Slave {
     pub(super) fn load_topics_at(&self, broker: &Broker) -> PhysicalOffset {
         let saved = persist::load(&broker.config_dir.join(TOPICS_AT_FILE)).ok().flatten().map(PhysicalOffset);
         let at = saved.filter(|at| *at <= broker.store.max_physical_offset()).unwrap_or_default();
-        self.copied().topics_at = at;
+        self.copied.lock().topics_at = at;
         at
     }
 
@@ -173,7 +174,7 @@ async fn run(broker: Arc<Broker>, slave: Arc<Slave>, life: Lifecycle) {
         }
         // The log may have brought messages of new topics since the last copy; clients can now read them here. A topic
         // whose messages are all older was deleted on the master.
-        let copied_at = slave.copied().topics_at;
+        let copied_at = slave.copied.lock().topics_at;
         broker.adopt_topics_of_the_store(copied_at);
         if !warned {
             tracing::warn!(%master, "cannot copy from the master, will keep trying: {why}");
@@ -196,10 +197,10 @@ async fn copy(broker: &Broker, slave: &Slave, client: &Client, first: bool) -> R
     if let Some(table) = ask::<TopicConfigSerializeWrapper>(client, request::GET_ALL_TOPIC_CONFIG).await? {
         let version = table.data_version;
         // Topics may have been adopted here while the master was away.
-        if slave.copied().topics.replace(version) != Some(version) || first {
+        if slave.copied.lock().topics.replace(version) != Some(version) || first {
             broker.topics.replace(table);
         }
-        slave.copied().topics_at = here;
+        slave.copied.lock().topics_at = here;
     }
     if let Some(table) =
         ask::<ConsumerOffsetSerializeWrapper>(client, request::GET_ALL_CONSUMER_OFFSET).await?
@@ -207,11 +208,11 @@ async fn copy(broker: &Broker, slave: &Slave, client: &Client, first: bool) -> R
         take_offsets(broker, slave, client, table.offset_table, first).await?;
     }
     if let Some(table) = ask::<DelayOffsetSerializeWrapper>(client, request::GET_ALL_DELAY_OFFSET).await? {
-        let is_news = slave.copied().delays.as_ref() != Some(&table);
+        let is_news = slave.copied.lock().delays.as_ref() != Some(&table);
         if is_news {
             match persist::save(&broker.config_dir.join(super::DELAYS_FILE), &table) {
                 Ok(()) => {
-                    slave.copied().delays = Some(table.clone());
+                    slave.copied.lock().delays = Some(table.clone());
                     broker.schedule.take_over(table);
                 }
                 Err(cause) => tracing::error!("cannot save the master's delay offsets: {cause}"),
@@ -222,7 +223,7 @@ async fn copy(broker: &Broker, slave: &Slave, client: &Client, first: bool) -> R
         ask::<SubscriptionGroupWrapper>(client, request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG).await?
     {
         let version = table.data_version;
-        if slave.copied().groups.replace(version) != Some(version) {
+        if slave.copied.lock().groups.replace(version) != Some(version) {
             broker.groups.replace(table);
             broker.saving.soon();
         }
@@ -234,22 +235,17 @@ async fn copy(broker: &Broker, slave: &Slave, client: &Client, first: bool) -> R
     }
     if let Some(answer) = call(client, Request::new(request::GET_TIMER_CHECK_POINT, &NoHeader)).await?
         && answer.body.len() == TIMER_CHECKPOINT_BYTES
-        && slave.copied().timers != answer.body
+        && slave.copied.lock().timers != answer.body
     {
         match replace(broker.store.disk(), &broker.config_dir.join(super::TIMERS_FILE), &answer.body, None) {
-            Ok(()) => slave.copied().timers = answer.body.to_vec(),
+            Ok(()) => slave.copied.lock().timers = answer.body.to_vec(),
             Err(cause) => tracing::error!("cannot save the master's timer checkpoint: {cause}"),
         }
     }
     Ok(())
 }
 
-impl Slave {
-    fn copied(&self) -> std::sync::MutexGuard<'_, Copied> {
-        // A panic cannot leave a table in it half changed.
-        self.copied.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+impl Slave {}
 
 /// Takes over the master's offsets. Where a group went further here while the master was away, its offset is sent to
 /// the master. The group is requested first, because that makes the master create an unknown one, if it may.
@@ -260,7 +256,7 @@ async fn take_offsets(
     mut masters: Offsets,
     first: bool,
 ) -> Result<(), String> {
-    let mut before = slave.copied().offsets.clone();
+    let mut before = slave.copied.lock().offsets.clone();
     let file = broker.config_dir.join(MASTERS_OFFSETS_FILE);
     if first && before.is_empty() {
         // A new process, perhaps in the directory of an earlier one.
@@ -271,10 +267,10 @@ async fn take_offsets(
     }
     // Written before the offsets are taken over: what is then further here than in this file was committed here.
     if before != masters && !keep(&file, masters.clone()) {
-        slave.copied().offsets = before;
+        slave.copied.lock().offsets = before;
         return Ok(());
     }
-    slave.copied().offsets.clone_from(&masters);
+    slave.copied.lock().offsets.clone_from(&masters);
     // What the master has deleted would look like progress made here at the next copy, and be sent back to it.
     let deleted = before.keys().filter(|key| !masters.contains_key(*key));
     for (topic, group) in deleted.filter_map(|key| key.split_once('@')) {
@@ -285,7 +281,7 @@ async fn take_offsets(
     broker.offsets.take_over(taken);
     broker.saving.soon();
     // An offset that the master refused is sent again only over a new connection.
-    let last_for_master = std::mem::replace(&mut slave.copied().for_master, for_master.clone());
+    let last_for_master = std::mem::replace(&mut slave.copied.lock().for_master, for_master.clone());
     if !first {
         for_master.retain(|offset| !last_for_master.contains(offset));
     }
@@ -306,7 +302,7 @@ async fn take_offsets(
         };
         if call(client, Request::new(request::UPDATE_CONSUMER_OFFSET, &header)).await?.is_some() {
             masters.entry(format!("{topic}@{group}")).or_default().insert(queue_id, offset);
-            slave.copied().offsets.clone_from(&masters);
+            slave.copied.lock().offsets.clone_from(&masters);
         }
     }
     keep(&file, masters);

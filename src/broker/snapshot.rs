@@ -7,9 +7,10 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::Broker;
 use super::name::{
@@ -108,17 +109,9 @@ pub struct Snapshots {
 }
 
 impl Snapshots {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Arc<Snapshot>>> {
-        self.by_name.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn exclusive(&self) -> MutexGuard<'_, ()> {
-        self.exclusive.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Keeps a snapshot under a name, instead of a former one; says whether there was room.
     pub fn keep(&self, name: &str, snapshot: Snapshot) -> bool {
-        let mut all = self.lock();
+        let mut all = self.by_name.lock();
         let others = || all.iter().filter(|(other, _)| *other != name).map(|(_, other)| other.messages());
         let (count, messages) = (others().count(), others().sum::<usize>() + snapshot.messages());
         let has_room = count == 0 || count < SNAPSHOTS_MAX && messages <= MESSAGES_MAX;
@@ -130,17 +123,17 @@ impl Snapshots {
 
     /// Returns a snapshot.
     pub fn get(&self, name: &str) -> Option<Arc<Snapshot>> {
-        self.lock().get(name).cloned()
+        self.by_name.lock().get(name).cloned()
     }
 
     /// Returns all of them with their names.
     pub fn all(&self) -> Vec<(String, Arc<Snapshot>)> {
-        self.lock().iter().map(|(name, snapshot)| (name.clone(), snapshot.clone())).collect()
+        self.by_name.lock().iter().map(|(name, snapshot)| (name.clone(), snapshot.clone())).collect()
     }
 
     /// Drops a snapshot; says whether there was one.
     pub fn remove(&self, name: &str) -> bool {
-        self.lock().remove(name).is_some()
+        self.by_name.lock().remove(name).is_some()
     }
 }
 
@@ -160,7 +153,7 @@ struct Cut {
 impl Broker {
     /// Takes a snapshot, which has every message that was acknowledged before the call. Reads the store, and may wait for it.
     pub fn take_snapshot(&self) -> Snapshot {
-        let _exclusive = self.snapshots.exclusive();
+        let _exclusive = self.snapshots.exclusive.lock();
         // Timers from before the start that are not read yet may have been delivered already.
         if self.timers.lock().progress(Some(0)).is_none() {
             self.timers.restore(&self.store, self.clock.now_ms());

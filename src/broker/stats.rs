@@ -7,11 +7,12 @@
 //! and 28 use. It keeps no figures per queue, per owner or of commercial editions.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
+use parking_lot::{Mutex, RwLock};
 
 pub use self::history::{Figures, Windows};
 use self::history::{History, NAMES};
@@ -179,7 +180,7 @@ impl TopicStats {
 
     #[inline]
     fn with_group(&self, group: &str, count: impl FnOnce(&GroupStats)) {
-        if let Some(group) = self.read_groups().get(group) {
+        if let Some(group) = self.groups.read().get(group) {
             return count(group);
         }
         count(&self.group(group));
@@ -192,16 +193,12 @@ impl TopicStats {
         if let Some(known) = self.find_group(group) {
             return known;
         }
-        let mut groups = self.groups.write().unwrap_or_else(PoisonError::into_inner);
+        let mut groups = self.groups.write();
         groups.entry(Arc::from(group)).or_default().clone()
     }
 
     fn find_group(&self, group: &str) -> Option<Arc<GroupStats>> {
-        self.read_groups().get(group).cloned()
-    }
-
-    fn read_groups(&self) -> RwLockReadGuard<'_, BTreeMap<Arc<str>, Arc<GroupStats>>> {
-        self.groups.read().unwrap_or_else(PoisonError::into_inner)
+        self.groups.read().get(group).cloned()
     }
 
     /// Returns messages and bytes stored since the broker started.
@@ -211,7 +208,7 @@ impl TopicStats {
 
     /// Returns the figures of every group that got messages from the topic; for metrics and the console.
     pub fn groups(&self) -> BTreeMap<Arc<str>, Arc<GroupStats>> {
-        self.read_groups().clone()
+        self.groups.read().clone()
     }
 
     fn counts(&self) -> [u64; 4] {
@@ -227,7 +224,7 @@ impl TopicStats {
         if !self.system {
             totals.put_messages_of_users += messages;
         }
-        for group in self.read_groups().values() {
+        for group in self.groups.read().values() {
             group.add_to(totals, self.system);
         }
     }
@@ -421,7 +418,7 @@ impl Stats {
     /// Forgets a deleted topic; its counts stay in the totals.
     pub fn forget_topic(&self, topic: &str) {
         // Locked so that no sum is computed between the two steps.
-        let mut broker = self.lock();
+        let mut broker = self.broker.lock();
         if let Some(gone) = self.topics.pin().remove(topic) {
             gone.add_to(&mut broker.retired);
         }
@@ -429,9 +426,9 @@ impl Stats {
 
     /// Forgets a deleted group on every topic; its counts stay in the totals.
     pub fn forget_group(&self, group: &str) {
-        let mut broker = self.lock();
+        let mut broker = self.broker.lock();
         for topic in self.topics.pin().values() {
-            let gone = topic.groups.write().unwrap_or_else(PoisonError::into_inner).remove(group);
+            let gone = topic.groups.write().remove(group);
             if let Some(gone) = gone {
                 gone.add_to(&mut broker.retired, topic.system);
             }
@@ -440,7 +437,7 @@ impl Stats {
 
     /// Returns the totals since the broker started.
     pub fn totals(&self) -> Totals {
-        self.totals_with(&self.lock())
+        self.totals_with(&self.broker.lock())
     }
 
     fn totals_with(&self, broker: &BrokerFigures) -> Totals {
@@ -453,12 +450,12 @@ impl Stats {
 
     /// Returns the totals at the last two midnights.
     pub fn mornings(&self) -> Mornings {
-        self.lock().morning
+        self.broker.lock().morning
     }
 
     /// Returns the broker's rates up to now.
     pub fn rates(&self, now_ms: i64) -> Rates {
-        let broker = self.lock();
+        let broker = self.broker.lock();
         let now = self.totals_with(&broker).counts();
         let rate = |count: usize| {
             [10, 60, 600]
@@ -476,7 +473,7 @@ impl Stats {
     /// Returns how many timers a second began to wait and were delivered over the last ten seconds.
     pub fn timer_rates(&self, now_ms: i64) -> [f64; 2] {
         let now = self.timer_counts();
-        let broker = self.lock();
+        let broker = self.broker.lock();
         [0, 1].map(|count| broker.timers.rate(now_ms, now[count], count, 10_000, self.boot_ms))
     }
 
@@ -493,7 +490,7 @@ impl Stats {
     pub fn group_get_tps(&self, group: &str, topic: &str, now_ms: i64) -> f64 {
         let Some(group) = self.known_group(group, topic) else { return 0.0 };
         let (calls, value) = (GroupCount::GetCalls as usize, GroupCount::GetMessages as usize);
-        lock(&group.history).windows(now_ms, &group.counts(), calls, value).minute.tps
+        group.history.lock().windows(now_ms, &group.counts(), calls, value).minute.tps
     }
 
     /// Returns the figures that VIEW_BROKER_STATS_DATA (315) names; `None` when there are none.
@@ -509,7 +506,7 @@ impl Stats {
             };
             let stats = self.find_topic(key)?;
             let counts = stats.counts();
-            return (counts[0] != 0).then(|| lock(&stats.history).windows(now_ms, &counts, calls, value));
+            return (counts[0] != 0).then(|| stats.history.lock().windows(now_ms, &counts, calls, value));
         }
         if let Some((calls, value)) = NAMES.group(name) {
             let key = match name {
@@ -521,10 +518,10 @@ impl Stats {
             let (topic, group) = key.split_once('@')?;
             let group = self.find_topic(topic)?.find_group(group)?;
             let counts = group.counts();
-            return (counts[calls] != 0).then(|| lock(&group.history).windows(now_ms, &counts, calls, value));
+            return (counts[calls] != 0).then(|| group.history.lock().windows(now_ms, &counts, calls, value));
         }
         let value = NAMES.broker(name).filter(|_| key == self.cluster)?;
-        let broker = self.lock();
+        let broker = self.broker.lock();
         let counts = self.totals_with(&broker).counts();
         // The reference counts no calls here, and so has no average.
         (counts[value] != 0).then(|| broker.history.windows(now_ms, &counts, usize::MAX, value))
@@ -538,12 +535,12 @@ impl Stats {
     /// Copies the counters whose last copy is old enough; must be called at least every ten seconds.
     pub fn sample(&self, now_ms: i64) {
         for topic in self.topics.pin().values() {
-            lock(&topic.history).sample(now_ms, topic.counts());
-            for group in topic.read_groups().values() {
-                lock(&group.history).sample(now_ms, group.counts());
+            topic.history.lock().sample(now_ms, topic.counts());
+            for group in topic.groups.read().values() {
+                group.history.lock().sample(now_ms, group.counts());
             }
         }
-        let mut broker = self.lock();
+        let mut broker = self.broker.lock();
         let totals = self.totals_with(&broker);
         broker.history.sample(now_ms, totals.counts());
         broker.timers.sample(now_ms, self.timer_counts());
@@ -558,14 +555,6 @@ impl Stats {
             };
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, BrokerFigures> {
-        lock(&self.broker)
-    }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the next local midnight after `now_ms`; 24 hours later if the calendar fails.

@@ -12,11 +12,12 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpListener;
 
@@ -201,7 +202,7 @@ impl Master {
                 bytes_per_second: slave.meter.in_last_second(now_ms),
             }
         };
-        self.guard().iter().map(view).collect()
+        self.slaves.lock().iter().map(view).collect()
     }
 
     /// Accepts slaves until the server stops.
@@ -227,18 +228,13 @@ impl Master {
         });
     }
 
-    fn guard(&self) -> MutexGuard<'_, Vec<Arc<Slave>>> {
-        // The list is complete after every step, so it can be used after a panic.
-        self.slaves.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn is_in_sync(&self, slave: &Slave, end: i64) -> bool {
         end - slave.transfer.acked() < self.gap_bytes.load(Ordering::Relaxed)
     }
 
     /// Tells the store up to where enough slaves have the log.
     fn count(&self) {
-        self.count_of(&self.guard());
+        self.count_of(&self.slaves.lock());
     }
 
     /// Does the same with the list locked, so that nobody is shown a slave that sends do not know of yet.
@@ -377,7 +373,7 @@ struct Listed<'a> {
 impl<'a> Listed<'a> {
     fn new(master: &'a Master, slave: Slave) -> Self {
         let slave = Arc::new(slave);
-        let mut slaves = master.guard();
+        let mut slaves = master.slaves.lock();
         slaves.push(Arc::clone(&slave));
         master.count_of(&slaves);
         drop(slaves);
@@ -387,7 +383,7 @@ impl<'a> Listed<'a> {
 
 impl Drop for Listed<'_> {
     fn drop(&mut self) {
-        let mut slaves = self.master.guard();
+        let mut slaves = self.master.slaves.lock();
         slaves.retain(|slave| !Arc::ptr_eq(slave, &self.slave));
         self.master.count_of(&slaves);
     }

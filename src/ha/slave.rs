@@ -12,11 +12,12 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -262,7 +263,7 @@ impl Replica {
     /// master's.
     pub fn master_ends_at(&self, end: i64, here: i64) {
         if end < here {
-            *self.behind.lock().unwrap_or_else(PoisonError::into_inner) = Some(end);
+            *self.behind.lock() = Some(end);
             self.is_behind.notify_one();
         }
     }
@@ -378,7 +379,7 @@ impl Replica {
                     self.report(&mut stream, intake).await?;
                 }
                 () = self.is_behind.notified() => {
-                    let behind = self.behind.lock().unwrap_or_else(PoisonError::into_inner).take();
+                    let behind = self.behind.lock().take();
                     if let Some(master) = behind.filter(|end| *end < self.store.end()) {
                         return Err(Trouble::Behind { master, here: self.store.end() });
                     }
@@ -431,17 +432,17 @@ mod tests {
 
     impl Log for Fives {
         fn end(&self) -> i64 {
-            self.0.lock().unwrap().len() as i64
+            self.0.lock().len() as i64
         }
 
         fn last(&self) -> Option<(i64, Bytes)> {
-            let log = self.0.lock().unwrap();
+            let log = self.0.lock();
             let at = log.len().checked_sub(5)?;
             Some((at as i64, Bytes::copy_from_slice(&log[at..])))
         }
 
         fn append(&self, at: i64, bytes: &[u8]) -> Result<usize, ReplicaError> {
-            let mut log = self.0.lock().unwrap();
+            let mut log = self.0.lock();
             assert_eq!(at, log.len() as i64, "only ever at the end");
             let mut taken = 0;
             for record in bytes.chunks(5) {
@@ -483,7 +484,7 @@ mod tests {
                 intake.take(&log).unwrap();
                 rest = later;
             }
-            assert!(*log.0.lock().unwrap() == master, "seed {seed}");
+            assert!(*log.0.lock() == master, "seed {seed}");
         }
     }
 

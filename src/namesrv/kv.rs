@@ -7,8 +7,9 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 
 use crate::remoting::{Answer, Call, Refusal};
@@ -91,11 +92,11 @@ impl KvConfig {
     }
 
     fn read<T>(&self, operation: impl FnOnce(&Namespaces) -> T) -> T {
-        operation(&self.namespaces.read().unwrap_or_else(PoisonError::into_inner))
+        operation(&self.namespaces.read())
     }
 
     fn change(&self, change: impl FnOnce(&mut Namespaces)) -> Result<(), Error> {
-        let _guard = self.change.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.change.lock();
         let mut file = File { config_table: self.read(Namespaces::clone) };
         change(&mut file.config_table);
         let text = fastjson::to_string(&file);
@@ -103,7 +104,7 @@ impl KvConfig {
             return Err(Error::Full);
         }
         persist::save_text(&self.path, &text)?;
-        *self.namespaces.write().unwrap_or_else(PoisonError::into_inner) = file.config_table;
+        *self.namespaces.write() = file.config_table;
         Ok(())
     }
 }

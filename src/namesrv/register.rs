@@ -4,7 +4,7 @@
 //! `DefaultRequestProcessor`; brokers are unregistered at once, not later in a batch as there.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use crate::remoting::{Answer, Call, Refusal};
 use crate::wire::body::data_version::DataVersion;
@@ -98,7 +98,7 @@ pub(super) fn register_broker(namesrv: &Arc<NameServer>, call: Call<RegisterBrok
                 table.register(registration, keys.delete_topic_with_broker_registration, now_ms)?;
             if registered.accepted {
                 // While the table is locked, so that an expiry finds the connection of every broker that it drops.
-                let mut registrants = namesrv.registrants.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut registrants = namesrv.registrants.lock();
                 registrants.insert(call.peer.id(), call.peer.clone());
             }
             Ok(registered)

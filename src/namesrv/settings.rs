@@ -5,7 +5,7 @@
 //! misspelt key and an invalid value.
 
 use std::path::Path;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use crate::config::keys::{BrokerKeys, Effect, NamesrvKeys, Origin};
 use crate::config::properties;
@@ -31,7 +31,7 @@ pub(super) fn update_namesrv_config(namesrv: &Arc<NameServer>, call: Call<NoHead
     if call.body.len() > CHANGE_BYTES_MAX {
         return Err(refused(format!("the changes are longer than {CHANGE_BYTES_MAX} bytes")));
     }
-    let _guard = namesrv.keys_change.lock().unwrap_or_else(PoisonError::into_inner);
+    let _guard = namesrv.keys_change.lock();
     let Some(change) = Change::of(&namesrv.keys.load(), &call.body, namesrv.neighbour.is_some())? else {
         return Ok(Reply::success());
     };

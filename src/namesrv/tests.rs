@@ -107,13 +107,13 @@ async fn a_broker_and_its_connection() {
     let client = rig.client().await;
     let (namesrv, (holds, held)) = (rig.namesrv.clone(), tokio::sync::oneshot::channel());
     let watch = tokio::task::spawn_blocking(move || {
-        let _registrants = namesrv.registrants.lock().unwrap();
+        let _registrants = namesrv.registrants.lock();
         holds.send(()).unwrap();
         let mut locked = 0;
         while locked < LOCKED_MIN {
             match namesrv.table.try_read() {
-                Ok(table) => assert_eq!(table.topics(), [""; 0]),
-                Err(_) => locked += 1,
+                Some(table) => assert_eq!(table.topics(), [""; 0]),
+                None => locked += 1,
             }
             std::thread::yield_now();
         }

@@ -7,10 +7,11 @@
 //! and `GrpcClientChannel`; Apache notices a client that was killed after two minutes.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
+use parking_lot::{Mutex, RwLock};
 use prost::Message as _;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
@@ -86,10 +87,6 @@ pub(super) struct Clients {
 }
 
 impl Client {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Makes a call of a handler of the broker.
     pub(super) fn call<H>(&self, code: i32, header: H) -> Call<H> {
         Call::inside(self.peer.clone(), self.language, code, header)
@@ -97,7 +94,7 @@ impl Client {
 
     /// Returns what the client has said about itself.
     pub(super) fn settings(&self) -> Option<Arc<v2::Settings>> {
-        self.lock().settings.clone()
+        self.state.lock().settings.clone()
     }
 
     /// Charges unusually large settings to the budget of all clients.
@@ -109,7 +106,7 @@ impl Client {
         };
         let bytes = settings.encoded_len() + (topics + settings.client_properties.len()) * ELEMENT_BYTES;
         let charged = bytes.saturating_sub(USUAL_SETTINGS_BYTES);
-        let covered = proxy.large_settings.cover(&mut self.lock().settings_charge, charged, 0);
+        let covered = proxy.large_settings.cover(&mut self.state.lock().settings_charge, charged, 0);
         covered.map_err(|exceeded| Failure::new(Code::TooManyRequests, exceeded))
     }
 
@@ -118,7 +115,7 @@ impl Client {
         loop {
             let taken = self.command_taken.notified();
             let queued = |(_, commands): &(u64, Commands)| commands.max_capacity() - commands.capacity();
-            if self.lock().stream.as_ref().map_or(0, queued) <= queued_max {
+            if self.state.lock().stream.as_ref().map_or(0, queued) <= queued_max {
                 return;
             }
             tokio::select! {
@@ -132,7 +129,8 @@ impl Client {
     fn command(&self, command: command::Command) -> bool {
         // Python takes no settings without a status.
         let command = v2::TelemetryCommand { status: done(), command: Some(command) };
-        self.lock()
+        self.state
+            .lock()
             .stream
             .as_ref()
             .is_some_and(|(_, commands)| commands.try_send(Box::new(Ok(command))).is_ok())
@@ -147,12 +145,12 @@ impl Client {
 impl Clients {
     /// Returns a client that is known.
     pub(super) fn known(&self, id: &str) -> Option<Arc<Client>> {
-        self.table.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
+        self.table.read().get(id).cloned()
     }
 
     /// Returns every client.
     pub(super) fn all(&self) -> Vec<Arc<Client>> {
-        self.table.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        self.table.read().values().cloned().collect()
     }
 }
 
@@ -164,7 +162,7 @@ impl Proxy {
             known.heard_ms.store(now_ms, Ordering::Relaxed);
             return Ok(known);
         }
-        let mut table = self.clients.table.write().unwrap_or_else(PoisonError::into_inner);
+        let mut table = self.clients.table.write();
         if let Some(known) = table.get(&caller.client_id) {
             return Ok(known.clone());
         }
@@ -192,7 +190,7 @@ impl Proxy {
     /// Takes a client out of every table, here and at the broker. Its messages are offered again.
     fn gone(self: &Arc<Self>, client: &Arc<Client>) {
         {
-            let mut state = client.lock();
+            let mut state = client.state.lock();
             if client.gone.is_cancelled() {
                 return;
             }
@@ -202,7 +200,7 @@ impl Proxy {
                 let _ = commands.try_send(Box::new(Err(tonic::Status::new(tonic::Code::Ok, ""))));
             }
         }
-        let mut table = self.clients.table.write().unwrap_or_else(PoisonError::into_inner);
+        let mut table = self.clients.table.write();
         if table.get(&client.id).is_some_and(|known| Arc::ptr_eq(known, client)) {
             table.remove(&client.id);
         }
@@ -218,7 +216,7 @@ impl Proxy {
     /// Takes a telemetry stream of a client; the newest one gets the commands. Returns its number.
     pub(super) fn stream_opened(&self, client: &Client, commands: Commands) -> u64 {
         let number = self.clients.next_stream.fetch_add(1, Ordering::Relaxed);
-        let mut state = client.lock();
+        let mut state = client.state.lock();
         (state.stream, state.alone_since_ms) = (Some((number, commands)), None);
         client.command_taken.notify_waiters();
         number
@@ -226,7 +224,7 @@ impl Proxy {
 
     /// Notes that a telemetry stream has ended.
     pub(super) fn stream_ended(&self, client: &Client, number: u64) {
-        let mut state = client.lock();
+        let mut state = client.state.lock();
         if state.stream.as_ref().is_some_and(|(newest, _)| *newest == number) {
             (state.stream, state.alone_since_ms) = (None, Some(self.clock.liveness_ms()));
             client.command_taken.notify_waiters();
@@ -240,7 +238,7 @@ pub(super) fn join(
     client: &Arc<Client>,
     settings: Arc<v2::Settings>,
 ) -> Result<(), Failure> {
-    let mut state = client.lock();
+    let mut state = client.state.lock();
     // Under the lock, so that a client that is just leaving is no member afterwards.
     if client.gone.is_cancelled() {
         return Err(terminated_client());
@@ -315,7 +313,7 @@ pub(super) fn terminated(
     let client = proxy.clients.known(&caller.client_id).filter(|client| client.settings().is_some());
     let client = client.ok_or_else(unknown_client)?;
     // It ends its telemetry stream itself; the one for Node.js would take an end from here for a lost connection.
-    client.lock().stream = None;
+    client.state.lock().stream = None;
     proxy.gone(&client);
     Ok(())
 }
@@ -337,7 +335,7 @@ pub(super) async fn look_after(proxy: Arc<Proxy>) {
         for client in proxy.clients.all() {
             let heard_ms = client.heard_ms.load(Ordering::Relaxed);
             let is_gone = {
-                let state = client.lock();
+                let state = client.state.lock();
                 match state.alone_since_ms {
                     Some(since_ms) => now_ms - since_ms.max(heard_ms) > RECONNECT_MS,
                     None => state.stream.is_none() && now_ms - heard_ms > SILENT_MS,

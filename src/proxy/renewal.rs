@@ -6,8 +6,10 @@
 //! `DefaultReceiptHandleManager` and `RenewStrategyPolicy`, whose scan Apache 5.3.3 never starts.
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use super::Proxy;
 use super::clients::Client;
@@ -128,7 +130,7 @@ impl Renewals {
             times: 0,
             due_ms,
         };
-        client.kept.lock().insert((group.into(), offset), message);
+        client.kept.0.lock().insert((group.into(), offset), message);
         if self.next_ms.fetch_min(due_ms, Ordering::SeqCst) > due_ms {
             self.alarm.ring();
         }
@@ -136,10 +138,6 @@ impl Renewals {
 }
 
 impl Kept {
-    fn lock(&self) -> MutexGuard<'_, KeptTable> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Does with a message what its client asks for, by the newest handle, and stops keeping it if that succeeds. A handle
     /// of an earlier pop of the same message is used as it is.
     pub(super) fn finish<T>(
@@ -148,7 +146,7 @@ impl Kept {
         handle: &Handle,
         act: impl FnOnce(&Handle) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let mut kept = self.lock();
+        let mut kept = self.0.lock();
         let place = (group.into(), handle.physical_offset.unwrap_or(-1));
         let Some(message) =
             kept.messages.get(&place).filter(|message| handle.receipt.pop_time_ms >= message.since_ms)
@@ -166,7 +164,7 @@ impl Kept {
     /// Offers the messages of a client again that is gone, or with `attempt` only those of a receive whose answer did not
     /// reach it: the client then repeats the receive.
     pub(super) fn give_back(&self, broker: &Broker, client: &Client, attempt: Option<&str>) {
-        let kept = self.lock().take(attempt);
+        let kept = self.0.lock().take(attempt);
         for ((group, _), Message { topic, handle, .. }) in kept {
             if let Err(failure) = receipt::change(broker, client, &group, &topic, &handle, 0) {
                 tracing::debug!(topic, %group, problem = failure.message, "a message comes again later");
@@ -179,12 +177,12 @@ impl Kept {
         while self.renew_batch(broker, client) {
             tokio::task::yield_now().await;
         }
-        self.lock().by_due.first().map(|(due_ms, _)| *due_ms)
+        self.0.lock().by_due.first().map(|(due_ms, _)| *due_ms)
     }
 
     /// Says whether more may be due.
     fn renew_batch(&self, broker: &Broker, client: &Client) -> bool {
-        let (mut kept, now_ms) = (self.lock(), broker.clock.now_ms());
+        let (mut kept, now_ms) = (self.0.lock(), broker.clock.now_ms());
         for _ in 0..RENEWALS_AT_ONCE {
             let Some((key, mut message)) = kept.take_due(now_ms + TOGETHER_MS) else { return false };
             if message.prolong(broker, client, &key.0, now_ms) {
@@ -234,7 +232,7 @@ pub(super) async fn run(proxy: Arc<Proxy>) {
         } else {
             // When it is back it offers them again in their time.
             for client in clients {
-                *client.kept.lock() = KeptTable::default();
+                *client.kept.0.lock() = KeptTable::default();
             }
         }
         sleeper.sleep_until(next_ms.load(Ordering::SeqCst)).await;

@@ -4,11 +4,12 @@
 //! connections keep too much together, the one ends that has taken nothing for longest.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::{Buf, Bytes};
 use hyper::body::{Body, Frame, SizeHint};
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use crate::remoting::budget::{FrameBudget, Holder, Share};
@@ -41,7 +42,7 @@ impl Unsent {
 
     /// Counts a piece that is to be sent, or with `is_sent` one that is sent.
     fn count(&self, bytes: usize, is_sent: bool) {
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.kept.lock();
         let (all, share) = &mut *kept;
         if is_sent {
             *all -= bytes;

@@ -6,11 +6,12 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ::raft::eraftpb::{self, Entry, EntryType, HardState};
 use ::raft::{GetEntriesContext, RaftState, Storage, StorageError};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use prost::Message as _;
 
 use super::files::{Found, Journal, Record, Snapshot, Vote};
@@ -312,7 +313,7 @@ impl Log {
         let position = self.unit(self.state.index + 1).map_or(self.journal.end(), |next| next.position);
         let (save, is_open) = (self.snapshot_work(self.state.clone(), position), self.is_open.clone());
         Ok(Some(Box::new(move || {
-            let is_open = is_open.lock().unwrap_or_else(PoisonError::into_inner);
+            let is_open = is_open.lock();
             if *is_open { save() } else { Ok(()) }
         })))
     }
@@ -358,7 +359,7 @@ impl Log {
 
     /// Returns once no other thread writes to `raft/` for this log any more, so that it can be opened again.
     pub(super) fn close(&self) {
-        *self.is_open.lock().unwrap_or_else(PoisonError::into_inner) = false;
+        *self.is_open.lock() = false;
     }
 }
 

@@ -131,7 +131,7 @@ struct TestDisk {
 
 impl TestDisk {
     fn cut_power(&self, root: &Path) {
-        for (path, bytes) in self.synced.lock().unwrap().iter().filter(|(path, _)| path.exists()) {
+        for (path, bytes) in self.synced.lock().iter().filter(|(path, _)| path.exists()) {
             std::fs::write(path, bytes).unwrap();
         }
         mark_power_cut(root);
@@ -145,7 +145,7 @@ impl TestDisk {
 impl FileSystem for TestDisk {
     fn create(&self, path: &Path, bytes: u64) -> io::Result<File> {
         if path.iter().any(|part| part == DIRECTORY) {
-            self.synced.lock().unwrap().insert(path.to_owned(), Vec::new());
+            self.synced.lock().insert(path.to_owned(), Vec::new());
         }
         Disk.create(path, bytes)
     }
@@ -157,7 +157,7 @@ impl FileSystem for TestDisk {
     fn sync(&self, file: &File) -> io::Result<()> {
         self.check()?;
         let path = crate::os::path_of(file)?;
-        if let Some(synced) = self.synced.lock().unwrap().get_mut(&path)
+        if let Some(synced) = self.synced.lock().get_mut(&path)
             && !(self.skips_votes && path.ends_with("vote"))
         {
             *synced = std::fs::read(path)?;
@@ -182,7 +182,7 @@ impl FileSystem for TestDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let mut synced = self.synced.lock().unwrap();
+        let mut synced = self.synced.lock();
         if let Some(bytes) = synced.remove(from) {
             synced.insert(to.to_owned(), bytes);
         }

@@ -7,11 +7,12 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::ports::{BrokerSockets, dialable, local};
@@ -208,14 +209,14 @@ impl BrokerSlot {
     }
 
     fn keys(&self) -> BrokerKeys {
-        self.keys.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.keys.lock().clone()
     }
 
     /// Keeps what administrators have set for the next start, including keys that take effect only then, unless no
     /// broker can start with it.
     fn keep(&self, mut keys: BrokerKeys) {
         match keys.resolve() {
-            Ok(_) => *self.keys.lock().unwrap_or_else(PoisonError::into_inner) = keys,
+            Ok(_) => *self.keys.lock() = keys,
             Err(problem) => tracing::warn!("started again as before: {problem}"),
         }
     }

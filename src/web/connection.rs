@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -28,6 +28,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Sleep;
@@ -148,13 +149,9 @@ struct Place {
 }
 
 impl Places {
-    fn lock(&self) -> MutexGuard<'_, Taken> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Closes the connection that has waited longest for its peer if all places are taken; says whether they are.
     fn make_room(&self) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.places.len() < CONNECTIONS_MAX {
             return false;
         }
@@ -169,7 +166,7 @@ impl Places {
 
     /// Takes a place if one is free.
     fn take(self: &Arc<Self>) -> Option<Place> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.places.len() >= CONNECTIONS_MAX {
             return None;
         }
@@ -183,7 +180,7 @@ impl Places {
 impl Place {
     /// Notes what the server works on for this connection; false when too many requests are in progress already.
     fn set(&self, work: Work) -> bool {
-        let mut state = self.places.lock();
+        let mut state = self.places.state.lock();
         let busy = || state.places.values().filter(|place| place.work == Work::Other).count();
         if work == Work::Other && busy() >= AT_WORK_MAX {
             return false;
@@ -199,7 +196,7 @@ impl Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        self.places.lock().places.remove(&self.id);
+        self.places.state.lock().places.remove(&self.id);
     }
 }
 
@@ -521,7 +518,7 @@ mod tests {
     #[tokio::test]
     async fn the_wrong_port() {
         let log = tempfile::NamedTempFile::new().unwrap();
-        let writer = std::sync::Mutex::new(log.reopen().unwrap());
+        let writer = parking_lot::Mutex::new(log.reopen().unwrap());
         let lines = tracing_subscriber::fmt().with_ansi(false).with_writer(writer).finish();
         let _recording = tracing::subscriber::set_default(lines);
         let (mut stream, _life) = served().await;

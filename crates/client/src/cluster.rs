@@ -5,11 +5,12 @@
 //! on their way. Takes the place of a client library's `MQClientAPIImpl`.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
 use rmq_lite_protocol::extension::commit::CommitRequestHeader;
@@ -80,7 +81,7 @@ impl Cluster {
     }
 
     async fn client(&self, address: &str) -> anyhow::Result<Arc<Client>> {
-        let clients = || self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let clients = || self.clients.lock();
         if let Some(client) = clients().get(address).filter(|client| !client.is_closed()) {
             return Ok(client.clone());
         }

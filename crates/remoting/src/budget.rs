@@ -6,7 +6,9 @@
 //! have been incomplete longest are closed. Apache has no such bound.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
+
+use parking_lot::Mutex;
 
 /// Most bytes of unfinished frames that a process keeps.
 pub const UNFINISHED_BYTES_MAX: usize = 256 << 20;
@@ -75,11 +77,7 @@ impl FrameBudget {
 
     /// Returns how many bytes are kept now.
     pub fn kept(&self) -> usize {
-        self.lock().bytes
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Kept> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        self.kept.lock().bytes
     }
 }
 
@@ -106,7 +104,7 @@ impl Share {
     fn count(&mut self, bytes: usize, holder: &Arc<impl Holder>) -> Result<(), TooSlow> {
         let Some(budget) = &self.budget else { return Ok(()) };
         let too_slow = TooSlow(budget.bytes_max >> 20);
-        let mut kept = budget.lock();
+        let mut kept = budget.kept.lock();
         if let Some(frame) = self.frame {
             let Some(unfinished) = kept.frames.get_mut(&frame) else { return Err(too_slow) };
             let former = std::mem::replace(&mut unfinished.bytes, bytes);
@@ -148,7 +146,7 @@ impl Kept {
 impl Drop for Share {
     fn drop(&mut self) {
         if let (Some(budget), Some(frame)) = (&self.budget, self.frame) {
-            budget.lock().remove(frame);
+            budget.kept.lock().remove(frame);
         }
     }
 }

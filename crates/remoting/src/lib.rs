@@ -7,9 +7,10 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 
 use rmq_lite_system::clock::Clock;
@@ -64,7 +65,7 @@ impl Listener {
         let (open, stopping) = (peers.clone(), life.token());
         life.spawn("close connections", async move {
             stopping.cancelled().await;
-            open.lock().unwrap_or_else(PoisonError::into_inner).values().for_each(|peer| peer.close());
+            open.lock().values().for_each(|peer| peer.close());
         });
         let open = peers.clone();
         life.spawn_until_cancelled("idle sweep", async move {
@@ -72,7 +73,7 @@ impl Listener {
                 clock.sleep(IDLE_SWEEP).await;
                 let now_ms = clock.liveness_ms();
                 let limit_ms = now_ms - idle.as_millis() as i64;
-                for peer in open.lock().unwrap_or_else(PoisonError::into_inner).values() {
+                for peer in open.lock().values() {
                     if peer.last_active_ms() < limit_ms {
                         tracing::debug!(target: "rmq_lite::remoting", peer = %peer.address(), "closing an idle connection");
                         peer.close();
@@ -92,7 +93,7 @@ impl Listener {
 
     /// Returns the number of open connections.
     pub fn connections(&self) -> usize {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner).len()
+        self.peers.lock().len()
     }
 }
 
@@ -126,7 +127,7 @@ impl<S: Service> Accepting<S> {
 
     fn admit(&self, stream: TcpStream, address: SocketAddr) {
         let Some(place) = Place::take() else { return };
-        let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = self.peers.lock();
         let Ok((peer, connection)) = connection::open(
             stream,
             address,
@@ -163,7 +164,7 @@ struct Gone<S: Service> {
 
 impl<S: Service> Drop for Gone<S> {
     fn drop(&mut self) {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.peer.id());
+        self.peers.lock().remove(&self.peer.id());
         self.state.disconnected(&self.peer);
     }
 }

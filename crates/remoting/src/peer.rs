@@ -9,11 +9,12 @@ use std::fmt;
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::task::AtomicWaker;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use super::budget::Holder;
@@ -248,7 +249,7 @@ impl Peer {
     pub async fn call(&self, request: Request, limit: Duration) -> Result<Command, CallError> {
         let opaque = self.next_opaque.fetch_add(1, Ordering::Relaxed);
         let (sender, answer) = oneshot::channel();
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner).insert(opaque, sender);
+        self.pending.lock().insert(opaque, sender);
         let result = if self.post(Outgoing { request, opaque, oneway: false }) {
             match tokio::time::timeout(limit, answer).await {
                 Ok(answer) => answer.map_err(|_| CallError::Unreachable),
@@ -257,13 +258,13 @@ impl Peer {
         } else {
             Err(CallError::Unreachable)
         };
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner).remove(&opaque);
+        self.pending.lock().remove(&opaque);
         result
     }
 
     /// Hands an answer of the peer to the call that waits for it.
     pub fn answered(&self, answer: Command) {
-        let waiting = self.pending.lock().unwrap_or_else(PoisonError::into_inner).remove(&answer.opaque);
+        let waiting = self.pending.lock().remove(&answer.opaque);
         match waiting {
             Some(waiting) => drop(waiting.send(answer)),
             None => {
@@ -312,6 +313,6 @@ impl Drop for Outbox {
         // In this order, because a call after `close` is refused, and an earlier one is in `pending` and fails when
         // that is cleared.
         self.requests.close();
-        self.peer.pending.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.peer.pending.lock().clear();
     }
 }

@@ -45,7 +45,7 @@ fn routes() -> Routes<Toy> {
         })
         .on(3, C, |toy: &Arc<Toy>, _: Call<NoHeader>| -> Answer {
             toy.release.notify_one();
-            *toy.read.0.lock().unwrap() = true;
+            *toy.read.0.lock() = true;
             toy.read.1.notify_all();
             Ok(Reply::success())
         })
@@ -90,8 +90,8 @@ fn routes() -> Routes<Toy> {
 impl Toy {
     /// Blocks the thread until the release.
     fn block(&self) {
-        let waiting = self.read.1.wait_timeout_while(self.read.0.lock().unwrap(), LIMIT, |read| !*read);
-        assert!(!waiting.unwrap().1.timed_out(), "nobody else was served");
+        let waiting = self.read.1.wait_while_for(&mut self.read.0.lock(), |read| !*read, LIMIT);
+        assert!(!waiting.timed_out(), "nobody else was served");
     }
 }
 
@@ -213,14 +213,14 @@ impl Log {
     }
 
     fn lines(&self) -> Vec<String> {
-        let text = String::from_utf8(self.0.lock().unwrap().clone()).unwrap();
+        let text = String::from_utf8(self.0.lock().clone()).unwrap();
         text.lines().map(str::to_owned).collect()
     }
 }
 
 impl io::Write for Log {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.lock().unwrap().extend_from_slice(bytes);
+        self.0.lock().extend_from_slice(bytes);
         Ok(bytes.len())
     }
 
@@ -327,7 +327,7 @@ async fn large_bodies_hold_nobody_up() {
     let rig = Rig::start().await;
     let (large, small) = (rig.client().await, rig.client().await);
     for body in [vec![b'x'], vec![b'{'; 1 << 16]] {
-        *rig.toy.read.0.lock().unwrap() = false;
+        *rig.toy.read.0.lock() = false;
         let reading = large.call(request(9).with_body(body), LIMIT);
         let others = async {
             while rig.served(9) == 0 {
@@ -557,7 +557,7 @@ async fn an_outbox_nobody_empties() {
         let rig = Rig::start().await;
         let mut deaf = TcpStream::connect(rig.listener.address()).await.unwrap();
         let peer = loop {
-            if let Some(peer) = rig.listener.peers.lock().unwrap().values().next() {
+            if let Some(peer) = rig.listener.peers.lock().values().next() {
                 break peer.clone();
             }
             tokio::task::yield_now().await;
@@ -648,7 +648,7 @@ async fn a_load_balancer_in_front() {
     let mut answer = [0; 256];
     let count = stream.read(&mut answer).await.unwrap();
     assert!(answer[..count].ends_with(b"hello"));
-    let named: Vec<_> = rig.listener.peers.lock().unwrap().values().map(|peer| peer.address()).collect();
+    let named: Vec<_> = rig.listener.peers.lock().values().map(|peer| peer.address()).collect();
     assert_eq!(named, ["192.168.0.7:4660".parse().unwrap()]);
 
     let mut broken = TcpStream::connect(rig.listener.address()).await.unwrap();

@@ -8,11 +8,12 @@
 //! ([`Clock::liveness_ms`]) are monotonic and ignore the skew. No other module asks the operating system for the time.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use arc_swap::ArcSwapOption;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -125,7 +126,7 @@ impl Appointment {
 
     /// Makes it due now.
     fn pull_forward(&mut self) {
-        let mut appointments = self.clock.inner.appointments();
+        let mut appointments = self.clock.inner.appointments.lock();
         appointments.remove(&self.key);
         self.key.0 = i64::MIN;
         appointments.insert(self.key);
@@ -134,7 +135,7 @@ impl Appointment {
 
 impl Drop for Appointment {
     fn drop(&mut self) {
-        self.clock.inner.appointments().remove(&self.key);
+        self.clock.inner.appointments.lock().remove(&self.key);
         self.clock.inner.over.notify_waiters();
     }
 }
@@ -157,7 +158,7 @@ impl Alarm {
     pub fn ring(&self) {
         // Only the first call before the task looks takes the lock.
         if !self.rang.swap(true, Ordering::SeqCst)
-            && let Some(next) = &mut *self.next()
+            && let Some(next) = &mut *self.next.lock()
         {
             next.pull_forward();
         }
@@ -167,10 +168,6 @@ impl Alarm {
     /// Returns the sleeper for the one task that this alarm wakes.
     pub fn sleeper<'a>(&'a self, clock: &'a Clock) -> Sleeper<'a> {
         Sleeper { alarm: self, clock }
-    }
-
-    fn next(&self) -> MutexGuard<'_, Option<Appointment>> {
-        self.next.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -186,9 +183,9 @@ impl Sleeper<'_> {
     /// calls this again.
     pub async fn sleep_until(&mut self, at_ms: i64) {
         let next = self.clock.appoint(at_ms);
-        let former = self.alarm.next().replace(next);
+        let former = self.alarm.next.lock().replace(next);
         if self.alarm.rang.load(Ordering::SeqCst)
-            && let Some(next) = &mut *self.alarm.next()
+            && let Some(next) = &mut *self.alarm.next.lock()
         {
             next.pull_forward();
         }
@@ -213,7 +210,7 @@ impl Drop for Looks<'_> {
 
 impl Drop for Sleeper<'_> {
     fn drop(&mut self) {
-        let last = self.alarm.next().take();
+        let last = self.alarm.next.lock().take();
         drop(last);
     }
 }
@@ -246,7 +243,8 @@ impl Journey {
         if is_coarse && left_ms <= 0 {
             return None;
         }
-        let next = self.clock.inner.appointments().iter().copied().find(|key| !self.overdue.contains(key))?;
+        let next =
+            self.clock.inner.appointments.lock().iter().copied().find(|key| !self.overdue.contains(key))?;
         let now_ms = self.clock.now_ms();
         let step_ms = next.0.saturating_sub(now_ms).max(0);
         let step_min_ms = if is_coarse { self.coarse_step_ms.min(left_ms) } else { 0 };
@@ -283,7 +281,7 @@ impl Journey {
                 tokio::pin!(over);
                 // From here on the end of an appointment is not missed.
                 over.as_mut().enable();
-                if !inner.appointments().contains(&next) {
+                if !inner.appointments.lock().contains(&next) {
                     return;
                 }
                 over.await;
@@ -302,11 +300,7 @@ impl Journey {
     }
 }
 
-impl Inner {
-    fn appointments(&self) -> MutexGuard<'_, BTreeSet<(i64, u64)>> {
-        self.appointments.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+impl Inner {}
 
 impl Default for Clock {
     fn default() -> Self {
@@ -493,7 +487,7 @@ impl Clock {
     /// Makes an appointment for the time `at_ms`. For work that is due at a certain time, at which a journey stops.
     pub fn appoint(&self, at_ms: i64) -> Appointment {
         let key = (at_ms, self.inner.next_appointment.fetch_add(1, Ordering::Relaxed));
-        self.inner.appointments().insert(key);
+        self.inner.appointments.lock().insert(key);
         Appointment { clock: self.clone(), key }
     }
 
@@ -502,7 +496,9 @@ impl Clock {
     pub fn due_appointments(&self) -> impl Fn() -> usize + use<> {
         let (inner, now_ms) = (self.inner.clone(), self.now_ms());
         let first_new = inner.next_appointment.load(Ordering::Relaxed);
-        move || inner.appointments().range(..=(now_ms, u64::MAX)).filter(|(_, id)| *id < first_new).count()
+        move || {
+            inner.appointments.lock().range(..=(now_ms, u64::MAX)).filter(|(_, id)| *id < first_new).count()
+        }
     }
 
     /// Sleeps for `span` of this clock's time, so that [`Clock::travel`] shortens it. For intervals and time-outs: a
@@ -581,17 +577,17 @@ mod tests {
             tasks.push(tokio::spawn(async move {
                 let mut appointment = clock.appoint(first_ms);
                 appointment.come().await;
-                happened.lock().unwrap().push(first_ms);
+                happened.lock().push(first_ms);
                 // The task needs a while until it makes its next appointment.
                 tokio::time::sleep(Duration::from_millis(5)).await;
                 appointment = clock.appoint(first_ms + 500_000);
                 appointment.come().await;
-                happened.lock().unwrap().push(first_ms + 500_000);
+                happened.lock().push(first_ms + 500_000);
             }));
         }
         let interval = clock.clone();
         tasks.push(tokio::spawn(async move { interval.sleep(Duration::from_secs(1)).await }));
-        while clock.inner.appointments().len() < 3 {
+        while clock.inner.appointments.lock().len() < 3 {
             tokio::task::yield_now().await;
         }
         clock.travel_in_order(Duration::from_secs(7200)).await;
@@ -599,7 +595,7 @@ mod tests {
             task.await.unwrap();
         }
         let due = [1_000_000, 1_500_000, 2_000_000, 2_500_000, 3_600_000, 4_100_000];
-        assert_eq!(*happened.lock().unwrap(), due);
+        assert_eq!(*happened.lock(), due);
         assert_eq!(clock.skew_ms(), 7_200_000);
     }
 
@@ -614,10 +610,10 @@ mod tests {
         let task = tokio::spawn(async move {
             let mut sleeper = tasks_alarm.sleeper(&tasks_clock);
             loop {
-                let next: Option<i64> = tasks_due.lock().unwrap().first().copied();
+                let next: Option<i64> = tasks_due.lock().first().copied();
                 if let Some(next) = next.filter(|next| *next <= tasks_clock.now_ms()) {
-                    tasks_due.lock().unwrap().remove(&next);
-                    tasks_done.lock().unwrap().push((next, tasks_clock.now_ms() < next + 100_000));
+                    tasks_due.lock().remove(&next);
+                    tasks_done.lock().push((next, tasks_clock.now_ms() < next + 100_000));
                     continue;
                 }
                 sleeper.sleep_until(next.unwrap_or(NEVER_MS)).await;
@@ -625,14 +621,14 @@ mod tests {
         });
         tokio::task::yield_now().await;
         for at_ms in [2_000_000, 1_000_000] {
-            due.lock().unwrap().insert(at_ms);
+            due.lock().insert(at_ms);
             alarm.ring();
         }
         clock.travel_in_order(Duration::from_secs(7200)).await;
-        assert_eq!(*done.lock().unwrap(), [(1_000_000, true), (2_000_000, true)]);
+        assert_eq!(*done.lock(), [(1_000_000, true), (2_000_000, true)]);
         task.abort();
         assert!(task.await.unwrap_err().is_cancelled());
-        assert!(clock.inner.appointments().is_empty(), "a task that ended is not waited for");
+        assert!(clock.inner.appointments.lock().is_empty(), "a task that ended is not waited for");
     }
 
     /// Spans are read as people write them; empty, zero, negative ones and more than a year are refused.

@@ -6,10 +6,11 @@
 //! here but behind `store/disk.rs`.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
@@ -208,13 +209,13 @@ impl Faults {
     /// Fails as [`Self::inject`] would, and changes nothing.
     #[doc(hidden)]
     pub fn check_limits(&self, fault: &Fault) -> Result<(), String> {
-        check_limits(&self.table(), fault)
+        check_limits(&self.inner.table.lock(), fault)
     }
 
     /// Returns the fault of this name.
     #[doc(hidden)]
     pub fn get(&self, name: &str) -> Option<Ordered> {
-        self.table().iter().find(|injected| injected.fault.name == name).cloned()
+        self.inner.table.lock().iter().find(|injected| injected.fault.name == name).cloned()
     }
 
     /// Removes the fault of this name; says whether there was one.
@@ -229,7 +230,7 @@ impl Faults {
 
     /// Returns every fault in force.
     pub fn all(&self) -> Vec<Ordered> {
-        self.table().clone()
+        self.inner.table.lock().clone()
     }
 
     /// Says whether no fault is ordered anywhere.
@@ -240,7 +241,7 @@ impl Faults {
 
     /// Says whether a fault is ordered at `point`, whatever it is limited to.
     pub fn is_ordered(&self, point: &FaultPoint) -> bool {
-        !self.none_ordered() && self.table().iter().any(|ordered| ordered.fault.point == *point)
+        !self.none_ordered() && self.inner.table.lock().iter().any(|ordered| ordered.fault.point == *point)
     }
 
     /// Waits for as long as a fault is ordered at `point`.
@@ -272,7 +273,7 @@ impl Faults {
     /// Lets an event meet the faults of which `wanted` makes something; returns what it makes of those that strike.
     #[cold]
     fn struck<T>(&self, event: &Event<'_>, wanted: impl Fn(&FaultPoint) -> Option<T>) -> Vec<T> {
-        let mut table = self.table();
+        let mut table = self.inner.table.lock();
         let in_scope = table.iter_mut().filter(|ordered| ordered.fault.only.includes(event));
         let struck = in_scope.filter_map(|ordered| {
             let made = wanted(&ordered.fault.point)?;
@@ -282,16 +283,12 @@ impl Faults {
     }
 
     fn change<R>(&self, change: impl FnOnce(&mut Vec<Ordered>) -> R) -> R {
-        let mut table = self.table();
+        let mut table = self.inner.table.lock();
         let result = change(&mut table);
         self.inner.count.store(table.len(), Ordering::Relaxed);
         drop(table);
         self.inner.changed.notify_waiters();
         result
-    }
-
-    fn table(&self) -> MutexGuard<'_, Vec<Ordered>> {
-        self.inner.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

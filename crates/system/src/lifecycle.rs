@@ -6,12 +6,13 @@
 use std::any::Any;
 use std::future::Future;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Map};
+use parking_lot::Mutex;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::JoinError;
 use tokio_util::sync::CancellationToken;
@@ -73,7 +74,7 @@ impl Lifecycle {
         F: FnOnce() + Send + 'static,
     {
         let handle = std::thread::Builder::new().name(name.to_owned()).spawn(body)?;
-        self.threads.lock().unwrap_or_else(PoisonError::into_inner).push(handle);
+        self.threads.lock().push(handle);
         Ok(())
     }
 
@@ -106,7 +107,7 @@ impl Lifecycle {
 
     /// Joins the threads; they must already have been told to end. Blocks.
     pub fn join_threads(&self) {
-        let threads = std::mem::take(&mut *self.threads.lock().unwrap_or_else(PoisonError::into_inner));
+        let threads = std::mem::take(&mut *self.threads.lock());
         for thread in threads {
             if thread.join().is_err() {
                 tracing::error!(target: "rmq_lite::lifecycle", "a thread ended by panic");

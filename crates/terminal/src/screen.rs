@@ -4,10 +4,11 @@
 //! second.
 
 use std::io::{self, IsTerminal, Write};
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use indicatif::{DecimalBytes, MultiProgress, ProgressBar, ProgressFinish, ProgressStyle};
+use parking_lot::Mutex;
 
 /// Time before progress is first shown, and between two plain lines.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -80,7 +81,7 @@ impl Progress {
 
     /// Takes note of the part that is done, from 0 to 1, if the end is known.
     pub fn show(&self, phase: &'static str, part: Option<f64>, detail: impl FnOnce() -> String) {
-        let (mut shown, now) = (self.0.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
+        let (mut shown, now) = (self.0.lock(), Instant::now());
         if now < shown.next && shown.phase.is_none_or(|before| before == phase) {
             return;
         }

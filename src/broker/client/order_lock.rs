@@ -5,7 +5,9 @@
 //! minute after a start with data of a former run.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::broker::Broker;
 use crate::broker::refusal::{client_body, needed, needed_name};
@@ -44,10 +46,6 @@ impl QueueLocks {
         Self { gathering_until_ms: now_ms + GATHERING_MS, ..Self::default() }
     }
 
-    fn guard(&self) -> MutexGuard<'_, HashMap<String, HashMap<MessageQueue, Lock>>> {
-        self.groups.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Locks what is free, expired or the client's already; returns the queues it now holds.
     pub fn lock(
         &self,
@@ -56,7 +54,7 @@ impl QueueLocks {
         queues: BTreeSet<MessageQueue>,
         now_ms: i64,
     ) -> BTreeSet<MessageQueue> {
-        let mut groups = self.guard();
+        let mut groups = self.groups.lock();
         let locks = groups.entry(group.to_owned()).or_default();
         locks.retain(|_, lock| !lock.expired(now_ms));
         let mut held = BTreeSet::new();
@@ -73,7 +71,7 @@ impl QueueLocks {
 
     /// Releases the client's own locks among `queues`.
     pub fn unlock(&self, group: &str, client_id: &str, queues: &BTreeSet<MessageQueue>) {
-        let mut groups = self.guard();
+        let mut groups = self.groups.lock();
         let Some(locks) = groups.get_mut(group) else { return };
         for queue in queues {
             if locks.get(queue).is_some_and(|lock| *lock.client_id == *client_id) {
@@ -87,12 +85,12 @@ impl QueueLocks {
 
     /// Releases every lock.
     pub fn clear(&self) {
-        self.guard().clear();
+        self.groups.lock().clear();
     }
 
     /// Releases every lock of a client that is gone.
     pub fn release_client(&self, group: &str, client_id: &str) {
-        let mut groups = self.guard();
+        let mut groups = self.groups.lock();
         let Some(locks) = groups.get_mut(group) else { return };
         locks.retain(|_, lock| *lock.client_id != *client_id);
         if locks.is_empty() {
@@ -102,7 +100,7 @@ impl QueueLocks {
 
     /// Releases a client's locks on queues of other topics than these.
     pub fn release_others(&self, group: &str, client_id: &str, topics: &[String]) {
-        let mut groups = self.guard();
+        let mut groups = self.groups.lock();
         let Some(locks) = groups.get_mut(group) else { return };
         let topics: HashSet<&str> = topics.iter().map(String::as_str).collect();
         locks.retain(|queue, lock| *lock.client_id != *client_id || topics.contains(&*queue.topic));
@@ -113,12 +111,12 @@ impl QueueLocks {
 
     /// Says whether some queue of the group is locked now.
     pub fn any_live(&self, group: &str, now_ms: i64) -> bool {
-        self.guard().get(group).is_some_and(|locks| locks.values().any(|lock| !lock.expired(now_ms)))
+        self.groups.lock().get(group).is_some_and(|locks| locks.values().any(|lock| !lock.expired(now_ms)))
     }
 
     /// Returns every lock with its group, for people.
     pub fn all(&self) -> Vec<(String, MessageQueue, Lock)> {
-        let groups = self.guard();
+        let groups = self.groups.lock();
         let locks = groups.iter().flat_map(|(group, locks)| {
             locks.iter().map(|(queue, lock)| (group.clone(), queue.clone(), lock.clone()))
         });

@@ -16,8 +16,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::due::{self, Step};
 use crate::broker::inner::InnerMessage;
@@ -302,7 +304,7 @@ impl Schedule {
 
     /// Keeps deliveries away while the guard lives.
     pub(crate) fn lock(&self) -> MutexGuard<'_, DelayProgress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+        self.progress.lock()
     }
 }
 

@@ -20,9 +20,10 @@ mod waiting;
 
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 
 use super::due::{self, Step};
@@ -270,7 +271,7 @@ impl Timers {
 
     /// Keeps deliveries away while the guard lives.
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn checkpoint_of(&self, state: &State, queue_offset: i64, now_ms: i64) -> TimerCheckpoint {

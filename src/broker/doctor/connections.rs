@@ -3,8 +3,8 @@
 //! The ports of the server report both as they happen, which is rare; a few numbers are kept of them.
 
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use serde_json::json;
 
 use super::{Found, Look};
@@ -24,8 +24,8 @@ pub(super) struct Records {
 
 impl Records {
     pub(super) fn clear(&self) {
-        self.mistaken.lock().unwrap_or_else(PoisonError::into_inner).clear();
-        *self.misled.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        self.mistaken.lock().clear();
+        *self.misled.lock() = None;
     }
 }
 
@@ -54,7 +54,7 @@ impl Broker {
     /// Notes that a client came to a port of this server and was refused, because it wants what another one is for.
     pub(crate) fn client_mistaken(&self, at: Purpose, wanted: Purpose, client: SocketAddr, port: u16) {
         let last_ms = self.clock.liveness_ms();
-        let mut mistaken = self.doctor.connections.mistaken.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut mistaken = self.doctor.connections.mistaken.lock();
         match mistaken.iter_mut().find(|known| known.at.0 == at && known.wanted == wanted) {
             Some(known) => {
                 *known = Mistaken { at: (at, port), count: known.count + 1, client, last_ms, ..*known };
@@ -66,7 +66,7 @@ impl Broker {
     /// Notes that a client on another machine was told an address at which it finds only its own.
     pub(in super::super) fn client_misled(&self, client: SocketAddr, address: &str) {
         let last_ms = self.clock.liveness_ms();
-        let mut misled = self.doctor.connections.misled.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut misled = self.doctor.connections.misled.lock();
         let count = misled.as_ref().map_or(0, |former| former.count) + 1;
         *misled = Some(Misled { address: address.to_owned(), count, client, last_ms });
     }
@@ -75,8 +75,7 @@ impl Broker {
 /// Clients that came to a port which is not for them.
 pub(super) fn wrong_port(look: &Look<'_>) -> Vec<Found> {
     let oldest_ms = look.broker.clock.liveness_ms() - RECENT_MS;
-    let mistaken =
-        look.broker.doctor.connections.mistaken.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let mistaken = look.broker.doctor.connections.mistaken.lock().clone();
     let name_servers = look.broker.registration.servers().collect::<Vec<_>>().join(";");
     let found = |Mistaken { at: (at, port), wanted, count, client, .. }| {
         let (said, remedy) = match wanted {
@@ -133,7 +132,7 @@ fn key(purpose: Purpose) -> &'static str {
 /// Clients on other machines that are told the loopback address.
 pub(super) fn broker_out_of_reach(look: &Look<'_>) -> Vec<Found> {
     let oldest_ms = look.broker.clock.liveness_ms() - RECENT_MS;
-    let misled = look.broker.doctor.connections.misled.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let misled = look.broker.doctor.connections.misled.lock().clone();
     let found = |Misled { address, count, client, .. }| Found {
         subject: format!("address {address}"),
         detail: format!(

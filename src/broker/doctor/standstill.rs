@@ -5,9 +5,9 @@
 //! message, or another one has it for too long.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde_json::json;
 
 use super::{Found, Look, listed};
@@ -32,7 +32,7 @@ pub(super) struct Records(Mutex<HashMap<Place, Stand>>);
 
 impl Records {
     pub(super) fn clear(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.0.lock().clear();
     }
 }
 
@@ -69,7 +69,7 @@ impl Broker {
                 }
             }
         }
-        let mut records = self.doctor.standstill.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut records = self.doctor.standstill.0.lock();
         for (place, stand) in &mut now {
             if let Some(former) = records.get(place).filter(|former| former.at == stand.at) {
                 stand.since_ms = former.since_ms;
@@ -115,7 +115,7 @@ fn stuck(look: &Look<'_>, wanted: Cause) -> Vec<Stuck> {
     let broker = look.broker;
     let latest_ms = broker.clock.liveness_ms() - look.patience.as_millis() as i64;
     let old: Vec<(Place, Stand)> = {
-        let records = broker.doctor.standstill.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let records = broker.doctor.standstill.0.lock();
         let old = records.iter().filter(|(_, stand)| stand.since_ms <= latest_ms);
         old.take(LOOKED_AT_MAX).map(|(place, stand)| (place.clone(), *stand)).collect()
     };

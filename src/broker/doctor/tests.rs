@@ -398,7 +398,7 @@ async fn messages() {
 async fn logged_once() {
     let kit = Kit::start(&[]).await;
     let (mut one, mut two) = (kit.client().await, kit.client().await);
-    let logged = || kit.broker.doctor.logged.lock().unwrap().done.len();
+    let logged = || kit.broker.doctor.logged.lock().done.len();
     one.subscribe("c1", "T", ("TAG", "a"), "CLUSTERING").await;
     two.subscribe("c2", "T", ("TAG", "b"), "CLUSTERING").await;
     kit.broker.look_after_clients();

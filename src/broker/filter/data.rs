@@ -8,8 +8,8 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::sql::EXPRESSION_BYTES_MAX;
@@ -77,13 +77,9 @@ impl ConsumerFilters {
         Ok(Self { path, state: Mutex::new(State { table, changes: 0, saved: 0 }) })
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Takes over a group's subscriptions of one heartbeat; says whether the file lacks something now.
     pub fn heartbeat(&self, group: &str, subscriptions: &[SubscriptionData], now_ms: i64) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         // Those that no broker would compile are not worth keeping.
         let by_sql = |data: &&SubscriptionData| {
             data.expression_type == "SQL92" && (1..=EXPRESSION_BYTES_MAX).contains(&data.sub_string.len())
@@ -127,7 +123,7 @@ impl ConsumerFilters {
 
     /// Notes that a group has no members any more; says whether the file lacks something now.
     pub fn group_gone(&self, group: &str, now_ms: i64) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let before = state.changes;
         state.end(group, now_ms, |_| true);
         state.changes != before
@@ -135,7 +131,7 @@ impl ConsumerFilters {
 
     /// Drops the entries whose group has had no members for a day.
     pub fn expire(&self, now_ms: i64) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let mut gone = 0;
         state.table.filter_data_by_topic.retain(|_, of_topic| {
             of_topic.group_filter_data.retain(|_, entry| {
@@ -150,14 +146,14 @@ impl ConsumerFilters {
 
     /// Writes the file if it lacks a change; says whether it did. Blocks.
     pub fn save(&self) -> Result<bool, PersistError> {
-        let state = self.lock();
+        let state = self.state.lock();
         let (table, changes) = (state.table.clone(), state.changes);
         if changes == state.saved {
             return Ok(false);
         }
         drop(state);
         persist::save(&self.path, &table)?;
-        self.lock().saved = changes;
+        self.state.lock().saved = changes;
         Ok(true)
     }
 }

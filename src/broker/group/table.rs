@@ -8,7 +8,9 @@
 use std::collections::{BTreeMap, HashSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
 
 use crate::broker::name;
 use crate::broker::name::case::{self, Spellings};
@@ -80,7 +82,7 @@ impl SubscriptionGroupTable {
         for group in name::PREDEFINED_GROUPS {
             table.groups.pin().insert(group.into(), Arc::new(SubscriptionGroupConfig::new(group)));
         }
-        let mut state = table.lock();
+        let mut state = table.state.lock();
         table.take(&mut state, saved.subscription_group_table);
         state.version = saved.data_version;
         state.forbidden = saved.forbidden_table;
@@ -119,14 +121,14 @@ impl SubscriptionGroupTable {
 
     /// From now on refuses a group that differs from another one only in case.
     pub(crate) fn ignore_case(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let spellings = state.spellings.insert(Spellings::default());
         self.groups.pin().keys().for_each(|group| spellings.insert(group));
     }
 
     /// Refuses a new group whose retries and dead letters would share their queues with those of another one.
     pub(crate) fn check_case(&self, group: &str) -> Result<(), String> {
-        self.check_case_locked(&self.lock(), group)
+        self.check_case_locked(&self.state.lock(), group)
     }
 
     fn check_case_locked(&self, state: &State, group: &str) -> Result<(), String> {
@@ -139,7 +141,7 @@ impl SubscriptionGroupTable {
 
     /// Returns the groups that were created or changed since the last call; `None` if anything else has changed, too.
     pub(crate) fn take_changed(&self) -> Option<Vec<Arc<SubscriptionGroupConfig>>> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.unpublished.take()?.iter().map(|group| self.get(group)).collect()
     }
 
@@ -170,7 +172,7 @@ impl SubscriptionGroupTable {
             self.complain(group, &problem);
             return None;
         }
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let Some(known) = self.get(group) {
             return Some(known);
         }
@@ -199,7 +201,7 @@ impl SubscriptionGroupTable {
     /// Logs only once why a group is not served, because its clients ask again and again.
     pub fn complain(&self, group: &str, problem: &str) {
         let group = shown(group);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.complaints.len() < COMPLAINTS_MAX && state.complaints.insert(group.to_owned()) {
             tracing::warn!(group, "a consumer group is not served: {problem}");
         }
@@ -214,12 +216,12 @@ impl SubscriptionGroupTable {
 
     /// Returns the version of the table, which every change counts up.
     pub fn data_version(&self) -> DataVersion {
-        self.lock().version
+        self.state.lock().version
     }
 
     /// Returns what goes into the file and to a slave.
     pub fn snapshot(&self) -> SubscriptionGroupWrapper {
-        let state = self.lock();
+        let state = self.state.lock();
         let groups = self.groups.pin();
         let table =
             groups.iter().map(|(group, config)| (group.to_string(), SubscriptionGroupConfig::clone(config)));
@@ -242,7 +244,7 @@ impl SubscriptionGroupTable {
         for wanted in &wanted {
             check(wanted)?;
         }
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let groups = self.groups.pin();
         let fresh: HashSet<_> = wanted.iter().map(|wanted| &*wanted.group_name).collect();
         if state.spellings.is_some() {
@@ -273,7 +275,7 @@ impl SubscriptionGroupTable {
 
     /// Deletes a group and what was forbidden to it; returns what it was.
     pub fn delete(&self, group: &str) -> Option<Arc<SubscriptionGroupConfig>> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let gone = self.get(group)?;
         self.groups.pin().remove(group);
         state.unpublished.insert_all();
@@ -286,7 +288,7 @@ impl SubscriptionGroupTable {
 
     /// Puts these groups into the table as they are.
     pub fn put_all(&self, configs: impl IntoIterator<Item = Arc<SubscriptionGroupConfig>>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         for config in configs {
             self.insert(&mut state, config);
         }
@@ -295,7 +297,7 @@ impl SubscriptionGroupTable {
 
     /// Drops every group for which `stays` is false, and gives the others their first configuration again.
     pub fn forget(&self, stays: &dyn Fn(&str) -> bool) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let groups = self.groups.pin();
         groups.retain(|group, _| stays(group));
         for group in groups.keys() {
@@ -308,7 +310,7 @@ impl SubscriptionGroupTable {
 
     /// Takes over a whole table, such as a master's, and drops the groups that are not in it.
     pub fn replace(&self, table: SubscriptionGroupWrapper) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         self.groups.pin().retain(|group, _| table.subscription_group_table.contains_key(&**group));
         state.unpublished.insert_all();
         self.take(&mut state, table.subscription_group_table);
@@ -321,12 +323,12 @@ impl SubscriptionGroupTable {
     /// Says whether a group may not read a topic.
     #[inline]
     pub fn is_forbidden(&self, group: &str, topic: &str) -> bool {
-        self.forbids.load(Ordering::Relaxed) && self.lock().forbids(group, topic) & FORBIDDEN_READ != 0
+        self.forbids.load(Ordering::Relaxed) && self.state.lock().forbids(group, topic) & FORBIDDEN_READ != 0
     }
 
     /// Forbids a group to read a topic, or allows it again; says whether there was room to remember it.
     pub fn set_forbidden(&self, group: &str, topic: &str, forbidden: bool) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let before = state.forbids(group, topic);
         let after = if forbidden { before | FORBIDDEN_READ } else { before & !FORBIDDEN_READ };
         if after == before {
@@ -349,7 +351,7 @@ impl SubscriptionGroupTable {
 
     /// Writes the file if it lacks a change; says whether it did. Blocks.
     pub fn save(&self) -> Result<bool, PersistError> {
-        let mut saved = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut saved = self.saving.lock();
         let changes = self.changes.load(Ordering::Acquire);
         if changes == *saved {
             return Ok(false);
@@ -357,10 +359,6 @@ impl SubscriptionGroupTable {
         persist::save(&self.path, &self.snapshot())?;
         *saved = changes;
         Ok(true)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn count_change(&self, state: &mut State) {

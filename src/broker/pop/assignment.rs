@@ -9,7 +9,9 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::broker::name::RETRY_PREFIX;
 use crate::broker::persist::{self, PersistError};
@@ -56,12 +58,8 @@ impl RequestModes {
         Ok(Self { path, state: Mutex::new(State { content, ..State::default() }) })
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn get(&self, topic: &str, group: &str) -> Option<SetMessageRequestModeRequestBody> {
-        self.lock().content.message_request_mode_map.get(topic)?.get(group).cloned()
+        self.state.lock().content.message_request_mode_map.get(topic)?.get(group).cloned()
     }
 
     /// Returns the mode that was set for a group and topic.
@@ -70,7 +68,7 @@ impl RequestModes {
     }
 
     fn set(&self, set: SetMessageRequestModeRequestBody) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let of_topic = state.content.message_request_mode_map.entry(set.topic.clone()).or_default();
         of_topic.insert(set.consumer_group.clone(), set);
         state.changes += 1;
@@ -78,7 +76,7 @@ impl RequestModes {
 
     /// Takes over a master's modes; groups and topics that it does not name keep theirs.
     pub(crate) fn take_over(&self, masters: MessageRequestModeSerializeWrapper) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let mut map = state.content.message_request_mode_map.clone();
         map.extend(masters.message_request_mode_map);
         if map != state.content.message_request_mode_map {
@@ -89,12 +87,12 @@ impl RequestModes {
 
     /// Returns a number that grows with every change.
     pub(crate) fn version(&self) -> u64 {
-        self.lock().changes
+        self.state.lock().changes
     }
 
     /// Returns what goes into the file.
     pub(crate) fn snapshot(&self) -> MessageRequestModeSerializeWrapper {
-        self.lock().content.clone()
+        self.state.lock().content.clone()
     }
 
     /// Makes this the whole table.
@@ -102,21 +100,21 @@ impl RequestModes {
         &self,
         table: BTreeMap<String, BTreeMap<String, SetMessageRequestModeRequestBody>>,
     ) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.content.message_request_mode_map = table;
         state.changes += 1;
     }
 
     /// Writes the file if it lacks a change; says whether it did. Blocks.
     pub fn save(&self) -> Result<bool, PersistError> {
-        let state = self.lock();
+        let state = self.state.lock();
         let (content, changes) = (state.content.clone(), state.changes);
         if changes == state.saved {
             return Ok(false);
         }
         drop(state);
         persist::save(&self.path, &content)?;
-        self.lock().saved = changes;
+        self.state.lock().saved = changes;
         Ok(true)
     }
 }
@@ -157,7 +155,7 @@ fn set(broker: &Arc<Broker>, call: &Call<NoHeader>) -> Result<(), Refusal> {
 
 /// GET_ALL_MESSAGE_REQUEST_MODE (402): what a slave copies.
 pub(crate) fn get_all_message_request_mode(broker: &Arc<Broker>, _: Call<NoHeader>) -> Answer {
-    Ok(Reply::success().body(fastjson::to_string(&broker.pop.modes.lock().content)))
+    Ok(Reply::success().body(fastjson::to_string(&broker.pop.modes.state.lock().content)))
 }
 
 /// QUERY_ASSIGNMENT (400): the queues of a member, and how it gets their messages.

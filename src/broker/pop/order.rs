@@ -7,7 +7,8 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::broker::ORDERS_FILE;
 use crate::broker::persist::{self, PersistError};
@@ -120,10 +121,6 @@ impl OrderTable {
         Ok(Self { path, state: Mutex::new(State { content, ..State::default() }) })
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns until when a queue is blocked for a group; the attempt that blocked it is not.
     pub(super) fn blocked_until_ms(
         &self,
@@ -131,7 +128,7 @@ impl OrderTable {
         attempt: Option<&str>,
         now_ms: i64,
     ) -> Option<i64> {
-        let state = self.lock();
+        let state = self.state.lock();
         let info = state.content.table.get(&key(place))?.get(&place.queue_id)?;
         if attempt.is_some() && info.attempt_id.as_deref() == attempt {
             return None;
@@ -142,7 +139,7 @@ impl OrderTable {
     /// Says whether any queue of a topic is blocked for a group.
     pub(crate) fn has_blocked(&self, topic: &str, group: &str, now_ms: i64) -> bool {
         let key = key(Place { topic, group, queue_id: 0 });
-        let state = self.lock();
+        let state = self.state.lock();
         let queues = state.content.table.get(&key);
         queues.is_some_and(|queues| queues.values().any(|info| info.blocked_until_ms(now_ms).is_some()))
     }
@@ -150,7 +147,7 @@ impl OrderTable {
     /// Returns every queue that is blocked.
     pub(crate) fn blocked(&self, now_ms: i64) -> Vec<BlockedQueue> {
         let mut all = Vec::new();
-        for (key, queues) in &self.lock().content.table {
+        for (key, queues) in &self.state.lock().content.table {
             let Some((topic, group)) = key.split_once('@') else { continue };
             all.extend(queues.iter().filter_map(|(queue_id, info)| {
                 info.blocked_until_ms(now_ms).map(|until_ms| BlockedQueue {
@@ -175,7 +172,7 @@ impl OrderTable {
         offsets: &[i64],
     ) -> Vec<(i64, i32)> {
         let Some(first) = offsets.first() else { return Vec::new() };
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.changes += 1;
         let queues = state.content.table.entry(key(place)).or_default();
         let before = queues.remove(&place.queue_id);
@@ -206,7 +203,7 @@ impl OrderTable {
 
     /// Marks a message as acknowledged.
     pub(super) fn acked(&self, place: Place<'_>, offset: i64, pop_time_ms: i64) -> Next {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let unknown =
             if state.has_dropped_pops { Next::Stale } else { Next::Commit(offset.saturating_add(1)) };
         let found = state.content.table.get_mut(&key(place)).and_then(|it| it.get_mut(&place.queue_id));
@@ -229,7 +226,7 @@ impl OrderTable {
         pop_time_ms: i64,
         visible_ms: i64,
     ) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let found = state.content.table.get_mut(&key(place)).and_then(|it| it.get_mut(&place.queue_id));
         let Some(info) = found.filter(|info| info.holds(offset, pop_time_ms)) else { return false };
         info.offset_next_visible_time.insert(offset, visible_ms);
@@ -239,7 +236,7 @@ impl OrderTable {
 
     /// Returns the time that was set for a message which the pop still holds, and how often it was given out before.
     pub(super) fn put_off(&self, place: Place<'_>, offset: i64, pop_time_ms: i64) -> Option<(i64, i32)> {
-        let state = self.lock();
+        let state = self.state.lock();
         let info = state.content.table.get(&key(place))?.get(&place.queue_id)?;
         let visible_ms = *info.offset_next_visible_time.get(&offset)?;
         let times = info.offset_consumed_count.get(&offset).copied().unwrap_or(0);
@@ -248,7 +245,7 @@ impl OrderTable {
 
     /// Frees a queue, because the group's offset was reset.
     pub(super) fn clear(&self, place: Place<'_>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let Some(queues) = state.content.table.get_mut(&key(place))
             && queues.remove(&place.queue_id).is_some()
         {
@@ -258,7 +255,7 @@ impl OrderTable {
 
     /// Frees the queues of a topic for every group.
     pub(super) fn clear_topic(&self, topic: &str) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let before = state.content.table.len();
         state.content.table.retain(|key, _| key.split_once('@').is_none_or(|(own, _)| own != topic));
         let has_changed = state.content.table.len() != before;
@@ -268,7 +265,7 @@ impl OrderTable {
 
     /// Frees every queue.
     pub(super) fn clear_all(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.content.table.clear();
         state.has_dropped_pops = true;
         state.changes += 1;
@@ -276,24 +273,24 @@ impl OrderTable {
 
     /// Returns a number that grows with every change.
     pub(crate) fn version(&self) -> u64 {
-        self.lock().changes
+        self.state.lock().changes
     }
 
     /// Returns what goes into the file.
     pub(crate) fn snapshot(&self) -> ConsumerOrderInfoTable {
-        self.lock().content.clone()
+        self.state.lock().content.clone()
     }
 
     /// Makes this the whole table.
     pub(crate) fn replace(&self, table: BTreeMap<String, BTreeMap<i32, OrderInfo>>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.content.table = table;
         state.changes += 1;
     }
 
     /// Writes the file if it lacks a change; says whether it did. Blocks.
     pub fn save(&self, now_ms: i64) -> Result<bool, PersistError> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.changes == state.saved {
             return Ok(false);
         }
@@ -304,7 +301,7 @@ impl OrderTable {
         let (content, changes) = (state.content.clone(), state.changes);
         drop(state);
         persist::save(&self.path, &content)?;
-        self.lock().saved = changes;
+        self.state.lock().saved = changes;
         Ok(true)
     }
 }

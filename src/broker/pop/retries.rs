@@ -5,9 +5,10 @@
 //! the proxy prolongs for a consumer at work is not among them. Apache has no counterpart.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::ack::{ack, change_invisible_time};
 use super::order::Place;
@@ -47,7 +48,7 @@ impl Retries {
     pub(crate) fn add(&self, broker: &Broker, place: Place<'_>, receipt: ReceiptHandle, queue_offset: i64) {
         let retry = Arc::new(Retry { key: Key::new(place, &receipt), receipt, queue_offset });
         let due_ms = receipt.revive_time_ms();
-        let State { all, left } = &mut *self.lock();
+        let State { all, left } = &mut *self.0.lock();
         // A consumer that asks for hours and then acknowledges would otherwise leave its receipts here for hours.
         if all.len() > 2 * *left {
             all.retain(|_, former| former.waits(broker));
@@ -66,17 +67,13 @@ impl Retries {
     /// Counts the receipts in memory.
     #[cfg(test)]
     pub(super) fn kept(&self) -> usize {
-        self.lock().all.len()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().all.len()
     }
 }
 
 /// Returns the retries that wait now; takes time in proportion to them.
 pub(crate) fn waiting(broker: &Broker) -> ByTime {
-    let mut all = broker.pop.retries.lock().all.clone();
+    let mut all = broker.pop.retries.0.lock().all.clone();
     all.retain(|_, retry| retry.waits(broker));
     all
 }
@@ -94,7 +91,7 @@ pub(crate) fn end_wait(
     let found = waiting(broker).into_values().find(|retry| {
         retry.group() == group && retry.topic() == topic && retry.record(broker).is_some_and(has_id)
     });
-    let _one_at_a_time = broker.pop.retries.lock();
+    let _one_at_a_time = broker.pop.retries.0.lock();
     let Some(retry) = found.filter(|retry| retry.waits(broker)) else { return Ok(None) };
     let Retry { key, receipt, queue_offset } = &*retry;
     if deliver && receipt.revive_queue_id == ORDERLY {

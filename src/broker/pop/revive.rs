@@ -12,8 +12,10 @@
 //! switched to pulling get their retries where they read them.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use super::order::Place;
 use super::points::{Met, Points};
@@ -119,11 +121,7 @@ struct Queue {
     alarm: Alarm,
 }
 
-impl Queue {
-    fn lock(&self) -> MutexGuard<'_, Points> {
-        self.points.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+impl Queue {}
 
 impl ReviveLog {
     /// Makes the tables of a cluster's log with this many queues.
@@ -155,7 +153,7 @@ impl ReviveLog {
     fn replace_tables(&self, table: fn() -> Points) {
         self.earlier.discard();
         for queue in &self.queues {
-            *queue.lock() = table();
+            *queue.points.lock() = table();
             queue.alarm.ring();
         }
     }
@@ -163,14 +161,14 @@ impl ReviveLog {
     /// Settles the pops of a group that was deleted with its offsets.
     pub(crate) fn forget_group(&self, group: &str) {
         for queue in &self.queues {
-            queue.lock().settle_group(group);
+            queue.points.lock().settle_group(group);
             queue.alarm.ring();
         }
     }
 
     /// Returns what is out: the messages of each check point that were not acknowledged.
     pub(crate) fn all_out(&self) -> Vec<(Key, Vec<i64>)> {
-        self.queues.iter().flat_map(|queue| queue.lock().all_out()).collect()
+        self.queues.iter().flat_map(|queue| queue.points.lock().all_out()).collect()
     }
 
     /// Returns the log's topic and, by queue, the first offset that is not reflected in [`ReviveLog::all_out`] yet.
@@ -185,7 +183,7 @@ impl ReviveLog {
     /// Lets a group have messages again at once that it had popped.
     pub(crate) fn offer_again(&self, key: Key, offsets: &[i64], now_ms: i64) {
         if let Some(queue) = self.queues.first() {
-            queue.lock().add(key, offsets, now_ms);
+            queue.points.lock().add(key, offsets, now_ms);
             queue.alarm.ring();
         }
     }
@@ -217,7 +215,7 @@ impl ReviveLog {
     fn popped(&self, also_put_off: bool) -> InvisibleMessages {
         let mut groups = HashMap::<Arc<str>, HashMap<Arc<str>, OutOfQueues>>::new();
         for queue in &self.queues {
-            queue.lock().for_each_out(also_put_off, |key, count, first| {
+            queue.points.lock().for_each_out(also_put_off, |key, count, first| {
                 let topics = groups.entry(key.group.clone()).or_default();
                 let queues = topics.entry(key.topic.clone()).or_default();
                 let out = queues.entry(key.queue_id).or_insert(Out { messages: 0, first });
@@ -234,7 +232,7 @@ impl ReviveLog {
     /// Notes that the client has asked for the messages of a check point at another time.
     pub(super) fn put_off(&self, queue_id: i32, key: &Key) {
         if let Some(queue) = self.queue(queue_id) {
-            queue.lock().put_off(key);
+            queue.points.lock().put_off(key);
         }
     }
 
@@ -245,7 +243,7 @@ impl ReviveLog {
 
     /// Says what an acknowledgement would meet.
     pub(super) fn meets(&self, queue_id: i32, key: &Key, offset: i64) -> Met {
-        self.queue(queue_id).map_or(Met::Unknown, |queue| queue.lock().meets(key, offset))
+        self.queue(queue_id).map_or(Met::Unknown, |queue| queue.points.lock().meets(key, offset))
     }
 }
 
@@ -275,7 +273,7 @@ pub(super) fn check_point(
     let log = &broker.pop.log;
     let Some(queue) = log.queue(revive_queue_id) else { return Ok(()) };
     // The log must not bring the check point before it is known, and does so at once if its time is over.
-    let mut points = queue.lock();
+    let mut points = queue.points.lock();
     points.add(key.clone(), offsets, revive_time_ms);
     let is_first = points.next_due_ms() == Some(revive_time_ms);
     drop(points);
@@ -283,7 +281,7 @@ pub(super) fn check_point(
     let body = fastjson::to_string(&point);
     let put = put(broker, revive_queue_id, "ck", body, &unique_key, revive_time_ms - CHECK_POINT_AHEAD_MS);
     if put.is_err() {
-        queue.lock().remove(key);
+        queue.points.lock().remove(key);
     }
     if is_first {
         queue.alarm.ring();
@@ -300,7 +298,7 @@ pub(super) fn acknowledge(
     revive_time_ms: i64,
 ) -> Result<Vec<i64>, Refusal> {
     let Some(queue) = broker.pop.log.queue(revive_queue_id) else { return Ok(Vec::new()) };
-    let points = queue.lock();
+    let points = queue.points.lock();
     let open = |offset: &i64| match points.meets(key, *offset) {
         Met::Open => true,
         Met::Settled => false,
@@ -328,7 +326,7 @@ pub(super) fn acknowledge(
     };
     let unique_key = unique_key(key, ack_offset, &ack.broker_name, "ack");
     put(broker, revive_queue_id, tag, fastjson::to_string(&ack), &unique_key, revive_time_ms)?;
-    let mut points = queue.lock();
+    let mut points = queue.points.lock();
     for offset in &open {
         points.ack(key, *offset);
     }
@@ -341,7 +339,7 @@ impl Broker {
     pub(crate) fn discard_pops(&self, topic: &str) {
         self.pop.log.load_earlier_pops(self);
         for (queue_id, queue) in (0..).zip(&self.pop.log.queues) {
-            let out = queue.lock().out_of_topic(topic);
+            let out = queue.points.lock().out_of_topic(topic);
             for (key, mut offsets, due_ms) in out {
                 if self.topics.get(topic).is_some() {
                     // An emptied topic may have a new message in flight already.
@@ -401,7 +399,7 @@ pub(crate) async fn run(broker: Arc<Broker>, queue_id: i32) {
         let all_brought = broker.timers.has_delivered(&broker.store, now_ms);
         let came = follow(&broker, queue, queue_id, &mut read);
         let revived = revive_due(&broker, queue, now_ms, all_brought && !came);
-        let settled = queue.lock().settled_before(read) - 1;
+        let settled = queue.points.lock().settled_before(read) - 1;
         if settled > written {
             written = settled;
             broker.offsets.commit(REVIVE_GROUP, &log.topic, queue_id, QueueOffset(settled));
@@ -411,7 +409,7 @@ pub(crate) async fn run(broker: Arc<Broker>, queue_id: i32) {
             tokio::task::yield_now().await;
             continue;
         }
-        let next_look_ms = queue.lock().next_look_ms(now_ms, all_brought);
+        let next_look_ms = queue.points.lock().next_look_ms(now_ms, all_brought);
         sleeper.sleep_until(next_look_ms.unwrap_or(NEVER_MS)).await;
     }
 }
@@ -425,7 +423,7 @@ fn follow(broker: &Broker, queue: &Queue, queue_id: i32, read: &mut i64) -> bool
     let limits = ReadLimits::messages(BATCH_MAX);
     let found = broker.store.read(topic, queue_id, QueueOffset(*read), &limits, &|_| true, None);
     let now_ms = broker.clock.now_ms();
-    let mut points = queue.lock();
+    let mut points = queue.points.lock();
     for bytes in &found.records {
         for record in MessageRecord::decode_all(bytes).flatten() {
             let taken = match record.property(property_name::TAGS) {
@@ -494,7 +492,7 @@ fn log_ack(points: &mut Points, record: &MessageRecord<'_>) -> Option<()> {
 fn revive_due(broker: &Broker, queue: &Queue, now_ms: i64, all_read: bool) -> bool {
     for _ in 0..BATCH_MAX {
         let _copying = broker.copying();
-        let Some((key, mut offsets)) = queue.lock().take_due(now_ms, all_read) else { return false };
+        let Some((key, mut offsets)) = queue.points.lock().take_due(now_ms, all_read) else { return false };
         offsets.retain(|offset| match revive(broker, &key, *offset) {
             Ok(()) => false,
             Err(refusal) => {
@@ -503,7 +501,7 @@ fn revive_due(broker: &Broker, queue: &Queue, now_ms: i64, all_read: bool) -> bo
                 true
             }
         });
-        queue.lock().revived(&key, &offsets, now_ms + AGAIN_MS);
+        queue.points.lock().revived(&key, &offsets, now_ms + AGAIN_MS);
     }
     true
 }

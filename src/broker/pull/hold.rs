@@ -8,9 +8,10 @@
 //! `PullRequestHoldService`, `ManyPullRequest` and `PopLongPollingService`, without their sweeps.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use smallvec::SmallVec;
 use tokio::sync::oneshot;
 
@@ -135,7 +136,7 @@ impl PullHold {
         let (wake, woken) = oneshot::channel();
         // Counted before it is visible, so that an arrival between the two steps searches the table.
         self.held.fetch_add(1, Ordering::SeqCst);
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let topic = table.get_key_value(topic).map_or_else(|| Arc::from(topic), |(known, _)| known.clone());
         add(table.entry(topic.clone()).or_default(), id, wake);
         drop(table);
@@ -148,7 +149,7 @@ impl PullHold {
             return;
         }
         let mut awake = Vec::new();
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         for arrival in arrivals {
             let Some(topic) = table.get_mut(&arrival.topic) else { continue };
             if let Some(queue) = topic.queues.get_mut(&arrival.queue_id) {
@@ -170,7 +171,7 @@ impl PullHold {
         if self.held.load(Ordering::SeqCst) == 0 {
             return;
         }
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let Some(pops) = table.get_mut(topic).map(|topic| &mut topic.pops) else { return };
         let first = pops.groups.get(group).and_then(|group| group.waiting.first()).copied();
         let pop = first.and_then(|id| pops.take(id));
@@ -182,20 +183,20 @@ impl PullHold {
 
     /// Returns the number of held pops of a group that wait for this queue, or with -1 for any.
     pub fn pops(&self, topic: &str, group: &str, queue_id: i32) -> usize {
-        let table = self.lock();
+        let table = self.table.lock();
         let group = table.get(topic).and_then(|topic| topic.pops.groups.get(group));
         group.and_then(|group| group.by_queue.get(&queue_id.max(-1))).copied().unwrap_or_default()
     }
 
     /// Wakes every held pull and pop, so that each answers with what it finds.
     pub fn wake_all(&self) {
-        let table = std::mem::take(&mut *self.lock());
+        let table = std::mem::take(&mut *self.table.lock());
         drop(table);
     }
 
     /// Wakes the held pulls and pops of one topic, because something other than a message changed for them.
     pub fn wake_topic(&self, topic: &str) {
-        let waiting = self.lock().remove(topic);
+        let waiting = self.table.lock().remove(topic);
         drop(waiting);
     }
 
@@ -207,10 +208,6 @@ impl PullHold {
     /// Says whether no pull or pop is held.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<Arc<str>, Topic>> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -339,7 +336,7 @@ impl Held {
 impl Drop for Held {
     fn drop(&mut self) {
         self.hold.held.fetch_sub(1, Ordering::SeqCst);
-        let mut table = self.hold.lock();
+        let mut table = self.hold.table.lock();
         let Some(topic) = table.get_mut(&self.topic) else { return };
         match self.place {
             Place::Pops => drop(topic.pops.take(self.id)),
@@ -435,7 +432,7 @@ mod tests {
         hold.arrived(&[arrival(1, 7, 98)]);
         held.woken().await;
         drop(held);
-        assert!(hold.is_empty() && hold.lock().is_empty());
+        assert!(hold.is_empty() && hold.table.lock().is_empty());
     }
 
     /// A pull that filters by tags is woken by any of them, even one named twice, and leaves no entry for the others. A
@@ -449,10 +446,11 @@ mod tests {
         hold.arrived(&[arrival(1, 1, 98)]);
         let woken = pulls.each_mut().map(|it| futures_util::FutureExt::now_or_never(it.woken()).is_some());
         assert_eq!(woken, [true, true, false, false, true]);
-        let left: Vec<i64> = hold.lock()["T"].queues[&1].by_code.iter().map(|(code, ..)| *code).collect();
+        let left: Vec<i64> =
+            hold.table.lock()["T"].queues[&1].by_code.iter().map(|(code, ..)| *code).collect();
         assert_eq!(left, [99]);
         drop(pulls);
-        assert!(hold.is_empty() && hold.lock().is_empty());
+        assert!(hold.is_empty() && hold.table.lock().is_empty());
     }
 
     /// One pop of each group is woken, the longest waiting first, and only for its queue.
@@ -468,7 +466,7 @@ mod tests {
         hold.wake_pop("T", "g");
         pops[0].woken().await;
         drop(pops);
-        assert!(hold.is_empty() && hold.lock().is_empty());
+        assert!(hold.is_empty() && hold.table.lock().is_empty());
     }
 
     /// Dropping a held pull, as the end of its connection does, removes it from the table; waking all ends every wait.
@@ -476,7 +474,7 @@ mod tests {
     async fn leaves_nothing_behind() {
         let hold = Arc::new(PullHold::default());
         drop(hold.hold("T", 1, QueueOffset(0), Arc::new(Filter::ALL)));
-        assert!(hold.lock().is_empty());
+        assert!(hold.table.lock().is_empty());
         let mut held = hold.hold("T", 1, QueueOffset(0), Arc::new(Filter::ALL));
         hold.wake_all();
         held.woken().await;
@@ -518,6 +516,6 @@ mod tests {
         let leaving = looks(|| crowd.drain(..).for_each(drop));
         assert!(leaving < CROWD * 500, "{leaving} looks for {CROWD} who leave");
         drop(mine);
-        assert!(hold.is_empty() && hold.lock().is_empty());
+        assert!(hold.is_empty() && hold.table.lock().is_empty());
     }
 }

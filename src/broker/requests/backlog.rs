@@ -3,9 +3,10 @@
 //! All backlogs hold the newest part of the same sequence and share its entries, so the bound holds for all of them together.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::Recorded;
@@ -74,13 +75,9 @@ impl BacklogState {
 }
 
 impl Backlog {
-    fn lock(&self) -> MutexGuard<'_, BacklogState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds an entry, and drops the oldest ones that no longer fit.
     pub(super) fn push(&self, entry: Arc<Entry>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.bytes += entry.bytes;
         state.entries.push_back(entry);
         while state.entries.len() > ENTRIES_MAX || state.bytes > BYTES_MAX {
@@ -93,7 +90,7 @@ impl Backlog {
 
     /// Notes that no further entry will come.
     pub(super) fn close(&self) {
-        self.lock().is_closed = true;
+        self.state.lock().is_closed = true;
         self.changed.notify_one();
     }
 
@@ -101,7 +98,7 @@ impl Backlog {
     pub(super) async fn next(&self) -> Option<Result<Arc<Entry>, u64>> {
         loop {
             {
-                let mut state = self.lock();
+                let mut state = self.state.lock();
                 if state.lost > 0 {
                     return Some(Err(std::mem::take(&mut state.lost)));
                 }

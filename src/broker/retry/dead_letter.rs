@@ -94,7 +94,7 @@ impl Broker {
     pub(crate) fn set_dead_letters_aside(&self, group: &str) -> Option<i64> {
         let topic = name::dlq_topic(group);
         let config = self.topics.get(&topic)?;
-        let _guard = self.resending.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let _guard = self.resending.lock();
         let mut count = 0;
         for queue_id in queue_ids(&config) {
             let (_, mark, end) = self.dead_letter_marks(&topic, queue_id);
@@ -119,7 +119,7 @@ impl Broker {
         let Some(config) = self.topics.get(&topic) else { return Ok(None) };
         let retries = self.place_of_resent(group, alone)?;
         let _copying = self.copying();
-        let _guard = self.resending.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let _guard = self.resending.lock();
         let mut resent = Resent { count: 0, open: 0, stopped: None };
         for queue_id in queue_ids(&config) {
             let (_, mark, end) = self.dead_letter_marks(&topic, queue_id);

@@ -7,9 +7,10 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::watch;
 
 use crate::broker::Broker;
@@ -66,13 +67,9 @@ impl Saving {
         Self { shared: Arc::new(shared), member }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.shared.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Asks for a write within half a second.
     pub fn soon(&self) {
-        let mut state = self.lock();
+        let mut state = self.shared.state.lock();
         if !state.soon {
             state.soon = true;
             self.shared.wake.notify_one();
@@ -91,7 +88,7 @@ impl Saving {
         &self,
         files: &'static [&'static str],
     ) -> impl Future<Output = Result<(), String>> + Send + 'static + use<> {
-        let mut state = self.lock();
+        let mut state = self.shared.state.lock();
         state.asked += 1;
         let asked = state.asked;
         self.shared.wake.notify_one();
@@ -108,7 +105,7 @@ impl Saving {
 
     /// Makes [`Saving::run`] return after a last write.
     pub fn stop(&self) {
-        self.lock().stopped = true;
+        self.shared.state.lock().stopped = true;
         self.shared.wake.notify_one();
     }
 
@@ -117,14 +114,13 @@ impl Saving {
     pub fn run(&self, save: impl Fn(bool) -> Unsaved) {
         let mut done = 0;
         loop {
-            let mut state = self.lock();
+            let mut state = self.shared.state.lock();
             while !state.soon && state.asked == done && !state.stopped {
-                state = self.shared.wake.wait(state).unwrap_or_else(PoisonError::into_inner);
+                self.shared.wake.wait(&mut state);
             }
             if state.asked == done && !state.stopped {
                 let urgent = |state: &mut State| state.asked == done && !state.stopped;
-                let waited = self.shared.wake.wait_timeout_while(state, SOON, urgent);
-                state = waited.unwrap_or_else(PoisonError::into_inner).0;
+                self.shared.wake.wait_while_for(&mut state, urgent, SOON);
             }
             let (asked, stopped) = (state.asked, state.stopped);
             state.soon = false;
@@ -133,7 +129,7 @@ impl Saving {
             done = asked;
             report(&self.shared.last.borrow().unsaved, &unsaved, stopped);
             if !unsaved.is_empty() {
-                self.lock().soon = true;
+                self.shared.state.lock().soon = true;
             }
             self.shared.last.send_replace(Round { served: asked, unsaved });
             if stopped {
@@ -177,7 +173,7 @@ mod tests {
     fn start() -> (Saving, Arc<Mutex<Unsaved>>, std::thread::JoinHandle<()>) {
         let (saving, broken) = (Saving::new(None), Arc::new(Mutex::new(Unsaved::new())));
         let (writer, table) = (saving.clone(), broken.clone());
-        let thread = std::thread::spawn(move || writer.run(|_| table.lock().unwrap().clone()));
+        let thread = std::thread::spawn(move || writer.run(|_| table.lock().clone()));
         (saving, broken, thread)
     }
 
@@ -186,7 +182,7 @@ mod tests {
     async fn writes_when_asked_and_at_the_end() {
         let (saving, broken, thread) = start();
         saving.now(&["a"]).await.unwrap();
-        broken.lock().unwrap().insert("a", "full".to_owned());
+        broken.lock().insert("a", "full".to_owned());
         saving.soon();
         saving.stop();
         thread.join().unwrap();
@@ -198,11 +194,11 @@ mod tests {
     #[tokio::test]
     async fn tries_again_until_it_works() {
         let (saving, broken, thread) = start();
-        broken.lock().unwrap().insert("a", "full".to_owned());
+        broken.lock().insert("a", "full".to_owned());
         assert_eq!(saving.now(&["b", "a"]).await, Err("full".to_owned()));
         assert_eq!(saving.now(&["b"]).await, Ok(()));
         assert_eq!((saving.check(&["a"]), saving.check(&["b"])), (Err("full".to_owned()), Ok(())));
-        broken.lock().unwrap().clear();
+        broken.lock().clear();
         saving.shared.last.subscribe().wait_for(|round| round.unsaved.is_empty()).await.unwrap();
         assert_eq!(saving.check(&["a"]), Ok(()));
         saving.stop();

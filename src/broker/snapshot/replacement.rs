@@ -151,7 +151,7 @@ impl Broker {
         &self,
         replacement: &Replacement,
     ) -> Result<(i64, Leftovers), RestoreError> {
-        let _no_snapshot = self.snapshots.exclusive();
+        let _no_snapshot = self.snapshots.exclusive.lock();
         let mut still = self.stand_still();
         let _puts = self.store.exclusive_puts();
         self.store.set_unfinished_restore(None);

@@ -4,7 +4,8 @@
 //! is known from the topics, and those that are missing here took no time. Mirrors the buckets of `StoreStatsService`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use super::history::History;
 
@@ -71,12 +72,12 @@ impl PutTimes {
 
     /// Copies the counters; `puts` is the number of all puts so far.
     pub(super) fn sample(&self, now_ms: i64, puts: u64) {
-        self.history().sample(now_ms, self.counts(puts));
+        self.history.lock().sample(now_ms, self.counts(puts));
     }
 
     /// Returns the last minute's distribution up to now; `puts` is the number of all puts so far.
     pub(super) fn view(&self, now_ms: i64, puts: u64) -> PutLatency {
-        let (now, history) = (self.counts(puts), self.history());
+        let (now, history) = (self.counts(puts), self.history.lock());
         let sum = |at: usize| history.windows(now_ms, &now, usize::MAX, at).minute.sum;
         PutLatency { counts: std::array::from_fn(sum), longest_ms: self.longest_ms.load(Ordering::Relaxed) }
     }
@@ -85,10 +86,6 @@ impl PutTimes {
         let mut counts = self.slow.each_ref().map(|count| count.load(Ordering::Relaxed));
         counts[0] = puts.saturating_sub(counts.iter().sum());
         counts
-    }
-
-    fn history(&self) -> MutexGuard<'_, History<BUCKETS>> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

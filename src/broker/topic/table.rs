@@ -8,9 +8,10 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use papaya::Guard;
+use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 use tokio::sync::watch;
 
@@ -219,7 +220,7 @@ impl TopicTable {
     ///
     /// On the reference it keeps the queues of the first start.
     pub fn set_default_queue_nums(&self, queue_nums: i32) {
-        let state = self.lock();
+        let state = self.state.lock();
         let known = self.get(name::AUTO_CREATE_TOPIC);
         let config = match known.as_deref() {
             Some(known) if (known.read_queue_nums, known.write_queue_nums) == (queue_nums, queue_nums) => {
@@ -271,7 +272,7 @@ impl TopicTable {
 
     /// Returns every topic in the order of names, without the provisional ones.
     pub fn all(&self) -> Vec<Arc<TopicConfig>> {
-        self.all_locked(&self.lock())
+        self.all_locked(&self.state.lock())
     }
 
     fn all_locked(&self, state: &State) -> Vec<Arc<TopicConfig>> {
@@ -284,18 +285,18 @@ impl TopicTable {
 
     /// Returns the topics that were created in the last minutes and those that were deleted, each with its time.
     pub(crate) fn created_and_deleted(&self) -> (HashMap<String, i64>, HashMap<String, i64>) {
-        let state = self.lock();
+        let state = self.state.lock();
         (state.created.clone(), state.deleted.clone())
     }
 
     /// Returns the version of the table, which grows with every change.
     pub fn data_version(&self) -> DataVersion {
-        self.lock().version
+        self.state.lock().version
     }
 
     /// Returns the table as it goes into the file and to a slave: every topic, and their common version.
     pub fn snapshot(&self) -> TopicConfigSerializeWrapper {
-        let state = self.lock();
+        let state = self.state.lock();
         let all = self.all_locked(&state);
         let table = all.iter().map(|config| (config.topic_name.clone(), TopicConfig::clone(config)));
         TopicConfigSerializeWrapper { data_version: state.version, topic_config_table: table.collect() }
@@ -303,7 +304,7 @@ impl TopicTable {
 
     /// Returns the topics that have changed since the last call, `None` for each deleted one; `None` if any may have changed.
     pub(crate) fn take_changed(&self) -> Option<Vec<(String, Option<Arc<TopicConfig>>)>> {
-        let state = &mut *self.lock();
+        let state = &mut *self.state.lock();
         let names = state.unpublished.take()?;
         let current = |topic: String| {
             let config = self.get(&topic).filter(|_| !state.provisional.contains_key(&topic));
@@ -314,7 +315,7 @@ impl TopicTable {
 
     /// Increments the version without a changed topic, because NameServers ignore a table whose version they know.
     pub fn touch(&self) {
-        self.count_change(&mut self.lock());
+        self.count_change(&mut self.state.lock());
     }
 
     /// Says whether the system owns this topic: it can be neither changed nor deleted.
@@ -354,7 +355,7 @@ impl TopicTable {
             if known.order == order {
                 return Some(known);
             }
-            let state = self.lock();
+            let state = self.state.lock();
             // Read again under the lock, so that no administrator's change is lost. If the topic is deleted by now, it is
             // created again as it was.
             let known = self.get(topic).unwrap_or(known);
@@ -368,7 +369,7 @@ impl TopicTable {
         if name::validate_kept_topic(&config.topic_name).is_err() {
             return None;
         }
-        let state = self.lock();
+        let state = self.state.lock();
         if let Some(known) = self.get(&config.topic_name) {
             drop(state);
             self.confirm(&known.topic_name);
@@ -408,7 +409,7 @@ impl TopicTable {
 
     /// As [`TopicTable::update`] for several topics: all of them or none.
     pub fn update_all(&self, wanted: Vec<TopicConfig>) -> Result<bool, String> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let mut changed = Vec::new();
         if state.caseless.is_some() {
             case::check_distinct("topic", wanted.iter().map(|wanted| &*wanted.topic_name))?;
@@ -442,7 +443,7 @@ impl TopicTable {
     /// Marks topics as ordered, as a NameServer says (`updateOrderTopicConfig`).
     pub fn set_ordered<'a>(&self, topics: impl IntoIterator<Item = &'a str>) {
         for topic in topics {
-            let state = self.lock();
+            let state = self.state.lock();
             if let Some(known) = self.get(topic).filter(|known| !known.order) {
                 self.put(state, TopicConfig { order: true, ..TopicConfig::clone(&known) });
             }
@@ -453,7 +454,7 @@ impl TopicTable {
     ///
     /// Attributes come without signs here, as they are stored.
     pub fn replace(&self, table: TopicConfigSerializeWrapper) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let (mut put, mut gone) = (Vec::new(), Vec::new());
         for (topic, mut config) in table.topic_config_table {
             if name::validate_kept_topic(&topic).is_ok() {
@@ -482,7 +483,7 @@ impl TopicTable {
 
     /// Deletes a topic and returns it. For some minutes a client that asks for it does not create it again.
     pub fn delete(&self, topic: &str) -> Option<Arc<TopicConfig>> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let gone = self.get(topic)?;
         self.topics.pin().remove(topic);
         state.deleted.insert(topic.to_owned(), self.clock.now_ms());
@@ -501,7 +502,7 @@ impl TopicTable {
     /// Puts these topics into the table as they are, with attributes as they are stored.
     pub fn put_all(&self, configs: impl IntoIterator<Item = Arc<TopicConfig>>) {
         let configs: Vec<_> = configs.into_iter().collect();
-        self.put_locked(&mut self.lock(), &configs);
+        self.put_locked(&mut self.state.lock(), &configs);
         configs.into_iter().map(Change::Put).for_each(|change| self.tell(&change));
     }
 
@@ -509,7 +510,7 @@ impl TopicTable {
     /// for a minute, as provisional topics with as many queues and no other settings.
     pub fn forget(&self, stays: &dyn Fn(&str) -> bool) -> Vec<String> {
         let now_ms = self.clock.now_ms();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let topics = self.topics.pin();
         // These times may lie in the future of a clock that was taken back.
         state.created.clear();
@@ -548,7 +549,7 @@ impl TopicTable {
         }
         let config = self.inherited(name::AUTO_CREATE_TOPIC, topic, queue_nums)?;
         let now_ms = self.clock.now_ms();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let Some(known) = self.get(topic) {
             return Some(known);
         }
@@ -567,7 +568,7 @@ impl TopicTable {
 
     /// Says whether a topic has only been asked for so far.
     pub fn is_provisional(&self, topic: &str) -> bool {
-        self.provisional.load(Ordering::Acquire) != 0 && self.lock().provisional.contains_key(topic)
+        self.provisional.load(Ordering::Acquire) != 0 && self.state.lock().provisional.contains_key(topic)
     }
 
     /// Makes a provisional topic a real one, because it is used now. Costs one load when there are none.
@@ -579,7 +580,7 @@ impl TopicTable {
     }
 
     fn confirm_provisional(&self, topic: &str) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.provisional.remove(topic).is_none() {
             return;
         }
@@ -597,7 +598,7 @@ impl TopicTable {
     /// Removes the provisional topics that nobody used within a minute; returns their names.
     pub fn expire_provisional(&self) -> Vec<String> {
         let now_ms = self.clock.now_ms();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.created.retain(|_, created_ms| now_ms - *created_ms < DELETED_MS);
         state.deleted.retain(|_, deleted_ms| now_ms - *deleted_ms < DELETED_MS);
         let topics = self.topics.pin();
@@ -620,9 +621,9 @@ impl TopicTable {
 
     /// Writes the file if it lacks a change; says whether it did. Blocks.
     pub fn save(&self) -> Result<bool, PersistError> {
-        let mut printed = self.printed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut printed = self.printed.lock();
         let (changes, data_version, unprinted) = {
-            let state = &mut *self.lock();
+            let state = &mut *self.state.lock();
             let changes = self.changes.load(Ordering::Acquire);
             if changes == *self.saved.borrow() {
                 return Ok(false);
@@ -652,7 +653,7 @@ impl TopicTable {
     fn has_been_saved(&self, topic: &Topic) -> bool {
         let saved_by = *topic.saved_by.get_or_init(|| {
             // A topic is visible before its change is counted, and both happen under this lock.
-            let _state = self.lock();
+            let _state = self.state.lock();
             self.changes.load(Ordering::Acquire)
         });
         let is_saved = *self.saved.borrow() >= saved_by;
@@ -670,10 +671,6 @@ impl TopicTable {
         Some(async move {
             let _ = saved.wait_for(|saved| *saved >= changes).await;
         })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn put(&self, mut state: MutexGuard<'_, State>, config: TopicConfig) -> Arc<TopicConfig> {

@@ -6,8 +6,8 @@
 //! at the same time share it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use anyhow::bail;
@@ -58,7 +58,7 @@ pub(super) struct Pictures {
     /// Whether something was changed since.
     is_stale: AtomicBool,
     /// Names of topics and groups, the latest last.
-    looked_at: std::sync::Mutex<Vec<String>>,
+    looked_at: parking_lot::Mutex<Vec<String>>,
     /// Whether a page waits, which takes a quick picture over a complete one.
     is_for_page: bool,
     clock: Clock,
@@ -152,7 +152,7 @@ impl Pictures {
             return Ok(picture.clone());
         }
         self.is_stale.store(false, Ordering::Relaxed);
-        let looked_at = self.looked_at.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let looked_at = self.looked_at.lock().clone();
         let limits = if self.is_for_page { (MASTER_LIMIT, DETAILS_LIMIT) } else { COMMAND_LIMITS };
         let made = Picture::make(cluster, &self.clock, limits, latest.as_deref(), &looked_at).await;
         if made.is_err() {
@@ -183,7 +183,7 @@ impl Pictures {
 
     /// Tells that somebody looks at a topic or a group, so that further pictures show it as it is then.
     pub(super) fn look_at(&self, name: &str) {
-        let mut looked_at = self.looked_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut looked_at = self.looked_at.lock();
         looked_at.retain(|known| known != name);
         looked_at.push(name.to_owned());
         let surplus = looked_at.len().saturating_sub(LOOKED_AT_MAX);

@@ -4,10 +4,11 @@
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use axum::Extension;
 use axum::routing::MethodRouter;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::{DeadLetters, Group, Topic, TopicKind};
@@ -239,7 +240,7 @@ impl Rates {
     }
 
     fn sample(&self, rows: &[impl Row]) -> Arc<Sample> {
-        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut latest = self.latest.lock();
         let at_ns = self.clock.elapsed_ns();
         if let Some(latest) = latest.as_ref().filter(|latest| at_ns - latest.at_ns < RATE_SPAN_NS) {
             return latest.clone();

@@ -1,8 +1,8 @@
 //! Lists and counts the waiting timers. Each query first reads the timers that the task has not read yet, so a message
 //! counts as soon as it is stored, also just after a start. All of them may wait for the store.
 
+use parking_lot::MutexGuard;
 use std::collections::BTreeMap;
-use std::sync::MutexGuard;
 
 use super::{State, Timers, read_new};
 use crate::broker::Broker;

@@ -4,7 +4,8 @@
 //! once, before the revive log is followed; the first caller that needs the table loads it, and the others wait.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use super::{Points, ReviveLog, is_valid, log_ack, read_check_point};
 use crate::broker::Broker;
@@ -46,7 +47,7 @@ impl ReviveLog {
             return;
         }
         blocking(|| {
-            let _loading = self.earlier.loading.lock().unwrap_or_else(PoisonError::into_inner);
+            let _loading = self.earlier.loading.lock();
             if self.earlier.is_pending() {
                 self.load(broker);
                 self.earlier.discard();
@@ -89,7 +90,7 @@ impl ReviveLog {
             && let Some(queue_id) = record.property(property_name::REAL_QID).and_then(|id| id.parse().ok())
             && let Some(queue) = self.queue(queue_id)
         {
-            let mut points = queue.lock();
+            let mut points = queue.points.lock();
             // Checked under the table's lock: nothing is added to a table that a reset has cleared.
             if self.earlier.is_pending() {
                 apply(&mut points, &record);

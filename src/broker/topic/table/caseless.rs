@@ -8,7 +8,7 @@ use crate::broker::name::case::{self, Spellings};
 impl TopicTable {
     /// From now on refuses a topic that differs only in case from another one, or from a directory in `queue_dir`.
     pub(crate) fn ignore_case(&self, queue_dir: PathBuf) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.caseless = Some((queue_dir, Spellings::default()));
         for topic in self.topics.pin().keys() {
             self.record_spelling(&mut state, topic);
@@ -17,12 +17,12 @@ impl TopicTable {
 
     /// Says whether the store's volume ignores case.
     pub(crate) fn ignores_case(&self) -> bool {
-        self.lock().caseless.is_some()
+        self.state.lock().caseless.is_some()
     }
 
     /// Refuses a new topic that would share its queues with another one.
     pub(crate) fn check_case(&self, topic: &str) -> Result<(), String> {
-        self.check_case_locked(&self.lock(), topic)
+        self.check_case_locked(&self.state.lock(), topic)
     }
 
     pub(super) fn check_case_locked(&self, state: &State, topic: &str) -> Result<(), String> {

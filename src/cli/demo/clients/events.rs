@@ -2,7 +2,9 @@
 //! brokers' events say exactly the same: no delivery, failure, acknowledgement or decision more, and none less.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
 
 use super::Message;
 use crate::broker::Broker;
@@ -45,13 +47,9 @@ struct State {
 }
 
 impl Events {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Follows a client that has connected to one of these brokers.
     pub(super) fn follow(&self, client: SocketAddr, group: &str, brokers: &[Arc<Broker>]) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.clients.push((client, group.to_owned()));
         for broker in brokers {
             if state.subscriptions.iter().all(|(known, _)| known.as_ptr() != Arc::as_ptr(broker)) {
@@ -62,17 +60,17 @@ impl Events {
 
     /// Says whether a client is one of the lesson's own.
     pub(in super::super) fn is_own(&self, client: SocketAddr) -> bool {
-        self.lock().clients.iter().any(|(own, _)| *own == client)
+        self.0.lock().clients.iter().any(|(own, _)| *own == client)
     }
 
     /// Notes what a client knows to have happened.
     pub(super) fn report(&self, client: SocketAddr, fact: Fact) {
-        self.lock().reported.push((client, fact));
+        self.0.lock().reported.push((client, fact));
     }
 
     /// Compares what was reported since the last call with the events; the error names the first difference.
     pub(in super::super) fn confirm(&self) -> anyhow::Result<()> {
-        let State { subscriptions, clients, reported } = &mut *self.lock();
+        let State { subscriptions, clients, reported } = &mut *self.0.lock();
         let news = subscriptions.iter_mut().flat_map(|(_, events)| std::iter::from_fn(|| events.read()));
         for (event, names) in news.flat_map(|news| news.events) {
             if !clients.contains(&(names.client, names.group.to_string())) {
@@ -122,7 +120,7 @@ mod tests {
         world.events.confirm().unwrap();
 
         reader.next(&queue).await.unwrap();
-        world.events.lock().reported.clear();
+        world.events.0.lock().reported.clear();
         assert_eq!(difference(), r#"no client knows of the event Delivered(("orders", 0, 0))"#);
 
         reader.line.report(Fact::Failed(message.place()));

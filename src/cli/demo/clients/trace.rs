@@ -1,8 +1,9 @@
 //! What the clients of a lesson have done since somebody looked: how messages moved, for the drawings, and which frames were
 //! exchanged, for `--explain`.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde_json::{Map, Value};
 
 use super::Message;
@@ -63,26 +64,22 @@ impl Frame {
 pub(in super::super) struct Trace(Arc<Mutex<(Vec<Move>, Vec<Exchange>)>>);
 
 impl Trace {
-    fn lock(&self) -> MutexGuard<'_, (Vec<Move>, Vec<Exchange>)> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(in super::super) fn moved(&self, moved: Move) {
-        let moves = &mut self.lock().0;
+        let moves = &mut self.0.lock().0;
         moves.extend((moves.len() < KEPT_MAX).then_some(moved));
     }
 
     pub(in super::super) fn exchanged(&self, sender: &str, request: Frame, answer: Option<Frame>) {
-        let exchanges = &mut self.lock().1;
+        let exchanges = &mut self.0.lock().1;
         let exchange = Exchange { sender: sender.to_owned(), request, answer };
         exchanges.extend((exchanges.len() < KEPT_MAX).then_some(exchange));
     }
 
     pub(in super::super) fn take_moves(&self) -> Vec<Move> {
-        std::mem::take(&mut self.lock().0)
+        std::mem::take(&mut self.0.lock().0)
     }
 
     pub(in super::super) fn take_exchanges(&self) -> Vec<Exchange> {
-        std::mem::take(&mut self.lock().1)
+        std::mem::take(&mut self.0.lock().1)
     }
 }
