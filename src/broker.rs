@@ -326,6 +326,21 @@ impl Broker {
         }
     }
 
+    /// Returns the server's clock.
+    pub(crate) fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
+    /// Returns the server's injected faults.
+    pub(crate) fn faults(&self) -> &Faults {
+        &self.faults
+    }
+
+    /// Returns the message store, which has an interface of its own.
+    pub(crate) fn store(&self) -> &Arc<MessageStore> {
+        &self.store
+    }
+
     /// Says whether only administrators and sends create topics, and those only with the type that they have.
     pub(crate) fn has_strict_topics(&self) -> bool {
         self.strict_topics

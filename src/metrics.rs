@@ -142,7 +142,7 @@ fn client(language: code::LanguageCode, version: i32) -> Labels {
 }
 
 fn lag(sheet: &mut Sheet<'_>, broker: &Broker) {
-    let now_ms = broker.clock.now_ms();
+    let now_ms = broker.clock().now_ms();
     // Messages not consumed, in flight, and ready; age of the oldest one not consumed, and of the oldest one not handed
     // out.
     let mut rows: BTreeMap<Labels, [i64; 5]> = BTreeMap::new();
@@ -217,7 +217,7 @@ fn transactions(sheet: &mut Sheet<'_>, broker: &Broker) {
 }
 
 fn storage(sheet: &mut Sheet<'_>, broker: &Broker) {
-    let store = &broker.store;
+    let store = &broker.store();
     let (space, _) = store.disk_space();
     let local = || vec![("storage_type", "local".to_owned()), ("storage_medium", "disk".to_owned())];
     sheet.gauge(
@@ -236,7 +236,7 @@ fn storage(sheet: &mut Sheet<'_>, broker: &Broker) {
         [(local(), behind)],
     );
     if let Some(oldest_ms) = store.earliest_store_timestamp() {
-        let age_ms = (broker.clock.now_ms() - oldest_ms).max(0);
+        let age_ms = (broker.clock().now_ms() - oldest_ms).max(0);
         let unit = Some(Unit::Other("milliseconds".to_owned()));
         sheet.gauge(
             "rocketmq_storage_message_reserve_time",

@@ -14,6 +14,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Json, Router, middleware};
 use futures_util::future::BoxFuture;
+use rmq_lite_admin::Problem;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -33,14 +34,14 @@ use crate::remoting::{Purpose, Routes};
 pub(crate) mod api;
 mod assets;
 mod connection;
+#[cfg(test)]
+mod contract;
 mod guard;
-pub(crate) mod problem;
 mod seed_permit;
 #[cfg(test)]
 mod tests;
 
 use guard::Names;
-use problem::Problem;
 use seed_permit::SeedPermits;
 
 /// Scrapes of `/metrics` that run at a time; further ones wait.
@@ -48,6 +49,7 @@ const SCRAPES_MAX: usize = 2;
 
 /// A broker of the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(try_from = "String")]
 pub enum Which {
     /// The broker, which is a master unless its configuration says otherwise; of a Raft group the leader.
@@ -131,6 +133,7 @@ pub trait Brokers: Send + Sync {
 
 /// What happened while time was made to pass.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Travelled {
     /// At how many times the clock stopped because something was due.
     pub stops: usize,

@@ -114,6 +114,7 @@ impl Kind {
 
 /// How bad a finding is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
     /// It cannot work.
@@ -126,6 +127,7 @@ pub enum Severity {
 
 /// Something that is wrong with the use of the server.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Finding {
     /// What kind of thing it is.
     pub id: &'static str,

@@ -19,6 +19,7 @@ use crate::store::{self, Leftovers};
 
 /// What a reset leaves as it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Kept {
     /// The configuration of topics.

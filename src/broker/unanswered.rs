@@ -47,6 +47,7 @@ impl Due {
 
 /// Messages of a topic that a group has not answered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Unanswered {
     /// The group.
     pub group: String,

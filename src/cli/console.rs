@@ -16,7 +16,7 @@ use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{Method, Request, StatusCode};
+use axum::http::{Method, Request};
 use serde_json::Value;
 use tokio::net::TcpListener;
 use tower_service::Service as _;
@@ -27,8 +27,7 @@ use crate::config::WebChanges;
 use crate::lifecycle::Lifecycle;
 use crate::os::Signals;
 use crate::web;
-use crate::web::problem::Problem;
-use rmq_lite_client::{Cluster, Refused};
+use rmq_lite_client::Cluster;
 
 pub mod args;
 mod groups;
@@ -125,15 +124,5 @@ impl Resources {
     /// Returns why brokers are missing in what was answered last.
     pub(super) async fn silent(&self) -> Vec<String> {
         self.remote.pictures.silent().await
-    }
-}
-
-/// What a NameServer or a broker refuses, or why it cannot be asked.
-impl From<anyhow::Error> for Problem {
-    fn from(cause: anyhow::Error) -> Self {
-        match cause.downcast::<Refused>() {
-            Ok(refused) => refused.refusal.into(),
-            Err(cause) => Self::new(StatusCode::BAD_GATEWAY, format!("{cause:#}")),
-        }
     }
 }

@@ -416,7 +416,7 @@ mod tests {
     #[tokio::test]
     async fn there_and_back() {
         let kit = Kit::start(&[]).await;
-        let levels = kit.broker.store.options().message_delay_level_ms.clone();
+        let levels = kit.broker.store().options().message_delay_level_ms.clone();
         let printed = || {
             let mut text = Vec::new();
             print(&kit.broker.take_snapshot(), &levels, &mut text).unwrap();

@@ -265,7 +265,7 @@ pub(super) fn message(
     }
     if let Some(at) = &properties.delivery_timestamp {
         let max_ms = i64::from(broker.keys().timer_max_delay_sec) * 1_000;
-        if super::message::millis(at).saturating_sub(broker.clock.now_ms()) > max_ms {
+        if super::message::millis(at).saturating_sub(broker.clock().now_ms()) > max_ms {
             let text = format!("the max delay time of message is too large, max is {max_ms}");
             return refuse(Code::IllegalDeliveryTime, &text);
         }

@@ -260,7 +260,7 @@ fn register(broker: &Arc<Broker>, client: &Client, settings: &v2::Settings) -> R
                 topics.map(|topic| ProducerData { group_name: topic.name.clone() }).collect();
         }
         Some(v2::settings::PubSub::Subscription(subscription)) => {
-            let version = broker.clock.now_ms();
+            let version = broker.clock().now_ms();
             let subscriptions = subscription.subscriptions.iter().map(|entry| {
                 let (expression_type, sub_string) = checks::expression(entry.expression.as_ref());
                 SubscriptionData {

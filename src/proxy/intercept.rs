@@ -67,17 +67,17 @@ pub(super) async fn call(
         broker.tell_listeners(Recorded::Request(recorded));
         answered
     });
-    let heard_ns = broker.clock.elapsed_ns();
+    let heard_ns = broker.clock().elapsed_ns();
     let text = |text| Some(text).filter(|text: &&str| !text.is_empty());
     let event = Event {
-        at_ms: broker.clock.now_ms(),
+        at_ms: broker.clock().now_ms(),
         requests: vec![name],
         topic: text(&subject.topic),
         groups: text(&subject.group).into_iter().collect(),
         client: head.headers.get("x-mq-client-id").and_then(|id| id.to_str().ok()),
         queue_id: subject.queue_id,
     };
-    let mishaps = broker.faults.mishaps(&event);
+    let mishaps = broker.faults().mishaps(&event);
     let refused = |code, remark| subject.refused(Refusal::new(code, remark));
     let Treatment { instead, repeats, delay, ending } =
         Treatment::of(mishaps, refused, || subject.lost(&broker));
@@ -178,7 +178,7 @@ impl Subject {
             }
         }
         RecordedRequest {
-            at_ms: broker.clock.now_ms(),
+            at_ms: broker.clock().now_ms(),
             client: head.extensions.get().map_or_else(String::new, |ends: &Ends| ends.remote.to_string()),
             request: method,
             number: fastrand::i32(..),
@@ -196,7 +196,7 @@ impl Subject {
 
     /// Answers a send as if its messages were stored, at the place that the next one of the first queue gets.
     fn lost(&self, broker: &Broker) -> Answer {
-        let offset = broker.store.max_offset_in_queue(&self.topic, 0).0;
+        let offset = broker.store().max_offset_in_queue(&self.topic, 0).0;
         let entries = self.ids.iter().map(|id| v2::SendResultEntry {
             status: done(),
             message_id: id.clone(),

@@ -26,7 +26,7 @@ pub(super) fn is_orderly(broker: &Broker, group: &str, config: &TopicConfig) -> 
             known.get_or_init(|| has_message_group(broker, group, config).into()).load(Ordering::Relaxed)
         })
         // The group has not committed what it received in order before a restart.
-        || broker.pop.orders.has_blocked(&config.topic_name, group, broker.clock.now_ms())
+        || broker.pop.orders.has_blocked(&config.topic_name, group, broker.clock().now_ms())
 }
 
 impl Proxy {
@@ -46,15 +46,15 @@ impl Proxy {
 fn has_message_group(broker: &Broker, group: &str, config: &TopicConfig) -> bool {
     let topic = &config.topic_name;
     let has_group = |physical_offset| {
-        let bytes = broker.store.read_record(physical_offset).ok().flatten();
+        let bytes = broker.store().read_record(physical_offset).ok().flatten();
         let record = bytes.as_ref().and_then(|bytes| MessageRecord::decode(bytes).ok());
         record.is_some_and(|record| record.property(property_name::SHARDING_KEY).is_some())
     };
     (0..config.read_queue_nums).any(|queue_id| {
-        let end = broker.store.max_offset_in_queue(topic, queue_id).0;
+        let end = broker.store().max_offset_in_queue(topic, queue_id).0;
         let next = broker.offsets.query(group, topic, queue_id).unwrap_or(QueueOffset(0));
         [QueueOffset((end - SAMPLE).max(0)), next].into_iter().any(|first| {
-            let entries = broker.store.queue_entries(topic, queue_id, first, SAMPLE as usize);
+            let entries = broker.store().queue_entries(topic, queue_id, first, SAMPLE as usize);
             entries.into_iter().any(|entry| has_group(entry.physical_offset))
         })
     })

@@ -129,7 +129,7 @@ pub(super) fn ack_message(
     }
     let acked = |entry: &v2::AckMessageEntry| {
         client.kept.finish(group, &Handle::of_client(&broker, &entry.receipt_handle)?, |handle| {
-            if handle.receipt.revive_time_ms() <= broker.clock.now_ms() {
+            if handle.receipt.revive_time_ms() <= broker.clock().now_ms() {
                 return Err(Failure::new(Code::InvalidReceiptHandle, "receipt handle is expired"));
             }
             ack(&broker, &client, group, topic, handle)

@@ -182,7 +182,7 @@ impl Kept {
 
     /// Says whether more may be due.
     fn renew_batch(&self, broker: &Broker, client: &Client) -> bool {
-        let (mut kept, now_ms) = (self.0.lock(), broker.clock.now_ms());
+        let (mut kept, now_ms) = (self.0.lock(), broker.clock().now_ms());
         for _ in 0..RENEWALS_AT_ONCE {
             let Some((key, mut message)) = kept.take_due(now_ms + TOGETHER_MS) else { return false };
             if message.prolong(broker, client, &key.0, now_ms) {

@@ -6,6 +6,7 @@ use super::RaftOptions;
 
 /// What a member is at the moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
     /// It takes the messages.
@@ -27,6 +28,7 @@ pub enum Role {
 
 /// The view of one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Status {
     /// `dLegerGroup`.
     pub group: String,
@@ -62,6 +64,7 @@ pub struct Status {
 
 /// A member of the group. Only a leader knows the optional fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PeerStatus {
     /// Its `dLegerSelfId`.
     pub id: String,
@@ -79,6 +82,7 @@ pub struct PeerStatus {
 
 /// A group, put together from what its members say.
 #[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GroupStatus {
     /// `dLegerGroup`.
     pub group: String,
@@ -95,6 +99,7 @@ pub struct GroupStatus {
 /// What the group says of a member, and what that says of itself; the fields are those of [`Status`].
 #[derive(Clone, Debug, Serialize)]
 #[allow(missing_docs)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MemberStatus {
     #[serde(flatten)]
     pub peer: PeerStatus,

@@ -297,7 +297,7 @@ impl BrokerSlot {
         let Some(running) = self.running() else { return Ok(()) };
         let Running { broker, begun, routes: [main, fast], front, back } = &*running;
         begun.store(true, Ordering::SeqCst);
-        broker.store.start(back)?;
+        broker.store().start(back)?;
         // Slaves are served by `back`, because a send that is being drained may still wait for their acknowledgement.
         match broker.member() {
             Some(member) => member.start(sockets.ha, || broker.rows(), back)?,
@@ -346,7 +346,7 @@ impl Running {
             // Only now that no more requests are accepted, so that this last write holds everything that a client was
             // told is kept.
             broker.stop_saving();
-            broker.store.stop();
+            broker.store().stop();
             back.join_threads();
         });
         if stopped.await.is_err() {

@@ -118,7 +118,7 @@ impl BrokerSlots {
     /// Completes a reset, restore or seed during which the former process ended. Call before the brokers serve.
     pub(super) async fn complete_interrupted_restore(&self) -> Result<(), StartError> {
         let Some(broker) = self.broker_of(Which::Master).filter(|_| !self.is_group) else { return Ok(()) };
-        for leftovers in broker.store.earlier_leftovers() {
+        for leftovers in broker.store().earlier_leftovers() {
             self.delete(leftovers);
         }
         let failed = |cause: String| {
@@ -219,7 +219,7 @@ impl BrokerSlots {
         let emptied = move |broker: &Broker| {
             // Under SYNC_FLUSH a committed transaction or a due delay is acknowledged before it is in its queue.
             if broker.member().is_none() {
-                broker.store.dispatch_all().map_err(|cause| cause.to_string())?;
+                broker.store().dispatch_all().map_err(|cause| cause.to_string())?;
             }
             broker
                 .empty_topic(&topic)

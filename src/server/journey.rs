@@ -182,11 +182,11 @@ mod tests {
         }
         let traveller = Traveller::new(kit.clock.clone(), None).unwrap();
         let advance = |span| traveller.advance(Some(kit.broker.clone()), span);
-        kit.broker.store.forbid_puts(Some("closed for this test"));
+        kit.broker.store().forbid_puts(Some("closed for this test"));
         let failure = advance(Duration::from_hours(1)).await.unwrap_err().to_string();
         assert!(failure.contains("delayed messages and retries: 2"), "{failure}");
         assert!(failure.contains("closed for this test"), "{failure}");
-        kit.broker.store.forbid_puts(None);
+        kit.broker.store().forbid_puts(None);
         advance(Duration::from_millis(1)).await.unwrap();
         assert_eq!(kit.broker.queue_bounds("T", 0), (0, 2));
     }

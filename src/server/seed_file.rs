@@ -45,7 +45,7 @@ impl SeedFile {
 
     /// Parses the file for a reset, after which the clock is as the file says or, with `keeps_clock`, as it is now.
     pub(super) fn parse(&self, broker: &Broker, keeps_clock: bool) -> Result<Snapshot, String> {
-        let (options, clock) = (broker.store.options(), &broker.clock);
+        let (options, clock) = (broker.store().options(), broker.clock());
         let now_ms = if keeps_clock { clock.now_ms() - self.skew_ms } else { clock.unskewed_ms() };
         seed::read(&self.bytes, options.max_message_bytes, &options.message_delay_level_ms, now_ms)
             .map(|(snapshot, _)| snapshot)

@@ -24,7 +24,7 @@ pub(crate) fn write_state(broker: &Broker, findings: &[Finding], directory: &Pat
         write_findings(findings, create("findings.txt")?)?;
         write_messages(broker, create("messages.txt")?)?;
         let mut state = create("state.jsonl")?;
-        seed::print(&broker.take_snapshot(), &broker.store.options().message_delay_level_ms, &mut state)?;
+        seed::print(&broker.take_snapshot(), &broker.store().options().message_delay_level_ms, &mut state)?;
         anyhow::Ok(state.flush()?)
     };
     write().with_context(|| format!("cannot write the evidence to {}", directory.display()))

@@ -1,12 +1,12 @@
 //! `/api/v1`: JSON about the server, its topics and its consumer groups, and what can be done over HTTP.
 //!
-//! Each resource is one file: its paths, the functions that answer them, the shapes of their JSON, and its part of the
-//! OpenAPI document. To add one, write such a file and list it in [`RESOURCES`]. Errors are answered as a [`Problem`].
+//! Each resource is one file: its operations, their handlers and the types of their JSON. To add one, write such a
+//! file and list it in [`all`]. Errors are answered as a [`Problem`].
 //! The broker's state is read on a thread that may block, so that a server with many topics keeps answering its
 //! clients. The figures of one answer may be a few messages apart.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
 use axum::extract::{Path, Query, State};
@@ -14,18 +14,18 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::middleware;
 use axum::response::IntoResponse;
-use axum::routing::{MethodRouter, get};
-use axum::{Extension, Json, Router};
+use axum::routing::get;
+use axum::{Json, Router};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use self::lists::{PartQuery, Rates, Row};
-use super::problem::Problem;
 use super::{Shown, read, unknown_method};
 use crate::broker::{Broker, topic};
 use crate::remoting::{Call, Peer};
 use crate::wire::code::LanguageCode;
+use rmq_lite_admin::Problem;
 
 pub(crate) mod changes;
 mod clock;
@@ -33,6 +33,7 @@ mod conditions;
 mod dead_letters;
 mod doctor;
 mod events;
+pub(crate) mod extract;
 mod faults;
 mod groups;
 mod idle;
@@ -46,6 +47,7 @@ mod replication;
 mod request_body;
 mod requests;
 mod reset;
+pub(crate) mod resource;
 mod snapshots;
 mod stored_messages;
 mod timeline;
@@ -62,49 +64,44 @@ pub(super) use request_body::changes_are_json;
 pub(crate) use rmq_lite_client::message::NewMessage;
 pub(crate) use topics::{Topic, TopicKind, TopicWish};
 
-/// One resource, or a few that belong together.
-pub(super) struct Resource {
-    /// Its paths below `/api/v1`, each with the methods that it knows.
-    pub(super) routes: Vec<(&'static str, MethodRouter<Arc<Shown>>)>,
-    /// Its part of the OpenAPI document: an object with `paths` and `schemas`.
-    openapi: &'static str,
-}
+/// Operations that are answered from the state of this process.
+pub(super) type Resource = resource::Resource<Arc<Shown>>;
 
-/// Everything below `/api/v1`, in the order of the document.
-pub(super) const RESOURCES: [fn() -> Resource; 21] = [
-    overview::resource,
-    topics::resource,
-    groups::resource,
-    members::resource,
-    dead_letters::resource,
-    messages::resource,
-    stored_messages::resource,
-    conditions::resource,
-    idle::resource,
-    timeline::resource,
-    events::resource,
-    waiting::resource,
-    locks::resource,
-    requests::resource,
-    clock::resource,
-    reset::resource,
-    snapshots::resource,
-    replication::resource,
-    faults::resource,
-    doctor::resource,
-    lesson::resource,
-];
+/// Returns every operation below `/api/v1`, in the order of the reference.
+pub(super) fn all() -> Resource {
+    let resources = [
+        overview::resource(),
+        topics::resource(),
+        groups::resource(),
+        members::resource(),
+        dead_letters::resource(),
+        messages::resource(),
+        stored_messages::resource(),
+        conditions::resource(),
+        idle::resource(),
+        timeline::resource(),
+        events::resource(),
+        waiting::resource(),
+        locks::resource(),
+        requests::resource(),
+        clock::resource(),
+        reset::resource(),
+        snapshots::resource(),
+        replication::resource(),
+        faults::resource(),
+        doctor::resource(),
+        lesson::resource(),
+    ];
+    resources.into_iter().fold(Resource::new(), Resource::and)
+}
 
 type Shared = State<Arc<Shown>>;
 pub(crate) type Found<T> = Result<Json<T>, Problem>;
 
 pub(super) fn router() -> Router<Arc<Shown>> {
-    let routes = RESOURCES.iter().flat_map(|resource| resource().routes);
-    let all = routes.fold(Router::new(), |router, (path, methods)| {
-        // Only for methods that the path knows, so that a wrong method is answered with 405 first.
-        router.route(path, methods.route_layer(middleware::from_fn(changes_are_json)))
-    });
-    all.route("/openapi.json", get(async || ([(CONTENT_TYPE, "application/json")], OPENAPI.as_str())))
+    // Only for methods that the path knows, so that a wrong method is answered with 405 first.
+    let all = all().into_router(|route| route.route_layer(middleware::from_fn(changes_are_json)));
+    all.route("/openapi.json", get(async || ([(CONTENT_TYPE, "application/json")], OPENAPI)))
         .fallback(async || {
             Problem::not_found("there is no such resource; /api/v1/openapi.json lists them").into_response()
         })
@@ -112,73 +109,29 @@ pub(super) fn router() -> Router<Arc<Shown>> {
         .layer(middleware::from_fn_with_state(changes::Writes::default(), changes::count_writes))
 }
 
-/// The description of everything that the port answers.
-static OPENAPI: LazyLock<String> = LazyLock::new(|| document().to_string());
-
-/// Puts the parts of all resources into the document's frame. A test calls this, so none of its panics reaches a user.
-fn document() -> Value {
-    let mut document: Value = serde_json::from_str(include_str!("openapi.json")).expect("the frame is JSON");
-    let mut add = |place: &str, prefix: &str, part: Map<String, Value>| {
-        let all =
-            document.pointer_mut(place).and_then(Value::as_object_mut).expect("the frame has this place");
-        for (name, value) in part {
-            let twice = all.insert(format!("{prefix}{name}"), value);
-            assert!(twice.is_none(), "{name} is described twice");
-        }
-    };
-    for resource in RESOURCES {
-        let part: [Map<String, Value>; 2] = {
-            let mut part: Value =
-                serde_json::from_str(resource().openapi).expect("a resource's part is JSON");
-            ["paths", "schemas"].map(|key| match part[key].take() {
-                Value::Object(part) => part,
-                _ => panic!("a resource's part has paths and schemas"),
-            })
-        };
-        let [paths, schemas] = part;
-        add("/paths", "/api/v1", paths);
-        add("/components/schemas", "", schemas);
-    }
-    for (path, operations) in document["paths"].as_object_mut().into_iter().flatten() {
-        for operation in operations.as_object_mut().into_iter().flatten().map(|(_, operation)| operation) {
-            complete(path, operation);
-        }
-    }
-    document
-}
-
-/// Adds what the description of every operation has: the names in its path, and the answer of a refusal.
-fn complete(path: &str, operation: &mut Value) {
-    operation["responses"]["default"] = json!({"$ref": "#/components/responses/Problem"});
-    let names = path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
-    let names =
-        names.map(|name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}}));
-    let mut parameters: Vec<Value> = names.collect();
-    parameters.extend(operation["parameters"].as_array().into_iter().flatten().cloned());
-    if !parameters.is_empty() {
-        operation["parameters"] = parameters.into();
-    }
-}
+/// The description of everything that the port answers; `contract.rs` generates it.
+const OPENAPI: &str = include_str!("openapi.json");
 
 /// Looks up the thing of this `kind` whose name is in the path; answers 404 when there is none.
 async fn named<T: Send + 'static>(
     shown: Arc<Shown>,
     kind: &str,
-    name: Result<Path<String>, PathRejection>,
+    name: String,
     look: fn(&Broker, &str) -> Option<T>,
 ) -> Found<T> {
-    let name = in_path(name)?;
     let missing = format!("there is no {kind} {name}");
     let found = of_broker(shown, move |broker| look(broker, &name)).await?.0;
     found.map(Json).ok_or_else(|| Problem::not_found(missing))
 }
 
-/// Makes the route of a list, whose rows `all` reads.
-fn list<R: Row + Serialize + Send>(all: fn(&Broker) -> Vec<R>) -> MethodRouter<Arc<Shown>> {
-    Rates::around(get(move |State(shown): Shared, rates: Extension<Arc<Rates>>, query| async move {
-        let query: PartQuery = in_query(query)?;
-        of_broker(shown, move |broker| query.part(all(broker), &rates)).await?.0.map(Json)
-    }))
+/// Answers with the wanted part of a list, whose rows `all` reads.
+async fn list<R: Row + Serialize + Send>(
+    shown: Arc<Shown>,
+    rates: Arc<Rates>,
+    query: PartQuery,
+    all: fn(&Broker) -> Vec<R>,
+) -> Found<Value> {
+    of_broker(shown, move |broker| query.part(all(broker), &rates).map(|part| json!(part))).await?.0.map(Json)
 }
 
 /// The address of the client in whose name the broker is asked.
@@ -186,7 +139,7 @@ const HERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 /// Makes a request to the broker as one of its clients would, so that what is asked for here is checked and done as there.
 fn inside<H>(broker: &Broker, code: i32, header: H) -> Call<H> {
-    let (peer, _) = Peer::inside(HERE, HERE, &broker.clock);
+    let (peer, _) = Peer::inside(HERE, HERE, broker.clock());
     Call::inside(peer, LanguageCode::Http, code, header)
 }
 

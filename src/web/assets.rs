@@ -10,7 +10,7 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH};
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 
-use super::problem::Problem;
+use rmq_lite_admin::Problem;
 
 #[cfg(not(ui_from_disk))]
 fn content(path: &str) -> Option<Cow<'static, [u8]>> {

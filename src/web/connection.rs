@@ -34,10 +34,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::problem::Problem;
 use crate::lifecycle::Lifecycle;
 use crate::remoting::Purpose;
 use crate::remoting::tls::{HANDSHAKE, wants_only_http2};
+use rmq_lite_admin::Problem;
 
 /// Open connections at a time; for a further one another is closed.
 const CONNECTIONS_MAX: usize = 256;
@@ -518,7 +518,7 @@ mod tests {
     #[tokio::test]
     async fn the_wrong_port() {
         let log = tempfile::NamedTempFile::new().unwrap();
-        let writer = parking_lot::Mutex::new(log.reopen().unwrap());
+        let writer = std::sync::Mutex::new(log.reopen().unwrap());
         let lines = tracing_subscriber::fmt().with_ansi(false).with_writer(writer).finish();
         let _recording = tracing::subscriber::set_default(lines);
         let (mut stream, _life) = served().await;

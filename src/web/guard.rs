@@ -19,8 +19,8 @@ use axum::response::{IntoResponse, Response};
 
 use super::assets::{IMPORT_MAP_SHA256, SHELL_STYLE_SHA256};
 use super::connection::Remote;
-use super::problem::Problem;
 use crate::config::WebChanges;
+use rmq_lite_admin::Problem;
 
 /// Answered under any name: they say only "alive" and "ready", and probes choose their own Host.
 const UNDER_ANY_NAME: [&str; 2] = ["/healthz", "/readyz"];

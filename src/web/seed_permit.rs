@@ -9,7 +9,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use tokio::sync::Semaphore;
 
-use super::problem::Problem;
+use rmq_lite_admin::Problem;
 
 /// Seed files in memory at a time.
 const SEEDS_MAX: usize = 2;

@@ -295,7 +295,7 @@ async fn wrong_methods_are_named_so() {
     let document = ask(LOOPBACK, None, "GET /api/v1/openapi.json", "Host: localhost").await;
     let document: Value = serde_json::from_str(&document.body).unwrap();
     let described = document["paths"].as_object().unwrap();
-    for (path, _) in api::RESOURCES.iter().flat_map(|resource| resource().routes) {
+    for path in api::all().into_operations().iter().map(|operation| operation.path) {
         assert!(described.contains_key(&format!("/api/v1{path}")), "{path} is not described");
     }
     for (path, methods) in described {

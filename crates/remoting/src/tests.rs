@@ -1,9 +1,9 @@
 //! A small role on a real socket: requests in every order, broken bytes, calls back.
 
-use std::sync::Condvar;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::{BufMut, Bytes, BytesMut};
+use parking_lot::Condvar;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Notify;
 

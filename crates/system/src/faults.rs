@@ -70,6 +70,7 @@ pub enum Mishap {
 
 /// What a fault is limited to; what is not said is any.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct Scope {
     /// Name of the request.
@@ -86,6 +87,7 @@ pub struct Scope {
 
 /// Which of the events in its [`Scope`] a fault strikes: those for which all that is said here holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct When {
     /// Only this one, counted from one.
@@ -153,6 +155,7 @@ pub struct Event<'a> {
 
 /// One time that a fault has struck.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Hit {
     /// When, milliseconds since 1970.
     pub at_ms: i64,

@@ -1,5 +1,7 @@
 //! Finds the name that a person probably meant.
 
+use crate::{CodedText, coded};
+
 /// Returns the known name that is most similar to `key`, if it is similar enough to be suggested.
 pub fn nearest<'a>(key: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let wanted = key.to_ascii_lowercase();
@@ -44,8 +46,8 @@ pub fn edit_distance_within(one: &str, other: &str, limit: usize) -> Option<usiz
 }
 
 /// Returns the end of the message about an unknown name: the name that was probably meant, if one is similar enough.
-pub fn did_you_mean<'a>(key: &str, names: impl Iterator<Item = &'a str>) -> String {
-    nearest(key, names).map(|near| format!("; did you mean {near}?")).unwrap_or_default()
+pub fn did_you_mean<'a>(key: &str, names: impl Iterator<Item = &'a str>) -> CodedText {
+    nearest(key, names).map(|name| coded!("did-you-mean", "; did you mean {name}?", name)).unwrap_or_default()
 }
 
 /// Returns the end of an error about an unknown name: the nearest known name, or else all of them.

@@ -24,6 +24,7 @@ const HALVES_AT_ONCE: usize = 256;
 
 /// Some of what waits, and how much there is in all.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Pending<T> {
     /// All that wait.
     pub total: usize,
@@ -82,6 +83,7 @@ impl PendingPage {
 
 /// A message that no consumer can get yet.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PendingMessage {
     /// The id that its producer gave it; the offset message id when it has none.
     pub id: String,
@@ -97,6 +99,7 @@ pub struct PendingMessage {
 
 /// A half message that is neither committed nor rolled back.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HalfMessage {
     /// What it is; `due_ms` is when its producer is asked, or when it is given up.
     #[serde(flatten)]
@@ -111,6 +114,7 @@ pub struct HalfMessage {
 
 /// A message that is delivered later.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DelayedMessage {
     /// What it is; `due_ms` is when it is delivered.
     #[serde(flatten)]
@@ -127,6 +131,7 @@ pub struct DelayedMessage {
 
 /// What a message can wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Waiting {
     /// The time that its producer chose.

@@ -44,6 +44,7 @@ const STRING_OVERHEAD: usize = 64;
 /// What can have become of a message for a consumer group, or for its producer. A message that is filtered out, skipped or
 /// in an unknown state counts as [`MessageState::Stored`] here; its JSON form tells them apart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum MessageState {
     /// It can be consumed.
@@ -87,6 +88,7 @@ impl MessageState {
 
 /// A message that is wanted.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FoundMessage {
     /// The id that its producer gave it; the offset message id when it has none.
     pub id: String,
@@ -133,6 +135,7 @@ pub struct FoundMessage {
 
 /// A message of the topic that is not wanted.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct OtherMessage {
     /// As [`FoundMessage::id`].
     pub id: String,

@@ -26,6 +26,7 @@ const GROUPS_SHOWN_MAX: usize = 100;
 
 /// The state of a message, from the best to the worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum State {
     /// The group's subscription excluded it. That is intended as a rule, so it does not hide another group's state.
@@ -78,6 +79,7 @@ impl State {
 
 /// The state of a message for one group.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct GroupState {
     #[serde(serialize_with = "serialize_name")]
     pub(crate) group: Arc<str>,
@@ -141,6 +143,7 @@ impl GroupState {
 
 /// The states of one message.
 #[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct MessageStates {
     /// The worst group's state.
     #[serde(serialize_with = "State::serialize_for_message")]
@@ -200,6 +203,7 @@ impl MessageStates {
 
 /// What a test can wait for. The first three stay true once they were; the others are present states.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Goal {
     #[default]

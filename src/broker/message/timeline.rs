@@ -38,6 +38,7 @@ const STEPS_MAX: usize = 1_000;
 
 /// What happened to one message.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Timeline {
     /// The id that its producer gave it; the offset message id when it has none.
     pub id: String,
@@ -60,6 +61,7 @@ pub struct Timeline {
 
 /// How complete the steps of a timeline are. Steps that are records in the store are never missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum History {
     Complete,
@@ -71,6 +73,7 @@ pub(crate) enum History {
 
 /// A timeline with the states of its message.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct TimelineReport {
     #[serde(flatten)]
     pub(crate) timeline: Timeline,
@@ -83,6 +86,7 @@ pub(crate) struct TimelineReport {
 
 /// One thing that happened to a message.
 #[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Step {
     /// When, milliseconds since 1970.
     pub at_ms: i64,

@@ -17,7 +17,6 @@ use super::topics::{broker_name, known};
 use super::{Remote, Shared, overview};
 use crate::broker::name;
 use crate::web::api::{Found, asked, in_path, time_ms};
-use crate::web::problem::Problem;
 use crate::wire::body::running::{CMResult, ConsumeMessageDirectlyResult, ConsumerRunningInfo};
 use crate::wire::code::{request, version_name};
 use crate::wire::command::Request;
@@ -27,6 +26,7 @@ use crate::wire::header::client::{
 use crate::wire::header::group::DeleteSubscriptionGroupRequestHeader;
 use crate::wire::header::offset::{ResetOffsetRequestHeader, UpdateConsumerOffsetRequestHeader};
 use crate::wire::message::parse_offset_message_id;
+use rmq_lite_admin::Problem;
 use rmq_lite_text::suggest::did_you_mean;
 
 pub(super) fn routes() -> Router<Arc<Remote>> {

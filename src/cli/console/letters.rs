@@ -18,8 +18,8 @@ use crate::broker::name;
 use crate::cli::args::{LettersArgs, ResendArgs};
 use crate::cli::dlq;
 use crate::web::api::{Found, asked, in_path};
-use crate::web::problem::Problem;
 use crate::wire::message::property_name;
+use rmq_lite_admin::Problem;
 
 /// Open letters that are read to find the topics they came from.
 const LOOKED_AT_MAX: usize = 10_000;

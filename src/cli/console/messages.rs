@@ -29,11 +29,11 @@ use crate::broker::topic::perm;
 use crate::cli::read::Filters;
 use crate::clock::Clock;
 use crate::web::api::{Found, NewMessage, TopicKind, in_path, in_query, read_messages, time_ms};
-use crate::web::problem::Problem;
 use crate::wire::code::{request, response};
 use crate::wire::command::Request;
 use crate::wire::header::pull::{QueryMessageRequestHeader, ViewMessageRequestHeader};
 use crate::wire::message::{MessageRecord, parse_offset_message_id, property, property_name};
+use rmq_lite_admin::Problem;
 use rmq_lite_client::{Cluster, Queue};
 
 /// Most messages of one answer, and how many there are unless told.

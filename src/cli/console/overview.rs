@@ -21,8 +21,8 @@ use crate::clock::{Clock, parse_span};
 use crate::web::api::changes::{Changed, fingerprint};
 use crate::web::api::lists::{PartQuery, Rates, Row, Totals};
 use crate::web::api::{DeadLetters, Found, Group, GroupTopic, OverviewQuery, Topic, TopicKind, in_query};
-use crate::web::problem::Problem;
 use crate::wire::body::topic::TopicConfig;
+use rmq_lite_admin::Problem;
 use rmq_lite_protocol::extension::progress::GroupProgress;
 
 /// How old a picture may be for somebody who asks just now.

@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 use super::picture::{Picture, QueueState, addresses};
 use super::{Remote, Shared, overview};
 use crate::web::api::{Found, TopicWish, asked, in_path};
-use crate::web::problem::Problem;
 use crate::wire::code::request;
 use crate::wire::command::Request;
+use rmq_lite_admin::Problem;
 use rmq_lite_text::suggest::did_you_mean;
 
 pub(super) fn routes() -> Router<Arc<Remote>> {

@@ -124,7 +124,7 @@ async fn receipt_handles() {
     for _ in 0..2 {
         assert_eq!(endpoint.forward("T", &of("dead")).await.0, Code::Ok);
     }
-    assert_eq!(endpoint.kit.broker.store.max_offset_in_queue("%DLQ%g", 0).0, 1, "there is one dead letter");
+    assert_eq!(endpoint.kit.broker.store().max_offset_in_queue("%DLQ%g", 0).0, 1, "there is one dead letter");
     let (_, dead) = endpoint.receive("c", "%DLQ%g", |_| {}).await;
     let letter = dead[0].system_properties.as_ref().unwrap().dead_letter_queue.clone().unwrap();
     assert_eq!((&*letter.topic, &*letter.message_id), ("T", "3"));

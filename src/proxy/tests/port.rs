@@ -123,7 +123,7 @@ async fn ask<A: prost::Message + Default>(
 async fn ordered_faults() {
     let endpoint = Endpoint::start(&[]).await;
     let address = serve(&endpoint).await;
-    let faults = &endpoint.kit.broker.faults;
+    let faults = &endpoint.kit.broker.faults();
     let order = |request: &str, mishap| {
         let only = Scope {
             request: Some(request.to_owned()),

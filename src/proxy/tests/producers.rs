@@ -39,7 +39,7 @@ async fn a_message_comes_as_it_was_sent() {
 async fn refused_messages() {
     let endpoint = Endpoint::start(&[]).await;
     endpoint.sent(vec![message("T", "first", "x")]).await;
-    let end = endpoint.kit.broker.store.max_physical_offset();
+    let end = endpoint.kit.broker.store().max_physical_offset();
     let property = |key: &str, value: &str| {
         let mut message = message("T", "ID", "x");
         message.user_properties.insert(key.to_owned(), value.to_owned());
@@ -154,7 +154,7 @@ async fn refused_messages() {
         let (said, message) = said(endpoint.send(messages).await.status);
         assert!(said == code && message.starts_with(text), "{code:?} {text}: {said:?} {message}");
     }
-    assert_eq!(endpoint.kit.broker.store.max_physical_offset(), end, "nothing was stored");
+    assert_eq!(endpoint.kit.broker.store().max_physical_offset(), end, "nothing was stored");
     let unnamed = endpoint.proxy.send_message(Request::new(v2::SendMessageRequest::default())).await.unwrap();
     assert_eq!(
         said(unnamed.into_inner().status),
@@ -176,7 +176,7 @@ async fn several_messages() {
             .enumerate()
             .all(|(at, (entry, id))| entry.message_id == *id && entry.offset == at as i64)
     );
-    assert_eq!(endpoint.kit.broker.store.max_offset_in_queue("T", 3).0, 10);
+    assert_eq!(endpoint.kit.broker.store().max_offset_in_queue("T", 3).0, 10);
 }
 
 /// A message group is in the queue in which Apache has it.

@@ -43,6 +43,7 @@ const NEWS_MS: i64 = 60_000;
 
 /// What can be old.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 enum Subject {
     /// Everything but the other two.
@@ -55,6 +56,7 @@ enum Subject {
 
 /// One event.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Changed {
     what: Vec<Subject>,
     news: Vec<News>,
@@ -77,6 +79,7 @@ impl Changed {
 
 /// A change that a person should not miss.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct News {
     at_ms: i64,
     what: &'static str,
@@ -184,12 +187,12 @@ impl Watcher {
 }
 
 fn figures(broker: &Broker) -> u64 {
-    let store = &broker.store;
+    let store = &broker.store();
     fingerprint((
         (broker.stats.boot_ms(), broker.events.count_but_commits()),
         (broker.topics.data_version(), broker.groups.data_version(), broker.offsets.version()),
         (store.min_physical_offset().0, store.dispatched_end().0, store.refusal_reason()),
-        broker.faults.all().iter().map(|ordered| ordered.hits).collect::<Vec<_>>(),
+        broker.faults().all().iter().map(|ordered| ordered.hits).collect::<Vec<_>>(),
     ))
 }
 
@@ -239,7 +242,7 @@ impl Census {
 
     /// Returns what the broker still knows of the minute before this census, the latest first.
     fn last_minute(&self, broker: &Broker) -> Vec<News> {
-        let since_ms = broker.clock.now_ms() - NEWS_MS;
+        let since_ms = broker.clock().now_ms() - NEWS_MS;
         let mut news = self.member_news(broker);
         news.extend(self.letters.keys().filter_map(|group| dead_letter_news(broker, group, since_ms)));
         let (created, deleted) = broker.topics.created_and_deleted();

@@ -3,26 +3,27 @@
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::rejection::{JsonRejection, QueryRejection};
-use axum::extract::{Query, State};
+use axum::extract::State;
+use axum::http::Method;
 use axum::http::StatusCode;
-use axum::routing::get;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{Found, Resource, Shared, asked, in_query};
+use super::extract::{InQuery, JsonBody};
+use super::{Found, Resource, Shared};
 use crate::broker::{Broker, Waiting};
 use crate::clock;
-use crate::web::problem::Problem;
 use crate::web::{Shown, Travelled, read};
+use rmq_lite_admin::Problem;
 
 pub(super) fn resource() -> Resource {
-    Resource { routes: vec![("/clock", get(show).post(advance))], openapi: OPENAPI }
+    Resource::new().on(Method::GET, "/clock", "The server's clock", show).on(Method::POST, "/clock", "Lets time pass: what is due by then happens now and in order, before the answer; at each stop clients get time to answer what they were given", advance)
 }
 
 /// The server's clock.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ClockState {
     /// What it shows, milliseconds since 1970.
     now_ms: i64,
@@ -36,6 +37,7 @@ struct ClockState {
 }
 
 /// The body of a POST: one action, and for an advance whether it waits for clients.
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ClockBody {
     action: ClockRequest,
     wait: bool,
@@ -64,6 +66,7 @@ impl<'de> Deserialize<'de> for ClockBody {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ClockQuery {
     /// Whether to list the messages and transaction checks that an advance waits for.
     #[serde(default)]
@@ -72,6 +75,7 @@ struct ClockQuery {
 
 /// A request to move the clock, or to change how fast it runs.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 enum ClockRequest {
     /// How much time is to pass, such as `90s` or `2h 30m`.
@@ -125,9 +129,9 @@ impl ClockRequest {
     }
 }
 
-async fn show(State(shown): Shared, query: Result<Query<ClockQuery>, QueryRejection>) -> Found<Value> {
+async fn show(State(shown): Shared, InQuery(query): InQuery<ClockQuery>) -> Found<Value> {
     let mut state = json!(clock_state(&shown));
-    if in_query(query)?.unanswered {
+    if query.unanswered {
         let broker = shown.broker();
         let (messages, checks) =
             read(move || broker.as_deref().map(Broker::unanswered).unwrap_or_default()).await?;
@@ -137,8 +141,8 @@ async fn show(State(shown): Shared, query: Result<Query<ClockQuery>, QueryReject
 }
 
 /// Moves the clock, and responds once everything due by then has happened.
-async fn advance(State(shown): Shared, body: Result<Json<ClockBody>, JsonRejection>) -> Found<Value> {
-    let ClockBody { action: request, wait } = asked(body)?;
+async fn advance(State(shown): Shared, JsonBody(body): JsonBody<ClockBody>) -> Found<Value> {
+    let ClockBody { action: request, wait } = body;
     tracing::info!(?request, "the clock is moved");
     if let Some(rate) = request.rate()? {
         let changed = shown.brokers.set_pace(rate).await;
@@ -182,136 +186,3 @@ fn clock_state(shown: &Shown) -> ClockState {
     let Shown { clock, .. } = shown;
     ClockState { now_ms: clock.now_ms(), skew_ms: clock.skew_ms(), scale: clock.rate(), travelled: None }
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/clock": {
-      "get": {
-        "summary": "The server's clock",
-        "parameters": [
-          {
-            "name": "unanswered",
-            "in": "query",
-            "schema": {"type": "boolean"},
-            "description": "`true` adds `unanswered` and `unanswered_checks`: the responses of clients that an advance waits for"
-          }
-        ],
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Clock"}}}
-          }
-        }
-      },
-      "post": {
-        "summary": "Lets time pass: what is due by then happens now and in order, before the answer; at each stop clients get time to answer what they were given",
-        "requestBody": {
-          "required": true,
-          "content": {"application/json": {"schema": {"$ref": "#/components/schemas/ClockRequest"}}}
-        },
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Clock"}}}
-          },
-          "503": {
-            "description": "the clock could not be saved, or the broker could not do what is due; `detail` says why, and `overdue` counts what is left",
-            "content": {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "Clock": {
-      "type": "object",
-      "required": ["now_ms", "skew_ms", "scale"],
-      "properties": {
-        "now_ms": {"type": "integer", "format": "int64", "description": "what it shows, milliseconds since 1970"},
-        "skew_ms": {
-          "type": "integer",
-          "format": "int64",
-          "description": "how far it is ahead of the machine's clock, milliseconds"
-        },
-        "scale": {"type": "number", "description": "how many times as fast as the machine's it runs; 0 if it stands still"},
-        "scheduled": {
-          "type": ["object", "null"],
-          "description": "only after a reset: messages that keep their due time; null while the broker is stopped",
-          "required": ["delayed", "half_messages", "unacknowledged"],
-          "properties": {
-            "delayed": {"type": "integer", "description": "delayed messages and retries"},
-            "half_messages": {"type": "integer"},
-            "unacknowledged": {"type": "integer", "description": "received by POP or gRPC, and invisible"}
-          }
-        },
-        "stops": {
-          "type": "integer",
-          "description": "this and what follows only after it was moved: at how many times something was due"
-        },
-        "deliveries": {
-          "type": "integer",
-          "format": "int64",
-          "description": "messages that were delivered then, for the first time or again"
-        },
-        "checks": {
-          "type": "integer",
-          "format": "int64",
-          "description": "producers that were asked about their half messages"
-        },
-        "unanswered": {
-          "type": "array",
-          "description": "messages that push consumers have or can get and have not answered",
-          "items": {"$ref": "#/components/schemas/Unanswered"}
-        },
-        "unanswered_checks": {
-          "type": "integer",
-          "description": "half messages about which a producer was asked and has not answered"
-        }
-      }
-    },
-    "Unanswered": {
-      "type": "object",
-      "required": ["group", "topic", "messages"],
-      "properties": {
-        "group": {"type": "string"},
-        "topic": {"type": "string", "description": "which may be that of the group's retries"},
-        "messages": {"type": "integer", "format": "int64"}
-      }
-    },
-    "ClockRequest": {
-      "type": "object",
-      "description": "exactly one action; an advance may also have `wait`",
-      "minProperties": 1,
-      "maxProperties": 2,
-      "properties": {
-        "advance": {
-          "type": "string",
-          "description": "how much time is to pass, such as 500ms, 90s, 2h 30m or 3d; at most 365d"
-        },
-        "to": {"type": "string", "format": "date-time", "description": "what the clock is to show"},
-        "advance_to_next": {
-          "enum": ["delayed", "retry", "check", "any"],
-          "type": "string",
-          "description": "until the next delayed message is delivered, the next retry comes, or the next producer is asked about its transaction"
-        },
-        "wait": {
-          "type": "boolean",
-          "description": "`false` advances without waiting for consumers and producers; what is due is still delivered before the response"
-        },
-        "reset": {
-          "type": "boolean",
-          "description": "`true` returns to the machine's time and speed, and keeps all messages"
-        },
-        "freeze": {"type": "boolean", "description": "whether it stands still; it can be moved all the same"},
-        "scale": {
-          "type": "number",
-          "minimum": 0,
-          "maximum": 100000,
-          "description": "how many times as fast as the machine's it runs from now on, until the server ends"
-        }
-      },
-      "additionalProperties": false
-    }
-  }
-}"##;

@@ -14,12 +14,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use axum::Json;
 use axum::extract::State;
-use axum::extract::rejection::JsonRejection;
+use axum::http::Method;
 use axum::http::StatusCode;
 use axum::response::Response;
-use axum::routing::post;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
@@ -29,7 +27,8 @@ use self::checks::{Checks, Order, Unique};
 pub(super) use self::diagnosis::{Diagnosis, diagnose};
 pub(super) use self::responses::{Keep, Unwritten, respond};
 use self::responses::{evidence, read_limited};
-use super::{Resource, Shared, asked, running_broker};
+use super::extract::JsonBody;
+use super::{Resource, Shared, running_broker};
 use crate::broker::Broker;
 use crate::broker::event::Subscription;
 use crate::broker::filter::Filter;
@@ -41,10 +40,10 @@ use crate::broker::message::timeline::History;
 use crate::broker::name;
 use crate::broker::outstanding::messages;
 use crate::clock::{Clock, parse_span};
-use crate::web::problem::Problem;
 use crate::web::read;
 use crate::wire::fields::shorten;
 use crate::wire::message::MessageRecord;
+use rmq_lite_admin::Problem;
 
 /// Most messages of one answer.
 const MESSAGES_MAX: usize = 1_000;
@@ -64,7 +63,7 @@ const TIMEOUT_MAX: Duration = Duration::from_mins(10);
 pub(super) const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
 
 pub(super) fn resource() -> Resource {
-    Resource { routes: vec![("/await", post(until)), ("/expect", post(expect))], openapi: OPENAPI }
+    Resource::new().on(Method::POST, "/await", "Answers when so many messages are there, or have got so far with a consumer group", until).on(Method::POST, "/expect", "Answers when the messages of a topic are as they should be, and no further one has come for a while", expect)
 }
 
 pub(super) fn span(name: &str, text: Option<&str>, usual: Duration) -> Result<Duration, Problem> {
@@ -99,6 +98,7 @@ impl Deadline {
 
 /// What is waited for.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct AwaitRequest {
     #[serde(flatten)]
     wanted: Wanted,
@@ -111,6 +111,7 @@ struct AwaitRequest {
     since: Option<String>,
     timeout: Option<String>,
     #[serde(flatten)]
+    #[cfg_attr(test, schemars(skip))]
     unknown: Unknown,
 }
 
@@ -123,11 +124,7 @@ fn refuse_unknown(fields: &Unknown) -> Result<(), Problem> {
 }
 
 /// POST /await
-async fn until(
-    State(shown): Shared,
-    request: Result<Json<AwaitRequest>, JsonRejection>,
-) -> Result<Response, Problem> {
-    let request = asked(request)?;
+async fn until(State(shown): Shared, JsonBody(request): JsonBody<AwaitRequest>) -> Result<Response, Problem> {
     refuse_unknown(&request.unknown)?;
     let count = request.count.unwrap_or(1);
     if !(1..=MESSAGES_MAX).contains(&count) {
@@ -398,6 +395,7 @@ impl Asking {
 
 /// What must hold of the messages that are there and of those that come.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ExpectRequest {
     #[serde(flatten)]
     wanted: Wanted,
@@ -416,6 +414,7 @@ struct ExpectRequest {
     settle: Option<String>,
     timeout: Option<String>,
     #[serde(flatten)]
+    #[cfg_attr(test, schemars(skip))]
     unknown: Unknown,
 }
 
@@ -440,9 +439,8 @@ impl ExpectRequest {
 /// POST /expect
 async fn expect(
     State(shown): Shared,
-    request: Result<Json<ExpectRequest>, JsonRejection>,
+    JsonBody(request): JsonBody<ExpectRequest>,
 ) -> Result<Response, Problem> {
-    let request = asked(request)?;
     refuse_unknown(&request.unknown)?;
     let (least, most) = request.bounds()?;
     request.order.as_ref().map_or(Ok(()), Order::validate)?;
@@ -495,159 +493,3 @@ async fn expect(
     }
     Err(read_limited(&EXPLAINERS, move || wait.violated(&violations)).await?)
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/await": {
-      "post": {
-        "summary": "Answers when so many messages are there, or have got so far with a consumer group",
-        "requestBody": {
-          "required": true,
-          "content": {"application/json": {"schema": {"$ref": "#/components/schemas/AwaitRequest"}}}
-        },
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Awaited"}}}
-          },
-          "408": {
-            "description": "not in time; `detail` says what came instead, `others` has the latest messages that were not meant, each with the reason, `on_their_way` those that are not in the wanted state yet, `timeline` what happened to the first of these, a line each, and `findings` the doctor's findings about the topic and group, which `detail` repeats",
-            "content": {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-          }
-        }
-      }
-    },
-    "/expect": {
-      "post": {
-        "summary": "Answers when the messages of a topic are as they should be, and no further one has come for a while",
-        "requestBody": {
-          "required": true,
-          "content": {"application/json": {"schema": {"$ref": "#/components/schemas/ExpectRequest"}}}
-        },
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Awaited"}}}
-          },
-          "409": {
-            "description": "they are not, messages kept arriving, or not all could be checked; `violations` lists why, and `findings` has the doctor's findings about the topic, which `detail` repeats",
-            "content": {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "AwaitRequest": {
-      "type": "object",
-      "required": ["topic"],
-      "properties": {
-        "topic": {"type": "string"},
-        "tag": {"type": "string"},
-        "key": {"type": "string", "description": "one of its keys, or the id that its producer gave it"},
-        "property": {"type": "object", "additionalProperties": {"type": "string"}},
-        "body_contains": {"type": "string"},
-        "json": {"type": "string", "description": "a place that its JSON body has, such as `order.lines[0].sku`; behind `=` the value there"},
-        "sql": {"type": "string", "description": "an SQL92 expression about its properties, such as `price > 10`"},
-        "group": {"type": "string", "description": "the consumer group that `state` is about; any if it is missing"},
-        "state": {
-          "enum": ["stored", "delivered", "retried", "consumed", "dead", "rolled_back", "pending", "in_flight", "retrying", "filtered", "skipped", "unknown"],
-          "type": "string",
-          "description": "`stored` by default. `stored`, `delivered` and `retried` stay true once they were; the others are present states. `consumed` without `group` also requires that no group has the message retrying or dead"
-        },
-        "count": {"type": "integer", "minimum": 1, "maximum": 1000, "description": "1 unless told"},
-        "since": {"type": "string", "description": "the `cursor` of an earlier answer: older messages do not count"},
-        "timeout": {"type": "string", "description": "in real time, such as 500ms or 10s; 5s unless told"}
-      },
-      "additionalProperties": false
-    },
-    "ExpectRequest": {
-      "type": "object",
-      "required": ["topic"],
-      "properties": {
-        "topic": {"type": "string"},
-        "tag": {"type": "string"},
-        "key": {"type": "string", "description": "one of its keys, or the id that its producer gave it"},
-        "property": {"type": "object", "additionalProperties": {"type": "string"}},
-        "body_contains": {"type": "string"},
-        "json": {"type": "string", "description": "a place that its JSON body has, such as `order.lines[0].sku`; behind `=` the value there"},
-        "sql": {"type": "string", "description": "an SQL92 expression about its properties, such as `price > 10`"},
-        "since": {"type": "string", "description": "the `cursor` of an earlier answer: older messages do not count"},
-        "count": {"type": "integer", "description": "exactly so many"},
-        "min": {"type": "integer"},
-        "max": {"type": "integer"},
-        "none": {"type": "boolean", "description": "not a single one"},
-        "order": {
-          "type": "object",
-          "description": "messages with the same value of `by` are in one queue and in the order of `ascending_by`",
-          "required": ["by"],
-          "properties": {
-            "by": {"type": "string", "description": "`key`, `sharding_key` or `property:<name>`"},
-            "ascending_by": {"type": "string", "description": "`queue_offset`, unless it is `property:<name>` of a number"}
-          },
-          "additionalProperties": false
-        },
-        "unique": {"enum": ["key", "body"], "type": "string", "description": "no two messages have the same"},
-        "settle": {"type": "string", "description": "for how long no further message may come; 200ms unless told"},
-        "timeout": {"type": "string", "description": "in real time, for the messages to arrive; 5s by default. The request ends at most `settle` later"}
-      },
-      "additionalProperties": false
-    },
-    "Awaited": {
-      "type": "object",
-      "required": ["matched", "messages", "cursor", "truncated"],
-      "properties": {
-        "matched": {"type": "integer", "description": "how many were found, which may be more than asked for"},
-        "truncated": {"type": "boolean", "description": "whether messages were left out because they exceed 64 MiB"},
-        "messages": {"type": "array", "items": {"$ref": "#/components/schemas/Message"}},
-        "cursor": {"type": "string", "description": "with this as `since` a request goes on behind these messages"}
-      }
-    },
-    "Message": {
-      "type": "object",
-      "required": ["id", "offset_id", "topic", "queue_id", "queue_offset", "born_ms", "stored_ms", "tag", "keys", "properties", "body", "body_encoding", "reconsume_times", "state"],
-      "properties": {
-        "id": {
-          "type": "string",
-          "description": "the id that its producer gave it; the offset message id when it has none"
-        },
-        "offset_id": {"type": "string", "description": "its place in the log, by which mqadmin finds it"},
-        "topic": {"type": "string"},
-        "queue_id": {"type": "integer", "format": "int32"},
-        "queue_offset": {"type": "integer", "format": "int64"},
-        "born_ms": {"type": "integer", "format": "int64", "description": "when its producer made it, milliseconds since 1970"},
-        "stored_ms": {"type": "integer", "format": "int64", "description": "when it was stored, milliseconds since 1970"},
-        "tag": {"type": ["string", "null"]},
-        "keys": {"type": "array", "items": {"type": "string"}},
-        "properties": {"type": "object", "additionalProperties": {"type": "string"}},
-        "body": {"type": "string", "description": "inflated if it was compressed"},
-        "body_encoding": {"enum": ["text", "base64"], "type": "string"},
-        "body_truncated": {"type": "boolean", "description": "present and true if `body` is only the beginning"},
-        "reconsume_times": {"type": "integer", "format": "int32"},
-        "state": {"$ref": "#/components/schemas/MessageState"},
-        "groups": {"$ref": "#/components/schemas/GroupStates"}
-      }
-    },
-    "MessageState": {
-      "enum": ["stored", "delivered", "retried", "consumed", "dead", "rolled_back", "filtered", "skipped", "unknown"],
-      "type": "string",
-      "description": "the state for the requested group, else for the worst one; `stored` is pending, `delivered` in flight, `retried` retrying"
-    },
-    "GroupStates": {
-      "type": "array",
-      "description": "the state for each consumer group that reads the topic, the worst first, at most 100",
-      "items": {
-        "type": "object",
-        "required": ["group", "state"],
-        "properties": {
-          "group": {"type": "string"},
-          "state": {
-            "enum": ["dead", "retrying", "skipped", "pending", "in_flight", "unknown", "consumed", "filtered"],
-            "type": "string"
-          }
-        }
-      }
-    }
-  }
-}"##;

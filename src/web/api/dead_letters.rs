@@ -3,49 +3,39 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use axum::Extension;
 use axum::Json;
-use axum::extract::rejection::{JsonRejection, PathRejection};
-use axum::extract::{Path, State};
+use axum::extract::State;
+use axum::http::Method;
 use axum::http::StatusCode;
-use axum::routing::{get, post};
 use serde::{Deserialize, Serialize};
 
 use super::conditions::{Watch, cursor};
+use super::extract::{InPath, InQuery, JsonBody};
+use super::lists::{PartQuery, Rates};
 use super::topics::last_stored_ms;
-use super::{
-    Found, Resource, Shared, asked, broker_to_change, in_path, list, named, of_broker, running_broker,
-};
+use super::{Found, Resource, Shared, broker_to_change, list, named, of_broker, running_broker};
 use crate::broker::message::search::{FoundMessage, MessageState, Wanted};
 use crate::broker::topic::queue_ids;
 use crate::broker::{Broker, OFFSETS_FILE, name};
 use crate::store::PhysicalOffset;
-use crate::web::problem::Problem;
 use crate::web::read;
+use rmq_lite_admin::Problem;
 
 pub(super) fn resource() -> Resource {
-    Resource {
-        routes: vec![
-            ("/dead-letters", list(dead_letters)),
-            ("/dead-letters/{group}", get(one)),
-            ("/dead-letters/{group}/resend", post(resend)),
-            ("/dead-letters/{group}/purge", post(purge)),
-        ],
-        openapi: OPENAPI,
-    }
+    Resource::new().on(Method::GET, "/dead-letters", "Topics of dead letters, sorted by the group's name unless told", async |State(shown): Shared, Extension(rates): Extension<Arc<Rates>>, InQuery(query): InQuery<PartQuery>| list(shown, rates, query, dead_letters).await).wrap(Rates::around).on(Method::GET, "/dead-letters/{group}", "Where the open dead letters of a group came from, and who gets them when they are sent there again", one).on(Method::POST, "/dead-letters/{group}/resend", "Sends the open dead letters of a group again, whether a consumer is online or not: to the topics they came from, where every group gets them once more, or to their own group only; they stay among the dead letters, but are not open any more", resend).on(Method::POST, "/dead-letters/{group}/purge", "Sets the open dead letters of a group aside, as `rmq-lite dlq purge` does: they stay until they expire, but are not open any more", purge)
 }
 
-async fn one(State(shown): Shared, group: Result<Path<String>, PathRejection>) -> Found<Letters> {
+async fn one(State(shown): Shared, InPath(group): InPath<String>) -> Found<Letters> {
     named(shown, "group with dead letters", group, letters).await
 }
 
 /// Sends the open dead letters of a group again, and answers once it is on the disk that they are no longer open.
 async fn resend(
     State(shown): Shared,
-    group: Result<Path<String>, PathRejection>,
-    request: Result<Json<ResendRequest>, JsonRejection>,
+    InPath(group): InPath<String>,
+    JsonBody(request): JsonBody<ResendRequest>,
 ) -> Found<ResendOutcome> {
-    let group = in_path(group)?;
-    let request = asked(request)?;
     let (max, alone) = (request.max.unwrap_or(usize::MAX), request.only_to_group);
     let (chosen, next) = match request.like {
         Some(like) => {
@@ -74,14 +64,14 @@ async fn resend(
 
 /// The result of setting dead letters aside.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Purged {
     group: String,
     purged: i64,
 }
 
 /// Sets the open dead letters of a group aside, and answers when that is on the disk.
-async fn purge(State(shown): Shared, group: Result<Path<String>, PathRejection>) -> Found<Purged> {
-    let group = in_path(group)?;
+async fn purge(State(shown): Shared, InPath(group): InPath<String>) -> Found<Purged> {
     let name = group.clone();
     broker_to_change(&shown)?;
     let Json((purged, saved)) = of_broker(shown, move |broker| {
@@ -99,6 +89,7 @@ async fn purge(State(shown): Shared, group: Result<Path<String>, PathRejection>)
 
 /// Messages that a group gave up on.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct DeadLetters {
     pub(crate) topic: String,
     pub(crate) group: String,
@@ -111,6 +102,7 @@ pub(crate) struct DeadLetters {
 
 /// Which dead letters are sent again.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct ResendRequest {
     /// Most letters to send; all open ones by default.
@@ -124,6 +116,7 @@ struct ResendRequest {
 
 /// What dead letters have in common; all holds that is given.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct Like {
     tag: Option<String>,
@@ -179,6 +172,7 @@ impl Like {
 
 /// The open dead letters of a group, and who gets them when they are sent again.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Letters {
     group: String,
     open: i64,
@@ -187,6 +181,7 @@ struct Letters {
 
 /// A topic that dead letters came from.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Origin {
     /// `None` for letters that do not say; they can be sent to their own group only.
     topic: Option<String>,
@@ -217,6 +212,7 @@ fn letters(broker: &Broker, group: &str) -> Option<Letters> {
 
 /// The result of sending dead letters again.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ResendOutcome {
     group: String,
     /// Letters that were sent again.
@@ -253,173 +249,3 @@ pub(super) fn dead_letters(broker: &Broker) -> Vec<DeadLetters> {
     queues.sort_unstable_by(|one, other| one.group.cmp(&other.group));
     queues
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/dead-letters": {
-      "get": {
-        "summary": "Topics of dead letters, sorted by the group's name unless told",
-        "parameters": [
-          {"$ref": "#/components/parameters/name"},
-          {"$ref": "#/components/parameters/contains"},
-          {"$ref": "#/components/parameters/own"},
-          {"name": "sort", "in": "query", "schema": {"enum": ["name", "rate", "messages", "open", "last_stored_ms"]}},
-          {"$ref": "#/components/parameters/descending"},
-          {"$ref": "#/components/parameters/after"},
-          {"$ref": "#/components/parameters/skip"},
-          {"$ref": "#/components/parameters/part"},
-          {"$ref": "#/components/parameters/page"}
-        ],
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"oneOf": [
-              {"type": "array", "items": {"$ref": "#/components/schemas/DeadLetters"}},
-              {"$ref": "#/components/schemas/Page"}
-            ]}}}
-          }
-        }
-      }
-    },
-    "/dead-letters/{group}": {
-      "get": {
-        "summary": "Where the open dead letters of a group came from, and who gets them when they are sent there again",
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Letters"}}}
-          }
-        }
-      }
-    },
-    "/dead-letters/{group}/resend": {
-      "post": {
-        "summary": "Sends the open dead letters of a group again, whether a consumer is online or not: to the topics they came from, where every group gets them once more, or to their own group only; they stay among the dead letters, but are not open any more",
-        "requestBody": {
-          "required": true,
-          "content": {
-            "application/json": {
-              "schema": {
-                "type": "object",
-                "properties": {
-                  "max": {
-                    "type": "integer",
-                    "minimum": 0,
-                    "description": "most letters; all that are open unless told"
-                  },
-                  "only_to_group": {
-                    "type": "boolean",
-                    "description": "send them to the retry topic of their group instead of where they came from"
-                  },
-                  "like": {
-                    "type": "object",
-                    "description": "only those for which all this holds; they stay open, because all that is kept is where the open ones begin",
-                    "properties": {
-                      "after": {"type": "string", "description": "the `next` of an earlier answer"},
-                      "tag": {"type": "string"},
-                      "key": {"type": "string", "description": "a key or the message's id"},
-                      "body_contains": {"type": "string"},
-                      "json": {"type": "string", "description": "a place in a JSON body, such as `order.id=42`"},
-                      "sql": {"type": "string", "description": "SQL92 about the properties"}
-                    },
-                    "additionalProperties": false
-                  }
-                }
-              }
-            }
-          }
-        },
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {
-              "application/json": {
-                "schema": {
-                  "type": "object",
-                  "properties": {
-                    "group": {"type": "string"},
-                    "resent": {"type": "integer"},
-                    "open": {"type": "integer", "description": "letters that are still open"},
-                    "next": {"type": "string", "description": "with `like` and `max`: where further such letters may be"},
-                    "problem": {"type": "string", "description": "why it stopped before all that were wanted"}
-                  }
-                }
-              }
-            }
-          }
-        }
-      }
-    },
-    "/dead-letters/{group}/purge": {
-      "post": {
-        "summary": "Sets the open dead letters of a group aside, as `rmq-lite dlq purge` does: they stay until they expire, but are not open any more",
-        "requestBody": {"required": true, "content": {"application/json": {"schema": {"type": "object"}}}},
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {
-              "application/json": {
-                "schema": {
-                  "type": "object",
-                  "properties": {
-                    "group": {"type": "string"},
-                    "purged": {"type": "integer", "description": "letters that were open"}
-                  }
-                }
-              }
-            }
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "Letters": {
-      "type": "object",
-      "required": ["group", "open", "origins"],
-      "properties": {
-        "group": {"type": "string"},
-        "open": {"type": "integer", "format": "int64"},
-        "origins": {
-          "type": "array",
-          "items": {"$ref": "#/components/schemas/Origin"},
-          "description": "of all open dead letters, except `unread` ones"
-        },
-        "unread": {
-          "type": "integer",
-          "format": "int64",
-          "description": "only from `rmq-lite console`, which reads at most 10,000 dead letters: how many more are open"
-        }
-      }
-    },
-    "Origin": {
-      "type": "object",
-      "required": ["topic", "letters", "groups"],
-      "properties": {
-        "topic": {"type": ["string", "null"], "description": "null for letters that do not say where they came from"},
-        "letters": {"type": "integer", "format": "int64"},
-        "groups": {
-          "type": "array",
-          "items": {"type": "string"},
-          "description": "everybody who reads the topic, and gets the letters once more"
-        }
-      }
-    },
-    "DeadLetters": {
-      "type": "object",
-      "required": ["topic", "group", "messages", "open", "last_stored_ms"],
-      "properties": {
-        "topic": {"type": "string"},
-        "group": {"type": "string"},
-        "messages": {"type": ["integer", "null"], "format": "int64", "description": "null while `rmq-lite console` does not know it"},
-        "open": {
-          "type": ["integer", "null"],
-          "format": "int64",
-          "description": "those that were neither sent again nor set aside"
-        },
-        "last_stored_ms": {"type": ["integer", "null"], "format": "int64"}
-      }
-    }
-  }
-}"##;

@@ -6,12 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Extension;
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State};
+use axum::extract::State;
+use axum::http::Method;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
 use futures_util::future::BoxFuture;
 use futures_util::stream;
 use serde::Deserialize;
@@ -20,13 +19,14 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::changes::{self, Writes};
 use super::conditions::PAUSES;
-use super::{Resource, Shared, in_query, running_broker};
+use super::extract::InQuery;
+use super::{Resource, Shared, running_broker};
 use crate::broker::Broker;
 use crate::broker::message::feed::{Feed, Interest, Position};
 use crate::raft::Status;
 use crate::web::Which;
-use crate::web::problem::Problem;
 use crate::web::read;
+use rmq_lite_admin::Problem;
 
 /// Listeners at a time.
 const LISTENERS_MAX: usize = 64;
@@ -37,11 +37,19 @@ const SAMPLE_PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duratio
 
 pub(super) fn resource() -> Resource {
     let places = Arc::new(Semaphore::new(LISTENERS_MAX));
-    Resource { routes: vec![("/events", get(listen).route_layer(Extension(places)))], openapi: OPENAPI }
+    Resource::new()
+        .on(
+            Method::GET,
+            "/events",
+            "What happens from now on, as server-sent events, until the client or the broker goes",
+            listen,
+        )
+        .wrap(|route| route.route_layer(Extension(places)))
 }
 
 /// What a listener wants to know; everything unless told.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct EventsQuery {
     topic: Option<String>,
@@ -73,12 +81,11 @@ struct Listener {
 /// GET /events
 async fn listen(
     State(shown): Shared,
-    query: Result<Query<EventsQuery>, QueryRejection>,
+    InQuery(query): InQuery<EventsQuery>,
     headers: HeaderMap,
     Extension(places): Extension<Arc<Semaphore>>,
     Extension(writes): Extension<Writes>,
 ) -> Result<Response, Problem> {
-    let query = in_query(query)?;
     if query.changes {
         if query.sample || query.topic.or(query.group).or(query.what).is_some() {
             return Err(Problem::bad_request("changes cannot be combined with topic, group, what or sample"));
@@ -184,134 +191,3 @@ impl Listener {
         }
     }
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/events": {
-      "get": {
-        "summary": "What happens from now on, as server-sent events, until the client or the broker goes",
-        "parameters": [
-          {
-            "name": "topic",
-            "in": "query",
-            "schema": {"type": "string"},
-            "description": "only what happens to messages of this topic"
-          },
-          {
-            "name": "group",
-            "in": "query",
-            "schema": {"type": "string"},
-            "description": "only what this group does or is given"
-          },
-          {
-            "name": "what",
-            "in": "query",
-            "schema": {"type": "string"},
-            "description": "only such events, with commas between them: `stored,delivered`"
-          },
-          {
-            "name": "sample",
-            "in": "query",
-            "schema": {"type": "boolean"},
-            "description": "`true`: where more happens than a person can read, 100 events a second and a `gap` for the others"
-          },
-          {
-            "name": "changes",
-            "in": "query",
-            "schema": {"type": "boolean"},
-            "description": "`true`, alone: only events of the type `changed`, whose data is `Changed`. The first comes at once with the news of the last minute, and the stream outlasts the broker"
-          },
-          {
-            "name": "Last-Event-ID",
-            "in": "header",
-            "schema": {"type": "string"},
-            "description": "the id of the last event that a client has got which comes back: it goes on behind that one. Browsers send it by themselves"
-          }
-        ],
-        "responses": {
-          "200": {
-            "description": "the `data` of each event. An event of the type `gap` says in `missed` how many events the client has lost because it was too slow or away too long, whatever they were about; null after a new start of the broker and behind a sample",
-            "content": {"text/event-stream": {"schema": {"$ref": "#/components/schemas/Happening"}}}
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "Changed": {
-      "type": "object",
-      "required": ["what", "news", "pause_ms"],
-      "properties": {
-        "what": {
-          "type": "array",
-          "items": {"type": "string", "enum": ["figures", "clients", "findings"]},
-          "description": "what to read again: `clients` are heartbeats and locks, `findings` the doctor's, `figures` all else"
-        },
-        "news": {
-          "type": "array",
-          "maxItems": 8,
-          "items": {
-            "type": "object",
-            "required": ["at_ms", "what", "name", "count"],
-            "properties": {
-              "at_ms": {"type": "integer", "format": "int64"},
-              "what": {"type": "string", "enum": ["made", "deleted", "members", "dead"]},
-              "name": {"type": "string", "description": "the topic that was made or deleted, else the group"},
-              "count": {"type": "integer", "description": "its members now, or its new dead letters"}
-            }
-          }
-        },
-        "pause_ms": {"type": "integer", "description": "the time between two events while changes go on"}
-      }
-    },
-    "Happening": {
-      "type": "object",
-      "required": ["at_ms", "what", "topic", "queue_id", "queue_offset", "group", "client", "due_ms", "times", "id", "meant_for", "messages"],
-      "properties": {
-        "at_ms": {"type": "integer", "format": "int64", "description": "when, milliseconds since 1970"},
-        "what": {
-          "enum": [
-            "stored", "delayed", "half", "checked", "given up", "failed", "retry", "dead", "delivered", "consumed",
-            "offset passed", "committed", "rolled back", "consumer joined", "consumer left", "producer joined",
-            "producer left", "stopping"
-          ],
-          "type": "string",
-          "description": "as in a timeline; `offset passed` says that the group goes on behind the message; `stopping` is the broker"
-        },
-        "topic": {"type": "string", "description": "where the message is; empty if none is concerned"},
-        "queue_id": {"type": "integer", "format": "int32"},
-        "queue_offset": {
-          "type": "integer",
-          "format": "int64",
-          "description": "the message's index in the queue; where several were delivered, the last one's"
-        },
-        "group": {"type": ["string", "null"]},
-        "client": {"type": ["string", "null"], "description": "the client that took part, host:port"},
-        "due_ms": {
-          "type": ["integer", "null"],
-          "format": "int64",
-          "description": "when the next step is due, milliseconds since 1970"
-        },
-        "times": {
-          "type": ["integer", "null"],
-          "format": "int32",
-          "description": "how often the message was consumed in vain by then, or its producer asked"
-        },
-        "id": {
-          "type": ["string", "null"],
-          "description": "the message's id, as in `/messages/{id}`; null if it is not known or no message is concerned"
-        },
-        "meant_for": {
-          "type": ["string", "null"],
-          "description": "the topic that the message is meant for, where it may wait or be retried under another one"
-        },
-        "messages": {
-          "type": ["integer", "null"],
-          "format": "int64",
-          "description": "how many messages were delivered at once"
-        }
-      }
-    }
-  }
-}"##;

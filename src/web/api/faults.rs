@@ -6,21 +6,21 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, State};
-use axum::routing::{delete, get};
+use axum::extract::State;
+use axum::http::Method;
 use bytes::Bytes;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::conditions::span;
-use super::{Found, Resource, Shared, in_path, running_broker};
+use super::extract::InPath;
+use super::{Found, Resource, Shared, running_broker};
 use crate::broker::name::validate_kept_topic;
 use crate::broker::routes::routes;
 use crate::document::{self, Node};
 use crate::faults::{Event, Fault, FaultPoint, Mishap, Ordered, Scope, When};
-use crate::web::problem::Problem;
 use crate::wire::code::{SENDS, request, response};
+use rmq_lite_admin::Problem;
 use rmq_lite_client::message::valid_name;
 use rmq_lite_text::suggest::did_you_mean;
 
@@ -28,17 +28,22 @@ use rmq_lite_text::suggest::did_you_mean;
 const DUPLICATES_MAX: u32 = 100;
 
 pub(super) fn resource() -> Resource {
-    Resource {
-        routes: vec![
-            ("/faults", get(list).post(order).delete(remove_all)),
-            ("/faults/{name}", delete(remove)),
-        ],
-        openapi: OPENAPI,
-    }
+    Resource::new()
+        .on(Method::GET, "/faults", "The faults in force, and what they have done", list)
+        .on(
+            Method::POST,
+            "/faults",
+            "Orders that something goes wrong, instead of a former fault of the same name",
+            order,
+        )
+        .takes::<Value>(super::resource::JSON)
+        .on(Method::DELETE, "/faults", "Removes every fault", remove_all)
+        .on(Method::DELETE, "/faults/{name}", "Removes one fault", remove)
 }
 
 /// A fault to order.
 #[derive(Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct FaultRequest {
     name: String,
     at: Scope,
@@ -48,6 +53,7 @@ struct FaultRequest {
 
 /// What is to happen: one of these, and `remark` beside `code`.
 #[derive(Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Then {
     code: Option<String>,
     remark: Option<String>,
@@ -63,6 +69,7 @@ struct Then {
 
 /// When a connection is closed: before or after the request has taken effect.
 #[derive(Clone, Copy, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 enum Close {
     Before,
@@ -80,7 +87,7 @@ async fn order(State(shown): Shared, body: Bytes) -> Found<Value> {
     let broker = running_broker(&shown)?;
     let name = fault.name.clone();
     // Before a rebalance takes effect.
-    broker.faults.check_limits(&fault).map_err(Problem::bad_request)?;
+    broker.faults().check_limits(&fault).map_err(Problem::bad_request)?;
     let rebalanced = fault.only.group.clone().filter(|_| fault.point == FaultPoint::Rebalance);
     if let Some(group) = &rebalanced
         && broker.tell_all(group) == 0
@@ -89,12 +96,12 @@ async fn order(State(shown): Shared, body: Bytes) -> Found<Value> {
         return Err(Problem::not_found(text));
     }
     tracing::info!(?fault, "a fault is ordered");
-    broker.faults.inject(fault).map_err(Problem::bad_request)?;
+    broker.faults().inject(fault).map_err(Problem::bad_request)?;
     if let Some(group) = &rebalanced {
-        let told = || Event { at_ms: broker.clock.now_ms(), groups: vec![group], ..Event::default() };
-        broker.faults.strikes(FaultPoint::Rebalance, told);
+        let told = || Event { at_ms: broker.clock().now_ms(), groups: vec![group], ..Event::default() };
+        broker.faults().strikes(FaultPoint::Rebalance, told);
     }
-    let ordered = broker.faults.get(&name).as_ref().and_then(told);
+    let ordered = broker.faults().get(&name).as_ref().and_then(told);
     ordered.map(Json).ok_or_else(|| Problem::not_found(format!("the fault {name} was removed meanwhile")))
 }
 
@@ -106,8 +113,7 @@ async fn remove_all(State(shown): Shared) -> Found<Value> {
 }
 
 /// DELETE /faults/{name}
-async fn remove(State(shown): Shared, name: Result<Path<String>, PathRejection>) -> Found<Value> {
-    let name = in_path(name)?;
+async fn remove(State(shown): Shared, InPath(name): InPath<String>) -> Found<Value> {
     if !running_broker(&shown)?.faults.remove(&name) {
         return Err(Problem::not_found(format!("no fault {name} is ordered")));
     }
@@ -352,191 +358,6 @@ fn said(limits: &impl Serialize) -> Value {
     }
     limits
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/faults": {
-      "get": {
-        "summary": "The faults in force, and what they have done",
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {
-              "application/json": {
-                "schema": {
-                  "type": "object",
-                  "required": ["faults"],
-                  "properties": {"faults": {"type": "array", "items": {"$ref": "#/components/schemas/Fault"}}}
-                }
-              }
-            }
-          }
-        }
-      },
-      "post": {
-        "summary": "Orders that something goes wrong, instead of a former fault of the same name",
-        "description": "A fault strikes the requests of clients, not what is sent over HTTP; but a full disk and cut replication are there for all. A gRPC call goes by the request of the remoting protocol that does the same: SendMessage is SEND_MESSAGE, ReceiveMessage POP_MESSAGE. Each fault counts the requests that it is limited to; if several strike one, all that fits together happens. A server has at most 1,000 faults, and their `duplicate` adds up to at most 1,000.",
-        "requestBody": {
-          "required": true,
-          "content": {
-            "application/json": {"schema": {"$ref": "#/components/schemas/FaultRequest"}},
-            "application/yaml": {"schema": {"$ref": "#/components/schemas/FaultRequest"}}
-          }
-        },
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Fault"}}}
-          }
-        }
-      },
-      "delete": {
-        "summary": "Removes every fault",
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Removed"}}}
-          }
-        }
-      }
-    },
-    "/faults/{name}": {
-      "delete": {
-        "summary": "Removes one fault",
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Removed"}}}
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "FaultRequest": {
-      "type": "object",
-      "required": ["name", "then"],
-      "properties": {
-        "name": {"type": "string", "description": "by which the fault is replaced and removed"},
-        "at": {"$ref": "#/components/schemas/FaultScope"},
-        "when": {"$ref": "#/components/schemas/FaultTimes"},
-        "then": {"$ref": "#/components/schemas/FaultEffect"}
-      },
-      "additionalProperties": false
-    },
-    "Fault": {
-      "type": "object",
-      "required": ["name", "at", "when", "then", "hits", "last_hits"],
-      "properties": {
-        "name": {"type": "string"},
-        "at": {"$ref": "#/components/schemas/FaultScope"},
-        "when": {"$ref": "#/components/schemas/FaultTimes"},
-        "then": {"$ref": "#/components/schemas/FaultEffect"},
-        "hits": {
-          "type": "integer",
-          "format": "int64",
-          "description": "how often it has struck; `cut_replication` counts nothing"
-        },
-        "last_hits": {
-          "type": "array",
-          "items": {"$ref": "#/components/schemas/FaultHit"},
-          "description": "the last 20 times, oldest first"
-        }
-      }
-    },
-    "FaultScope": {
-      "type": "object",
-      "description": "what the fault is limited to; everything that is not said",
-      "required": [],
-      "properties": {
-        "request": {
-          "type": "string",
-          "description": "a name of Apache's `RequestCode`, such as PULL_MESSAGE; SEND_MESSAGE is every form of sending"
-        },
-        "topic": {"type": "string"},
-        "group": {
-          "type": "string",
-          "description": "the consumer or producer group that the request names; if its header names none, a group of the client"
-        },
-        "client_id": {"type": "string", "description": "the client's own name, which it says with its first heartbeat"},
-        "queue_id": {"type": "integer", "format": "int32"}
-      },
-      "additionalProperties": false
-    },
-    "FaultTimes": {
-      "type": "object",
-      "description": "how often the fault strikes: always, unless something here says otherwise",
-      "required": [],
-      "properties": {
-        "nth": {"type": "integer", "format": "int64", "minimum": 1, "description": "only this time, counted from one"},
-        "every": {"type": "integer", "format": "int64", "minimum": 1, "description": "with 2 each second time"},
-        "times": {"type": "integer", "format": "int64", "minimum": 1, "description": "so often, then never again"},
-        "probability": {"type": "number", "minimum": 0, "maximum": 1},
-        "seed": {
-          "type": "integer",
-          "format": "int64",
-          "minimum": 0,
-          "description": "repeats what `probability` has drawn; the answer names the one that was taken"
-        }
-      },
-      "additionalProperties": false
-    },
-    "FaultEffect": {
-      "type": "object",
-      "description": "one of these, and `remark` beside `code`",
-      "minProperties": 1,
-      "required": [],
-      "properties": {
-        "code": {
-          "type": "string",
-          "description": "the request is answered with this name of Apache's `ResponseCode`, such as SYSTEM_BUSY, and nothing is done for it"
-        },
-        "remark": {"type": "string", "description": "the text of that answer"},
-        "delay": {"type": "string", "description": "the answer comes so much later, in real time, such as 200ms; at most 10m"},
-        "close": {
-          "enum": ["before", "after"],
-          "type": "string",
-          "description": "the connection is closed without an answer, before the request takes effect or after it has"
-        },
-        "no_answer": {"type": "boolean", "description": "the request takes effect and is never answered"},
-        "duplicate": {
-          "type": "integer",
-          "format": "int32",
-          "minimum": 1,
-          "maximum": 100,
-          "description": "the message is stored so many times more, as by a producer that lost the answer and sends again"
-        },
-        "lose": {"type": "boolean", "description": "the message is answered as stored, and is not"},
-        "disk_full": {"type": "boolean", "description": "no message is taken from anybody, as on a full disk; `at` must be left out"},
-        "rebalance": {
-          "type": "boolean",
-          "description": "at once and once, the members of `at.group` are told that their queues change, and look which they have; `when` must be left out"
-        },
-        "cut_replication": {
-          "type": "boolean",
-          "description": "slaves get nothing more until the fault is removed; `at` and `when` must be left out"
-        }
-      },
-      "additionalProperties": false
-    },
-    "FaultHit": {
-      "type": "object",
-      "required": ["at_ms", "request", "topic", "client"],
-      "properties": {
-        "at_ms": {"type": "integer", "format": "int64", "description": "when, milliseconds since 1970"},
-        "request": {"type": ["string", "null"]},
-        "topic": {"type": ["string", "null"]},
-        "client": {"type": ["string", "null"], "description": "the client's own name; its address until that is known"}
-      }
-    },
-    "Removed": {
-      "type": "object",
-      "required": ["removed"],
-      "properties": {"removed": {"type": "integer", "description": "how many there were"}}
-    }
-  }
-}"##;
 
 #[cfg(test)]
 mod tests {

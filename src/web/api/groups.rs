@@ -2,47 +2,41 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use axum::Extension;
 use axum::Json;
-use axum::extract::rejection::{JsonRejection, PathRejection};
-use axum::extract::{Path, State};
+use axum::extract::State;
+use axum::http::Method;
 use axum::http::StatusCode;
-use axum::routing::{get, post};
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
+use super::extract::{InPath, InQuery, JsonBody};
+use super::lists::{PartQuery, Rates};
 use super::topics::{TopicKind, kind};
-use super::{
-    Found, Resource, Shared, asked, broker_to_change, in_path, inside, list, named, of_broker, time_ms,
-};
+use super::{Found, Resource, Shared, broker_to_change, inside, list, named, of_broker, time_ms};
 use crate::broker::client::Member;
 use crate::broker::lag::{InvisibleMessages, ReadTopic};
 use crate::broker::outstanding::Outstanding;
 use crate::broker::{Broker, OFFSETS_FILE, group, name};
 use crate::store::QueueOffset;
-use crate::web::problem::Problem;
 use crate::wire::body::group::SubscriptionGroupConfig;
 use crate::wire::body::heartbeat::{ConsumeType, MessageModel};
 use crate::wire::code;
 use crate::wire::header::group::DeleteSubscriptionGroupRequestHeader;
 use crate::wire::message::MessageRecord;
+use rmq_lite_admin::Problem;
 
 pub(super) fn resource() -> Resource {
-    Resource {
-        routes: vec![
-            ("/groups", list(groups)),
-            ("/groups/{group}", get(one).delete(delete)),
-            ("/groups/{group}/offsets", post(move_offsets)),
-            ("/groups/{group}/clone", post(clone)),
-        ],
-        openapi: OPENAPI,
-    }
+    Resource::new().on(Method::GET, "/groups", "Consumer groups, sorted by name unless told", async |State(shown): Shared, Extension(rates): Extension<Arc<Rates>>, InQuery(query): InQuery<PartQuery>| list(shown, rates, query, groups).await).wrap(Rates::around).on(Method::GET, "/groups/{group}", "One consumer group with its clients and its progress by queue", one).on(Method::DELETE, "/groups/{group}", "Deletes a group that has no consumer now, with what it has consumed", delete).on(Method::POST, "/groups/{group}/offsets", "Says where a group is to go on in a topic, or with `dry_run` only what that would change; works with and without consumers. What was before, given as `offsets`, undoes it for the queues that had an offset", move_offsets).on(Method::POST, "/groups/{group}/clone", "Makes a group with the same settings, which goes on where this one does", clone)
 }
 
-async fn one(State(shown): Shared, name: Result<Path<String>, PathRejection>) -> Found<GroupDetail> {
+async fn one(State(shown): Shared, InPath(name): InPath<String>) -> Found<GroupDetail> {
     named(shown, "consumer group", name, group_detail).await
 }
 
 /// Where a group is to go on in a topic.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct OffsetsWish {
     topic: String,
@@ -59,6 +53,7 @@ struct OffsetsWish {
 
 /// Where a group was, and where it goes on.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct MovedOffsets {
     group: String,
     topic: String,
@@ -68,6 +63,7 @@ struct MovedOffsets {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct MovedOffset {
     queue_id: i32,
     /// The next message so far; null if the group has consumed none of the queue.
@@ -124,10 +120,9 @@ fn refuse_system_group(group: &str) -> Result<(), Problem> {
 /// POST /groups/{group}/offsets: whether the group is online or not; answered when that is on the disk.
 async fn move_offsets(
     State(shown): Shared,
-    group: Result<Path<String>, PathRejection>,
-    wish: Result<Json<OffsetsWish>, JsonRejection>,
+    InPath(group): InPath<String>,
+    JsonBody(wish): JsonBody<OffsetsWish>,
 ) -> Found<MovedOffsets> {
-    let (group, wish) = (in_path(group)?, asked(wish)?);
     refuse_system_group(&group)?;
     broker_to_change(&shown)?;
     let moved = of_broker(shown, move |broker| {
@@ -164,11 +159,10 @@ async fn move_offsets(
 }
 
 /// DELETE /groups/{group}: with its offsets. A group whose members are connected would be back at once.
-async fn delete(State(shown): Shared, name: Result<Path<String>, PathRejection>) -> Found<GroupDetail> {
-    let name = in_path(name)?;
+async fn delete(State(shown): Shared, InPath(name): InPath<String>) -> Found<GroupDetail> {
     refuse_system_group(&name)?;
     let broker = broker_to_change(&shown)?;
-    let Json(deleted) = one(State(shown), Ok(Path(name.clone()))).await?;
+    let Json(deleted) = one(State(shown), InPath(name.clone())).await?;
     if deleted.group.online {
         let text =
             format!("{name} has {} consumers; it can be deleted when they have gone", deleted.group.members);
@@ -183,6 +177,7 @@ async fn delete(State(shown): Shared, name: Result<Path<String>, PathRejection>)
 
 /// What a copy of a group is to be called.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct CloneWish {
     to: String,
@@ -191,10 +186,10 @@ struct CloneWish {
 /// POST /groups/{group}/clone: makes a group with the same settings, which goes on where this one does.
 async fn clone(
     State(shown): Shared,
-    name: Result<Path<String>, PathRejection>,
-    wish: Result<Json<CloneWish>, JsonRejection>,
+    InPath(name): InPath<String>,
+    JsonBody(wish): JsonBody<CloneWish>,
 ) -> Found<GroupDetail> {
-    let (name, CloneWish { to }) = (in_path(name)?, asked(wish)?);
+    let (name, CloneWish { to }) = (name, wish);
     refuse_system_group(&name)?;
     refuse_system_group(&to)?;
     let broker = broker_to_change(&shown)?;
@@ -215,11 +210,12 @@ async fn clone(
         let text = format!("the copy may begin with the first message after a restart: {why}");
         Problem::new(StatusCode::INTERNAL_SERVER_ERROR, text)
     })?;
-    one(State(shown), Ok(Path(to))).await
+    one(State(shown), InPath(to)).await
 }
 
 /// A consumer group. What brokers elsewhere do not tell is `None`.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Group {
     pub(crate) name: String,
     pub(crate) system: bool,
@@ -244,6 +240,7 @@ pub(crate) struct Group {
 
 /// A topic that a group reads.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct GroupTopic {
     pub(crate) topic: String,
     pub(crate) kind: TopicKind,
@@ -254,6 +251,7 @@ pub(crate) struct GroupTopic {
 
 /// A group with its clients and its progress by queue.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct GroupDetail {
     #[serde(flatten)]
     group: Group,
@@ -263,6 +261,7 @@ pub(super) struct GroupDetail {
 
 /// A connected client.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct Client {
     pub(super) client_id: String,
     pub(super) address: String,
@@ -274,19 +273,20 @@ pub(super) struct Client {
 
 impl Client {
     pub(super) fn of(broker: &Broker, member: &Member) -> Self {
-        let last_heard_ms = broker.clock.unskewed_ms_of_liveness(member.last_update_ms);
+        let last_heard_ms = broker.clock().unskewed_ms_of_liveness(member.last_update_ms);
         Self {
             client_id: member.client_id.clone(),
             address: member.peer.address().to_string(),
             language: member.language.name(),
             version: code::version_name(member.version),
             protocol: if member.peer.is_inside() { "gRPC" } else { "remoting" },
-            last_heard_ms: last_heard_ms + broker.clock.skew_ms(),
+            last_heard_ms: last_heard_ms + broker.clock().skew_ms(),
         }
     }
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct GroupMember {
     #[serde(flatten)]
     client: Client,
@@ -298,6 +298,7 @@ struct GroupMember {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct GroupQueue {
     topic: String,
     queue_id: i32,
@@ -311,6 +312,7 @@ struct GroupQueue {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct WaitingMessage {
     id: String,
     stored_ms: i64,
@@ -318,8 +320,8 @@ struct WaitingMessage {
 
 impl WaitingMessage {
     fn at(broker: &Broker, topic: &str, queue_id: i32, offset: i64) -> Option<Self> {
-        let entry = broker.store.queue_entries(topic, queue_id, QueueOffset(offset), 1).pop()?;
-        let bytes = broker.store.read_record(entry.physical_offset).ok()??;
+        let entry = broker.store().queue_entries(topic, queue_id, QueueOffset(offset), 1).pop()?;
+        let bytes = broker.store().read_record(entry.physical_offset).ok()??;
         let record = MessageRecord::decode(&bytes).ok()?;
         Some(Self { id: record.message_id(), stored_ms: record.store_timestamp })
     }
@@ -403,267 +405,3 @@ pub(super) fn group_detail(broker: &Broker, name: &str) -> Option<GroupDetail> {
     let left = broker.outstanding(&[name]).remove(0);
     Some(GroupDetail { group: group(broker, &popped, name, left), clients, queues })
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/groups": {
-      "get": {
-        "summary": "Consumer groups, sorted by name unless told",
-        "parameters": [
-          {"$ref": "#/components/parameters/name"},
-          {"$ref": "#/components/parameters/contains"},
-          {"$ref": "#/components/parameters/own"},
-          {"name": "sort", "in": "query", "schema": {"enum": ["name", "rate", "members", "outstanding"]}},
-          {"$ref": "#/components/parameters/descending"},
-          {"$ref": "#/components/parameters/after"},
-          {"$ref": "#/components/parameters/skip"},
-          {"$ref": "#/components/parameters/part"},
-          {"$ref": "#/components/parameters/page"}
-        ],
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"oneOf": [
-              {"type": "array", "items": {"$ref": "#/components/schemas/Group"}},
-              {"$ref": "#/components/schemas/Page"}
-            ]}}}
-          }
-        }
-      }
-    },
-    "/groups/{group}": {
-      "get": {
-        "summary": "One consumer group with its clients and its progress by queue",
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/GroupDetail"}}}
-          }
-        }
-      },
-      "delete": {
-        "summary": "Deletes a group that has no consumer now, with what it has consumed",
-        "responses": {
-          "200": {
-            "description": "as it was",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/GroupDetail"}}}
-          }
-        }
-      }
-    },
-    "/groups/{group}/clone": {
-      "post": {
-        "summary": "Makes a group with the same settings, which goes on where this one does",
-        "requestBody": {
-          "required": true,
-          "content": {
-            "application/json": {
-              "schema": {
-                "type": "object",
-                "required": ["to"],
-                "properties": {"to": {"type": "string", "description": "the name of the new group"}},
-                "additionalProperties": false
-              }
-            }
-          }
-        },
-        "responses": {
-          "200": {
-            "description": "the new group",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/GroupDetail"}}}
-          }
-        }
-      }
-    },
-    "/groups/{group}/offsets": {
-      "post": {
-        "summary": "Says where a group is to go on in a topic, or with `dry_run` only what that would change; works with and without consumers. What was before, given as `offsets`, undoes it for the queues that had an offset",
-        "requestBody": {
-          "required": true,
-          "content": {
-            "application/json": {
-              "schema": {
-                "type": "object",
-                "required": ["topic"],
-                "properties": {
-                  "topic": {"type": "string"},
-                  "to": {
-                    "type": "string",
-                    "description": "`begin`, `end`, or a time such as 2027-01-01T00:00:00Z: the first message stored then or later"
-                  },
-                  "queue_id": {"type": "integer", "description": "the queue that is meant; all unless told"},
-                  "offsets": {
-                    "type": "object",
-                    "additionalProperties": {"type": "integer"},
-                    "description": "the next message of each queue, instead of `to`"
-                  },
-                  "dry_run": {"type": "boolean"}
-                },
-                "additionalProperties": false
-              }
-            }
-          }
-        },
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/MovedOffsets"}}}
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "MovedOffsets": {
-      "type": "object",
-      "required": ["group", "topic", "dry_run", "queues"],
-      "properties": {
-        "group": {"type": "string"},
-        "topic": {"type": "string"},
-        "dry_run": {"type": "boolean", "description": "whether nothing was changed"},
-        "queues": {
-          "type": "array",
-          "items": {
-            "type": "object",
-            "required": ["queue_id", "before", "after"],
-            "properties": {
-              "queue_id": {"type": "integer", "format": "int32"},
-              "before": {
-                "type": ["integer", "null"],
-                "format": "int64",
-                "description": "the next message so far; null if the group has consumed none of the queue"
-              },
-              "after": {"type": "integer", "format": "int64"}
-            }
-          }
-        }
-      }
-    },
-    "Group": {
-      "type": "object",
-      "required": ["name", "system", "online", "members", "consume_type", "message_model", "lag", "outstanding", "in_flight", "retrying", "delayed", "dead_letters", "topics"],
-      "properties": {
-        "name": {"type": "string"},
-        "system": {"type": "boolean"},
-        "online": {"type": "boolean"},
-        "members": {"type": "integer", "format": "int64", "description": "connected clients"},
-        "consume_type": {
-          "type": ["string", "null"],
-          "description": "CONSUME_ACTIVELY, CONSUME_PASSIVELY, CONSUME_POP; null when offline"
-        },
-        "message_model": {"type": ["string", "null"], "description": "CLUSTERING, BROADCASTING; null when offline"},
-        "lag": {
-          "type": ["integer", "null"],
-          "format": "int64",
-          "description": "messages behind the committed offsets, as Apache counts: a message that failed is not among them while it waits for its retry; null when the clients keep the offsets (broadcasting)"
-        },
-        "outstanding": {
-          "type": ["integer", "null"],
-          "format": "int64",
-          "description": "everything that the group has yet to finish, wherever it is; 0 only when nothing is left but dead letters; null when the clients keep the offsets. This and the next four are also null where `rmq-lite console` cannot get them from a broker"
-        },
-        "in_flight": {
-          "type": ["integer", "null"],
-          "format": "int64",
-          "description": "those outstanding that a client has and has neither committed nor acknowledged"
-        },
-        "retrying": {
-          "type": ["integer", "null"],
-          "format": "int64",
-          "description": "those outstanding that failed before and can be consumed again now"
-        },
-        "delayed": {
-          "type": ["integer", "null"],
-          "format": "int64",
-          "description": "those outstanding that failed before and wait for the time of their next try"
-        },
-        "dead_letters": {
-          "type": ["integer", "null"],
-          "format": "int64",
-          "description": "messages that the group gave up on and that were neither sent again nor set aside"
-        },
-        "messages_out": {"type": "integer", "format": "int64", "description": "given to it since the start; not from Apache brokers"},
-        "topics": {"type": "array", "items": {"$ref": "#/components/schemas/GroupTopic"}}
-      }
-    },
-    "GroupDetail": {
-      "allOf": [
-        {"$ref": "#/components/schemas/Group"},
-        {
-          "type": "object",
-          "required": ["clients", "queues"],
-          "properties": {
-            "clients": {"type": "array", "items": {"$ref": "#/components/schemas/GroupMember"}},
-            "queues": {"type": "array", "items": {"$ref": "#/components/schemas/GroupQueue"}}
-          }
-        }
-      ]
-    },
-    "GroupTopic": {
-      "type": "object",
-      "required": ["topic", "kind", "subscription", "lag"],
-      "properties": {
-        "topic": {"type": "string"},
-        "kind": {"type": "string", "enum": ["normal", "retry", "dead_letter", "system"]},
-        "subscription": {"type": ["string", "null"], "description": "the filter; null when the group is offline"},
-        "lag": {"type": ["integer", "null"], "format": "int64"}
-      }
-    },
-    "Client": {
-      "type": "object",
-      "required": ["client_id", "address", "language", "version", "last_heard_ms"],
-      "properties": {
-        "client_id": {"type": "string"},
-        "address": {"type": "string"},
-        "language": {"type": "string"},
-        "version": {"type": "string"},
-        "protocol": {"type": "string", "enum": ["remoting", "gRPC"], "description": "not from `rmq-lite console`"},
-        "last_heard_ms": {"type": "integer", "format": "int64"}
-      }
-    },
-    "GroupMember": {
-      "allOf": [
-        {"$ref": "#/components/schemas/Client"},
-        {
-          "type": "object",
-          "required": ["subscriptions"],
-          "properties": {
-            "subscriptions": {
-              "type": ["string", "null"],
-              "description": "topics and filters of this client, such as `orders (paid), refunds`; null for one that chooses its queues"
-            },
-            "pops": {"type": "boolean", "description": "whether it comes by gRPC or was seen to pop; not from `rmq-lite console`"},
-            "last_read": {
-              "type": "object",
-              "additionalProperties": {"type": "array", "items": {"type": "integer"}},
-              "description": "by topic, the queues from which it got messages within the broker's last 20,000 events, without those that another member has taken over since; not from `rmq-lite console`"
-            }
-          }
-        }
-      ]
-    },
-    "GroupQueue": {
-      "type": "object",
-      "required": ["topic", "queue_id", "min_offset", "max_offset", "committed", "lag"],
-      "properties": {
-        "topic": {"type": "string"},
-        "queue_id": {"type": "integer", "format": "int64"},
-        "min_offset": {"type": ["integer", "null"], "format": "int64"},
-        "max_offset": {"type": ["integer", "null"], "format": "int64"},
-        "committed": {
-          "type": ["integer", "null"],
-          "format": "int64",
-          "description": "next message to consume; null before the first commit"
-        },
-        "waiting": {
-          "type": ["object", "null"],
-          "description": "the first message that the group has yet to finish here",
-          "required": ["id", "stored_ms"],
-          "properties": {"id": {"type": "string"}, "stored_ms": {"type": "integer", "format": "int64"}}
-        },
-        "lag": {"type": ["integer", "null"], "format": "int64"}
-      }
-    }
-  }
-}"##;

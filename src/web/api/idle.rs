@@ -5,22 +5,22 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use axum::extract::rejection::JsonRejection;
+use axum::http::Method;
 use axum::http::StatusCode;
-use axum::routing::post;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::conditions::{Asking, DELAYED, Deadline, Diagnosis, PAUSES, UNDECIDED, diagnose, span};
-use super::{Found, Resource, Shared, asked, running_broker};
+use super::extract::JsonBody;
+use super::{Found, Resource, Shared, running_broker};
 use crate::broker::outstanding::{Outstanding, messages};
 use crate::broker::{Broker, name};
-use crate::web::problem::Problem;
 use crate::web::read;
+use rmq_lite_admin::Problem;
 use rmq_lite_text::suggest::edit_distance_within;
 
 pub(super) fn resource() -> Resource {
-    Resource { routes: vec![("/idle", post(idle))], openapi: OPENAPI }
+    Resource::new().on(Method::POST, "/idle", "Answers when consumer groups have finished all their messages, retries included, and every transaction is decided", idle)
 }
 
 /// How long after its timeout a request still waits for stored messages to reach their queues.
@@ -28,6 +28,7 @@ const DISPATCH_LIMIT: Duration = Duration::from_secs(1);
 
 /// Whose work must be done.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct IdleRequest {
     /// One group; without it all.
@@ -43,6 +44,7 @@ struct IdleRequest {
 
 /// Whether messages that come later are waited for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 enum Waits {
     Wait,
@@ -56,6 +58,7 @@ fn wait() -> Waits {
 
 /// Everything is done.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Idle {
     /// The groups that have nothing left to do.
     groups: Vec<String>,
@@ -75,8 +78,8 @@ struct Left {
 }
 
 /// POST /idle
-async fn idle(State(shown): Shared, request: Result<Json<IdleRequest>, JsonRejection>) -> Found<Idle> {
-    let request = Arc::new(asked(request)?);
+async fn idle(State(shown): Shared, JsonBody(request): JsonBody<IdleRequest>) -> Found<Idle> {
+    let request = Arc::new(request);
     let timeout = span("timeout", request.timeout.as_deref(), Duration::from_secs(5))?;
     let broker = running_broker(&shown)?;
     if let Some(group) = &request.group
@@ -233,57 +236,3 @@ impl Left {
             .with("groups", json!(groups))
     }
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/idle": {
-      "post": {
-        "summary": "Answers when consumer groups have finished all their messages, retries included, and every transaction is decided",
-        "requestBody": {
-          "required": true,
-          "content": {"application/json": {"schema": {"$ref": "#/components/schemas/IdleRequest"}}}
-        },
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {
-              "application/json": {
-                "schema": {
-                  "type": "object",
-                  "required": ["groups"],
-                  "properties": {"groups": {"type": "array", "items": {"type": "string"}}}
-                }
-              }
-            }
-          },
-          "404": {
-            "description": "the group does not exist, or the topic does not and one with nearly its name has pending messages",
-            "content": {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-          },
-          "408": {
-            "description": "not in time; `detail` says who has what left to do, `groups` the same in numbers, and `findings` has the doctor's findings, which `detail` repeats",
-            "content": {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "IdleRequest": {
-      "type": "object",
-      "properties": {
-        "group": {"type": "string", "description": "one group; all if it is missing"},
-        "topic": {"type": "string", "description": "only groups that read this topic"},
-        "retries": {"enum": ["wait", "ignore"], "type": "string", "description": "`wait` unless told"},
-        "delayed": {
-          "enum": ["wait", "ignore"],
-          "type": "string",
-          "description": "messages that were sent with a delay; `ignore` unless told"
-        },
-        "timeout": {"type": "string", "description": "in real time, such as 500ms or 10s; 5s unless told"}
-      },
-      "additionalProperties": false
-    }
-  }
-}"##;

@@ -2,20 +2,21 @@
 //!
 //! Only the latest [`Slide`] is kept, so a slow reader skips pictures and costs nothing.
 
-use axum::extract::rejection::JsonRejection;
+use axum::http::Method;
 use axum::response::IntoResponse;
 use axum::response::sse::{Event, KeepAlive, Sse};
-use axum::routing::get;
 use axum::{Extension, Json};
 use futures_util::stream;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::{Found, Resource, asked};
+use super::extract::JsonBody;
+use super::{Found, Resource};
 
 /// The present step of a lesson, as far as it has been told.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Slide {
     /// The lesson's name on the command line.
@@ -30,6 +31,7 @@ pub(crate) struct Slide {
 
 /// A paragraph or a drawing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "kind", rename_all = "lowercase", deny_unknown_fields)]
 pub(crate) enum Part {
     /// Sentences behind a label.
@@ -48,6 +50,7 @@ pub(crate) enum Part {
 
 /// How a text stands out.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Tone {
     Plain,
@@ -58,6 +61,7 @@ pub(crate) enum Tone {
 
 /// A queue or a client. Items with the same text in front of their `·` have the same colour.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Lane {
     pub(crate) name: String,
@@ -71,11 +75,11 @@ type Latest = Extension<watch::Sender<Option<Slide>>>;
 
 pub(super) fn resource() -> Resource {
     let latest: Latest = Extension(watch::Sender::new(None));
-    Resource { routes: vec![("/lesson", get(follow).post(show).route_layer(latest))], openapi: OPENAPI }
+    Resource::new().on(Method::GET, "/lesson", "The present step of the lesson that runs at this server, now and whenever it changes, as server-sent events", follow).wrap(|route| route.route_layer(latest.clone())).on(Method::POST, "/lesson", "Shows a step of a lesson on the console; `rmq-lite demo` does this", show).wrap(|route| route.route_layer(latest))
 }
 
 /// GET /lesson
-async fn follow(Extension(latest): Latest) -> impl IntoResponse {
+async fn follow(Extension(latest): Latest) -> axum::response::Response {
     let mut slides = latest.subscribe();
     slides.mark_changed();
     let events = stream::unfold(slides, |mut slides| async {
@@ -83,54 +87,11 @@ async fn follow(Extension(latest): Latest) -> impl IntoResponse {
         let event = Event::default().json_data(&*slides.borrow_and_update());
         Some((event, slides))
     });
-    Sse::new(events).keep_alive(KeepAlive::default())
+    Sse::new(events).keep_alive(KeepAlive::default()).into_response()
 }
 
 /// POST /lesson
-async fn show(Extension(latest): Latest, slide: Result<Json<Slide>, JsonRejection>) -> Found<Value> {
-    latest.send_replace(Some(asked(slide)?));
+async fn show(Extension(latest): Latest, JsonBody(slide): JsonBody<Slide>) -> Found<Value> {
+    latest.send_replace(Some(slide));
     Ok(Json(json!({})))
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/lesson": {
-      "get": {
-        "summary": "The present step of the lesson that runs at this server, now and whenever it changes, as server-sent events",
-        "responses": {
-          "200": {
-            "description": "the `data` of each event; null while no lesson runs",
-            "content": {"text/event-stream": {"schema": {"oneOf": [{"$ref": "#/components/schemas/Slide"}, {"type": "null"}]}}}
-          }
-        }
-      },
-      "post": {
-        "summary": "Shows a step of a lesson on the console; `rmq-lite demo` does this",
-        "requestBody": {"required": true, "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Slide"}}}},
-        "responses": {"200": {"description": "OK", "content": {"application/json": {"schema": {"type": "object"}}}}}
-      }
-    }
-  },
-  "schemas": {
-    "Slide": {
-      "type": "object",
-      "required": ["name", "title", "language", "steps", "parts"],
-      "properties": {
-        "name": {"type": "string", "description": "as in `rmq-lite demo NAME`"},
-        "title": {"type": "string"},
-        "language": {"type": "string"},
-        "steps": {"type": "array", "items": {"type": "string"}, "description": "titles of the steps so far; the last is the present one"},
-        "parts": {
-          "type": "array",
-          "items": {
-            "type": "object",
-            "required": ["kind"],
-            "properties": {"kind": {"type": "string", "enum": ["text", "command", "listing", "code", "lanes", "sequence"]}},
-            "description": "a paragraph or a drawing; its other members are for the console and may change"
-          }
-        }
-      }
-    }
-  }
-}"##;

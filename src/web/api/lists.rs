@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::{DeadLetters, Group, Topic, TopicKind};
 use crate::broker::name::BENCHMARK_TOPIC;
 use crate::clock::Clock;
-use crate::web::problem::Problem;
+use rmq_lite_admin::Problem;
 
 /// The shortest time over which rates are measured, so that the pages of one moment have one order.
 const RATE_SPAN_NS: u64 = 900_000_000;
@@ -108,6 +108,7 @@ impl Row for DeadLetters {
 
 /// Which part of a list is wanted, and in which order.
 #[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct PartQuery {
     /// The whole name.
@@ -130,6 +131,7 @@ pub(crate) struct PartQuery {
 
 /// A part of a list.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub(crate) enum Part<R> {
     Rows(Vec<R>),
@@ -146,6 +148,7 @@ pub(crate) enum Part<R> {
 
 /// A row with its messages per second.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Rated<R> {
     #[serde(flatten)]
     row: R,
@@ -264,6 +267,7 @@ impl Sample {
 
 /// Sums over the topics and groups of the users.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Totals {
     topics: usize,
     groups: usize,

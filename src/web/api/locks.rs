@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 
 use axum::extract::State;
-use axum::routing::get;
+use axum::http::Method;
 use serde::Serialize;
 
 use super::{Found, Resource, Shared, of_broker};
@@ -13,7 +13,7 @@ use crate::broker::event::What;
 use crate::broker::pop::order::BlockedQueue;
 
 pub(super) fn resource() -> Resource {
-    Resource { routes: vec![("/locks", get(locks))], openapi: OPENAPI }
+    Resource::new().on(Method::GET, "/locks", "Queues that clients of orderly groups hold: by a lock, or by messages that they have popped and not finished", locks)
 }
 
 /// Lists the queues that orderly consumers hold.
@@ -23,6 +23,7 @@ async fn locks(State(shown): Shared) -> Found<Vec<QueueLock>> {
 
 /// A queue that only one client of an orderly group may consume for now.
 #[derive(Debug, Hash, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct QueueLock {
     group: String,
     topic: String,
@@ -34,7 +35,7 @@ pub(super) struct QueueLock {
 
 /// Reads every queue lock that has not expired, sorted by group, topic and queue.
 pub(super) fn queue_locks(broker: &Broker) -> Vec<QueueLock> {
-    let now_ms = broker.clock.now_ms();
+    let now_ms = broker.clock().now_ms();
     let mut locks: Vec<QueueLock> = broker
         .locks
         .all()
@@ -83,43 +84,3 @@ fn client_name(broker: &Broker, group: &str, address: SocketAddr) -> String {
     });
     id.flatten().unwrap_or_else(|| address.to_string())
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/locks": {
-      "get": {
-        "summary": "Queues that clients of orderly groups hold: by a lock, or by messages that they have popped and not finished",
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {
-              "application/json": {"schema": {"type": "array", "items": {"$ref": "#/components/schemas/QueueLock"}}}
-            }
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "QueueLock": {
-      "type": "object",
-      "required": ["group", "topic", "queue_id", "client_id", "renewed_ms", "expires_ms"],
-      "properties": {
-        "group": {"type": "string"},
-        "topic": {"type": "string"},
-        "queue_id": {"type": "integer", "format": "int32"},
-        "client_id": {
-          "type": ["string", "null"],
-          "description": "the client that alone consumes the queue. After a pop: its address if it is no member, and null if the delivery is no longer known"
-        },
-        "renewed_ms": {
-          "type": "integer",
-          "format": "int64",
-          "description": "when it was last renewed or popped, milliseconds since 1970"
-        },
-        "expires_ms": {"type": "integer", "format": "int64", "description": "until when it holds unless it is renewed"}
-      }
-    }
-  }
-}"##;

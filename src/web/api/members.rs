@@ -4,21 +4,20 @@
 use std::collections::BTreeMap;
 
 use axum::Json;
-use axum::extract::rejection::{JsonRejection, PathRejection};
-use axum::extract::{Path, State};
+use axum::extract::State;
+use axum::http::Method;
 use axum::http::StatusCode;
-use axum::routing::{get, post};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::extract::{InPath, JsonBody};
 use super::groups::Client;
-use super::{Found, Resource, Shared, asked, in_path, inside, of_broker, running_broker};
+use super::{Found, Resource, Shared, inside, of_broker, running_broker};
 use crate::broker::Broker;
 use crate::broker::client::Member;
 use crate::broker::client::connections::{consume_message_directly, get_consumer_running_info};
 use crate::broker::name::INNER_PRODUCERS;
 use crate::remoting::{Outcome, Refusal};
-use crate::web::problem::Problem;
 use crate::web::read;
 use crate::wire::body::running::{CMResult, ConsumeMessageDirectlyResult, ConsumerRunningInfo};
 use crate::wire::code::{request, response};
@@ -26,20 +25,15 @@ use crate::wire::command::Body;
 use crate::wire::header::client::{
     ConsumeMessageDirectlyResultRequestHeader, GetConsumerRunningInfoRequestHeader,
 };
+use rmq_lite_admin::Problem;
 
 pub(super) fn resource() -> Resource {
-    Resource {
-        routes: vec![
-            ("/clients", get(clients)),
-            ("/groups/{group}/clients/{client}", get(running).delete(disconnect)),
-            ("/groups/{group}/clients/{client}/consume", post(consume)),
-        ],
-        openapi: OPENAPI,
-    }
+    Resource::new().on(Method::GET, "/clients", "Connected producers and consumers, sorted by their id", clients).on(Method::GET, "/groups/{group}/clients/{client}", "What a consumer says of itself; the client is named by its `client_id`", running).on(Method::DELETE, "/groups/{group}/clients/{client}", "Closes the connection of a consumer, as a broken network would; it may come back by itself", disconnect).on(Method::POST, "/groups/{group}/clients/{client}/consume", "Has one consumer consume a message now, whoever else did before; the progress of its group stays as it is", consume)
 }
 
 /// A connected client, and the groups in which it does something.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ConnectedClient {
     #[serde(flatten)]
     client: Client,
@@ -80,6 +74,7 @@ fn connected(broker: &Broker) -> Vec<ConnectedClient> {
 
 /// What a consumer says of itself.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct RunningClient {
     client_id: String,
     /// Its settings, by Apache's names.
@@ -91,6 +86,7 @@ struct RunningClient {
 
 /// A queue that it reads.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct OwnQueue {
     topic: String,
     queue_id: i32,
@@ -101,11 +97,8 @@ struct OwnQueue {
 }
 
 /// GET /groups/{group}/clients/{client}
-async fn running(
-    State(shown): Shared,
-    names: Result<Path<(String, String)>, PathRejection>,
-) -> Found<RunningClient> {
-    let (group, client) = in_path(names)?;
+async fn running(State(shown): Shared, InPath(names): InPath<(String, String)>) -> Found<RunningClient> {
+    let (group, client) = names;
     let broker = running_broker(&shown)?;
     let header = GetConsumerRunningInfoRequestHeader {
         consumer_group: group.as_str().into(),
@@ -131,6 +124,7 @@ async fn running(
 
 /// A client whose connection was closed.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Disconnected {
     client_id: String,
     /// Where it came from.
@@ -138,11 +132,8 @@ struct Disconnected {
 }
 
 /// DELETE /groups/{group}/clients/{client}: closes its connection, as a broken network would.
-async fn disconnect(
-    State(shown): Shared,
-    names: Result<Path<(String, String)>, PathRejection>,
-) -> Found<Disconnected> {
-    let (group, client_id) = in_path(names)?;
+async fn disconnect(State(shown): Shared, InPath(names): InPath<(String, String)>) -> Found<Disconnected> {
+    let (group, client_id) = names;
     let broker = running_broker(&shown)?;
     let missing = || Problem::not_found(format!("{group} has no client {client_id}"));
     let member = broker.consumers.member(&group, &client_id).ok_or_else(missing)?;
@@ -167,6 +158,7 @@ async fn told<T: DeserializeOwned>(asked: Outcome) -> Result<T, Problem> {
 
 /// The message that a consumer is to have.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct ConsumeWish {
     /// As in `/messages/{id}`.
@@ -175,6 +167,7 @@ struct ConsumeWish {
 
 /// How the consumer's listener has ended.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ConsumedOne {
     /// Whether it says that the message is consumed.
     consumed: bool,
@@ -187,10 +180,10 @@ struct ConsumedOne {
 /// POST /groups/{group}/clients/{client}/consume: now, beside whatever else it consumes; its group's progress stays.
 async fn consume(
     State(shown): Shared,
-    names: Result<Path<(String, String)>, PathRejection>,
-    wish: Result<Json<ConsumeWish>, JsonRejection>,
+    InPath(names): InPath<(String, String)>,
+    JsonBody(wish): JsonBody<ConsumeWish>,
 ) -> Found<ConsumedOne> {
-    let ((group, client), ConsumeWish { id }) = (in_path(names)?, asked(wish)?);
+    let ((group, client), ConsumeWish { id }) = (names, wish);
     let broker = running_broker(&shown)?;
     let store = broker.clone();
     let missing = Problem::not_found(format!("there is no message {id}"));
@@ -213,122 +206,3 @@ async fn consume(
         took_ms: done.spent_time_mills,
     }))
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/clients": {
-      "get": {
-        "summary": "Connected producers and consumers, sorted by their id",
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {
-              "application/json": {"schema": {"type": "array", "items": {"$ref": "#/components/schemas/ConnectedClient"}}}
-            }
-          }
-        }
-      }
-    },
-    "/groups/{group}/clients/{client}": {
-      "get": {
-        "summary": "What a consumer says of itself; the client is named by its `client_id`",
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/RunningClient"}}}
-          }
-        }
-      },
-      "delete": {
-        "summary": "Closes the connection of a consumer, as a broken network would; it may come back by itself",
-        "responses": {
-          "200": {
-            "description": "who was disconnected",
-            "content": {
-              "application/json": {
-                "schema": {
-                  "type": "object",
-                  "properties": {"client_id": {"type": "string"}, "address": {"type": "string"}}
-                }
-              }
-            }
-          }
-        }
-      }
-    },
-    "/groups/{group}/clients/{client}/consume": {
-      "post": {
-        "summary": "Has one consumer consume a message now, whoever else did before; the progress of its group stays as it is",
-        "requestBody": {
-          "required": true,
-          "content": {
-            "application/json": {
-              "schema": {
-                "type": "object",
-                "required": ["id"],
-                "properties": {"id": {"type": "string", "description": "as in `/messages/{id}`"}},
-                "additionalProperties": false
-              }
-            }
-          }
-        },
-        "responses": {
-          "200": {
-            "description": "how its listener has ended",
-            "content": {
-              "application/json": {
-                "schema": {
-                  "type": "object",
-                  "properties": {
-                    "consumed": {"type": "boolean"},
-                    "result": {"type": ["string", "null"], "description": "a name of Apache's `CMResult`"},
-                    "remark": {"type": ["string", "null"], "description": "what it threw"},
-                    "took_ms": {"type": "integer", "format": "int64"}
-                  }
-                }
-              }
-            }
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "ConnectedClient": {
-      "allOf": [
-        {"$ref": "#/components/schemas/Client"},
-        {
-          "type": "object",
-          "required": ["produces", "consumes"],
-          "properties": {
-            "produces": {"type": "array", "items": {"type": "string"}, "description": "producer groups"},
-            "consumes": {"type": "array", "items": {"type": "string"}, "description": "consumer groups"}
-          }
-        }
-      ]
-    },
-    "RunningClient": {
-      "type": "object",
-      "required": ["client_id", "properties", "queues", "threads"],
-      "properties": {
-        "client_id": {"type": "string"},
-        "properties": {"type": "object", "additionalProperties": {"type": "string"}, "description": "its settings, by Apache's names"},
-        "queues": {
-          "type": "array",
-          "items": {
-            "type": "object",
-            "required": ["topic", "queue_id", "messages", "locked"],
-            "properties": {
-              "topic": {"type": "string"},
-              "queue_id": {"type": "integer", "format": "int32"},
-              "messages": {"type": "integer", "description": "those that it has and has not finished"},
-              "locked": {"type": "boolean", "description": "whether it alone may consume the queue, in order"}
-            }
-          }
-        },
-        "threads": {"type": ["string", "null"], "description": "what each of its threads does; null from clients that cannot say"}
-      }
-    }
-  }
-}"##;

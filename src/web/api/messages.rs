@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
-use axum::routing::post;
+use axum::http::Method;
 use bytes::Bytes;
 use serde::Serialize;
 use serde_json::json;
@@ -16,24 +16,27 @@ use super::{Found, Resource, Shared, inside, running_broker};
 use crate::broker::{Broker, send, transaction};
 use crate::document;
 use crate::remoting::{Call, Refusal};
-use crate::web::problem::Problem;
 use crate::wire::code::request;
 use crate::wire::header::send::SendMessageRequestHeader;
 use crate::wire::message::{property, property_name};
+use rmq_lite_admin::Problem;
 use rmq_lite_client::message::NewMessage;
 
 /// Most messages of one request.
 const MESSAGES_MAX: usize = 1_000;
 
 pub(super) fn resource() -> Resource {
-    Resource {
-        routes: vec![("/messages", post(send_messages).get(super::stored_messages::page))],
-        openapi: OPENAPI,
-    }
+    Resource::new().on(
+        Method::POST,
+        "/messages",
+        "Sends one message, or a list of them in order until one is refused; a request has 64 KiB at most",
+        send_messages,
+    )
 }
 
 /// A message that was sent.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct SentMessage {
     /// By which `/await` and `/timeline` find it as a key.
     id: String,
@@ -43,6 +46,7 @@ struct SentMessage {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct SentMessages {
     messages: Vec<SentMessage>,
 }
@@ -110,107 +114,7 @@ fn call(broker: &Broker, message: &NewMessage) -> Result<SendCall, document::Err
     let config = broker.topics.get(&message.topic);
     let queues = config.map_or(NEW_TOPIC_QUEUES, |config| config.write_queue_nums);
     let (header, body) = message
-        .request(queues, broker.clock.unskewed_ms())
+        .request(queues, broker.clock().unskewed_ms())
         .map_err(|text| document::Error::new(message.line, text))?;
     Ok(Call { body, ..inside(broker, request::SEND_MESSAGE_V2, header) })
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/messages": {
-      "get": {
-        "summary": "One page of the messages of one topic or of all; a request looks at 20,000 at most, and `older` or `newer` says where to go on",
-        "parameters": [
-          {"$ref": "#/components/parameters/message_tag"},
-          {"$ref": "#/components/parameters/message_key"},
-          {"$ref": "#/components/parameters/message_body_contains"},
-          {"$ref": "#/components/parameters/message_json"},
-          {"$ref": "#/components/parameters/message_sql"},
-          {"$ref": "#/components/parameters/message_since"},
-          {"$ref": "#/components/parameters/message_max"},
-          {"$ref": "#/components/parameters/message_newest"},
-          {"$ref": "#/components/parameters/message_before"},
-          {"$ref": "#/components/parameters/message_from"},
-          {"$ref": "#/components/parameters/message_until"},
-          {"name": "topic", "in": "query", "schema": {"type": "string"}, "description": "all to which producers send unless told"}
-        ],
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Messages"}}}
-          }
-        }
-      },
-      "post": {
-        "summary": "Sends one message, or a list of them in order until one is refused; a request has 64 KiB at most",
-        "description": "The body may also be JSON Lines or YAML, with comments, or an object with a list `messages`. A number is taken as typed where text is expected. A message as GET answers it is sent as a copy. An error names the `line`.",
-        "requestBody": {
-          "required": true,
-          "content": {
-            "application/json": {
-              "schema": {
-                "oneOf": [
-                  {"$ref": "#/components/schemas/NewMessage"},
-                  {"type": "array", "items": {"$ref": "#/components/schemas/NewMessage"}, "maxItems": 1000}
-                ]
-              }
-            },
-            "application/jsonl": {"schema": {"type": "string"}},
-            "application/yaml": {"schema": {"type": "string"}}
-          }
-        },
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/SentMessages"}}}
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "NewMessage": {
-      "type": "object",
-      "required": ["topic", "body"],
-      "properties": {
-        "topic": {"type": "string"},
-        "body": {"type": ["string", "number", "boolean", "object", "array"], "description": "an object or a list is sent as compact JSON"},
-        "body_encoding": {"enum": ["text", "base64"], "type": "string", "description": "how `body` is written; `text` unless told"},
-        "tag": {"type": "string"},
-        "keys": {"type": ["array", "string", "number"], "items": {"type": ["string", "number"]}},
-        "key": {"type": ["string", "number"], "description": "one key, instead of `keys`"},
-        "properties": {"type": "object", "additionalProperties": {"type": ["string", "number", "boolean"]}},
-        "delay": {"type": "string", "description": "after which time it is delivered, such as 500ms or 2h"},
-        "deliver_at": {"type": "string", "format": "date-time", "description": "when it is delivered"},
-        "sharding_key": {"type": "string", "description": "messages with the same one are in one queue"},
-        "message_group": {"type": "string", "description": "another name for `sharding_key`"},
-        "queue_id": {"type": "integer", "format": "int32", "minimum": 0, "description": "the queue; the server chooses one by default"},
-        "transaction": {
-          "enum": ["commit", "rollback", "pending"],
-          "type": "string",
-          "description": "sends it in a transaction, which is decided at once or left open"
-        }
-      },
-      "additionalProperties": false
-    },
-    "SentMessages": {
-      "type": "object",
-      "required": ["messages"],
-      "properties": {"messages": {"type": "array", "items": {"$ref": "#/components/schemas/SentMessage"}}}
-    },
-    "SentMessage": {
-      "type": "object",
-      "required": ["id", "topic", "queue_offset"],
-      "properties": {
-        "id": {"type": "string", "description": "by which `/await` and `/timeline` find it as a key"},
-        "topic": {"type": "string"},
-        "queue_offset": {
-          "type": "integer",
-          "format": "int64",
-          "description": "its index in its queue; that of the topic where it waits, if it does"
-        }
-      }
-    }
-  }
-}"##;

@@ -4,29 +4,32 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State};
-use axum::routing::get;
+use axum::extract::State;
+use axum::http::Method;
 use serde::{Deserialize, Serialize};
 
 use super::conditions::{Deadline, span};
 use super::dead_letters::{DeadLetters, dead_letters};
+use super::extract::InQuery;
 use super::groups::{Group, groups};
 use super::lists::Totals;
 use super::topics::{Topic, topics};
-use super::{Found, Resource, Shared, in_query};
+use super::{Found, Resource, Shared};
 use crate::broker::message::feed::{Feed, Interest, Position};
 use crate::broker::{Broker, name};
 use crate::namesrv::NameServer;
-use crate::web::problem::Problem;
 use crate::web::{Shown, read};
+use rmq_lite_admin::Problem;
 
 pub(super) fn resource() -> Resource {
-    Resource { routes: vec![("/overview", get(overview)), ("/cluster", get(cluster))], openapi: OPENAPI }
+    Resource::new()
+        .on(Method::GET, "/overview", "Everything that the console's first page shows", overview)
+        .on(Method::GET, "/cluster", "The servers without their topics and groups", cluster)
 }
 
 /// When a client wants the overview, and how much of it.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct OverviewQuery {
     /// The `position` of an earlier answer.
@@ -38,11 +41,7 @@ pub(crate) struct OverviewQuery {
 }
 
 /// GET /overview
-async fn overview(
-    State(shown): Shared,
-    query: Result<Query<OverviewQuery>, QueryRejection>,
-) -> Found<Overview> {
-    let query = in_query(query)?;
+async fn overview(State(shown): Shared, InQuery(query): InQuery<OverviewQuery>) -> Found<Overview> {
     let deadline = Deadline::after(&shown.clock, span("wait", query.wait.as_deref(), Duration::ZERO)?);
     let former = query.since.map(|since| since.parse::<Position>()).transpose();
     let former = former.map_err(|_| Problem::bad_request("since is not the position of an answer"))?;
@@ -91,6 +90,7 @@ async fn cluster(State(shown): Shared) -> Found<Cluster> {
 
 /// Everything that the first page shows, in one answer.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct Overview {
     /// To be told as `since` when more has happened; null without a broker.
     position: Option<String>,
@@ -104,6 +104,7 @@ pub(super) struct Overview {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Lists {
     topics: Vec<Topic>,
     groups: Vec<Group>,
@@ -112,6 +113,7 @@ struct Lists {
 
 /// The process.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct ServerState {
     pub(super) version: &'static str,
     /// The server's clock, which may have been moved.
@@ -126,6 +128,7 @@ pub(super) struct ServerState {
 
 /// The servers without their topics and groups.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct Cluster {
     pub(super) server: ServerState,
     pub(super) broker: Option<BrokerState>,
@@ -134,6 +137,7 @@ pub(super) struct Cluster {
 
 /// The broker in this process.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct BrokerState {
     cluster: String,
     name: String,
@@ -158,6 +162,7 @@ pub(super) struct BrokerState {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct StoreState {
     path: String,
     log_bytes: i64,
@@ -170,6 +175,7 @@ struct StoreState {
 
 /// A broker at the NameServer in this process.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct RegisteredBroker {
     cluster: String,
     name: String,
@@ -205,7 +211,7 @@ pub(super) fn brokers(name_server: &NameServer) -> Vec<RegisteredBroker> {
 
 /// Reads the state of the broker as a whole.
 pub(super) fn broker_state(broker: &Broker) -> BrokerState {
-    let store = &broker.store;
+    let store = &broker.store();
     let (log_space, _) = store.disk_space();
     let topics = broker.stats.topics();
     let mut counted = [0u64; 4];
@@ -269,160 +275,3 @@ pub(super) fn broker_state(broker: &Broker) -> BrokerState {
 fn distinct(peers: impl Iterator<Item = u64>) -> usize {
     peers.collect::<BTreeSet<_>>().len()
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/overview": {
-      "get": {
-        "summary": "Everything that the console's first page shows",
-        "parameters": [
-          {
-            "name": "since",
-            "in": "query",
-            "schema": {"type": "string"},
-            "description": "the `position` of an earlier answer: waits until something has happened since to messages, clients or transactions; what administrators change is no event"
-          },
-          {
-            "name": "wait",
-            "in": "query",
-            "schema": {"type": "string"},
-            "description": "how long to wait for that, in real time, such as 10s"
-          },
-          {
-            "name": "lists",
-            "in": "query",
-            "schema": {"type": "boolean"},
-            "description": "`false` leaves out `topics`, `groups` and `dead_letters`, whose own resources have pages"
-          }
-        ],
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Overview"}}}
-          }
-        }
-      }
-    },
-    "/cluster": {
-      "get": {
-        "summary": "The servers without their topics and groups",
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Cluster"}}}
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "Overview": {
-      "type": "object",
-      "required": ["position", "server", "broker", "brokers", "totals"],
-      "properties": {
-        "position": {"type": ["string", "null"], "description": "for `since`; null without a broker"},
-        "server": {"$ref": "#/components/schemas/Server"},
-        "broker": {"oneOf": [{"$ref": "#/components/schemas/Broker"}, {"type": "null"}]},
-        "brokers": {"type": "array", "items": {"$ref": "#/components/schemas/RegisteredBroker"}},
-        "totals": {
-          "type": "object",
-          "description": "of the users' topics and groups",
-          "required": ["topics", "groups", "messages", "outstanding", "failed", "groups_behind"],
-          "properties": {
-            "topics": {"type": "integer"},
-            "groups": {"type": "integer"},
-            "messages": {"type": "integer", "format": "int64", "description": "with retries and dead letters"},
-            "outstanding": {"type": "integer", "format": "int64"},
-            "failed": {"type": "integer", "format": "int64", "description": "those outstanding that have failed before"},
-            "groups_behind": {"type": "integer"}
-          }
-        },
-        "topics": {"type": "array", "items": {"$ref": "#/components/schemas/Topic"}},
-        "groups": {"type": "array", "items": {"$ref": "#/components/schemas/Group"}},
-        "dead_letters": {"type": "array", "items": {"$ref": "#/components/schemas/DeadLetters"}}
-      }
-    },
-    "Cluster": {
-      "type": "object",
-      "required": ["server", "broker", "brokers"],
-      "properties": {
-        "server": {"$ref": "#/components/schemas/Server"},
-        "broker": {"oneOf": [{"$ref": "#/components/schemas/Broker"}, {"type": "null"}]},
-        "brokers": {"type": "array", "items": {"$ref": "#/components/schemas/RegisteredBroker"}}
-      }
-    },
-    "Server": {
-      "type": "object",
-      "required": ["version", "now_ms", "skew_ms", "scale", "namesrv"],
-      "properties": {
-        "version": {"type": "string"},
-        "now_ms": {"type": "integer", "format": "int64", "description": "the server's clock, milliseconds since 1970"},
-        "skew_ms": {"type": "integer", "format": "int64", "description": "how far it was moved, milliseconds"},
-        "scale": {"type": "number", "description": "how many times as fast as the machine's clock it runs; 0 if it stands still"},
-        "namesrv": {"type": ["string", "null"], "description": "NameServer for clients on this machine, host:port"},
-        "cluster": {
-          "type": "string",
-          "description": "only from `rmq-lite console`: the NameServers of the cluster that it shows; what brokers do not tell is null"
-        }
-      }
-    },
-    "Broker": {
-      "type": "object",
-      "required": [
-        "cluster", "name", "id", "address", "started_ms", "accepts_messages", "refusal", "producers",
-        "consumers", "held_pulls", "messages_in", "messages_out", "bytes_in", "bytes_out", "store"
-      ],
-      "properties": {
-        "cluster": {"type": "string"},
-        "name": {"type": "string"},
-        "id": {"type": "integer", "format": "int64", "description": "0 is the master"},
-        "address": {"type": "string", "description": "as registered at NameServers, host:port"},
-        "started_ms": {"type": "integer", "format": "int64"},
-        "accepts_messages": {"type": "boolean"},
-        "refusal": {"type": ["string", "null"], "description": "why messages are refused"},
-        "producers": {"type": "integer", "format": "int64", "description": "connected clients that produce"},
-        "consumers": {"type": "integer", "format": "int64", "description": "connected clients that consume"},
-        "held_pulls": {"type": "integer", "format": "int64", "description": "pulls that wait for messages"},
-        "messages_in": {"type": "integer", "format": "int64", "description": "since the start, system topics left out"},
-        "messages_out": {"type": "integer", "format": "int64"},
-        "bytes_in": {"type": "integer", "format": "int64"},
-        "bytes_out": {"type": "integer", "format": "int64"},
-        "store": {"$ref": "#/components/schemas/Store"}
-      },
-      "description": "The broker in this process"
-    },
-    "Store": {
-      "type": "object",
-      "required": [
-        "path", "log_bytes", "flush_behind_bytes", "dispatch_behind_bytes", "disk_total_bytes",
-        "disk_free_bytes", "oldest_message_ms"
-      ],
-      "properties": {
-        "path": {"type": "string"},
-        "log_bytes": {"type": "integer", "format": "int64"},
-        "flush_behind_bytes": {"type": "integer", "format": "int64"},
-        "dispatch_behind_bytes": {"type": "integer", "format": "int64"},
-        "disk_total_bytes": {"type": "integer", "format": "int64"},
-        "disk_free_bytes": {"type": "integer", "format": "int64"},
-        "oldest_message_ms": {"type": ["integer", "null"], "format": "int64"}
-      }
-    },
-    "RegisteredBroker": {
-      "type": "object",
-      "required": ["cluster", "name", "id", "address", "silent_ms"],
-      "properties": {
-        "cluster": {"type": "string"},
-        "name": {"type": "string"},
-        "id": {
-          "type": ["integer", "null"],
-          "format": "int64",
-          "description": "0 is the master; null when another address has taken the id over"
-        },
-        "address": {"type": "string"},
-        "silent_ms": {"type": "integer", "format": "int64", "description": "since its last sign of life"}
-      },
-      "description": "A broker at the NameServer in this process"
-    }
-  }
-}"##;

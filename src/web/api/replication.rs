@@ -6,28 +6,41 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::rejection::{JsonRejection, QueryRejection};
-use axum::extract::{Query, State};
+use axum::extract::State;
+use axum::http::Method;
 use axum::http::StatusCode;
-use axum::routing::get;
 use futures_util::future::select_all;
 use serde::{Deserialize, Serialize};
 
+use super::Resource;
 use super::changes::fingerprint;
 use super::conditions::{Deadline, span};
-use super::{Resource, asked, in_query};
+use super::extract::{InQuery, JsonBody};
 use crate::broker::Broker;
 use crate::ha::throttle::{LAG_MS_MAX, Throttling};
 use crate::raft::{GroupStatus, Role, Status};
-use crate::web::problem::Problem;
 use crate::web::{Shown, Which};
+use rmq_lite_admin::Problem;
 
 pub(super) fn resource() -> Resource {
-    Resource { routes: vec![("/replication", get(replication).post(steer))], openapi: OPENAPI }
+    Resource::new()
+        .on(
+            Method::GET,
+            "/replication",
+            "How far the slaves are, and what the brokers of this process do",
+            replication,
+        )
+        .on(
+            Method::POST,
+            "/replication",
+            "Holds replication back or lets it go, stops and starts a broker; answers when it is so",
+            steer,
+        )
 }
 
 /// Replication within this process.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Replication {
     /// The broker of the process, unless it is a NameServer alone.
     master: Option<Slot<MasterState>>,
@@ -42,6 +55,7 @@ struct Replication {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Slot<T> {
     /// Whether the broker runs; when not, nothing else is known.
     running: bool,
@@ -50,6 +64,7 @@ struct Slot<T> {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct MasterState {
     role: String,
     log_ends: i64,
@@ -65,6 +80,7 @@ struct MasterState {
 
 /// A slave as its master sees it.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct SlaveOfMaster {
     address: String,
     acked: i64,
@@ -76,6 +92,7 @@ struct SlaveOfMaster {
 
 /// The slave as it sees itself.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct SlaveState {
     log_ends: i64,
     /// The master's replication address.
@@ -86,6 +103,7 @@ struct SlaveState {
 
 /// What to change; at least one field must be given.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct ReplicationRequest {
     /// Pause replication, or resume it.
@@ -100,6 +118,7 @@ struct ReplicationRequest {
 
 /// A wish to be answered only when the Raft group has changed.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Changes {
     /// The `version` of a former answer.
     since: Option<u32>,
@@ -108,9 +127,8 @@ struct Changes {
 
 async fn replication(
     State(shown): State<Arc<Shown>>,
-    query: Result<Query<Changes>, QueryRejection>,
+    InQuery(query): InQuery<Changes>,
 ) -> Result<Json<Replication>, Problem> {
-    let query = in_query(query)?;
     let deadline = Deadline::after(&shown.clock, span("wait", query.wait.as_deref(), Duration::ZERO)?);
     let mut members = shown.brokers.members();
     members.retain_mut(|status| status.borrow_and_update().role != Role::Away);
@@ -126,9 +144,8 @@ async fn replication(
 /// Stops, starts, then sets the throttle; answers when all of that is done.
 async fn steer(
     State(shown): State<Arc<Shown>>,
-    wish: Result<Json<ReplicationRequest>, JsonRejection>,
+    JsonBody(wish): JsonBody<ReplicationRequest>,
 ) -> Result<Json<Replication>, Problem> {
-    let wish = asked(wish)?;
     if wish.paused.is_none() && wish.lag_ms.is_none() && wish.stop.is_none() && wish.start.is_none() {
         return Err(Problem::bad_request("nothing is asked for: say paused, lag_ms, stop or start"));
     }
@@ -212,10 +229,10 @@ fn master_state(broker: &Broker) -> MasterState {
     let throttling = broker.ha.throttling();
     MasterState {
         role: broker.keys().get("brokerRole").unwrap_or_default(),
-        log_ends: broker.store.max_physical_offset().0,
+        log_ends: broker.store().max_physical_offset().0,
         paused: throttling.paused,
         lag_ms: throttling.lag_ms,
-        wanted: broker.store.slaves_wanted(),
+        wanted: broker.store().slaves_wanted(),
         in_sync: slaves.iter().filter(|slave| slave.in_sync).count(),
         slaves: slaves
             .into_iter()
@@ -234,129 +251,9 @@ fn master_state(broker: &Broker) -> MasterState {
 fn slave_state(broker: &Broker) -> SlaveState {
     let view = broker.slave().map(|slave| slave.replica.view()).unwrap_or_default();
     SlaveState {
-        log_ends: broker.store.max_physical_offset().0,
+        log_ends: broker.store().max_physical_offset().0,
         master: view.master,
         connected: view.connected,
         bytes_per_second: view.bytes_per_second,
     }
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/replication": {
-      "get": {
-        "summary": "How far the slaves are, and what the brokers of this process do",
-        "parameters": [
-          {"name": "since", "in": "query", "schema": {"type": "integer"}, "description": "the `version` of a former answer"},
-          {"name": "wait", "in": "query", "schema": {"type": "string"}, "description": "how long to wait for another one, as in `30s`"}
-        ],
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Replication"}}}
-          }
-        }
-      },
-      "post": {
-        "summary": "Holds replication back or lets it go, stops and starts a broker; answers when it is so",
-        "requestBody": {
-          "required": true,
-          "content": {"application/json": {"schema": {"$ref": "#/components/schemas/ReplicationRequest"}}}
-        },
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Replication"}}}
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "Replication": {
-      "type": "object",
-      "required": ["master", "slave"],
-      "properties": {
-        "master": {"oneOf": [{"$ref": "#/components/schemas/ReplicatingMaster"}, {"type": "null"}]},
-        "slave": {"oneOf": [{"$ref": "#/components/schemas/ReplicatingSlave"}, {"type": "null"}]},
-        "raft": {"$ref": "#/components/schemas/RaftGroup"},
-        "version": {"type": "integer", "description": "changes with `raft`"}
-      }
-    },
-    "RaftGroup": {
-      "type": "object",
-      "required": ["group", "term", "leader", "elections", "members"],
-      "properties": {
-        "group": {"type": "string"},
-        "term": {"type": "integer", "format": "int64"},
-        "leader": {"type": ["string", "null"]},
-        "elections": {"type": "integer", "format": "int64", "description": "leaders so far"},
-        "members": {"type": "array", "items": {"$ref": "#/components/schemas/RaftMember"}}
-      }
-    },
-    "RaftMember": {
-      "type": "object",
-      "required": ["id", "address", "votes", "role"],
-      "properties": {
-        "id": {"type": "string"},
-        "address": {"type": "string", "description": "its port for other members"},
-        "votes": {"type": "boolean"},
-        "role": {"type": "string", "enum": ["leader", "follower", "candidate", "learner", "removed", "failed", "away"]},
-        "reachable": {"type": ["boolean", "null"], "description": "whether it answers the leader"},
-        "lag_entries": {"type": ["integer", "null"], "format": "int64"},
-        "lag_bytes": {"type": ["integer", "null"], "format": "int64"},
-        "committed_index": {"type": ["integer", "null"], "format": "int64"},
-        "applied_index": {"type": ["integer", "null"], "format": "int64"},
-        "trouble": {"type": ["string", "null"], "description": "what keeps it from taking part"}
-      }
-    },
-    "ReplicatingMaster": {
-      "type": "object",
-      "required": ["running"],
-      "properties": {
-        "running": {"type": "boolean", "description": "when not, nothing else is told"},
-        "role": {"type": "string"},
-        "log_ends": {"type": "integer", "format": "int64"},
-        "paused": {"type": "boolean", "description": "slaves get nothing more of the log"},
-        "lag_ms": {"type": "integer", "format": "int64", "description": "the log is sent so much later"},
-        "wanted": {"type": "integer", "description": "slaves that a send waits for"},
-        "in_sync": {"type": "integer", "description": "slaves that count as copies"},
-        "slaves": {"type": "array", "items": {"$ref": "#/components/schemas/SlaveOfMaster"}}
-      }
-    },
-    "SlaveOfMaster": {
-      "type": "object",
-      "required": ["address", "acked", "in_sync", "lag_bytes", "lag_ms", "bytes_per_second"],
-      "properties": {
-        "address": {"type": "string"},
-        "acked": {"type": "integer", "format": "int64", "description": "up to where it has the log"},
-        "in_sync": {"type": "boolean"},
-        "lag_bytes": {"type": "integer", "format": "int64"},
-        "lag_ms": {"type": "integer", "format": "int64", "description": "age of the first message that it lacks"},
-        "bytes_per_second": {"type": "integer", "format": "int64", "description": "sent in the last whole second"}
-      }
-    },
-    "ReplicatingSlave": {
-      "type": "object",
-      "required": ["running"],
-      "properties": {
-        "running": {"type": "boolean", "description": "when not, nothing else is told"},
-        "log_ends": {"type": "integer", "format": "int64"},
-        "master": {"type": ["string", "null"], "description": "the replication address that it follows"},
-        "connected": {"type": "boolean"},
-        "bytes_per_second": {"type": "integer", "format": "int64"}
-      }
-    },
-    "ReplicationRequest": {
-      "type": "object",
-      "properties": {
-        "paused": {"type": "boolean"},
-        "lag_ms": {"type": "integer", "format": "int64", "description": "0 to 600000"},
-        "stop": {"type": "string", "description": "master or slave; in a Raft group leader, or n0, n1 …"},
-        "start": {"type": "string", "description": "master or slave; in a Raft group n0, n1 …"}
-      },
-      "additionalProperties": false
-    }
-  }
-}"##;

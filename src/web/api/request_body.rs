@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 
 use crate::document::{self, explain, wrong_field};
 use crate::web::guard;
-use crate::web::problem::Problem;
+use rmq_lite_admin::Problem;
 
 /// Paths that read their body as a [`document`]: JSON, JSON Lines or YAML.
 const DOCUMENT_PATHS: [&str; 3] = ["/seed", "/messages", "/faults"];

@@ -2,21 +2,22 @@
 
 use axum::Json;
 use axum::extract::State;
-use axum::extract::rejection::JsonRejection;
+use axum::http::Method;
 use axum::http::StatusCode;
-use axum::routing::post;
 use serde::{Deserialize, Serialize};
 
-use super::{Found, Resource, Shared, asked};
+use super::extract::JsonBody;
+use super::{Found, Resource, Shared};
 use crate::broker::reset::Kept;
-use crate::web::problem::Problem;
+use rmq_lite_admin::Problem;
 
 pub(super) fn resource() -> Resource {
-    Resource { routes: vec![("/reset", post(reset))], openapi: OPENAPI }
+    Resource::new().on(Method::POST, "/reset", "Forgets everything as if the server were new: messages, what waits, progress of groups, ordered failures, and how far the clock was moved. Clients stay connected and go on with the next message; what consumers hold already they finish. A server started with `--seed` returns to that file, and the faults of `rmq-lite run --fault` are injected again. The reset is atomic, and on the disk when it is answered", reset)
 }
 
 /// What stays as it is.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct ResetRequest {
     #[serde(default)]
@@ -26,14 +27,15 @@ struct ResetRequest {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Reset {
     /// How many messages there were.
     messages: i64,
 }
 
 /// POST /reset
-async fn reset(State(shown): Shared, request: Result<Json<ResetRequest>, JsonRejection>) -> Found<Reset> {
-    let ResetRequest { keep, seed } = asked(request)?;
+async fn reset(State(shown): Shared, JsonBody(request): JsonBody<ResetRequest>) -> Found<Reset> {
+    let ResetRequest { keep, seed } = request;
     tracing::info!(?keep, "everything is forgotten");
     let brokers = shown.brokers.clone();
     let reset = if seed == Some(false) { brokers.reset_without_seed(keep) } else { brokers.reset(keep) };
@@ -42,50 +44,3 @@ async fn reset(State(shown): Shared, request: Result<Json<ResetRequest>, JsonRej
         .map(|messages| Json(Reset { messages }))
         .map_err(|cause| Problem::new(StatusCode::SERVICE_UNAVAILABLE, cause))
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/reset": {
-      "post": {
-        "summary": "Forgets everything as if the server were new: messages, what waits, progress of groups, ordered failures, and how far the clock was moved. Clients stay connected and go on with the next message; what consumers hold already they finish. A server started with `--seed` returns to that file, and the faults of `rmq-lite run --fault` are injected again. The reset is atomic, and on the disk when it is answered",
-        "requestBody": {
-          "required": true,
-          "content": {"application/json": {"schema": {"$ref": "#/components/schemas/ResetRequest"}}}
-        },
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {
-              "application/json": {
-                "schema": {
-                  "type": "object",
-                  "required": ["messages"],
-                  "properties": {"messages": {"type": "integer", "format": "int64", "description": "how many there were"}}
-                }
-              }
-            }
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "ResetRequest": {
-      "type": "object",
-      "properties": {
-        "keep": {
-          "type": "array",
-          "items": {"enum": ["topics", "groups", "faults", "clock"], "type": "string"},
-          "description": "what stays; topics and groups are their configuration"
-        },
-        "seed": {
-          "type": "boolean",
-          "default": true,
-          "description": "false leaves a server that was started with `--seed` empty"
-        }
-      },
-      "additionalProperties": false
-    }
-  }
-}"##;

@@ -4,25 +4,26 @@
 use std::sync::Arc;
 
 use axum::body::{Body, Bytes};
-use axum::extract::rejection::{BytesRejection, JsonRejection, PathRejection};
-use axum::extract::{DefaultBodyLimit, Path, State};
+use axum::extract::rejection::BytesRejection;
+use axum::extract::{DefaultBodyLimit, State};
+use axum::http::Method;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get, post};
 use axum::{Extension, Json};
 use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::{Found, Resource, Shared, asked, in_path, running_broker};
+use super::extract::{InPath, JsonBody};
+use super::{Found, Resource, Shared, running_broker};
 use crate::broker::Broker;
 use crate::broker::snapshot::{MESSAGES_MAX, SNAPSHOTS_MAX, Snapshot};
 use crate::inspect::seed;
 use crate::lifecycle::spawn_blocking;
-use crate::web::problem::Problem;
 use crate::web::{Shown, read};
+use rmq_lite_admin::Problem;
 
 /// Exports that are sent at a time.
 const EXPORTS_MAX: usize = 16;
@@ -35,16 +36,7 @@ pub(super) fn resource() -> Resource {
         exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
         exported_messages: Arc::new(Semaphore::new(EXPORTED_MESSAGES_MAX)),
     });
-    let routes = vec![
-        ("/snapshot", post(take).route_layer(permits.clone())),
-        ("/restore", post(restore)),
-        ("/snapshots", get(list)),
-        ("/snapshots/{name}", delete(remove)),
-        // The connection has limited the body already.
-        ("/seed", post(begin_with).route_layer(DefaultBodyLimit::disable())),
-        ("/export", get(export).route_layer(permits)),
-    ];
-    Resource { routes, openapi: OPENAPI }
+    Resource::new().on(Method::POST, "/snapshot", "Keeps what the server holds under a name, until the broker ends: topics, groups, messages, what waits, and progress", take).wrap(|route| route.route_layer(permits.clone())).on(Method::POST, "/restore", "Brings a snapshot back, with the clock; everything else is forgotten. Clients stay connected and go on from where their groups were. Sends wait meanwhile. The restore is atomic, and on the disk when it is answered", restore).on(Method::GET, "/snapshots", "The snapshots that are kept", list).on(Method::DELETE, "/snapshots/{name}", "Forgets a snapshot", remove).on(Method::POST, "/seed", "Makes the server hold what a file says, and nothing else; the same file has the same effect each time", begin_with).wrap(|route| route.route_layer(DefaultBodyLimit::disable())).on(Method::GET, "/export", "What the server holds, as a file for `/seed`, `rmq-lite start --seed` and, without what waits, `rmq-lite store import`. A large export is streamed; at most 16 are sent at a time", export).wrap(|route| route.route_layer(permits))
 }
 
 /// Bounds the threads and the memory of concurrent snapshots and exports.
@@ -74,6 +66,7 @@ impl Permits {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct SnapshotName {
     name: String,
@@ -81,6 +74,7 @@ struct SnapshotName {
 
 /// A snapshot that is kept.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct KeptSnapshot {
     name: String,
     /// Messages in it, those that wait included.
@@ -96,12 +90,14 @@ impl KeptSnapshot {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct KeptSnapshots {
     snapshots: Vec<KeptSnapshot>,
 }
 
 /// How much the server holds now.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Restored {
     messages: usize,
     /// Lines of a seed file that may not mean what their author thinks.
@@ -113,9 +109,9 @@ struct Restored {
 async fn take(
     State(shown): Shared,
     Extension(permits): Extension<Permits>,
-    request: Result<Json<SnapshotName>, JsonRejection>,
+    JsonBody(request): JsonBody<SnapshotName>,
 ) -> Found<KeptSnapshot> {
-    let SnapshotName { name } = asked(request)?;
+    let SnapshotName { name } = request;
     if name.is_empty() || name.len() > 255 {
         return Err(Problem::bad_request("a name has 1 to 255 bytes"));
     }
@@ -144,11 +140,8 @@ fn refuse_in_a_group(shown: &Shown) -> Result<(), Problem> {
 }
 
 /// POST /restore
-async fn restore(
-    State(shown): Shared,
-    request: Result<Json<SnapshotName>, JsonRejection>,
-) -> Found<Restored> {
-    let SnapshotName { name } = asked(request)?;
+async fn restore(State(shown): Shared, JsonBody(request): JsonBody<SnapshotName>) -> Found<Restored> {
+    let SnapshotName { name } = request;
     let snapshot = running_broker(&shown)?.snapshots.get(&name).ok_or_else(|| missing(&name))?;
     go_on_with(&shown, snapshot, Vec::new()).await
 }
@@ -173,8 +166,7 @@ async fn list(State(shown): Shared) -> Found<KeptSnapshots> {
 }
 
 /// DELETE /snapshots/{name}
-async fn remove(State(shown): Shared, name: Result<Path<String>, PathRejection>) -> Found<Value> {
-    let name = in_path(name)?;
+async fn remove(State(shown): Shared, InPath(name): InPath<String>) -> Found<Value> {
     let removed = running_broker(&shown)?.snapshots.remove(&name);
     if removed { Ok(Json(json!({"removed": 1}))) } else { Err(missing(&name)) }
 }
@@ -188,7 +180,7 @@ async fn begin_with(
     let body = body.map_err(|cause| Problem::bad_request(cause.body_text()))?;
     let broker = running_broker(&shown)?;
     let seed = read(move || {
-        let (options, now_ms) = (broker.store.options(), broker.clock.unskewed_ms());
+        let (options, now_ms) = (broker.store().options(), broker.clock().unskewed_ms());
         (seed::read(&body, options.max_message_bytes, &options.message_delay_level_ms, now_ms), permit)
     });
     let (seed, _permit) = seed.await?;
@@ -233,7 +225,7 @@ async fn export(State(shown): Shared, Extension(permits): Extension<Permits>) ->
     let export = permits.snapshot(&shown, move |broker, snapshot| {
         let count = snapshot.messages().min(EXPORTED_MESSAGES_MAX) as u32;
         let messages = messages.try_acquire_many_owned(count).map_err(|_| busy())?;
-        let delay_level_ms = broker.store.options().message_delay_level_ms.clone();
+        let delay_level_ms = broker.store().options().message_delay_level_ms.clone();
         Ok(Export {
             snapshot,
             delay_level_ms,
@@ -257,127 +249,3 @@ async fn export(State(shown): Shared, Extension(permits): Extension<Permits>) ->
     };
     Ok(([(CONTENT_TYPE, "application/jsonl")], body).into_response())
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/snapshot": {
-      "post": {
-        "summary": "Keeps what the server holds under a name, until the broker ends: topics, groups, messages, what waits, and progress",
-        "requestBody": {
-          "required": true,
-          "content": {"application/json": {"schema": {"$ref": "#/components/schemas/SnapshotName"}}}
-        },
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/KeptSnapshot"}}}
-          }
-        }
-      }
-    },
-    "/restore": {
-      "post": {
-        "summary": "Brings a snapshot back, with the clock; everything else is forgotten. Clients stay connected and go on from where their groups were. Sends wait meanwhile. The restore is atomic, and on the disk when it is answered",
-        "requestBody": {
-          "required": true,
-          "content": {"application/json": {"schema": {"$ref": "#/components/schemas/SnapshotName"}}}
-        },
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Restored"}}}
-          }
-        }
-      }
-    },
-    "/snapshots": {
-      "get": {
-        "summary": "The snapshots that are kept",
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/KeptSnapshots"}}}
-          }
-        }
-      }
-    },
-    "/snapshots/{name}": {
-      "delete": {
-        "summary": "Forgets a snapshot",
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Removed"}}}
-          }
-        }
-      }
-    },
-    "/seed": {
-      "post": {
-        "summary": "Makes the server hold what a file says, and nothing else; the same file has the same effect each time",
-        "requestBody": {
-          "required": true,
-          "description": "a seed file in YAML, JSON or JSON Lines, as `rmq-lite start --seed` reads it and `/export` writes it; 64 MiB at most",
-          "content": {
-            "application/json": {"schema": {"type": "string"}},
-            "application/jsonl": {"schema": {"type": "string"}},
-            "application/yaml": {"schema": {"type": "string"}}
-          }
-        },
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Restored"}}}
-          }
-        }
-      }
-    },
-    "/export": {
-      "get": {
-        "summary": "What the server holds, as a file for `/seed`, `rmq-lite start --seed` and, without what waits, `rmq-lite store import`. A large export is streamed; at most 16 are sent at a time",
-        "responses": {
-          "200": {"description": "OK", "content": {"application/jsonl": {"schema": {"type": "string"}}}}
-        }
-      }
-    }
-  },
-  "schemas": {
-    "SnapshotName": {
-      "type": "object",
-      "required": ["name"],
-      "properties": {"name": {"type": "string", "minLength": 1, "maxLength": 255}},
-      "additionalProperties": false
-    },
-    "KeptSnapshot": {
-      "type": "object",
-      "required": ["name", "messages", "taken_ms"],
-      "properties": {
-        "name": {"type": "string"},
-        "messages": {"type": "integer", "description": "those that wait included"},
-        "taken_ms": {
-          "type": "integer",
-          "format": "int64",
-          "description": "when it was taken, milliseconds since 1970 on the server's clock"
-        }
-      }
-    },
-    "KeptSnapshots": {
-      "type": "object",
-      "required": ["snapshots"],
-      "properties": {"snapshots": {"type": "array", "items": {"$ref": "#/components/schemas/KeptSnapshot"}}}
-    },
-    "Restored": {
-      "type": "object",
-      "required": ["messages"],
-      "properties": {
-        "messages": {"type": "integer", "description": "how many the server holds now, those that wait included"},
-        "warnings": {
-          "type": "array",
-          "items": {"type": "string"},
-          "description": "lines of a seed file that may not mean what their author thinks; absent if there are none"
-        }
-      }
-    }
-  }
-}"##;

@@ -5,22 +5,22 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::rejection::{PathRejection, QueryRejection};
-use axum::extract::{Path, Query, State};
+use axum::extract::State;
+use axum::http::Method;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::conditions::{Deadline, Keep, Unwritten, Wait, Watch, cursor, respond, search_for, span};
-use super::{Resource, Shared, in_path, in_query, named, running_broker, time_ms};
+use super::extract::{InPath, InQuery};
+use super::{Resource, Shared, named, running_broker, time_ms};
 use crate::broker::message::matches::Matches;
 use crate::broker::message::search::{Before, FoundMessage, MessageState, Wanted};
 use crate::broker::message::timeline::{History, Step};
 use crate::store::PhysicalOffset;
 use crate::web::Shown;
-use crate::web::problem::Problem;
+use rmq_lite_admin::Problem;
 
 /// Most messages of one answer.
 const MESSAGES_MAX: usize = 1_000;
@@ -30,18 +30,12 @@ const MESSAGES_USUALLY: usize = 100;
 const SEARCH_TIME_MAX: Duration = Duration::from_mins(10);
 
 pub(super) fn resource() -> Resource {
-    Resource {
-        routes: vec![
-            ("/topics/{topic}/messages", get(of_topic)),
-            ("/messages/{id}", get(message)),
-            ("/messages/{id}/record", get(record)),
-        ],
-        openapi: OPENAPI,
-    }
+    Resource::new().on(Method::GET, "/messages", "One page of the messages of one topic or of all; a request looks at 20,000 at most, and `older` or `newer` says where to go on", page).on(Method::GET, "/topics/{topic}/messages", "The messages of a topic, the oldest first", of_topic).on(Method::GET, "/messages/{id}", "One message with what happened to it, by the id that its producer gave it or by its offset message id", message).on(Method::GET, "/messages/{id}/record", "One message as it is in the commit log", record)
 }
 
 /// Which messages are asked for.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct MessagesQuery {
     /// All topics of users unless it is told here or in the path.
@@ -72,9 +66,8 @@ pub(super) struct MessagesQuery {
 /// GET /messages: one page, at a bounded cost.
 pub(super) async fn page(
     State(shown): Shared,
-    query: Result<Query<MessagesQuery>, QueryRejection>,
+    InQuery(query): InQuery<MessagesQuery>,
 ) -> Result<Response, Problem> {
-    let query = in_query(query)?;
     if query.wait.is_some() {
         return Err(Problem::bad_request("a page does not wait; /topics/{topic}/messages and /events do"));
     }
@@ -84,10 +77,10 @@ pub(super) async fn page(
 /// GET /topics/{topic}/messages: for tests, which wait for a message and want it wherever it is.
 async fn of_topic(
     State(shown): Shared,
-    topic: Result<Path<String>, PathRejection>,
-    query: Result<Query<MessagesQuery>, QueryRejection>,
+    InPath(topic): InPath<String>,
+    InQuery(query): InQuery<MessagesQuery>,
 ) -> Result<Response, Problem> {
-    messages(&shown, MessagesQuery { topic: Some(in_path(topic)?), ..in_query(query)? }, false).await
+    messages(&shown, MessagesQuery { topic: Some(topic), ..query }, false).await
 }
 
 async fn messages(shown: &Shown, query: MessagesQuery, is_page: bool) -> Result<Response, Problem> {
@@ -165,6 +158,7 @@ async fn messages(shown: &Shown, query: MessagesQuery, is_page: bool) -> Result<
 
 /// A message and its way.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct MessageWithTimeline {
     #[serde(flatten)]
     message: FoundMessage,
@@ -173,8 +167,8 @@ struct MessageWithTimeline {
 }
 
 /// GET /messages/{id}
-async fn message(State(shown): Shared, id: Result<Path<String>, PathRejection>) -> Result<Response, Problem> {
-    let (id, broker) = (in_path(id)?, running_broker(&shown)?);
+async fn message(State(shown): Shared, InPath(id): InPath<String>) -> Result<Response, Problem> {
+    let (id, broker) = (id, running_broker(&shown)?);
     respond(move |output| {
         let missing = || Unwritten::Refused(Problem::not_found(format!("there is no message {id}")));
         let (message, timeline, history) =
@@ -186,10 +180,10 @@ async fn message(State(shown): Shared, id: Result<Path<String>, PathRejection>) 
 }
 
 /// GET /messages/{id}/record: as it is in the commit log.
-async fn record(State(shown): Shared, id: Result<Path<String>, PathRejection>) -> Result<Response, Problem> {
+async fn record(State(shown): Shared, InPath(id): InPath<String>) -> Result<Response, Problem> {
     let Json((name, bytes)) = named(shown, "message", id, |broker, id| {
         let (message, ..) = broker.message_with_history(id, 0)?;
-        let bytes = broker.store.read_record(PhysicalOffset(message.physical_offset)).ok()??;
+        let bytes = broker.store().read_record(PhysicalOffset(message.physical_offset)).ok()??;
         Some((message.offset_id, bytes))
     })
     .await?;
@@ -199,99 +193,3 @@ async fn record(State(shown): Shared, id: Result<Path<String>, PathRejection>) -
     ];
     Ok((headers, bytes).into_response())
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/topics/{topic}/messages": {
-      "get": {
-        "summary": "The messages of a topic, the oldest first",
-        "parameters": [
-          {"$ref": "#/components/parameters/message_tag"},
-          {"$ref": "#/components/parameters/message_key"},
-          {"$ref": "#/components/parameters/message_body_contains"},
-          {"$ref": "#/components/parameters/message_json"},
-          {"$ref": "#/components/parameters/message_sql"},
-          {"$ref": "#/components/parameters/message_since"},
-          {"$ref": "#/components/parameters/message_max"},
-          {"$ref": "#/components/parameters/message_newest"},
-          {"$ref": "#/components/parameters/message_before"},
-          {"$ref": "#/components/parameters/message_from"},
-          {"$ref": "#/components/parameters/message_until"},
-          {"$ref": "#/components/parameters/wait"}
-        ],
-        "responses": {
-          "200": {
-            "description": "OK; no message if none came in time",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Messages"}}}
-          }
-        }
-      }
-    },
-    "/messages/{id}/record": {
-      "get": {
-        "summary": "One message as it is in the commit log",
-        "responses": {
-          "200": {
-            "description": "the record, as `rmq-lite store dump` reads it",
-            "content": {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
-          }
-        }
-      }
-    },
-    "/messages/{id}": {
-      "get": {
-        "summary": "One message with what happened to it, by the id that its producer gave it or by its offset message id",
-        "responses": {
-          "200": {
-            "description": "OK; a message that is not in its topic yet is shown as it waits",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/MessageWithTimeline"}}}
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "Messages": {
-      "type": "object",
-      "required": ["messages", "cursor", "older", "newer"],
-      "properties": {
-        "messages": {
-          "type": "array",
-          "items": {"$ref": "#/components/schemas/Message"},
-          "description": "each with its present `state` and `groups`; at most 64 MiB of them, and then `newer` or `older` leads to the rest"
-        },
-        "cursor": {"type": "string", "description": "with this as `since` a request goes on behind these messages"},
-        "unchecked": {
-          "type": "integer",
-          "description": "present if messages could not be compared with the conditions: damaged records, and bodies that are compressed but not with zlib or unpack to more than 16 MiB"
-        },
-        "newer": {
-          "type": ["string", "null"],
-          "description": "with this as `since` a request goes on with newer messages; null if there are none, or if the newest were asked for"
-        },
-        "older": {
-          "type": ["string", "null"],
-          "description": "with this as `before` a request goes on with older messages; null if there are none, or if the oldest were asked for. There may be no message in an answer of `/messages` and yet older ones: it looks at 20,000 at most"
-        }
-      }
-    },
-    "MessageWithTimeline": {
-      "allOf": [
-        {"$ref": "#/components/schemas/Message"},
-        {
-          "type": "object",
-          "required": ["timeline", "history"],
-          "properties": {
-            "history": {"$ref": "#/components/schemas/History"},
-            "timeline": {
-              "type": "array",
-              "items": {"$ref": "#/components/schemas/Step"},
-              "description": "what happened, in order"
-            }
-          }
-        }
-      ]
-    }
-  }
-}"##;

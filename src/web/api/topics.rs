@@ -2,39 +2,40 @@
 
 use std::collections::BTreeSet;
 
+use axum::Extension;
 use axum::Json;
-use axum::extract::rejection::{JsonRejection, PathRejection};
-use axum::extract::{Path, State};
+use axum::extract::State;
+use axum::http::Method;
 use axum::http::StatusCode;
-use axum::routing::{get, post};
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
-use super::{Found, Resource, Shared, asked, broker_to_change, in_path, inside, list, named};
+use super::extract::{InPath, InQuery, JsonBody};
+use super::lists::{PartQuery, Rates};
+use super::{Found, Resource, Shared, broker_to_change, inside, list, named};
 use crate::broker::topic::{self, QUEUES_MAX, perm, queue_ids};
 use crate::broker::{Broker, name};
 use crate::store::QueueOffset;
-use crate::web::problem::Problem;
 use crate::web::read;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::request;
 use crate::wire::header::topic::{CreateTopicRequestHeader, DeleteTopicRequestHeader};
+use rmq_lite_admin::Problem;
 
 /// Queues of a topic that is made here, unless told.
 pub(super) const NEW_TOPIC_QUEUES: i32 = 4;
 
 pub(super) fn resource() -> Resource {
-    let of_one = get(one).put(change).delete(delete);
-    let routes =
-        vec![("/topics", list(topics)), ("/topics/{topic}", of_one), ("/topics/{topic}/empty", post(empty))];
-    Resource { routes, openapi: OPENAPI }
+    Resource::new().on(Method::GET, "/topics", "Topics, sorted by name unless told", async |State(shown): Shared, Extension(rates): Extension<Arc<Rates>>, InQuery(query): InQuery<PartQuery>| list(shown, rates, query, topics).await).wrap(Rates::around).on(Method::GET, "/topics/{topic}", "One topic with its queues and readers", one).on(Method::PUT, "/topics/{topic}", "Makes a topic or changes it, as `mqadmin updateTopic` does; what is not given stays as it is", change).on(Method::DELETE, "/topics/{topic}", "Deletes a topic with its messages, and with what groups have consumed of it", delete).on(Method::POST, "/topics/{topic}/empty", "Deletes the messages of a topic. The topic stays, and its readers go on with what comes next; what is delayed, or waits for a decision, still comes", empty)
 }
 
-async fn one(State(shown): Shared, name: Result<Path<String>, PathRejection>) -> Found<TopicDetail> {
+async fn one(State(shown): Shared, InPath(name): InPath<String>) -> Found<TopicDetail> {
     named(shown, "topic", name, topic_detail).await
 }
 
 /// How a topic is to be. What is not given stays as it is, or is as new topics are.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct TopicWish {
     /// Queues that producers write to. Those beyond are still read when there are fewer than before.
@@ -46,6 +47,7 @@ pub(crate) struct TopicWish {
 
 /// What a topic is made for, as 5.x clients see it.
 #[derive(Clone, Copy, Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "UPPERCASE")]
 enum MessageType {
     Normal,
@@ -95,28 +97,27 @@ impl TopicWish {
 /// PUT /topics/{topic}: makes a topic or changes it, and answers when a NameServer knows it.
 async fn change(
     State(shown): Shared,
-    name: Result<Path<String>, PathRejection>,
-    wish: Result<Json<TopicWish>, JsonRejection>,
+    InPath(name): InPath<String>,
+    JsonBody(wish): JsonBody<TopicWish>,
 ) -> Found<TopicDetail> {
-    let (name, wish) = (in_path(name)?, asked(wish)?);
     wish.check()?;
     let broker = broker_to_change(&shown)?;
     let header = wish.header(&name, broker.real_topic(&name).as_deref());
     let call = inside(&broker, request::UPDATE_AND_CREATE_TOPIC, header);
     topic::update_and_create_topic(&broker, call).answer().await?;
-    one(State(shown), Ok(Path(name))).await
+    one(State(shown), InPath(name)).await
 }
 
 /// What has gone with a topic, or from it.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct DeletedTopic {
     topic: String,
     messages: i64,
 }
 
 /// DELETE /topics/{topic}: with its messages, and with what groups have consumed of it.
-async fn delete(State(shown): Shared, name: Result<Path<String>, PathRejection>) -> Found<DeletedTopic> {
-    let name = in_path(name)?;
+async fn delete(State(shown): Shared, InPath(name): InPath<String>) -> Found<DeletedTopic> {
     let broker = broker_to_change(&shown)?;
     let missing = || Problem::not_found(format!("there is no topic {name}"));
     let config = broker.real_topic(&name).ok_or_else(missing)?;
@@ -133,8 +134,7 @@ async fn delete(State(shown): Shared, name: Result<Path<String>, PathRejection>)
 }
 
 /// POST /topics/{topic}/empty: deletes its messages; the topic stays, and its readers go on with what comes next.
-async fn empty(State(shown): Shared, name: Result<Path<String>, PathRejection>) -> Found<DeletedTopic> {
-    let name = in_path(name)?;
+async fn empty(State(shown): Shared, InPath(name): InPath<String>) -> Found<DeletedTopic> {
     let broker = broker_to_change(&shown)?;
     if broker.real_topic(&name).is_none() {
         return Err(Problem::not_found(format!("there is no topic {name}")));
@@ -147,6 +147,7 @@ async fn empty(State(shown): Shared, name: Result<Path<String>, PathRejection>) 
 
 /// The purpose of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum TopicKind {
     Normal,
@@ -157,6 +158,7 @@ pub(crate) enum TopicKind {
 
 /// A topic. What brokers elsewhere have not told yet is `None`.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Topic {
     pub(crate) name: String,
     pub(crate) kind: TopicKind,
@@ -175,6 +177,7 @@ pub(crate) struct Topic {
 
 /// A topic with its queues and readers.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct TopicDetail {
     #[serde(flatten)]
     topic: Topic,
@@ -187,6 +190,7 @@ pub(super) struct TopicDetail {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Queue {
     queue_id: i32,
     min_offset: i64,
@@ -198,6 +202,7 @@ struct Queue {
 
 /// A group that reads a topic.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Reader {
     group: String,
     online: bool,
@@ -257,7 +262,7 @@ pub(super) fn topic_detail(broker: &Broker, name: &str) -> Option<TopicDetail> {
 
 pub(super) fn last_stored_ms(broker: &Broker, topic: &str, queue_id: i32, max_offset: i64) -> Option<i64> {
     let last = QueueOffset(max_offset - 1);
-    (max_offset > 0).then(|| broker.store.store_timestamp_at(topic, queue_id, last)).flatten()
+    (max_offset > 0).then(|| broker.store().store_timestamp_at(topic, queue_id, last)).flatten()
 }
 
 pub(super) fn kind(broker: &Broker, topic: &str) -> TopicKind {
@@ -271,176 +276,3 @@ pub(super) fn kind(broker: &Broker, topic: &str) -> TopicKind {
         TopicKind::Normal
     }
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/topics": {
-      "get": {
-        "summary": "Topics, sorted by name unless told",
-        "parameters": [
-          {"$ref": "#/components/parameters/name"},
-          {"$ref": "#/components/parameters/contains"},
-          {"$ref": "#/components/parameters/own"},
-          {"name": "sort", "in": "query", "schema": {"enum": ["name", "rate", "write_queues", "messages"]}},
-          {"$ref": "#/components/parameters/descending"},
-          {"$ref": "#/components/parameters/after"},
-          {"$ref": "#/components/parameters/skip"},
-          {"$ref": "#/components/parameters/part"},
-          {"$ref": "#/components/parameters/page"}
-        ],
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"oneOf": [
-              {"type": "array", "items": {"$ref": "#/components/schemas/Topic"}},
-              {"$ref": "#/components/schemas/Page"}
-            ]}}}
-          }
-        }
-      }
-    },
-    "/topics/{topic}": {
-      "get": {
-        "summary": "One topic with its queues and readers",
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/TopicDetail"}}}
-          }
-        }
-      },
-      "put": {
-        "summary": "Makes a topic or changes it, as `mqadmin updateTopic` does; what is not given stays as it is",
-        "requestBody": {
-          "required": true,
-          "content": {
-            "application/json": {
-              "schema": {
-                "type": "object",
-                "properties": {
-                  "queues": {
-                    "type": "integer",
-                    "minimum": 1,
-                    "description": "queues that producers write to, 4 in a new topic unless told; those beyond are still read"
-                  },
-                  "message_type": {"enum": ["NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED"], "type": "string"},
-                  "readable": {"type": "boolean"},
-                  "writable": {"type": "boolean"}
-                },
-                "additionalProperties": false
-              }
-            }
-          }
-        },
-        "responses": {
-          "200": {
-            "description": "it is on the disk, and clients can find it",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/TopicDetail"}}}
-          }
-        }
-      },
-      "delete": {
-        "summary": "Deletes a topic with its messages, and with what groups have consumed of it",
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {
-              "application/json": {
-                "schema": {
-                  "type": "object",
-                  "properties": {
-                    "topic": {"type": "string"},
-                    "messages": {"type": "integer", "format": "int64", "description": "how many were in it"}
-                  }
-                }
-              }
-            }
-          }
-        }
-      }
-    },
-    "/topics/{topic}/empty": {
-      "post": {
-        "summary": "Deletes the messages of a topic. The topic stays, and its readers go on with what comes next; what is delayed, or waits for a decision, still comes",
-        "requestBody": {"required": true, "content": {"application/json": {"schema": {"type": "object"}}}},
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {
-              "application/json": {
-                "schema": {
-                  "type": "object",
-                  "properties": {
-                    "topic": {"type": "string"},
-                    "messages": {"type": "integer", "format": "int64", "description": "how many were in it"}
-                  }
-                }
-              }
-            }
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "Topic": {
-      "type": "object",
-      "required": [
-        "name", "kind", "message_type", "order", "readable", "writable", "read_queues", "write_queues",
-        "messages", "messages_in"
-      ],
-      "properties": {
-        "name": {"type": "string"},
-        "kind": {"type": "string", "enum": ["normal", "retry", "dead_letter", "system"]},
-        "message_type": {"type": "string", "description": "NORMAL, FIFO, DELAY, TRANSACTION, MIXED"},
-        "order": {"type": "boolean", "description": "keeps its order across brokers"},
-        "readable": {"type": "boolean"},
-        "writable": {"type": "boolean"},
-        "read_queues": {"type": "integer", "format": "int64"},
-        "write_queues": {"type": "integer", "format": "int64"},
-        "messages": {"type": "integer", "format": "int64", "description": "messages that can be read"},
-        "messages_in": {"type": "integer", "format": "int64", "description": "messages stored since the broker started"}
-      }
-    },
-    "TopicDetail": {
-      "allOf": [
-        {"$ref": "#/components/schemas/Topic"},
-        {
-          "type": "object",
-          "required": ["provisional", "queues", "groups"],
-          "properties": {
-            "provisional": {
-              "type": "boolean",
-              "description": "made because a client asked for it; goes away unless used; no list has it before"
-            },
-            "messages_out": {"type": "integer", "format": "int64", "description": "given to all groups since the start; not from `rmq-lite console`"},
-            "queues": {"type": "array", "items": {"$ref": "#/components/schemas/Queue"}},
-            "groups": {"type": "array", "items": {"$ref": "#/components/schemas/Reader"}}
-          }
-        }
-      ]
-    },
-    "Queue": {
-      "type": "object",
-      "required": ["queue_id", "min_offset", "max_offset", "messages", "last_stored_ms"],
-      "properties": {
-        "queue_id": {"type": "integer", "format": "int64"},
-        "min_offset": {"type": "integer", "format": "int64"},
-        "max_offset": {"type": "integer", "format": "int64", "description": "one past the last message"},
-        "messages": {"type": "integer", "format": "int64"},
-        "last_stored_ms": {"type": ["integer", "null"], "format": "int64"}
-      }
-    },
-    "Reader": {
-      "type": "object",
-      "required": ["group", "online", "lag"],
-      "properties": {
-        "group": {"type": "string"},
-        "online": {"type": "boolean"},
-        "lag": {"type": ["integer", "null"], "format": "int64"}
-      },
-      "description": "A group that reads the topic"
-    }
-  }
-}"##;

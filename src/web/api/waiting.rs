@@ -3,38 +3,48 @@
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
-use axum::extract::{Path, Query, State};
+use axum::extract::State;
+use axum::http::Method;
 use axum::http::StatusCode;
-use axum::routing::{get, post};
 use serde::{Deserialize, Serialize};
 
 use super::conditions::{Deadline, PAUSES, span};
-use super::{
-    Found, HERE, Resource, Shared, asked, broker_to_change, in_path, in_query, of_broker, running_broker,
-};
+use super::extract::{InPath, InQuery, JsonBody};
+use super::{Found, HERE, Resource, Shared, broker_to_change, of_broker, running_broker};
 use crate::broker::delay::schedule;
 use crate::broker::delay::timer::recall;
 use crate::broker::pop::retries;
 use crate::broker::{Broker, DELAYS_FILE, DelayedMessage, HalfMessage, Pending, PendingPage, transaction};
 use crate::remoting::Peer;
-use crate::web::problem::Problem;
 use crate::web::{Shown, read};
+use rmq_lite_admin::Problem;
 
 pub(super) fn resource() -> Resource {
-    Resource {
-        routes: vec![
-            ("/transactions", get(transactions)),
-            ("/transactions/{id}", post(decide)),
-            ("/delayed", get(delayed)),
-            ("/delayed/{id}", post(end_wait)),
-        ],
-        openapi: OPENAPI,
-    }
+    Resource::new()
+        .on(
+            Method::GET,
+            "/transactions",
+            "Half messages that nobody has decided, those first that are looked at next",
+            transactions,
+        )
+        .on(
+            Method::POST,
+            "/transactions/{id}",
+            "Decides about a half message in the place of its producer, or has a producer asked now",
+            decide,
+        )
+        .on(
+            Method::GET,
+            "/delayed",
+            "Messages that are delivered later, retries among them, those first that are due next",
+            delayed,
+        )
+        .on(Method::POST, "/delayed/{id}", "Delivers a delayed message or a retry now, or never", end_wait)
 }
 
 /// What is wanted of a list.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct ListQuestion {
     /// Most messages of the answer, up to [`LIST_MAX`].
@@ -55,13 +65,14 @@ const LIST_USUALLY: usize = 100;
 /// Lists the half messages without a decision.
 async fn transactions(
     State(shown): Shared,
-    question: Result<Query<ListQuestion>, QueryRejection>,
+    InQuery(question): InQuery<ListQuestion>,
 ) -> Found<Pending<HalfMessage>> {
     list(&shown, question, Broker::page_of_halves).await
 }
 
 /// What becomes of a half message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 enum Decision {
     Commit,
@@ -72,6 +83,7 @@ enum Decision {
 
 /// A decision about a half message; as a request without its id, which is in the path.
 #[derive(Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct Decided {
     #[serde(skip_deserializing)]
@@ -83,10 +95,10 @@ struct Decided {
 /// POST /transactions/{id}: decides in the place of the producer, as if it had been asked, or has it asked.
 async fn decide(
     State(shown): Shared,
-    id: Result<Path<String>, PathRejection>,
-    wish: Result<Json<Decided>, JsonRejection>,
+    InPath(id): InPath<String>,
+    JsonBody(wish): JsonBody<Decided>,
 ) -> Found<Decided> {
-    let wish = Decided { id: in_path(id)?, ..asked(wish)? };
+    let wish = Decided { id: id, ..wish };
     let broker = broker_to_change(&shown)?;
     let decided = of_broker(shown, move |broker| {
         let Decided { id, topic, decision } = &wish;
@@ -108,13 +120,14 @@ async fn decide(
 /// Lists the messages that are delivered later.
 async fn delayed(
     State(shown): Shared,
-    question: Result<Query<ListQuestion>, QueryRejection>,
+    InQuery(question): InQuery<ListQuestion>,
 ) -> Found<Pending<DelayedMessage>> {
     list(&shown, question, Broker::page_of_delayed).await
 }
 
 /// What becomes of a delayed message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 enum End {
     Deliver,
@@ -123,6 +136,7 @@ enum End {
 
 /// How the wait of a delayed message ends; as a request without its id, which is in the path.
 #[derive(Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct Ended {
     #[serde(skip_deserializing)]
@@ -137,14 +151,14 @@ struct Ended {
 /// POST /delayed/{id}: delivers a message now, or never.
 async fn end_wait(
     State(shown): Shared,
-    id: Result<Path<String>, PathRejection>,
-    wish: Result<Json<Ended>, JsonRejection>,
+    InPath(id): InPath<String>,
+    JsonBody(wish): JsonBody<Ended>,
 ) -> Found<Ended> {
-    let wish = Ended { id: in_path(id)?, ..asked(wish)? };
+    let wish = Ended { id: id, ..wish };
     let broker = broker_to_change(&shown)?;
     let ended = of_broker(shown, move |broker| {
         let Ended { id, topic, group, end } = &wish;
-        let (peer, _) = Peer::inside(HERE, HERE, &broker.clock);
+        let (peer, _) = Peer::inside(HERE, HERE, broker.clock());
         let deliver = *end == End::Deliver;
         let ended = match (schedule::end_wait(broker, topic, id, group.as_deref(), deliver)?, group) {
             (Some(()), _) => true,
@@ -170,10 +184,9 @@ async fn end_wait(
 /// Returns a list as soon as there is something in it, or when nobody waits longer.
 async fn list<T: Send + 'static>(
     shown: &Shown,
-    question: Result<Query<ListQuestion>, QueryRejection>,
+    question: ListQuestion,
     look: fn(&Broker, &PendingPage) -> Pending<T>,
 ) -> Found<Pending<T>> {
-    let question = in_query(question)?;
     let max = question.max.unwrap_or(LIST_USUALLY);
     if max > LIST_MAX {
         return Err(Problem::bad_request(format!(
@@ -196,176 +209,8 @@ async fn list<T: Send + 'static>(
         }
         tokio::select! {
             // Some wait for the task that reads their topic, which does so when they are stored.
-            () = broker.store.dispatched_end_moved(end) => tokio::time::sleep(PAUSES.0).await,
+            () = broker.store().dispatched_end_moved(end) => tokio::time::sleep(PAUSES.0).await,
             () = deadline.come() => {}
         }
     }
 }
-
-/// This resource's part of the OpenAPI document.
-const OPENAPI: &str = r##"{
-  "paths": {
-    "/transactions": {
-      "get": {
-        "summary": "Half messages that nobody has decided, those first that are looked at next",
-        "parameters": [
-          {"$ref": "#/components/parameters/max"}, {"$ref": "#/components/parameters/wait"},
-          {"$ref": "#/components/parameters/waiting_topic"}, {"$ref": "#/components/parameters/waiting_after"}
-        ],
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Transactions"}}}
-          }
-        }
-      }
-    },
-    "/transactions/{id}": {
-      "post": {
-        "summary": "Decides about a half message in the place of its producer, or has a producer asked now",
-        "requestBody": {
-          "required": true,
-          "content": {
-            "application/json": {
-              "schema": {
-                "type": "object",
-                "required": ["topic", "decision"],
-                "properties": {
-                  "topic": {"type": "string", "description": "the topic that it is meant for"},
-                  "decision": {"enum": ["commit", "rollback", "ask"], "type": "string"}
-                },
-                "additionalProperties": false
-              }
-            }
-          }
-        },
-        "responses": {
-          "200": {
-            "description": "the same with its `id`",
-            "content": {"application/json": {"schema": {"type": "object"}}}
-          }
-        }
-      }
-    },
-    "/delayed": {
-      "get": {
-        "summary": "Messages that are delivered later, retries among them, those first that are due next",
-        "parameters": [
-          {"$ref": "#/components/parameters/max"}, {"$ref": "#/components/parameters/wait"},
-          {"$ref": "#/components/parameters/waiting_topic"}, {"$ref": "#/components/parameters/waiting_after"}
-        ],
-        "responses": {
-          "200": {
-            "description": "OK",
-            "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Delayed"}}}
-          }
-        }
-      }
-    },
-    "/delayed/{id}": {
-      "post": {
-        "summary": "Delivers a delayed message or a retry now, or never",
-        "requestBody": {
-          "required": true,
-          "content": {
-            "application/json": {
-              "schema": {
-                "type": "object",
-                "required": ["topic", "end"],
-                "properties": {
-                  "topic": {"type": "string", "description": "the topic that it is meant for"},
-                  "group": {"type": "string", "description": "the group whose retry is meant"},
-                  "end": {"enum": ["deliver", "cancel"], "type": "string"}
-                },
-                "additionalProperties": false
-              }
-            }
-          }
-        },
-        "responses": {
-          "200": {
-            "description": "the same with its `id`",
-            "content": {"application/json": {"schema": {"type": "object"}}}
-          }
-        }
-      }
-    }
-  },
-  "schemas": {
-    "Transactions": {
-      "type": "object",
-      "required": ["total", "messages", "next"],
-      "properties": {
-        "total": {"type": "integer", "description": "all that wait, for whatever topic"},
-        "next": {"type": ["string", "null"], "description": "with this as `after` a request goes on; null at the end"},
-        "messages": {
-          "type": "array",
-          "items": {"$ref": "#/components/schemas/HalfMessage"},
-          "description": "those that are looked at next"
-        }
-      }
-    },
-    "HalfMessage": {
-      "type": "object",
-      "required": ["id", "topic", "keys", "stored_ms", "due_ms", "group", "checks", "parked"],
-      "properties": {
-        "id": {
-          "type": "string",
-          "description": "the id that its producer gave it; the offset message id when it has none"
-        },
-        "topic": {"type": "string", "description": "the topic it is meant for, or first came from if it is a retry"},
-        "keys": {"type": ["string", "null"], "description": "its keys, between blanks"},
-        "stored_ms": {"type": "integer", "format": "int64", "description": "when it was stored, milliseconds since 1970"},
-        "due_ms": {
-          "type": "integer",
-          "format": "int64",
-          "description": "when its producer is asked, or when it is given up, milliseconds since 1970"
-        },
-        "group": {"type": "string", "description": "the group whose producers are asked"},
-        "checks": {"type": "integer", "format": "int32", "description": "how often they were asked"},
-        "parked": {
-          "type": "boolean",
-          "description": "whether none of them is connected, so that one that comes is asked at once"
-        }
-      }
-    },
-    "Delayed": {
-      "type": "object",
-      "required": ["total", "messages", "next"],
-      "properties": {
-        "total": {"type": "integer", "description": "all that wait, for whatever topic"},
-        "next": {"type": ["string", "null"], "description": "with this as `after` a request goes on; null at the end"},
-        "messages": {
-          "type": "array",
-          "items": {"$ref": "#/components/schemas/DelayedMessage"},
-          "description": "those that are delivered next"
-        }
-      }
-    },
-    "DelayedMessage": {
-      "type": "object",
-      "required": ["id", "topic", "keys", "stored_ms", "due_ms", "level", "group", "times", "popped"],
-      "properties": {
-        "id": {
-          "type": "string",
-          "description": "the id that its producer gave it; the offset message id when it has none"
-        },
-        "topic": {"type": "string", "description": "the topic it is meant for, or first came from if it is a retry"},
-        "keys": {"type": ["string", "null"], "description": "its keys, between blanks"},
-        "stored_ms": {"type": "integer", "format": "int64", "description": "when it was stored, milliseconds since 1970"},
-        "due_ms": {"type": "integer", "format": "int64", "description": "when it is delivered, milliseconds since 1970"},
-        "level": {
-          "type": ["integer", "null"],
-          "format": "int32",
-          "description": "its delay level; null when it named its own time"
-        },
-        "group": {"type": ["string", "null"], "description": "the group that gets it again, if it is a retry"},
-        "times": {"type": "integer", "format": "int32", "description": "how often that group has failed"},
-        "popped": {
-          "type": "boolean",
-          "description": "whether a POP or gRPC consumer has named the time, by changing how long the message is invisible"
-        }
-      }
-    }
-  }
-}"##;

@@ -14,6 +14,7 @@ const KEYS_SHOWN_MAX: usize = 8;
 
 /// Which messages are wanted: those of a topic for which all holds that is given.
 #[derive(Clone, Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Wanted {
     /// The topic; empty for all topics of users.
     pub topic: String,

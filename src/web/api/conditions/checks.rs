@@ -11,9 +11,9 @@ use serde::Deserialize;
 
 use crate::broker::Broker;
 use crate::broker::message::body::{BODY_BYTES_MAX, Extent, Unpacker};
-use crate::web::problem::Problem;
 use crate::wire::fields::shorten;
 use crate::wire::message::{MessageRecord, property_name};
+use rmq_lite_admin::Problem;
 
 /// Most distinct values that a condition remembers.
 const VALUES_MAX: usize = 100_000;
@@ -22,6 +22,7 @@ const VIOLATIONS_MAX: usize = 100;
 
 /// Messages with the same value of `by` must come in the order of `ascending_by`.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Order {
     by: String,
@@ -45,6 +46,7 @@ impl Order {
 }
 
 #[derive(Clone, Copy, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Unique {
     Key,

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::broker::Broker;
 use crate::broker::doctor::{Finding, PATIENCE, Severity};
 use crate::broker::name::{DLQ_PREFIX, RETRY_PREFIX};
-use crate::web::problem::Problem;
+use rmq_lite_admin::Problem;
 use rmq_lite_text::suggest::nearest;
 
 /// Most findings of one response.

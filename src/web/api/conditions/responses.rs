@@ -18,9 +18,9 @@ use crate::broker::Broker;
 use crate::broker::message::body::{BODY_BYTES_MAX, Unpacker};
 use crate::broker::message::search::FoundMessage;
 use crate::broker::message::state::StateReader;
-use crate::web::problem::Problem;
 use crate::web::read;
 use crate::wire::message::MessageRecord;
+use rmq_lite_admin::Problem;
 
 /// Bytes of a response that needs no share.
 const SMALL_BYTES: usize = 512 << 10;

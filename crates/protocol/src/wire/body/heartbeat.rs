@@ -44,6 +44,7 @@ pub struct ConsumerData {
 
 /// How a consumer gets its messages. Java has no default; the one here is what nearly every client sends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum ConsumeType {
     ConsumeActively,
@@ -54,6 +55,7 @@ pub enum ConsumeType {
 
 /// Whether the members of a group share the messages or get all of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum MessageModel {
     Broadcasting,

@@ -96,6 +96,7 @@ impl Default for ConsumeMessageDirectlyResult {
 
 /// How a client's listener ended; Go sends the ordinal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum CMResult {
     CrSuccess,

@@ -1,0 +1,5 @@
+//! The admin interface of rmq-lite: typed requests and responses, and the rules that every backend shares.
+
+mod problem;
+
+pub use problem::{Problem, ProblemBody};
