@@ -19,9 +19,9 @@ use crate::clock::Clock;
 use crate::lifecycle::Lifecycle;
 use crate::os::Signals;
 use crate::remoting::client::Client;
-use crate::server::http;
 use crate::wire::code::{SENDS, request};
 use crate::wire::command::Request;
+use rmq_lite_client::http;
 
 mod grpc;
 mod replay;
@@ -72,10 +72,13 @@ pub(super) async fn record(args: RecordArgs) -> anyhow::Result<ExitCode> {
         ended = lines => ended,
         () = interrupted => Ok(()),
     };
-    if ended.as_ref().is_err_and(anyhow::Error::is::<http::Cut>) {
+    if ended
+        .as_ref()
+        .is_err_and(|cause: &anyhow::Error| matches!(cause.downcast_ref(), Some(http::Error::Closed)))
+    {
         bail!(
             "{}; {count} requests are in {}, and the last ones may be missing",
-            http::Cut,
+            http::Error::Closed,
             args.file.display()
         );
     }

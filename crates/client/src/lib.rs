@@ -3,6 +3,7 @@
 #![allow(missing_docs)] // fields that their names explain
 
 mod cluster;
+pub mod http;
 pub mod message;
 
 pub use cluster::{Cluster, Pulled, Queue, Refused};
