@@ -26,7 +26,7 @@ use super::refusal::{
     client_body, filter_not_supported, group_without_members, needed_name, subscription_not_exist,
     subscription_parse_failed,
 };
-use crate::remoting::{Answer, Call, Peer, Refusal};
+use crate::remoting::{Answer, Call, Peer, Protocol, Refusal};
 use crate::wire::body::heartbeat::{
     CheckClientRequestBody, ConsumeFromWhere, ConsumeType, ConsumerData, GetConsumerListByGroupResponseBody,
     HeartbeatData, MessageModel, SubscriptionData,
@@ -123,7 +123,7 @@ impl ConsumerGroup {
             return Vec::new();
         }
         // The others ask for messages, not for queues.
-        let by_remoting = self.members.values().filter(|member| !member.peer.is_inside());
+        let by_remoting = self.members.values().filter(|member| member.peer.protocol() == Protocol::Remoting);
         by_remoting.map(|member| member.peer.clone()).collect()
     }
 
@@ -338,7 +338,7 @@ impl Consumers {
         group.consume_type = data.consume_type;
         group.message_model = data.message_model;
         group.consume_from_where = data.consume_from_where;
-        let is_remoting = !member.peer.is_inside();
+        let is_remoting = member.peer.protocol() == Protocol::Remoting;
         if is_remoting {
             group.tags.set(member.peer.id(), &data.subscription_data_set);
         }
@@ -384,7 +384,7 @@ impl Consumers {
             found.remember(now_ms);
         }
         let Member { client_id, peer: connection, .. } = found.members.remove(&peer)?;
-        found.remoting_members -= usize::from(!connection.is_inside());
+        found.remoting_members -= usize::from(connection.protocol() == Protocol::Remoting);
         found.tags.remove(peer);
         let remaining = Remaining {
             members: found.members.len(),

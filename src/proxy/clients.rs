@@ -170,7 +170,7 @@ impl Proxy {
             let message = format!("{CLIENTS_MAX} gRPC clients are connected, no more are taken");
             return Err(Failure::new(Code::TooManyRequests, message));
         }
-        let (peer, outbox) = Peer::inside(caller.ends.remote, caller.ends.local, &self.clock);
+        let (peer, outbox) = Peer::grpc(caller.ends.remote, caller.ends.local, &self.clock);
         let client = Arc::new(Client {
             id: caller.client_id.clone(),
             language: caller.language,

@@ -18,6 +18,7 @@ use super::v2::{self, Code, receive_message_response::Content};
 use super::{Proxy, checks, message, order, route};
 use crate::broker::Broker;
 use crate::broker::pop::{self, PoppedMessage};
+use crate::remoting::Protocol;
 use crate::wire::body::message_queue::average_share;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::request::POP_MESSAGE;
@@ -265,7 +266,9 @@ async fn discard(
 fn own_queues(broker: &Broker, group: &str, config: &TopicConfig) -> Option<Vec<i32>> {
     // By client, whether it comes by gRPC.
     let members: BTreeMap<String, bool> = broker.consumers.with_group(group, |group| {
-        let all = || group.members.values().map(|member| (&member.client_id, member.peer.is_inside()));
+        let all = || {
+            group.members.values().map(|member| (&member.client_id, member.peer.protocol() == Protocol::Grpc))
+        };
         group.has_remoting_members().then(|| all().map(|(id, is_own)| (id.clone(), is_own)).collect())
     })??;
     // Members that pop own no queue.

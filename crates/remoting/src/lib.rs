@@ -31,6 +31,8 @@ pub mod treatment;
 
 pub use foreign::Purpose;
 pub use peer::Peer;
+#[doc(hidden)]
+pub use peer::Protocol;
 pub use routes::{Answer, Call, Outcome, Refusal, Routes, Service};
 
 /// Silence after which a connection frees its buffers.

@@ -28,6 +28,18 @@ pub(super) const OUTBOX_BYTES_MAX: usize = 16 << 20;
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
+/// How a peer reaches the server.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    /// A connection of the remoting protocol. Its consumers divide queues among themselves, unless they pop.
+    Remoting,
+    /// The gRPC endpoint. Its consumers always pop.
+    Grpc,
+    /// A direct call from this process, such as one for a request to the HTTP API.
+    InProcess,
+}
+
 /// The other end of a connection.
 pub struct Peer {
     id: u64,
@@ -35,7 +47,7 @@ pub struct Peer {
     /// Address of the real peer, when a load balancer passes on its connection.
     forwarded_for: OnceLock<SocketAddr>,
     local: SocketAddr,
-    is_inside: bool,
+    protocol: Protocol,
     /// In boxes, because the channel keeps room for many and few are ever asked.
     outbox: mpsc::Sender<Box<Outgoing>>,
     /// Bytes of the bodies in the outbox, and the number from which on it refuses more.
@@ -110,7 +122,13 @@ impl Peer {
     /// The holder of the outbox passes requests on, gives answers to [`Self::answered`], ends when the outbox does, and
     /// then tells the role ([`super::Service::disconnected`]), as a listener does for its connections.
     pub fn inside(address: SocketAddr, local: SocketAddr, clock: &Clock) -> (Arc<Self>, Outbox) {
-        Self::make(address, local, true, OUTBOX_BYTES_MAX, clock)
+        Self::make(address, local, Protocol::InProcess, OUTBOX_BYTES_MAX, clock)
+    }
+
+    /// Creates the peer of a gRPC client. The holder of the outbox has the duties that [`Self::inside`] lists.
+    #[doc(hidden)]
+    pub fn grpc(address: SocketAddr, local: SocketAddr, clock: &Clock) -> (Arc<Self>, Outbox) {
+        Self::make(address, local, Protocol::Grpc, OUTBOX_BYTES_MAX, clock)
     }
 
     pub(super) fn new(
@@ -119,13 +137,13 @@ impl Peer {
         outbox_bytes_max: usize,
         clock: &Clock,
     ) -> (Arc<Self>, Outbox) {
-        Self::make(address, local, false, outbox_bytes_max, clock)
+        Self::make(address, local, Protocol::Remoting, outbox_bytes_max, clock)
     }
 
     fn make(
         address: SocketAddr,
         local: SocketAddr,
-        is_inside: bool,
+        protocol: Protocol,
         outbox_bytes_max: usize,
         clock: &Clock,
     ) -> (Arc<Self>, Outbox) {
@@ -135,7 +153,7 @@ impl Peer {
             address,
             forwarded_for: OnceLock::new(),
             local,
-            is_inside,
+            protocol,
             outbox,
             outbox_bytes: AtomicUsize::new(0),
             outbox_bytes_max,
@@ -156,9 +174,15 @@ impl Peer {
         self.id
     }
 
-    /// Says whether the peer is reached without a connection of ours.
+    /// Returns how the peer reaches the server.
+    #[doc(hidden)]
+    pub fn protocol(&self) -> Protocol {
+        self.protocol
+    }
+
+    /// Says whether the peer has no remoting connection: it is a gRPC client, or a caller in this process.
     pub fn is_inside(&self) -> bool {
-        self.is_inside
+        self.protocol != Protocol::Remoting
     }
 
     /// Returns the other end's address: the one that a load balancer in front names, if it speaks the PROXY protocol.

@@ -312,7 +312,7 @@ mod tests {
         let kit = Kit::start(&[]).await;
         let (mut other, mut admin) = (kit.client().await, kit.client().await);
         let address = "10.1.2.3:4567".parse().unwrap();
-        let (peer, mut outbox) = Peer::inside(address, "127.0.0.1:8081".parse().unwrap(), &kit.clock);
+        let (peer, mut outbox) = Peer::grpc(address, "127.0.0.1:8081".parse().unwrap(), &kit.clock);
         let heartbeat = r#"{"clientID":"inside","consumerDataSet":[{"groupName":"g","consumeType":"CONSUME_PASSIVELY","messageModel":"CLUSTERING"}]}"#;
         let mut frame = BytesMut::new();
         Request::new(request::HEART_BEAT, &NoHeader).with_body(heartbeat).encode(1, false, &mut frame);

@@ -7,6 +7,7 @@ use serde_json::json;
 use super::{Found, Look};
 use crate::broker::filter::is_tag;
 use crate::escape::shell_word;
+use crate::remoting::Protocol;
 use crate::wire::message::{MessageRecord, property_name};
 
 /// The key that lets consumers filter by SQL92.
@@ -46,7 +47,7 @@ pub(super) fn topic_needs_type(look: &Look<'_>) -> Vec<Found> {
         // The producer group of a gRPC client is its topic.
         let members = look.broker.producers.members(topic).into_iter();
         let senders: BTreeSet<_> =
-            members.filter(|it| it.peer.is_inside()).map(|it| it.peer.address()).collect();
+            members.filter(|it| it.peer.protocol() == Protocol::Grpc).map(|it| it.peer.address()).collect();
         if senders.is_empty() {
             continue;
         }

@@ -7,6 +7,7 @@ use serde_json::json;
 use super::{Found, Look, listed};
 use crate::broker::client::{ConsumerGroup, Member};
 use crate::escape::shell_operand;
+use crate::remoting::Protocol;
 use crate::wire::body::heartbeat::{ConsumeType, MessageModel};
 use crate::wire::body::pop::MessageRequestMode;
 
@@ -118,7 +119,7 @@ pub(super) fn idle_consumers(look: &Look<'_>) -> Vec<Found> {
 fn most_queues(look: &Look<'_>, name: &str, group: &ConsumerGroup) -> Option<(String, usize)> {
     let divides = group.consume_type == ConsumeType::ConsumePassively
         && group.message_model == MessageModel::Clustering
-        && group.members.values().all(|member| !member.peer.is_inside());
+        && group.members.values().all(|member| member.peer.protocol() == Protocol::Remoting);
     if !divides {
         return None;
     }

@@ -253,7 +253,7 @@ async fn what_apache_refuses() {
     assert_eq!(kit.told("sql-filter-needs-key").len(), 1);
 
     let address = "127.0.0.1:77".parse().unwrap();
-    let (peer, _outbox) = Peer::inside(address, "127.0.0.1:8081".parse().unwrap(), &kit.clock);
+    let (peer, _outbox) = Peer::grpc(address, "127.0.0.1:8081".parse().unwrap(), &kit.clock);
     let producers = vec![ProducerData { group_name: "T".to_owned() }];
     let data =
         HeartbeatData { client_id: "p".to_owned(), producer_data_set: producers, ..HeartbeatData::default() };

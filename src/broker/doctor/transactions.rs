@@ -7,6 +7,7 @@ use serde_json::json;
 use super::{Found, Look};
 use crate::broker::name::TRANS_CHECK_MAX_TIME_TOPIC;
 use crate::broker::outstanding::messages;
+use crate::remoting::Protocol;
 use crate::store::PhysicalOffset;
 use crate::wire::message::{MessageRecord, property_name};
 
@@ -50,7 +51,8 @@ pub(super) fn check_unanswered(look: &Look<'_>) -> Vec<Found> {
         let topic = record.property(property_name::REAL_TOPIC).unwrap_or_default();
         let members = broker.producers.members(group);
         // A gRPC client does not answer when it does not know yet.
-        let asked = members.iter().find(|it| it.peer.id() == question.peer && !it.peer.is_inside());
+        let asked =
+            members.iter().find(|it| it.peer.id() == question.peer && it.peer.protocol() != Protocol::Grpc);
         let Some(asked) = asked else { continue };
         let (client, sender) = (&asked.client_id, record.born_host);
         let seconds = (broker.clock.liveness_ms() - question.at_ms) / 1_000;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rmq_lite_protocol::extension::progress::{ALL_GROUPS, GroupProgress, ProgressReport};
 
 use crate::broker::Broker;
+use crate::remoting::Protocol;
 use crate::wire::body::heartbeat::ConsumeType;
 
 impl Broker {
@@ -59,8 +60,37 @@ impl Broker {
     fn has_popping_member(&self, group: &str) -> bool {
         let says_so = self.consumers.group(group).is_some_and(|online| {
             online.consume_type == ConsumeType::ConsumePop
-                || online.members.values().any(|member| member.peer.is_inside())
+                || online.members.values().any(|member| member.peer.protocol() == Protocol::Grpc)
         });
         says_so || self.reads_of(group).values().any(|reads| reads.pops)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::broker::client;
+    use crate::broker::tests::kit::Kit;
+    use crate::remoting::Peer;
+    use crate::wire::body::heartbeat::{ConsumerData, HeartbeatData};
+    use crate::wire::code::{LanguageCode, VERSION};
+
+    /// Neither member has a remoting connection, but only the gRPC client is known to pop.
+    #[tokio::test]
+    async fn an_in_process_member_is_no_grpc_client() {
+        let kit = Kit::start(&[]).await;
+        let address = ([127, 0, 0, 1], 1).into();
+        for (group, (peer, _outbox), pops) in [
+            ("grpc", Peer::grpc(address, address, &kit.clock), true),
+            ("in_process", Peer::inside(address, address, &kit.clock), false),
+        ] {
+            let data = HeartbeatData {
+                client_id: "c".to_owned(),
+                consumer_data_set: vec![ConsumerData { group_name: group.to_owned(), ..Default::default() }],
+                ..HeartbeatData::default()
+            };
+            client::heard(&kit.broker, &peer, LanguageCode::Java, VERSION, data).unwrap();
+            assert!(peer.is_inside() && kit.broker.consumers.member(group, "c").is_some());
+            assert_eq!(kit.broker.has_popping_member(group), pops, "{group}");
+        }
     }
 }

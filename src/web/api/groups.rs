@@ -18,6 +18,7 @@ use crate::broker::client::Member;
 use crate::broker::lag::{InvisibleMessages, ReadTopic};
 use crate::broker::outstanding::Outstanding;
 use crate::broker::{Broker, OFFSETS_FILE, group, name};
+use crate::remoting::Protocol;
 use crate::store::QueueOffset;
 use crate::wire::body::group::SubscriptionGroupConfig;
 use crate::wire::body::heartbeat::{ConsumeType, MessageModel};
@@ -279,7 +280,7 @@ impl Client {
             address: member.peer.address().to_string(),
             language: member.language.name(),
             version: code::version_name(member.version),
-            protocol: if member.peer.is_inside() { "gRPC" } else { "remoting" },
+            protocol: if member.peer.protocol() == Protocol::Grpc { "gRPC" } else { "remoting" },
             last_heard_ms: last_heard_ms + broker.clock().skew_ms(),
         }
     }
@@ -381,7 +382,7 @@ pub(super) fn group_detail(broker: &Broker, name: &str) -> Option<GroupDetail> {
         GroupMember {
             client: Client::of(broker, &member),
             subscriptions: member.wish.map(|wish| wish.subscriptions.clone()),
-            pops: reads.pops || member.peer.is_inside(),
+            pops: reads.pops || member.peer.protocol() == Protocol::Grpc,
             last_read: reads.queues,
         }
     };
