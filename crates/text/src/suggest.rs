@@ -2,6 +2,9 @@
 
 use crate::{CodedText, coded};
 
+/// Longest differing part of two names that is compared. The time grows with its square, and callers compare thousands of names.
+const COMPARED_CHARS_MAX: usize = 64;
+
 /// Returns the known name that is most similar to `key`, if it is similar enough to be suggested.
 pub fn nearest<'a>(key: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let wanted = key.to_ascii_lowercase();
@@ -15,34 +18,35 @@ pub fn nearest<'a>(key: &str, names: impl Iterator<Item = &'a str>) -> Option<&'
     near.min().map(|(_, name)| name)
 }
 
-/// Counts the edits between two names, if they are at most `limit`: letters to add, drop, change, or swap with the next one.
-/// Takes time in the length of the names times the limit.
+/// Counts the edits between two names, if they are at most `limit`: characters to add, drop, change, or swap with the next one.
+/// Names whose first and last differences are more than 64 characters apart count as dissimilar.
 pub fn edit_distance_within(one: &str, other: &str, limit: usize) -> Option<usize> {
-    let (one, other): (Vec<char>, Vec<char>) = (one.chars().collect(), other.chars().collect());
-    if one.len().abs_diff(other.len()) > limit {
+    let (one, other) = without_common_ends(one, other);
+    let is_short = |name: &str| name.chars().nth(COMPARED_CHARS_MAX).is_none();
+    if !is_short(one) || !is_short(other) || surplus(one, other).max(surplus(other, one)) > limit {
         return None;
     }
-    // Only cells within `limit` of the diagonal are computed; those beside them count as too far.
-    let too_far = limit + 1;
-    let mut last: Vec<usize> = (0..=other.len()).collect();
-    let (mut before_last, mut row) = (vec![too_far; last.len()], vec![too_far; last.len()]);
-    for i in 1..=one.len() {
-        let (first, end) = (i.saturating_sub(limit).max(1), (i + limit).min(other.len()));
-        row[first - 1] = if first == 1 { i } else { too_far };
-        for j in first..=end {
-            let differs = usize::from(one[i - 1] != other[j - 1]);
-            row[j] = (last[j] + 1).min(row[j - 1] + 1).min(last[j - 1] + differs);
-            if i > 1 && j > 1 && one[i - 1] == other[j - 2] && one[i - 2] == other[j - 1] {
-                row[j] = row[j].min(before_last[j - 2] + 1);
-            }
-        }
-        if row[first - 1..=end].iter().all(|edits| *edits > limit) {
-            return None;
-        }
-        std::mem::swap(&mut before_last, &mut last);
-        std::mem::swap(&mut last, &mut row);
+    Some(strsim::osa_distance(one, other)).filter(|edits| *edits <= limit)
+}
+
+/// Removes the common prefix and suffix, which do not change the distance.
+fn without_common_ends<'a>(one: &'a str, other: &'a str) -> (&'a str, &'a str) {
+    fn equal_bytes(pairs: impl Iterator<Item = (char, char)>) -> usize {
+        pairs.take_while(|(one, other)| one == other).map(|(same, _)| same.len_utf8()).sum()
     }
-    Some(last[other.len()]).filter(|edits| *edits <= limit)
+    let prefix = equal_bytes(one.chars().zip(other.chars()));
+    let (one, other) = (&one[prefix..], &other[prefix..]);
+    let suffix = equal_bytes(one.chars().rev().zip(other.chars().rev()));
+    (&one[..one.len() - suffix], &other[..other.len() - suffix])
+}
+
+/// Returns a lower bound of the distance in linear time: each character of `one` that `other` lacks needs an edit.
+fn surplus(one: &str, other: &str) -> usize {
+    let mut counts = [0i8; 128];
+    for (name, sign) in [(one, 1), (other, -1)] {
+        name.chars().for_each(|character| counts[character as usize % 128] += sign);
+    }
+    counts.iter().map(|count| (*count).max(0) as usize).sum()
 }
 
 /// Returns the end of the message about an unknown name: the name that was probably meant, if one is similar enough.
@@ -74,6 +78,30 @@ mod tests {
                 assert_eq!(edit_distance_within(other, one, limit), Some(distance));
             }
             assert!(distance == 0 || edit_distance_within(one, other, distance - 1).is_none());
+        }
+    }
+
+    /// The shortcuts do not change the distance of any two short names.
+    #[test]
+    fn shortcuts_keep_the_distance() {
+        let name = |(length, number): (u32, usize)| -> String {
+            (0..length).map(|digit| ['a', 'b', 'á'][number / 3usize.pow(digit) % 3]).collect()
+        };
+        let numbers = (0..=4).flat_map(|length| (0..3usize.pow(length)).map(move |number| (length, number)));
+        let names: Vec<_> = numbers.map(name).collect();
+        for (one, other) in names.iter().flat_map(|one| names.iter().map(move |other| (one, other))) {
+            let distance = strsim::osa_distance(one, other);
+            assert_eq!(edit_distance_within(one, other, distance), Some(distance), "{one}, {other}");
+        }
+    }
+
+    /// A typo is found in a name of any length, but differences that are far apart are not compared.
+    #[test]
+    fn only_the_differing_part_is_limited() {
+        let long = "x".repeat(1_000);
+        assert_eq!(edit_distance_within(&format!("{long}ab{long}"), &format!("{long}ba{long}"), 2), Some(1));
+        for (between, distance) in [(&long[..62], Some(2)), (&long[..63], None)] {
+            assert_eq!(edit_distance_within(&format!("a{between}a"), &format!("b{between}b"), 2), distance);
         }
     }
 
