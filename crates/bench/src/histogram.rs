@@ -1,46 +1,38 @@
-//! A fixed-size latency histogram: nanoseconds in, percentiles out.
+//! A latency histogram: nanoseconds in, percentiles out.
 //!
-//! Buckets are log-linear: 64 per power of two, so a reported value is at most 1.6 % above the recorded one.
-//! Recording is one shift, one mask and one increment; a histogram takes 19 KiB and never grows, so every
-//! load thread owns one and they are merged at the end. It keeps no time line and no exact samples, only
-//! the exact maximum and mean.
+//! A percentile is at most 1 % above the recorded value; the mean and the maximum are exact. A histogram takes 36 KiB and never
+//! grows, so every load thread owns one and they are merged at the end.
 
-/// Buckets per power of two, as a number of bits.
-const SUB_BITS: u32 = 6;
-const SUB_COUNT: usize = 1 << SUB_BITS;
-/// Values from 2^42 ns (73 minutes) on are counted in the last bucket.
-const VALUE_BITS: u32 = 42;
-const BUCKETS: usize = (VALUE_BITS - SUB_BITS + 1) as usize * SUB_COUNT;
+/// Larger values, from 73 minutes on, count as this one in percentiles.
+const VALUE_NS_MAX: u64 = (1 << 42) - 1;
+const SIGNIFICANT_DIGITS: u8 = 2;
 
 /// Counts durations.
 #[derive(Clone, Debug)]
 pub(super) struct Histogram {
-    buckets: Vec<u64>,
-    count: u64,
+    counts: hdrhistogram::Histogram<u64>,
+    /// `hdrhistogram` rounds its mean and maximum to buckets.
     sum_ns: u64,
     max_ns: u64,
 }
 
 impl Histogram {
-    /// Makes an empty histogram.
+    /// Creates an empty histogram.
     pub(super) fn new() -> Self {
-        Self { buckets: vec![0; BUCKETS], count: 0, sum_ns: 0, max_ns: 0 }
+        let counts = hdrhistogram::Histogram::new_with_max(VALUE_NS_MAX, SIGNIFICANT_DIGITS);
+        Self { counts: counts.expect("the bounds are valid"), sum_ns: 0, max_ns: 0 }
     }
 
     /// Counts one value.
     pub(super) fn record(&mut self, value_ns: u64) {
-        self.buckets[bucket_of(value_ns)] += 1;
-        self.count += 1;
+        self.counts.saturating_record(value_ns);
         self.sum_ns = self.sum_ns.saturating_add(value_ns);
         self.max_ns = self.max_ns.max(value_ns);
     }
 
     /// Adds everything that `other` counted.
     pub(super) fn merge(&mut self, other: &Self) {
-        for (mine, theirs) in self.buckets.iter_mut().zip(&other.buckets) {
-            *mine += theirs;
-        }
-        self.count += other.count;
+        self.counts.add(&other.counts).expect("all histograms have the same bounds");
         self.sum_ns = self.sum_ns.saturating_add(other.sum_ns);
         self.max_ns = self.max_ns.max(other.max_ns);
     }
@@ -52,37 +44,14 @@ impl Histogram {
 
     /// Returns the mean in nanoseconds, 0 when nothing was counted.
     pub(super) fn mean_ns(&self) -> u64 {
-        self.sum_ns.checked_div(self.count).unwrap_or(0)
+        self.sum_ns.checked_div(self.counts.len()).unwrap_or(0)
     }
 
     /// Returns the value in nanoseconds that `per_mille` of 1,000 values do not exceed (500 = median), 0
     /// when nothing was counted.
     pub(super) fn quantile_ns(&self, per_mille: u64) -> u64 {
-        let rank = (self.count * per_mille).div_ceil(1_000).max(1);
-        let mut seen = 0;
-        for (bucket, count) in self.buckets.iter().enumerate() {
-            seen += count;
-            if seen >= rank {
-                return highest_in(bucket).min(self.max_ns);
-            }
-        }
-        0
+        self.counts.value_at_quantile(per_mille as f64 / 1_000.0).min(self.max_ns)
     }
-}
-
-/// Values below 64 have a bucket each; above, the leading bit selects a row and the next six bits a column.
-fn bucket_of(value_ns: u64) -> usize {
-    let capped = value_ns.min((1 << VALUE_BITS) - 1);
-    let shift = (u64::BITS - capped.leading_zeros()).saturating_sub(SUB_BITS + 1);
-    shift as usize * SUB_COUNT + (capped >> shift) as usize
-}
-
-fn highest_in(bucket: usize) -> u64 {
-    if bucket < 2 * SUB_COUNT {
-        return bucket as u64;
-    }
-    let shift = bucket / SUB_COUNT - 1;
-    (((bucket - shift * SUB_COUNT + 1) as u64) << shift) - 1
 }
 
 #[cfg(test)]
@@ -90,13 +59,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_value_falls_into_a_bucket_that_is_at_most_1_6_percent_wide() {
+    fn a_percentile_is_at_most_1_percent_too_high() {
         for value in
             (0..200u64).chain((7..41).flat_map(|bit| [(1 << bit) - 1, 1 << bit, (1 << bit) + 12_345]))
         {
-            let high = highest_in(bucket_of(value));
-            assert!(high >= value, "{value} was counted below itself, at {high}");
-            assert!(high - value <= value / 64, "{value} was counted at {high}");
+            let mut histogram = Histogram::new();
+            histogram.record(value);
+            histogram.record(VALUE_NS_MAX);
+            let median = histogram.quantile_ns(500);
+            assert!((value..=value + value / 100).contains(&median), "{value} was counted at {median}");
         }
     }
 
@@ -104,8 +75,8 @@ mod tests {
     fn values_beyond_the_range_are_counted_and_keep_the_exact_maximum() {
         let mut histogram = Histogram::new();
         histogram.record(u64::MAX);
-        assert_eq!((histogram.count, histogram.max_ns()), (1, u64::MAX));
-        assert_eq!(histogram.quantile_ns(500), (1 << VALUE_BITS) - 1);
+        assert_eq!((histogram.counts.len(), histogram.max_ns()), (1, u64::MAX));
+        assert_eq!(histogram.quantile_ns(500), VALUE_NS_MAX);
     }
 
     #[test]
@@ -115,7 +86,7 @@ mod tests {
             if value % 2 == 0 { &mut even } else { &mut all }.record(value * 1_000);
         }
         all.merge(&even);
-        assert_eq!((all.count, all.max_ns(), all.mean_ns()), (10_000, 10_000_000, 5_000_500));
+        assert_eq!((all.counts.len(), all.max_ns(), all.mean_ns()), (10_000, 10_000_000, 5_000_500));
         for (per_mille, exact) in [(500, 5_000_000), (990, 9_900_000), (999, 9_990_000), (1_000, 10_000_000)]
         {
             let found = all.quantile_ns(per_mille);
