@@ -45,6 +45,8 @@ mod fit;
 pub mod group;
 mod inner;
 pub mod lag;
+#[cfg(feature = "cli")]
+mod lessons;
 pub mod message;
 mod moved;
 pub mod name;

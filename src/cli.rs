@@ -26,7 +26,6 @@ pub mod demo;
 mod dlq;
 mod doctor;
 mod examples;
-mod exercise;
 mod group;
 mod instance;
 mod log;
@@ -278,7 +277,7 @@ pub fn main() -> ExitCode {
             Command::Record(args) => client_runtime(record::record(args)),
             Command::Replay(args) => client_runtime(record::replay(args, record::has_admin_flag())),
             Command::Store(args) => store::run(&args),
-            Command::Demo(args) => args.practice.as_ref().map_or_else(|| demo::run(&args), exercise::run),
+            Command::Demo(args) => demo::run(&args),
             Command::Replication(args) => client_runtime(replication::replication(args)),
             Command::Raft(args) => client_runtime(raft::raft(args)),
             Command::Env(args) => client_runtime(instance::env(args)),

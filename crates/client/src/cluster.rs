@@ -13,7 +13,6 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
-use rmq_lite_protocol::extension::commit::CommitRequestHeader;
 use rmq_lite_protocol::name::TOOLS_CONSUMER_GROUP;
 use rmq_lite_protocol::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupWrapper};
 use rmq_lite_protocol::wire::body::route::{ClusterInfo, QueueData, TopicRouteData};
@@ -37,6 +36,8 @@ use rmq_lite_remoting::client::Client;
 use rmq_lite_system::clock::Clock;
 use rmq_lite_system::lifecycle::Lifecycle;
 use rmq_lite_text::suggest::did_you_mean;
+
+pub mod requests;
 
 /// Limit of one call.
 const CALL_LIMIT: Duration = Duration::from_secs(10);
@@ -341,14 +342,7 @@ impl Cluster {
         offset: i64,
         reason: Option<&str>,
     ) -> anyhow::Result<()> {
-        let header = CommitRequestHeader {
-            consumer_group: group.into(),
-            topic: queue.topic.as_str().into(),
-            queue_id: queue.queue_id,
-            commit_offset: offset,
-            reason: reason.map(Into::into),
-        };
-        self.ask(&queue.address, Request::new(request::UPDATE_CONSUMER_OFFSET, &header)).await.map(drop)
+        self.ask(&queue.address, requests::commit(queue, group, offset, reason)).await.map(drop)
     }
 
     /// Makes a consumer group at a broker, or changes it.
@@ -377,20 +371,11 @@ impl Cluster {
     ) -> anyhow::Result<Pulled> {
         let max = max.and_then(|max| i32::try_from(max).ok()).unwrap_or(PULL_BATCH_MAX);
         let header = PullMessageRequestHeader {
-            consumer_group: group.into(),
-            topic: queue.topic.as_str().into(),
-            queue_id: queue.queue_id,
-            queue_offset: offset,
             max_msg_nums: max.min(PULL_BATCH_MAX),
             sys_flag: FLAG_SUBSCRIPTION,
-            commit_offset: 0,
-            suspend_timeout_millis: 0,
             subscription: Some("*".into()),
-            sub_version: 0,
             expression_type: Some("TAG".into()),
-            max_msg_bytes: None,
-            request_source: None,
-            proxy_froward_client_id: None,
+            ..requests::pull_header(queue, group, offset)
         };
         let answer = self.call(&queue.address, Request::new(request::PULL_MESSAGE, &header)).await?;
         match answer.code {

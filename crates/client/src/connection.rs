@@ -1,158 +1,155 @@
-//! The connection of one client of a lesson: its calls, its heartbeats, and what the server tells it unasked.
+//! [`Connection`]: the connection of one producer or consumer to a broker, with its heartbeats and the broker's callbacks.
+//!
+//! A broker identifies a member of a group by its connection, so unlike [`Cluster`](crate::Cluster) this one is not shared and
+//! does not reconnect.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use rmq_lite_protocol::wire::body::heartbeat::HeartbeatData;
+use rmq_lite_protocol::wire::code::{request, response};
+use rmq_lite_protocol::wire::command::{Command, Reply, Request};
+use rmq_lite_protocol::wire::fastjson;
+use rmq_lite_protocol::wire::fields::{Header, NoHeader};
+use rmq_lite_protocol::wire::header::transaction::CheckTransactionStateRequestHeader;
+use rmq_lite_remoting::client::Client;
+use rmq_lite_remoting::routes::Lane;
+use rmq_lite_remoting::{Answer, Call, Peer, Routes, Service};
+use rmq_lite_system::clock::Clock;
+use rmq_lite_system::lifecycle::Lifecycle;
 use tokio::sync::mpsc;
 
-use super::events::{Events, Fact};
-use super::trace::{Frame, Trace};
-use super::{LIMIT, Message, World};
-use crate::clock::Clock;
-use crate::remoting::client::Client;
-use crate::remoting::routes::Lane;
-use crate::remoting::{Answer, Call, Peer, Refusal, Routes, Service};
-use crate::wire::body::heartbeat::HeartbeatData;
-use crate::wire::code::{request, response};
-use crate::wire::command::{Command, Reply, Request};
-use crate::wire::fastjson;
-use crate::wire::fields::{Header, NoHeader};
-use crate::wire::header::transaction::CheckTransactionStateRequestHeader;
-use crate::wire::message::MessageRecord;
-use rmq_lite_client::Queue;
+/// Time between heartbeats (`heartbeatBrokerInterval`); a broker drops a client after two minutes without one.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
+/// Limit of a call, and of the wait for a callback.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How often a client says that it is still there (`heartbeatBrokerInterval`); the server drops it after two silent minutes.
-const HEARTBEAT: Duration = Duration::from_secs(30);
-
-/// What a server tells a client on its own.
-pub(super) enum News {
-    /// Somebody has joined the client's group or left it.
+/// A request that a broker sends to a client.
+pub enum Callback {
+    /// A consumer has joined or left the client's group.
     MembersChanged,
-    /// A half message waits for the producer's decision.
-    Asked(Message),
+    /// A transaction check. The body is the message as it was sent, and the header locates its half message.
+    TransactionCheck(Call<CheckTransactionStateRequestHeader>),
 }
 
-/// Passes on what the server tells.
-struct Ears(mpsc::UnboundedSender<News>, Trace);
+/// Sees every request on a connection.
+pub trait Tracer: Send + Sync {
+    /// The client has called the broker; `response` is `None` if the call failed.
+    fn called(&self, client_id: &str, request: &Request, response: Option<&Command>);
+    /// The broker has sent a request to the client.
+    fn called_back(&self, request: &Request);
+}
 
-impl Service for Ears {
+/// A response other than success.
+#[derive(Debug, thiserror::Error)]
+#[error("{client_id} is refused: {remark}")]
+pub struct Rejected {
+    client_id: String,
+    pub code: i32,
+    remark: String,
+}
+
+/// The connection of one client. Dropping it closes it without unregistering, as a crash does.
+pub struct Connection {
+    client_id: String,
+    client: Arc<Client>,
+    callbacks: mpsc::UnboundedReceiver<Callback>,
+    tracer: Arc<dyn Tracer>,
+    clock: Clock,
+    life: Lifecycle,
+}
+
+impl Connection {
+    /// Connects to a broker.
+    pub async fn open(address: &str, client_id: &str, tracer: Arc<dyn Tracer>) -> anyhow::Result<Self> {
+        let (sender, callbacks) = mpsc::unbounded_channel();
+        let routes = Routes::new()
+            .on(request::NOTIFY_CONSUMER_IDS_CHANGED, Lane::Client, members_changed)
+            .on(request::CHECK_TRANSACTION_STATE, Lane::Client, check_transaction);
+        let service = Arc::new(Callbacks { sender, tracer: tracer.clone() });
+        let (clock, life) = (Clock::new(), Lifecycle::new());
+        let client =
+            Arc::new(Client::connect_serving(address, Arc::new(routes), service, &clock, &life).await?);
+        Ok(Self { client_id: client_id.to_owned(), client, callbacks, tracer, clock, life })
+    }
+
+    /// Joins the groups that a heartbeat names, and repeats the heartbeat while the connection is open.
+    pub async fn register(&self, heartbeat: HeartbeatData) -> anyhow::Result<()> {
+        let body = fastjson::to_string(&HeartbeatData { client_id: self.client_id.clone(), ..heartbeat });
+        let heartbeat = Request::new(request::HEART_BEAT, &NoHeader).with_body(body);
+        self.ask(heartbeat.clone()).await?;
+        let (client, clock) = (Arc::downgrade(&self.client), self.clock.clone());
+        self.life.spawn_until_cancelled("heartbeats", async move {
+            loop {
+                clock.sleep(HEARTBEAT_INTERVAL).await;
+                let Some(client) = client.upgrade() else { return };
+                client.oneway(heartbeat.clone());
+            }
+        });
+        Ok(())
+    }
+
+    /// Returns the client ID.
+    pub fn client_id(&self) -> &str {
+        &self.client_id
+    }
+
+    /// Returns the address under which the broker sees the client.
+    pub fn local_address(&self) -> SocketAddr {
+        self.client.local_address()
+    }
+
+    /// Calls the broker and returns its response, whatever its code.
+    pub async fn call(&self, request: Request) -> anyhow::Result<Command> {
+        let response = self.client.call(request.clone(), TIMEOUT).await;
+        self.tracer.called(&self.client_id, &request, response.as_ref().ok());
+        response.with_context(|| format!("{} gets no answer", self.client_id))
+    }
+
+    /// Calls the broker; any other code than success is a [`Rejected`] error.
+    pub async fn ask(&self, request: Request) -> anyhow::Result<Command> {
+        let response = self.call(request).await?;
+        if response.code != response::SUCCESS {
+            let remark = response.remark.as_deref().unwrap_or_default().to_owned();
+            return Err(Rejected { client_id: self.client_id.clone(), code: response.code, remark }.into());
+        }
+        Ok(response)
+    }
+
+    /// Waits for the broker's next request.
+    pub async fn next_callback(&mut self) -> anyhow::Result<Callback> {
+        let callback = tokio::time::timeout(TIMEOUT, self.callbacks.recv()).await.ok().flatten();
+        callback.with_context(|| format!("the server has told {} nothing", self.client_id))
+    }
+}
+
+/// Serves the broker's requests by queueing them for [`Connection::next_callback`].
+struct Callbacks {
+    sender: mpsc::UnboundedSender<Callback>,
+    tracer: Arc<dyn Tracer>,
+}
+
+impl Service for Callbacks {
     fn disconnected(&self, _: &Arc<Peer>) {}
 }
 
-impl Ears {
-    fn hear(&self, call: &Call<impl Header>, news: News) -> Answer {
-        self.1.exchanged("broker", Frame::of_request(&Request::new(call.code, &call.header)), None);
-        // The client may be gone.
-        let _ = self.0.send(news);
+impl Callbacks {
+    fn queue<H: Header>(&self, call: Call<H>, callback: fn(Call<H>) -> Callback) -> Answer {
+        self.tracer.called_back(&Request::new(call.code, &call.header));
+        // The connection may have been dropped.
+        let _ = self.sender.send(callback(call));
         Ok(Reply::success())
     }
 }
 
 /// NOTIFY_CONSUMER_IDS_CHANGED (40).
-fn members_changed(ears: &Arc<Ears>, call: Call<NoHeader>) -> Answer {
-    ears.hear(&call, News::MembersChanged)
+fn members_changed(callbacks: &Arc<Callbacks>, call: Call<NoHeader>) -> Answer {
+    callbacks.queue(call, |_| Callback::MembersChanged)
 }
 
-/// CHECK_TRANSACTION_STATE (39): the body is the message as it was sent, the header says where its half message is now.
-fn asked(ears: &Arc<Ears>, call: Call<CheckTransactionStateRequestHeader>) -> Answer {
-    let unreadable = |cause| Refusal::new(response::SYSTEM_ERROR, cause);
-    let record = MessageRecord::decode(&call.body).map_err(unreadable)?;
-    let queue = Queue {
-        topic: record.topic.to_owned(),
-        broker_name: call.header.broker_name.as_deref().unwrap_or_default().to_owned(),
-        address: call.peer.address().to_string(),
-        queue_id: record.queue_id,
-    };
-    let (offset, physical_offset) = (call.header.tran_state_table_offset, call.header.commit_log_offset);
-    ears.hear(&call, News::Asked(Message { offset, physical_offset, ..Message::of(queue, &record) }))
-}
-
-/// An answer other than success.
-#[derive(Debug, thiserror::Error)]
-#[error("{client_id} is refused: {remark}")]
-pub(super) struct Refused {
-    client_id: String,
-    pub(super) code: i32,
-    remark: String,
-}
-
-/// The connection of one client.
-pub(super) struct Line {
-    pub(super) client_id: String,
-    client: Arc<Client>,
-    pub(super) clock: Clock,
-    pub(super) trace: Trace,
-    events: Events,
-    news: mpsc::UnboundedReceiver<News>,
-}
-
-impl Line {
-    /// Connects, and tells the server by a heartbeat who it is.
-    pub(super) async fn open(
-        world: &World,
-        client_id: &str,
-        heartbeat: HeartbeatData,
-    ) -> anyhow::Result<Self> {
-        let (heard, news) = mpsc::unbounded_channel();
-        let routes = Routes::new()
-            .on(request::NOTIFY_CONSUMER_IDS_CHANGED, Lane::Client, members_changed)
-            .on(request::CHECK_TRANSACTION_STATE, Lane::Client, asked);
-        let ears = Arc::new(Ears(heard, world.trace.clone()));
-        let client =
-            Client::connect_serving(&world.broker, Arc::new(routes), ears, &world.clock, &world.life).await?;
-        let (client, clock) = (Arc::new(client), world.clock.clone());
-        let group = heartbeat.consumer_data_set.first().map_or("", |consumer| &consumer.group_name);
-        world.events.follow(client.local_address(), group, &(world.brokers)());
-        let heartbeat = HeartbeatData { client_id: client_id.to_owned(), ..heartbeat };
-        let heartbeat =
-            Request::new(request::HEART_BEAT, &NoHeader).with_body(fastjson::to_string(&heartbeat));
-        let line = Self {
-            client_id: client_id.to_owned(),
-            client,
-            clock: clock.clone(),
-            trace: world.trace.clone(),
-            events: world.events.clone(),
-            news,
-        };
-        line.ask(heartbeat.clone()).await?;
-        // Ends with the line, which alone keeps the connection open.
-        let connection = Arc::downgrade(&line.client);
-        world.life.spawn_until_cancelled("heartbeats", async move {
-            loop {
-                clock.sleep(HEARTBEAT).await;
-                let Some(client) = connection.upgrade() else { return };
-                client.oneway(heartbeat.clone());
-            }
-        });
-        Ok(line)
-    }
-
-    pub(super) async fn call(&self, request: Request) -> anyhow::Result<Command> {
-        let frame = Frame::of_request(&request);
-        let answer = self.client.call(request, LIMIT).await;
-        self.trace.exchanged(&self.client_id, frame, answer.as_ref().ok().map(Frame::of_answer));
-        answer.with_context(|| format!("{} gets no answer", self.client_id))
-    }
-
-    /// Calls the server; any other code than success is an error.
-    pub(super) async fn ask(&self, request: Request) -> anyhow::Result<Command> {
-        let answer = self.call(request).await?;
-        let (code, remark) = (answer.code, answer.remark.as_deref().unwrap_or_default().to_owned());
-        anyhow::ensure!(
-            code == response::SUCCESS,
-            Refused { client_id: self.client_id.clone(), code, remark }
-        );
-        Ok(answer)
-    }
-
-    /// Notes something of which the broker must have an event.
-    pub(super) fn report(&self, fact: Fact) {
-        self.events.report(self.client.local_address(), fact);
-    }
-
-    pub(super) async fn hear(&mut self) -> anyhow::Result<News> {
-        let heard = tokio::time::timeout(LIMIT, self.news.recv()).await.ok().flatten();
-        heard.with_context(|| format!("the server has told {} nothing", self.client_id))
-    }
+/// CHECK_TRANSACTION_STATE (39).
+fn check_transaction(callbacks: &Arc<Callbacks>, call: Call<CheckTransactionStateRequestHeader>) -> Answer {
+    callbacks.queue(call, Callback::TransactionCheck)
 }

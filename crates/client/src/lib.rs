@@ -3,7 +3,8 @@
 #![allow(missing_docs)] // fields that their names explain
 
 mod cluster;
+pub mod connection;
 pub mod http;
 pub mod message;
 
-pub use cluster::{Cluster, Pulled, Queue, Refused};
+pub use cluster::{Cluster, Pulled, Queue, Refused, requests};

@@ -1,150 +1,136 @@
-//! The producers and consumers of the lessons: clients of the remoting protocol, each with a connection of its own.
+//! The producers and consumers of the lessons, each with a connection of its own, and the [`Context`] that they share.
 //!
-//! They do what the libraries of Apache do and no more than a lesson needs; only heartbeats are sent in the background, so
-//! that a lesson reads like a script. Every wait for the server has a limit, after which the lesson fails.
+//! They send the same requests as Apache's libraries, but only when a lesson says so; only heartbeats are sent in the background.
+//! Every wait for the server has a timeout, after which the lesson fails.
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use serde_json::{Value, json};
-
-use super::Text;
-use crate::broker::Broker;
-use crate::broker::name::{AUTO_CREATE_TOPIC, retry_topic};
-use crate::broker::topic::perm;
-use crate::clock::Clock;
-use crate::lifecycle::Lifecycle;
-use crate::server::{Server, http};
-use crate::wire::body::connection::ProducerConnection;
-use crate::wire::body::heartbeat::{
+use rmq_lite_client::connection::{Callback, Connection};
+use rmq_lite_client::{Cluster, Queue, http, requests};
+use rmq_lite_protocol::name::{AUTO_CREATE_TOPIC, retry_topic};
+use rmq_lite_protocol::wire::body::connection::ProducerConnection;
+use rmq_lite_protocol::wire::body::heartbeat::{
     ConsumeFromWhere, ConsumeType, ConsumerData, GetConsumerListByGroupResponseBody, HeartbeatData,
     MessageModel, ProducerData, SubscriptionData,
 };
-use crate::wire::body::lock::{LockBatchRequestBody, LockBatchResponseBody};
-use crate::wire::body::message_queue::{MessageQueue, average_share};
-use crate::wire::code::{request, response};
-use crate::wire::command::Request;
-use crate::wire::fastjson;
-use crate::wire::fields::NoHeader;
-use crate::wire::header::client::{
+use rmq_lite_protocol::wire::body::lock::{LockBatchRequestBody, LockBatchResponseBody};
+use rmq_lite_protocol::wire::body::message_queue::{MessageQueue, average_share};
+use rmq_lite_protocol::wire::body::topic::{TopicConfig, perm};
+use rmq_lite_protocol::wire::code::{request, response};
+use rmq_lite_protocol::wire::command::Request;
+use rmq_lite_protocol::wire::fastjson;
+use rmq_lite_protocol::wire::fields::NoHeader;
+use rmq_lite_protocol::wire::header::client::{
     GetConsumerListByGroupRequestHeader, GetProducerConnectionListRequestHeader,
 };
-use crate::wire::header::offset::UpdateConsumerOffsetRequestHeader;
-use crate::wire::header::pull::PullMessageRequestHeader;
-use crate::wire::header::send::{ConsumerSendMsgBackRequestHeader, SendMessageRequestHeader};
-use crate::wire::header::topic::CreateTopicRequestHeader;
-use crate::wire::header::transaction::EndTransactionRequestHeader;
-use crate::wire::message::{
+use rmq_lite_protocol::wire::header::pull::PullMessageRequestHeader;
+use rmq_lite_protocol::wire::header::send::{ConsumerSendMsgBackRequestHeader, SendMessageRequestHeader};
+use rmq_lite_protocol::wire::header::transaction::EndTransactionRequestHeader;
+use rmq_lite_protocol::wire::message::{
     MessageRecord, append_property, parse_offset_message_id, property, property_name, sys_flag,
 };
-use rmq_lite_client::{Cluster, Queue};
+use rmq_lite_system::clock::Clock;
+use serde_json::{Value, json};
+
+use crate::host::Host;
+use crate::language::Text;
 
 mod brokers;
-pub(super) mod events;
-mod line;
-pub(super) mod pop;
-pub(super) mod trace;
+pub(crate) mod events;
+pub(crate) mod pop;
+pub(crate) mod trace;
 
 use events::{Events, Fact};
-use line::{Line, News, Refused};
 use trace::{Move, Trace};
 
 /// Limit of every wait; reached only when something is broken.
-const LIMIT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// How long the server may hold a pull until a message comes, milliseconds.
 const HOLD_MS: i64 = 5_000;
-/// How often the server is asked for something of which it does not tell.
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
+/// Time between two polls for a change that the server does not announce.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Pull flag: the request may be held.
 const FLAG_SUSPEND: i32 = 2;
 /// Version of every subscription: none ever changes.
 const SUBSCRIPTION_VERSION: i64 = 1;
 
-/// The server of a lesson, for its clients.
-pub(super) struct World {
-    /// Requests of an admin tool.
-    pub(super) cluster: Cluster,
-    /// Address of the console.
-    pub(super) web: String,
+/// The server of a lesson and the state that its clients share. New clients connect to one broker, `broker`.
+pub(crate) struct Context {
+    pub(crate) host: Rc<dyn Host>,
+    /// For the requests of an admin tool.
+    pub(crate) cluster: Cluster,
+    /// URL of the console.
+    pub(crate) web: String,
     /// Address of the NameServer.
-    pub(super) namesrv: String,
-    /// What its clients have done.
-    pub(super) trace: Trace,
-    /// What the brokers say of that.
-    pub(super) events: Events,
-    /// Lists the brokers that run.
-    pub(super) brokers: Arc<dyn Fn() -> Vec<Arc<Broker>>>,
+    pub(crate) namesrv: String,
+    pub(crate) trace: Trace,
+    pub(crate) events: Events,
     broker: String,
-    broker_name: String,
     clock: Clock,
-    life: Lifecycle,
 }
 
-impl World {
-    pub(super) fn of(server: &Server, broker_name: &str) -> anyhow::Result<Self> {
-        let endpoints = server.endpoints();
-        let namesrv = endpoints.namesrv.clone().context("the server has no NameServer")?;
-        Ok(Self {
-            cluster: Cluster::behind(&namesrv),
-            web: endpoints.web.clone().context("the server has no console")?,
-            namesrv,
+impl Context {
+    pub(crate) fn new(host: Rc<dyn Host>) -> Self {
+        let addresses = host.addresses();
+        Self {
+            cluster: Cluster::behind(&addresses.namesrv),
+            web: addresses.web.clone(),
+            namesrv: addresses.namesrv.clone(),
             trace: Trace::default(),
             events: Events::default(),
-            brokers: Arc::new(server.running_brokers()),
-            broker: endpoints.broker.clone().context("the server has no broker")?,
-            broker_name: broker_name.to_owned(),
+            broker: addresses.broker.clone(),
             clock: Clock::new(),
-            life: Lifecycle::new(),
-        })
+            host,
+        }
     }
 
-    /// Makes a topic with so many queues.
-    pub(super) async fn topic(&self, name: &str, queues: i32) -> anyhow::Result<Vec<Queue>> {
-        let header = CreateTopicRequestHeader {
-            topic: name.into(),
-            default_topic: AUTO_CREATE_TOPIC.into(),
-            read_queue_nums: queues,
-            write_queue_nums: queues,
-            perm: perm::READ | perm::WRITE,
-            topic_filter_type: "SINGLE_TAG".into(),
-            topic_sys_flag: Some(0),
-            order: false,
-            attributes: None,
-            force: false,
-        };
-        self.cluster.ask(&self.broker, Request::new(request::UPDATE_AND_CREATE_TOPIC, &header)).await?;
+    /// Creates a topic with this number of queues.
+    pub(crate) async fn topic(&self, name: &str, queues: i32) -> anyhow::Result<Vec<Queue>> {
+        let config = TopicConfig::new(name, queues, perm::READ | perm::WRITE);
+        self.cluster.ask(&self.broker, requests::create_topic(&config, None)).await?;
         Ok((0..queues).map(|queue_id| self.queue(name, queue_id)).collect())
     }
 
+    /// Connects a client whose requests are traced and whose events are verified.
+    async fn connect(&self, client_id: &str, heartbeat: HeartbeatData) -> anyhow::Result<Connection> {
+        let connection = Connection::open(&self.broker, client_id, Arc::new(self.trace.clone())).await?;
+        let group = heartbeat.consumer_data_set.first().map_or("", |consumer| &consumer.group_name);
+        self.events.follow(connection.local_address(), group, &self.host.brokers());
+        connection.register(heartbeat).await?;
+        Ok(connection)
+    }
+
     /// Reads the first message of a queue as a tool does, once there is one; also of a topic that belongs to the server.
-    pub(super) async fn first(&self, queue: &Queue) -> anyhow::Result<Message> {
-        let look = async || Ok(self.messages(queue).await?.into_iter().next());
-        self.until(&format!("{} has a message", queue.topic), look).await
+    pub(crate) async fn first(&self, queue: &Queue) -> anyhow::Result<Message> {
+        let poll = async || Ok(self.messages(queue).await?.into_iter().next());
+        self.until(&format!("{} has a message", queue.topic), poll).await
     }
 
-    /// Asks the console's interface.
-    pub(super) async fn get(&self, path: &str) -> anyhow::Result<Value> {
-        http::ask(&self.web, path, None).await
+    /// Sends a GET request to the HTTP API.
+    pub(crate) async fn get(&self, path: &str) -> anyhow::Result<Value> {
+        Ok(http::get(&self.web, path).await?)
     }
 
-    /// Has the console's interface do something.
-    pub(super) async fn post(&self, path: &str, wish: &Value) -> anyhow::Result<Value> {
-        http::ask(&self.web, path, Some(wish)).await
+    /// Sends a POST request to the HTTP API.
+    pub(crate) async fn post(&self, path: &str, body: &Value) -> anyhow::Result<Value> {
+        Ok(http::post(&self.web, path, body).await?)
     }
 
-    /// Moves or stops the server's clock, as `POST /api/v1/clock` describes; returns when everything due has happened.
-    pub(super) async fn travel(&self, how: &str, far: impl Into<Value>) -> anyhow::Result<()> {
-        self.post("/api/v1/clock", &json!({ how: far.into() })).await.map(drop)
+    /// Advances, scales or freezes the server's clock, as `POST /api/v1/clock` describes; returns when everything due has happened.
+    pub(crate) async fn control_clock(&self, key: &str, value: impl Into<Value>) -> anyhow::Result<()> {
+        self.post("/api/v1/clock", &json!({ key: value.into() })).await.map(drop)
     }
 
     /// Returns what the server's clock shows, milliseconds since 1970.
-    pub(super) async fn now_ms(&self) -> anyhow::Result<i64> {
+    pub(crate) async fn now_ms(&self) -> anyhow::Result<i64> {
         self.get("/api/v1/clock").await?["now_ms"].as_i64().context("the clock shows nothing")
     }
 
-    /// Returns the keys of the half messages without a decision.
-    pub(super) async fn undecided(&self) -> anyhow::Result<Vec<String>> {
+    /// Returns the keys of the half messages that are neither committed nor rolled back.
+    pub(crate) async fn half_message_keys(&self) -> anyhow::Result<Vec<String>> {
         let halves = self.get("/api/v1/transactions").await?;
         let keys =
             halves["messages"].as_array().into_iter().flatten().filter_map(|half| half["keys"].as_str());
@@ -152,92 +138,92 @@ impl World {
     }
 
     /// Waits until the server has noticed that all producers of a group but one are gone.
-    pub(super) async fn left_alone(&self, group: &str) -> anyhow::Result<()> {
+    pub(crate) async fn wait_for_single_producer(&self, group: &str) -> anyhow::Result<()> {
         let header = GetProducerConnectionListRequestHeader { producer_group: group.into() };
-        let look = async || {
+        let poll = async || {
             let code = request::GET_PRODUCER_CONNECTION_LIST;
             let online: ProducerConnection = self.cluster.read(&self.broker, code, &header).await?;
             Ok((online.connection_set.len() == 1).then_some(()))
         };
-        self.until(&format!("the server notices who has left {group}"), look).await
+        self.until(&format!("the server notices who has left {group}"), poll).await
     }
 
-    /// Waits until these messages can be read: the answer to a send may come a moment earlier.
-    pub(super) async fn readable(&self, sent: &[Message]) -> anyhow::Result<()> {
+    /// Waits until these messages can be read: the response to a send may come a moment earlier.
+    pub(crate) async fn readable(&self, sent: &[Message]) -> anyhow::Result<()> {
         for message in sent {
-            let look =
+            let poll =
                 async || Ok((self.cluster.bounds(&message.queue).await?.1 > message.offset).then_some(()));
-            self.until("what was sent can be read", look).await?;
+            self.until("what was sent can be read", poll).await?;
         }
         Ok(())
     }
 
-    /// Names a queue of the one broker.
-    pub(super) fn queue(&self, topic: &str, queue_id: i32) -> Queue {
-        let (broker_name, address) = (self.broker_name.clone(), self.broker.clone());
+    /// Returns a queue of this context's broker.
+    pub(crate) fn queue(&self, topic: &str, queue_id: i32) -> Queue {
+        let (broker_name, address) = (self.host.addresses().broker_name.clone(), self.broker.clone());
         Queue { topic: topic.to_owned(), broker_name, address, queue_id }
     }
 }
 
 /// A message that was sent or received.
 #[derive(Clone, Debug)]
-pub(super) struct Message {
-    /// Where it is.
-    pub(super) queue: Queue,
-    /// Its index there.
-    pub(super) offset: i64,
-    pub(super) key: String,
-    pub(super) body: String,
-    /// When it was stored there, by the server's clock, milliseconds since 1970; 0 for a sent one, because the answer does not
-    /// say it.
-    pub(super) stored_ms: i64,
-    /// How often it was consumed in vain.
-    pub(super) tries: i32,
+pub(crate) struct Message {
+    /// Its queue.
+    pub(crate) queue: Queue,
+    /// Its queue offset.
+    pub(crate) offset: i64,
+    pub(crate) key: String,
+    pub(crate) body: String,
+    /// When it was stored there, by the server's clock, milliseconds since 1970; 0 for a sent one, because the response
+    /// does not have it.
+    pub(crate) stored_ms: i64,
+    /// How often its consumption has failed.
+    pub(crate) reconsume_times: i32,
     /// Where its record begins in the log.
     physical_offset: i64,
     properties: String,
 }
 
 impl Message {
-    pub(super) fn of(queue: Queue, record: &MessageRecord<'_>) -> Self {
+    pub(crate) fn of(queue: Queue, record: &MessageRecord<'_>) -> Self {
         Self {
             queue,
             offset: record.queue_offset,
             key: record.property(property_name::KEYS).unwrap_or_default().to_owned(),
             body: String::from_utf8_lossy(record.body).into_owned(),
             stored_ms: record.store_timestamp,
-            tries: record.reconsume_times,
+            reconsume_times: record.reconsume_times,
             physical_offset: record.physical_offset,
             properties: record.properties_str().unwrap_or_default().to_owned(),
         }
     }
 
     /// Returns a property; empty if it has none of this name.
-    pub(super) fn property(&self, name: &str) -> &str {
+    pub(crate) fn property(&self, name: &str) -> &str {
         property(&self.properties, name).unwrap_or_default()
     }
 }
 
-/// Says whether these are the same messages, each as often here as there, in whatever order.
-pub(super) fn are_same(some: &[Message], others: &[Message]) -> bool {
-    let places = |messages: &[Message]| {
-        let mut places: Vec<_> = messages.iter().map(Message::place).collect();
-        places.sort_unstable();
-        places
+/// Says whether two lists have the same messages equally often, in any order.
+pub(crate) fn are_same(some: &[Message], others: &[Message]) -> bool {
+    let positions = |messages: &[Message]| {
+        let mut positions: Vec<_> = messages.iter().map(Message::position).collect();
+        positions.sort_unstable();
+        positions
     };
-    places(some) == places(others)
+    positions(some) == positions(others)
 }
 
-/// What a producer says of a half message.
+/// The outcome of a local transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Decision {
+pub(crate) enum Decision {
     Commit,
     Rollback,
     Unknown,
 }
 
 impl Decision {
-    pub(super) fn name(self) -> Text<'static> {
+    pub(crate) fn name(self) -> Text<'static> {
         match self {
             Self::Commit => ["commit", "提交"],
             Self::Rollback => ["rollback", "回滚"],
@@ -247,25 +233,34 @@ impl Decision {
 }
 
 /// A producer.
-pub(super) struct Producer {
+pub(crate) struct Producer {
     group: String,
-    line: Line,
+    connection: Connection,
+    trace: Trace,
+    events: Events,
+    clock: Clock,
 }
 
 impl Producer {
-    pub(super) async fn join(world: &World, client_id: &str, group: &str) -> anyhow::Result<Self> {
+    pub(crate) async fn join(context: &Context, client_id: &str, group: &str) -> anyhow::Result<Self> {
         let producer_data_set = vec![ProducerData { group_name: group.to_owned() }];
         let heartbeat = HeartbeatData { producer_data_set, ..HeartbeatData::default() };
-        Ok(Self { group: group.to_owned(), line: Line::open(world, client_id, heartbeat).await? })
+        Ok(Self {
+            group: group.to_owned(),
+            connection: context.connect(client_id, heartbeat).await?,
+            trace: context.trace.clone(),
+            events: context.events.clone(),
+            clock: context.clock.clone(),
+        })
     }
 
     /// Sends a message to a queue.
-    pub(super) async fn send(&self, queue: &Queue, key: &str, body: &str) -> anyhow::Result<Message> {
+    pub(crate) async fn send(&self, queue: &Queue, key: &str, body: &str) -> anyhow::Result<Message> {
         self.put(queue, key, body, &[], 0).await
     }
 
     /// Sends a message with further properties.
-    pub(super) async fn send_with(
+    pub(crate) async fn send_with(
         &self,
         queue: &Queue,
         key: &str,
@@ -276,7 +271,7 @@ impl Producer {
     }
 
     /// Sends a half message.
-    pub(super) async fn send_half(&self, queue: &Queue, key: &str, body: &str) -> anyhow::Result<Message> {
+    pub(crate) async fn send_half(&self, queue: &Queue, key: &str, body: &str) -> anyhow::Result<Message> {
         let properties = [(property_name::TRAN_MSG, "true"), (property_name::PGROUP, &*self.group)];
         self.put(queue, key, body, &properties, sys_flag::TRANSACTION_PREPARED).await
     }
@@ -302,7 +297,7 @@ impl Producer {
             default_topic_queue_nums: 4,
             queue_id: queue.queue_id,
             sys_flag,
-            born_timestamp: self.line.clock.now_ms(),
+            born_timestamp: self.clock.now_ms(),
             flag: 0,
             properties: Some(properties.as_str().into()),
             reconsume_times: Some(0),
@@ -311,25 +306,25 @@ impl Producer {
             batch: Some(false),
             broker_name: Some(queue.broker_name.as_str().into()),
         };
-        let asked = Request::new(request::SEND_MESSAGE_V2, &header).with_body(body.to_owned());
-        let answer = self.line.ask(asked).await?;
-        let field = |name| answer.fields.get(name).with_context(|| format!("the answer has no {name}"));
+        let request = Request::new(request::SEND_MESSAGE_V2, &header).with_body(body.to_owned());
+        let response = self.connection.ask(request).await?;
+        let field = |name| response.fields.get(name).with_context(|| format!("the answer has no {name}"));
         let message = Message {
             queue: queue.clone(),
             offset: field("queueOffset")?.parse()?,
             key: key.to_owned(),
             body: body.to_owned(),
             stored_ms: 0,
-            tries: 0,
+            reconsume_times: 0,
             physical_offset: parse_offset_message_id(field("msgId")?)?.1,
             properties,
         };
-        self.line.trace.moved(Move::Sent(message.clone()));
+        self.trace.moved(Move::Sent(message.clone()));
         Ok(message)
     }
 
-    /// Tells the server what becomes of a half message.
-    pub(super) async fn decide(&self, half: &Message, decision: Decision) -> anyhow::Result<()> {
+    /// Ends the transaction of a half message.
+    pub(crate) async fn decide(&self, half: &Message, decision: Decision) -> anyhow::Result<()> {
         let id = half.property(property_name::UNIQ_KEY);
         let header = EndTransactionRequestHeader {
             producer_group: self.group.as_str().into(),
@@ -340,51 +335,59 @@ impl Producer {
                 Decision::Rollback => sys_flag::TRANSACTION_ROLLBACK,
                 Decision::Unknown => 0,
             },
-            // Only of a message that came with a question is it known when it was stored.
+            // Only a message that came with a transaction check has a store time.
             from_transaction_check: half.stored_ms > 0,
             msg_id: id.into(),
             transaction_id: Some(id.into()),
         };
         if decision != Decision::Unknown {
-            self.line
-                .report(Fact::Decided { half: half.physical_offset, commit: decision == Decision::Commit });
+            let fact = Fact::Decided { half: half.physical_offset, commit: decision == Decision::Commit };
+            self.events.report(self.connection.local_address(), fact);
         }
-        self.line.ask(Request::new(request::END_TRANSACTION, &header)).await.map(drop)
+        self.connection.ask(Request::new(request::END_TRANSACTION, &header)).await.map(drop)
     }
 
-    /// Waits until the server asks about a half message of the group, and returns it.
-    pub(super) async fn asked(&mut self) -> anyhow::Result<Message> {
+    /// Waits for a transaction check, and returns its half message.
+    pub(crate) async fn next_check(&mut self) -> anyhow::Result<Message> {
         loop {
-            if let News::Asked(half) = self.line.hear().await? {
-                return Ok(half);
-            }
+            let Callback::TransactionCheck(check) = self.connection.next_callback().await? else { continue };
+            let record = MessageRecord::decode(&check.body)?;
+            let queue = Queue {
+                topic: record.topic.to_owned(),
+                broker_name: check.header.broker_name.as_deref().unwrap_or_default().to_owned(),
+                address: check.peer.address().to_string(),
+                queue_id: record.queue_id,
+            };
+            let (offset, physical_offset) =
+                (check.header.tran_state_table_offset, check.header.commit_log_offset);
+            return Ok(Message { offset, physical_offset, ..Message::of(queue, &record) });
         }
     }
 }
 
-/// A consumer that pulls when the lesson says so. Dropped, it is gone without a word, as after `kill -9`.
-pub(super) struct Consumer<'a> {
-    pub(super) world: &'a World,
+/// A consumer that pulls when the lesson says so. When dropped it does not unregister, as after `kill -9`.
+pub(crate) struct Consumer<'a> {
+    pub(crate) context: &'a Context,
     group: String,
-    line: Line,
+    connection: Connection,
 }
 
 impl<'a> Consumer<'a> {
     /// Joins a group whose members share the messages.
-    pub(super) async fn join(
-        world: &'a World,
+    pub(crate) async fn join(
+        context: &'a Context,
         client_id: &str,
         group: &str,
         topic: &str,
     ) -> anyhow::Result<Self> {
         let consumer = consumer_data(group, [topic.to_owned(), retry_topic(group)]);
-        Self::join_as(world, client_id, consumer).await
+        Self::join_as(context, client_id, consumer).await
     }
 
-    /// Joins a group of which every member gets every message. Such a group has no offsets and no retries: a member reads
+    /// Joins a group of which every member gets every message. Such a group has no offsets and no rereconsume_times: a member reads
     /// [from](Self::poll_from) where it knows that it was.
-    pub(super) async fn join_broadcast(
-        world: &'a World,
+    pub(crate) async fn join_broadcast(
+        context: &'a Context,
         client_id: &str,
         group: &str,
         topic: &str,
@@ -394,28 +397,29 @@ impl<'a> Consumer<'a> {
             message_model: MessageModel::Broadcasting,
             ..consumer_data(group, [topic.to_owned()])
         };
-        Self::join_as(world, client_id, consumer).await
+        Self::join_as(context, client_id, consumer).await
     }
 
-    async fn join_as(world: &'a World, client_id: &str, consumer: ConsumerData) -> anyhow::Result<Self> {
+    async fn join_as(context: &'a Context, client_id: &str, consumer: ConsumerData) -> anyhow::Result<Self> {
         let group = consumer.group_name.clone();
         let heartbeat = HeartbeatData { consumer_data_set: vec![consumer], ..HeartbeatData::default() };
-        Ok(Self { world, group, line: Line::open(world, client_id, heartbeat).await? })
+        Ok(Self { context, group, connection: context.connect(client_id, heartbeat).await? })
     }
 
     /// Waits until the group has so many members, and returns those of the queues that are this one's. Each member works
     /// that out by itself from the same list, as client libraries do.
-    pub(super) async fn share(&mut self, members: usize, queues: &[Queue]) -> anyhow::Result<Vec<Queue>> {
+    pub(crate) async fn share(&mut self, members: usize, queues: &[Queue]) -> anyhow::Result<Vec<Queue>> {
         let header = GetConsumerListByGroupRequestHeader { consumer_group: self.group.as_str().into() };
         loop {
-            let asked = Request::new(request::GET_CONSUMER_LIST_BY_GROUP, &header);
-            let answer = self.line.ask(asked).await?;
-            let mut known: GetConsumerListByGroupResponseBody = fastjson::from_slice(&answer.body)?;
+            let request = Request::new(request::GET_CONSUMER_LIST_BY_GROUP, &header);
+            let response = self.connection.ask(request).await?;
+            let mut known: GetConsumerListByGroupResponseBody = fastjson::from_slice(&response.body)?;
             let ids = &mut known.consumer_id_list;
             if ids.len() == members {
                 ids.sort_unstable();
-                let at = ids.iter().position(|id| *id == self.line.client_id);
-                let at = at.with_context(|| format!("the server does not know {}", self.line.client_id))?;
+                let at = ids.iter().position(|id| id == self.connection.client_id());
+                let at =
+                    at.with_context(|| format!("the server does not know {}", self.connection.client_id()))?;
                 return Ok(queues[average_share(at, members, queues.len())].to_vec());
             }
             self.members_changed().await?;
@@ -423,23 +427,23 @@ impl<'a> Consumer<'a> {
     }
 
     /// Asks for the locks of these queues; returns the numbers of those that it has now.
-    pub(super) async fn lock(&self, queues: &[Queue]) -> anyhow::Result<Vec<i32>> {
+    pub(crate) async fn lock(&self, queues: &[Queue]) -> anyhow::Result<Vec<i32>> {
         let named = |queue: &Queue| MessageQueue::new(&queue.topic, &queue.broker_name, queue.queue_id);
-        let wish = LockBatchRequestBody {
-            client_id: self.line.client_id.clone(),
+        let body = LockBatchRequestBody {
+            client_id: self.connection.client_id().to_owned(),
             consumer_group: self.group.clone(),
             mq_set: Some(queues.iter().map(named).collect()),
             only_this_broker: false,
         };
-        let asked = Request::new(request::LOCK_BATCH_MQ, &NoHeader).with_body(fastjson::to_string(&wish));
-        let answer = self.line.ask(asked).await?;
-        let granted: LockBatchResponseBody = fastjson::from_slice(&answer.body)?;
+        let request = Request::new(request::LOCK_BATCH_MQ, &NoHeader).with_body(fastjson::to_string(&body));
+        let response = self.connection.ask(request).await?;
+        let granted: LockBatchResponseBody = fastjson::from_slice(&response.body)?;
         Ok(granted.lock_ok_mq_set.into_iter().map(|queue| queue.queue_id).collect())
     }
 
     /// Returns the first message of a queue that the group is not done with, once there is one. The group gets it again until
     /// somebody says that it is [done](Self::done).
-    pub(super) async fn next(&self, queue: &Queue) -> anyhow::Result<Message> {
+    pub(crate) async fn next(&self, queue: &Queue) -> anyhow::Result<Message> {
         let coming = async {
             loop {
                 if let Some(message) = self.pull(queue, self.progress(queue).await?, HOLD_MS).await? {
@@ -447,22 +451,22 @@ impl<'a> Consumer<'a> {
                 }
             }
         };
-        let come = tokio::time::timeout(LIMIT, coming).await;
+        let come = tokio::time::timeout(TIMEOUT, coming).await;
         come.with_context(|| format!("no message has come to queue {} of {}", queue.queue_id, queue.topic))?
     }
 
     /// Does the same as [`next`](Self::next) without waiting.
-    pub(super) async fn poll(&self, queue: &Queue) -> anyhow::Result<Option<Message>> {
+    pub(crate) async fn poll(&self, queue: &Queue) -> anyhow::Result<Option<Message>> {
         self.poll_from(queue, self.progress(queue).await?).await
     }
 
     /// Returns the first message of a queue from an offset on, if there is one, whatever the group is done with.
-    pub(super) async fn poll_from(&self, queue: &Queue, offset: i64) -> anyhow::Result<Option<Message>> {
+    pub(crate) async fn poll_from(&self, queue: &Queue, offset: i64) -> anyhow::Result<Option<Message>> {
         self.pull(queue, offset, 0).await
     }
 
     /// Takes all messages that a queue has for the group now, and is done with them.
-    pub(super) async fn take_all(&self, queue: &Queue) -> anyhow::Result<Vec<Message>> {
+    pub(crate) async fn take_all(&self, queue: &Queue) -> anyhow::Result<Vec<Message>> {
         let mut taken = Vec::new();
         while let Some(message) = self.poll(queue).await? {
             self.done(&message).await?;
@@ -473,60 +477,51 @@ impl<'a> Consumer<'a> {
 
     /// Returns the offset of the first message of a queue that the group is not done with.
     async fn progress(&self, queue: &Queue) -> anyhow::Result<i64> {
-        Ok(self.world.cluster.committed(queue, &self.group).await?.unwrap_or(0))
+        Ok(self.context.cluster.committed(queue, &self.group).await?.unwrap_or(0))
     }
 
     async fn pull(&self, queue: &Queue, offset: i64, hold_ms: i64) -> anyhow::Result<Option<Message>> {
         let header = PullMessageRequestHeader {
-            consumer_group: self.group.as_str().into(),
-            topic: queue.topic.as_str().into(),
-            queue_id: queue.queue_id,
-            queue_offset: offset,
-            max_msg_nums: 1,
             sys_flag: if hold_ms > 0 { FLAG_SUSPEND } else { 0 },
-            commit_offset: 0,
             suspend_timeout_millis: hold_ms,
-            subscription: None,
             sub_version: SUBSCRIPTION_VERSION,
-            expression_type: None,
-            max_msg_bytes: None,
-            request_source: None,
-            proxy_froward_client_id: None,
+            ..requests::pull_header(queue, &self.group, offset)
         };
-        let answer = self.line.call(Request::new(request::PULL_MESSAGE, &header)).await?;
-        match answer.code {
+        let response = self.connection.call(Request::new(request::PULL_MESSAGE, &header)).await?;
+        match response.code {
             response::SUCCESS => {
-                let record = MessageRecord::decode_all(&answer.body).next().transpose()?;
-                Ok(record.map(|record| self.given(queue.clone(), &record)))
+                let record = MessageRecord::decode_all(&response.body).next().transpose()?;
+                Ok(record.map(|record| self.delivered(queue.clone(), &record)))
             }
             response::PULL_NOT_FOUND | response::PULL_RETRY_IMMEDIATELY => Ok(None),
-            code => anyhow::bail!("a pull is refused with {code}: {}", answer.remark.unwrap_or_default()),
+            code => anyhow::bail!("a pull is refused with {code}: {}", response.remark.unwrap_or_default()),
         }
     }
 
-    /// Notes that a record has come, and returns its message.
-    fn given(&self, queue: Queue, record: &MessageRecord<'_>) -> Message {
+    fn report(&self, fact: Fact) {
+        self.context.events.report(self.connection.local_address(), fact);
+    }
+
+    /// Notes the delivery of a record, and returns its message.
+    fn delivered(&self, queue: Queue, record: &MessageRecord<'_>) -> Message {
         let message = Message::of(queue, record);
-        self.line.report(Fact::Delivered(message.place()));
-        self.line.trace.moved(Move::Given(self.line.client_id.clone(), message.clone()));
+        self.report(Fact::Delivered(message.position()));
+        self.context.trace.moved(Move::Delivered(self.connection.client_id().to_owned(), message.clone()));
         message
     }
 
-    /// Commits that the group is done with a message and all before it.
-    pub(super) async fn done(&self, message: &Message) -> anyhow::Result<()> {
-        let header = UpdateConsumerOffsetRequestHeader {
-            consumer_group: self.group.as_str().into(),
-            topic: message.queue.topic.as_str().into(),
-            queue_id: message.queue.queue_id,
-            commit_offset: message.offset + 1,
-        };
-        self.line.ask(Request::new(request::UPDATE_CONSUMER_OFFSET, &header)).await.map(drop)
+    /// Commits the group's offset past a message.
+    pub(crate) async fn done(&self, message: &Message) -> anyhow::Result<()> {
+        self.connection
+            .ask(requests::commit(&message.queue, &self.group, message.offset + 1, None))
+            .await
+            .map(drop)
     }
 
-    /// Gives a message back that could not be consumed, so that the group gets it again later.
-    pub(super) async fn send_back(&self, message: &Message) -> anyhow::Result<()> {
-        self.line.report(Fact::Failed(message.place()));
-        self.line.trace.moved(Move::Failed(self.line.client_id.clone(), message.clone()));
+    /// Sends a failed message back for a retry.
+    pub(crate) async fn send_back(&self, message: &Message) -> anyhow::Result<()> {
+        self.report(Fact::Failed(message.position()));
+        self.context.trace.moved(Move::Failed(self.connection.client_id().to_owned(), message.clone()));
         let header = ConsumerSendMsgBackRequestHeader {
             offset: message.physical_offset,
             group: self.group.as_str().into(),
@@ -536,12 +531,12 @@ impl<'a> Consumer<'a> {
             unit_mode: false,
             max_reconsume_times: None,
         };
-        self.line.ask(Request::new(request::CONSUMER_SEND_MSG_BACK, &header)).await.map(drop)
+        self.connection.ask(Request::new(request::CONSUMER_SEND_MSG_BACK, &header)).await.map(drop)
     }
 
-    /// Waits until the server tells that somebody has joined the group or left it.
-    pub(super) async fn members_changed(&mut self) -> anyhow::Result<()> {
-        while !matches!(self.line.hear().await?, News::MembersChanged) {}
+    /// Waits for the notification that a consumer has joined or left the group.
+    pub(crate) async fn members_changed(&mut self) -> anyhow::Result<()> {
+        while !matches!(self.connection.next_callback().await?, Callback::MembersChanged) {}
         Ok(())
     }
 }

@@ -1,97 +1,38 @@
-//! `demo`: lessons that show with a real server and real clients what is said about RocketMQ.
+//! Lessons, which demonstrate claims about RocketMQ with a real server and real clients.
 //!
-//! A lesson is a list of steps, one file each below `demo/`: what is claimed, what is done, what happened, why. [`Stage`]
-//! tells them in the reader's language and at the reader's pace. Whether a claim holds comes from what the clients of the
-//! lesson were given and from the brokers' events; the first that does not hold ends the lesson with exit code 1. The server is
-//! in this process, on free ports, and leaves nothing behind.
+//! A lesson is a script of steps: a claim, an action, the result and the reason. [`Stage`] presents them in the reader's language
+//! and at the reader's pace. Each claim is verified against the messages that the lesson's clients received and against the
+//! brokers' events; the first one that fails ends the lesson.
 //!
-//! Going back starts a new server and does the earlier steps again without showing them. A snapshot of the server would not
-//! do: it has neither the clients that have died since, nor their locks.
+//! Going back starts a new server and repeats the earlier steps without showing them. A snapshot of the server would not do: it
+//! has neither the clients that have died since, nor their locks.
 
-use std::net::{Ipv4Addr, TcpListener};
-use std::process::ExitCode;
+use std::rc::Rc;
 
-use clap::{Args, ValueEnum};
+use clap::ValueEnum;
+use futures_util::future::LocalBoxFuture;
+use rmq_lite_admin::lesson::Slide;
+use rmq_lite_client::http;
+use rmq_lite_terminal::print_line;
+use serde::de::IgnoredAny;
 use tokio::sync::watch;
 
-use super::start::Running;
-use super::{OutputClosed, misused, print_line};
-use crate::config::{Choices, Role, Settings};
-use crate::os::Signals;
-use crate::server::{Endpoints, Server};
-use crate::web::api::lesson::Slide;
+use crate::DemoArgs;
+use crate::clients::Context;
+use crate::host::Host;
+use crate::language::Text;
 
-mod backlog;
 mod bring;
-mod broadcast;
-mod clients;
-mod delay;
 mod explain;
-mod failover;
-mod ha;
 mod motion;
-mod ordered;
-pub(super) mod page;
-mod pop;
-mod rebalance;
-mod retry;
+mod scripts;
 mod snippets;
 mod stage;
 mod terminal;
-mod transaction;
-mod zero_loss;
 
-use bring::Bring;
-use clients::World;
-use snippets::{Code, Snippet};
+pub use bring::Bring;
+pub use snippets::{Code, Programs};
 use stage::{Interrupted, Stage};
-
-/// Name by which other commands find the server of a lesson.
-const NAME: &str = "demo";
-
-/// Flags of `demo`.
-#[derive(Clone, Debug, Default, Args)]
-#[command(after_help = "Examples:
-  rmq-lite demo                                      the list of lessons
-  rmq-lite demo ordered                              Enter goes on, b goes back
-  rmq-lite demo transaction --explain --code java    with frames and bytes, and only Java's code
-  rmq-lite demo ordered --auto --lang zh             by itself, in Chinese")]
-#[command(args_conflicts_with_subcommands = true)]
-pub struct DemoArgs {
-    /// An exercise instead of a lesson.
-    #[command(subcommand)]
-    pub practice: Option<super::exercise::Practice>,
-    /// The lesson [default: list them]
-    #[arg(value_enum)]
-    pub lesson: Option<Lesson>,
-    /// Go on without Enter, as fast as one reads
-    #[arg(long)]
-    pub auto: bool,
-    /// Go on without waiting at all, as when nobody sits at a terminal
-    #[arg(long, conflicts_with = "auto")]
-    pub fast: bool,
-    /// The language [default: that of $LC_ALL or $LANG]
-    #[arg(long, value_enum)]
-    pub lang: Option<Language>,
-    /// Wait for a key after each step, also with --fast or without a terminal
-    #[arg(long, conflicts_with = "auto")]
-    pub step: bool,
-    /// Show the frames of each step, and the bytes that it left on the disk
-    #[arg(long, requires = "lesson")]
-    pub explain: bool,
-    /// Let your own client take the place of the lesson's, and be told what it does wrong
-    #[arg(long, value_enum, value_name = "CLIENT", requires = "lesson")]
-    pub bring: Option<Bring>,
-    /// The languages in which each step shows its code
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "java,go,python")]
-    pub code: Vec<Code>,
-}
-
-impl DemoArgs {
-    fn language(&self) -> Language {
-        self.lang.unwrap_or_else(Language::of_environment)
-    }
-}
 
 /// The lessons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -147,163 +88,96 @@ impl Lesson {
     }
 }
 
-/// The languages of the lessons.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Language {
-    /// English
-    En,
-    /// Chinese
-    Zh,
-}
-
-/// The same in English and in Chinese.
-pub(super) type Text<'a> = [&'a str; 2];
-
-impl Language {
-    /// Returns a text in this language.
-    pub(super) fn say(self, [english, chinese]: Text<'_>) -> &str {
-        match self {
-            Self::En => english,
-            Self::Zh => chinese,
-        }
-    }
-
-    pub(super) fn of_environment() -> Self {
-        let set = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-        let name = ["LC_ALL", "LC_MESSAGES", "LANG"].into_iter().find_map(set);
-        if name.is_some_and(|name| name.starts_with("zh")) { Self::Zh } else { Self::En }
-    }
-}
-
 /// Returns what a value is called on the command line.
 fn name_of(value: &impl ValueEnum) -> String {
     value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
-/// `rmq-lite demo [LESSON]`
-pub(super) fn run(args: &DemoArgs) -> ExitCode {
-    let Some(lesson) = args.lesson else {
-        let line =
-            |it: &Lesson| format!("  rmq-lite demo {:<12} {}", name_of(it), args.language().say(it.title()));
-        return exit_code(Lesson::value_variants().iter().map(line).try_for_each(print_line));
-    };
-    match settings(lesson, None) {
-        Ok(settings) => {
-            super::runtime(&settings, None, |first| serve(first, lesson, args.bring, Stage::new(args)))
+/// The brokers that a lesson needs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Topology {
+    /// One broker.
+    Single,
+    /// A master and its slave.
+    MasterAndSlave,
+    /// A Raft group of three.
+    Raft,
+}
+
+impl Topology {
+    /// Returns the topology of a lesson.
+    pub fn of(lesson: Lesson) -> Self {
+        match lesson {
+            Lesson::ZeroLoss | Lesson::Ha => Self::MasterAndSlave,
+            Lesson::Failover => Self::Raft,
+            _ => Self::Single,
         }
-        Err(cause) => misused(&cause),
     }
 }
 
-/// Returns the settings of a lesson's server. It gets the ports of a `former` one if they are still free, so that the console's
-/// page and copied commands go on working.
-fn settings(lesson: Lesson, former: Option<&Endpoints>) -> anyhow::Result<Settings> {
-    let port = |of: fn(&Endpoints) -> &Option<String>| {
-        let port = former.and_then(|former| of(former).as_ref()?.rsplit(':').next()?.parse().ok());
-        port.filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok()).or(Some(0))
-    };
-    let slave = matches!(lesson, Lesson::ZeroLoss | Lesson::Ha);
-    let choices = Choices {
-        namesrv_port: port(|former| &former.namesrv),
-        broker_port: Some(0),
-        web_port: port(|former| &former.web),
-        grpc_port: port(|former| &former.grpc),
-        enable_proxy: true,
-        raft: (lesson == Lesson::Failover).then_some(3),
-        slave,
-        slave_port: slave.then_some(0),
-        name: Some(NAME.to_owned()),
-        ephemeral: true,
-        log: Some("off".to_owned()),
-        ..Choices::default()
-    };
-    Ok(Settings::resolve(Role::Everything, choices)?)
+/// Prints the list of lessons.
+pub fn list(args: &DemoArgs) -> anyhow::Result<()> {
+    let line =
+        |it: &Lesson| format!("  rmq-lite demo {:<12} {}", name_of(it), args.language().say(it.title()));
+    Lesson::value_variants().iter().map(line).try_for_each(print_line)
 }
 
-/// Runs a server and the lesson at it, and again whenever the reader goes back.
-async fn serve(mut next: Settings, lesson: Lesson, brought: Option<Bring>, mut stage: Stage) -> ExitCode {
-    let mut signals = match Signals::new() {
-        Ok(signals) => signals,
-        Err(cause) => return misused(&cause),
-    };
-    loop {
-        let running = match Running::start(&next).await {
-            Ok(running) => running,
-            Err(code) => return code,
-        };
-        let code = tokio::select! {
-            taught = Box::pin(teach(lesson, brought, &mut stage, &running.server, &next)) => match taught {
-                Err(cause) if matches!(cause.downcast_ref(), Some(Interrupted::Back)) => None,
-                taught => Some(exit_code(taught)),
-            },
-            // As shells tell it.
-            signal = signals.next() => Some(ExitCode::from(128 + signal as u8)),
-        };
-        let former = running.endpoints().clone();
-        running.stop(&mut signals).await;
-        if let Some(code) = code {
-            return code;
-        }
-        next = match settings(lesson, Some(&former)) {
-            Ok(settings) => settings,
-            Err(cause) => return misused(&cause),
-        };
-    }
-}
-
-/// Tells a lesson from its beginning, at the terminal and on the console.
-async fn teach(
+/// One reader's session of a lesson, which outlives its servers.
+pub struct Session {
     lesson: Lesson,
-    brought: Option<Bring>,
-    stage: &mut Stage,
-    server: &Server,
-    settings: &Settings,
-) -> anyhow::Result<()> {
-    let keys = &settings.broker;
-    let world = &World::of(server, &keys.broker_name)?;
-    let slides = stage.slide.subscribe();
-    stage.disk = explain::Disk::at(keys.store_root(), keys.max_hash_slot_num as u32);
-    stage.open(lesson, world);
-    let steps = async {
-        match (brought, lesson) {
-            (Some(client), _) => Box::pin(bring::teach(lesson, client, stage, world, server)).await?,
-            (_, Lesson::Ordered) => ordered::teach(stage, world).await?,
-            (_, Lesson::Transaction) => transaction::teach(stage, world).await?,
-            (_, Lesson::Retry) => retry::teach(stage, world).await?,
-            (_, Lesson::Delay) => delay::teach(stage, world).await?,
-            (_, Lesson::Broadcast) => broadcast::teach(stage, world).await?,
-            (_, Lesson::Rebalance) => rebalance::teach(stage, world).await?,
-            (_, Lesson::Backlog) => backlog::teach(stage, world).await?,
-            (_, Lesson::Pop) => pop::teach(stage, world).await?,
-            (_, Lesson::ZeroLoss) => zero_loss::teach(stage, world, server).await?,
-            (_, Lesson::Ha) => ha::teach(stage, world, server).await?,
-            (_, Lesson::Failover) => failover::teach(stage, world, server).await?,
+    user_client: Option<Bring>,
+    stage: Stage,
+}
+
+/// How a run ends when no claim has failed.
+pub enum Ending {
+    /// The lesson is over, or the reader has quit.
+    Finished,
+    /// The reader goes back: run the session again on a new server.
+    Restart,
+}
+
+impl Session {
+    /// Starts a session, which may take over the terminal's input until it is dropped.
+    pub fn new(lesson: Lesson, args: &DemoArgs, programs: Programs) -> Self {
+        Self { lesson, user_client: args.bring, stage: Stage::new(args, programs) }
+    }
+
+    /// Runs the lesson from its start on a new server, at the terminal and on the console. Only the future holds `host`.
+    // The box keeps the code of the future in this crate, which is optimised less than its caller.
+    pub fn run(&mut self, host: Rc<dyn Host>) -> LocalBoxFuture<'_, anyhow::Result<Ending>> {
+        Box::pin(async move {
+            let context = &Context::new(host);
+            let slides = self.stage.slide.subscribe();
+            let result = tokio::select! {
+                result = self.teach(context) => result,
+                result = show_on_console(&context.web, slides) => result,
+            };
+            match result.map_err(anyhow::Error::downcast) {
+                Ok(()) | Err(Ok(Interrupted::Quit)) => Ok(Ending::Finished),
+                Err(Ok(Interrupted::Back)) => Ok(Ending::Restart),
+                Err(Err(cause)) => Err(cause),
+            }
+        })
+    }
+
+    async fn teach(&mut self, context: &Context) -> anyhow::Result<()> {
+        let (lesson, stage) = (self.lesson, &mut self.stage);
+        stage.open(lesson, context);
+        match self.user_client {
+            Some(client) => Box::pin(bring::teach(lesson, client, stage, context)).await?,
+            None => Box::pin(scripts::teach(lesson, stage, context)).await?,
         }
         stage.close().await
-    };
-    tokio::select! {
-        taught = steps => taught,
-        shown = show_on_console(world, slides) => shown,
     }
 }
 
-/// Passes each slide on to the console, for as long as there are any.
-async fn show_on_console(world: &World, mut slides: watch::Receiver<Slide>) -> anyhow::Result<()> {
+/// Posts each new slide to the console.
+async fn show_on_console(web: &str, mut slides: watch::Receiver<Slide>) -> anyhow::Result<()> {
     loop {
         slides.changed().await?;
-        let slide = serde_json::to_value(&*slides.borrow_and_update())?;
-        // The terminal goes on without the console, which the next slide brings up to date.
-        let _ = world.post("/api/v1/lesson", &slide).await;
-    }
-}
-
-/// Says why a lesson has failed. One that its reader has left has not.
-fn exit_code(taught: anyhow::Result<()>) -> ExitCode {
-    match taught {
-        Err(cause) if !cause.is::<OutputClosed>() && !cause.is::<Interrupted>() => {
-            eprintln!("rmq-lite: {cause:#}");
-            ExitCode::FAILURE
-        }
-        _ => ExitCode::SUCCESS,
+        let slide = slides.borrow_and_update().clone();
+        // A failure does not stop the terminal, and the next slide brings the console up to date.
+        let _ = http::post::<IgnoredAny>(web, "/api/v1/lesson", &slide).await;
     }
 }

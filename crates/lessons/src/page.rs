@@ -1,8 +1,8 @@
-//! How a lesson looks at a terminal: lines that fit its width, also with Chinese letters, and drawings made of them.
+//! How a lesson looks at a terminal: lines that fit its width, also with Chinese characters, and drawings made of them.
 //!
 //! Takes parts of a step and returns lines. Nothing here knows what is taught.
 
-use crate::web::api::lesson::{Lane, Part, Row, Tone};
+use rmq_lite_admin::lesson::{Lane, Part, Row, Tone};
 
 /// Columns of a sequence at least; of a sequence or a text at most, because longer lines are hard to read.
 const COLUMNS: (usize, usize) = (80, 120);
@@ -17,13 +17,13 @@ const HUES: [&str; 6] = ["36", "33", "35", "32", "34", "31"];
 
 /// Makes lines for one terminal.
 #[derive(Clone, Copy)]
-pub(super) struct Page {
-    pub(super) columns: usize,
-    pub(super) in_colour: bool,
+pub(crate) struct Page {
+    pub(crate) columns: usize,
+    pub(crate) in_colour: bool,
 }
 
 impl Page {
-    pub(super) fn lines(self, part: &Part) -> Vec<String> {
+    pub(crate) fn lines(self, part: &Part) -> Vec<String> {
         let room = |columns: usize| columns.saturating_sub(LABEL_COLUMNS).max(20);
         match &escaped(part.clone()) {
             Part::Text { label, tone, text } => {
@@ -51,7 +51,7 @@ impl Page {
         }
     }
 
-    pub(super) fn painted(self, tone: Tone, text: &str) -> String {
+    pub(crate) fn painted(self, tone: Tone, text: &str) -> String {
         let colour = match tone {
             Tone::Plain => "2",
             Tone::Strong => "1",
@@ -131,7 +131,7 @@ fn escaped(mut part: Part) -> Part {
         }
     };
     for text in texts {
-        *text = crate::escape::lines(text).into_owned();
+        *text = rmq_lite_text::escape::lines(text).into_owned();
     }
     part
 }
@@ -142,25 +142,25 @@ fn padded(text: &str, columns: usize) -> String {
     line
 }
 
-/// Letters that take two columns. It is not the whole table of Unicode, but enough for our texts.
-fn is_wide(letter: char) -> bool {
-    ('\u{2E80}'..='\u{FFE6}').contains(&letter)
+/// Characters that take two columns. It is not the whole table of Unicode, but enough for our texts.
+fn is_wide(character: char) -> bool {
+    ('\u{2E80}'..='\u{FFE6}').contains(&character)
 }
 
 /// Returns how many columns a text takes.
-pub(super) fn width(text: &str) -> usize {
-    text.chars().map(|letter| if is_wide(letter) { 2 } else { 1 }).sum()
+pub(crate) fn width(text: &str) -> usize {
+    text.chars().map(|character| if is_wide(character) { 2 } else { 1 }).sum()
 }
 
-/// Breaks a text into lines: at blanks, and between Chinese letters unless a punctuation mark would begin a line.
-pub(in crate::cli) fn wrapped(text: &str, columns: usize) -> Vec<String> {
+/// Breaks a text into lines: at blanks, and between Chinese characters unless a punctuation mark would begin a line.
+pub(crate) fn wrapped(text: &str, columns: usize) -> Vec<String> {
     let (mut lines, mut piece) = (vec![String::new()], String::new());
-    let mut letters = text.chars().peekable();
-    while let Some(letter) = letters.next() {
-        piece.push(letter);
-        let may_break = letters.peek().is_none_or(|next| {
-            let is_between = (is_wide(letter) || is_wide(*next)) && *next != ' ';
-            letter == ' ' || (is_between && letter != '（' && !"，。、；：？！）".contains(*next))
+    let mut characters = text.chars().peekable();
+    while let Some(character) = characters.next() {
+        piece.push(character);
+        let may_break = characters.peek().is_none_or(|next| {
+            let is_between = (is_wide(character) || is_wide(*next)) && *next != ' ';
+            character == ' ' || (is_between && character != '（' && !"，。、；：？！）".contains(*next))
         });
         // A word that is longer than a line is broken anywhere.
         if !may_break && width(&piece) < columns {
@@ -180,10 +180,10 @@ pub(in crate::cli) fn wrapped(text: &str, columns: usize) -> Vec<String> {
 /// Draws who says what to whom: a lifeline for each of `actors`, and the rows from top to bottom.
 fn sequence(actors: &[String], rows: &[Row], columns: usize) -> Vec<String> {
     let gap = (columns - 2 * MARGIN) / (actors.len() - 1).max(1);
-    let place = |actor: usize| MARGIN + actor * gap;
+    let column_of = |actor: usize| MARGIN + actor * gap;
     let mut head = String::new();
     for (at, name) in actors.iter().enumerate() {
-        fill(&mut head, place(at) - width(name) / 2, ' ');
+        fill(&mut head, column_of(at) - width(name) / 2, ' ');
         head.push_str(name);
     }
     let mut lines = vec![head];
@@ -192,9 +192,9 @@ fn sequence(actors: &[String], rows: &[Row], columns: usize) -> Vec<String> {
         for at in 0..actors.len() {
             let is_crossed = (from.min(to) + 1..=*from.max(to)).contains(&at);
             if !is_crossed {
-                fill(&mut line, place(at), ' ');
+                fill(&mut line, column_of(at), ' ');
             }
-            if width(&line) > place(at) {
+            if width(&line) > column_of(at) {
                 continue; // a note is so long that it covers this lifeline
             }
             line.push('│');
@@ -202,7 +202,7 @@ fn sequence(actors: &[String], rows: &[Row], columns: usize) -> Vec<String> {
                 line.push(' ');
                 line.push_str(text);
             } else if at == *from.min(to) && from != to {
-                let end = place(*from.max(to));
+                let end = column_of(*from.max(to));
                 let label = format!(" {text} ");
                 line.push(if from < to { '─' } else { '<' });
                 let free = (end - width(&line)).saturating_sub(width(&label) + 1);
@@ -234,21 +234,25 @@ mod tests {
         assert_eq!(wrapped("一个 Topic 两个队列", 10), ["一个 Topic", "两个队列"]);
     }
 
-    /// Arrows go from one lifeline to the other, whatever the letters.
+    /// Arrows go from one lifeline to the other, whatever the width of the characters.
     #[test]
     fn arrows_meet_lifelines() {
         let rows = [(0, 1, "half".to_owned()), (1, 1, "半消息".to_owned()), (2, 0, "提交".to_owned())];
         let lines = sequence(&["producer", "server", "消费者"].map(str::to_owned), &rows, 80);
-        let place = |line: &str, wanted: char| {
-            let found = line.char_indices().filter(|(_, letter)| *letter == wanted);
+        let column_of = |line: &str, wanted: char| {
+            let found = line.char_indices().filter(|(_, character)| *character == wanted);
             found.map(|(at, _)| width(&line[..at])).collect::<Vec<_>>()
         };
         assert_eq!(
-            (place(&lines[1], '│'), place(&lines[1], '>')),
+            (column_of(&lines[1], '│'), column_of(&lines[1], '>')),
             (vec![10, 40, 70], vec![39]),
             "{lines:#?}"
         );
-        assert_eq!(place(&lines[2], '│'), [10, 40, 70], "{lines:#?}");
-        assert_eq!((place(&lines[3], '│'), place(&lines[3], '<')), (vec![10, 70], vec![11]), "{lines:#?}");
+        assert_eq!(column_of(&lines[2], '│'), [10, 40, 70], "{lines:#?}");
+        assert_eq!(
+            (column_of(&lines[3], '│'), column_of(&lines[3], '<')),
+            (vec![10, 70], vec![11]),
+            "{lines:#?}"
+        );
     }
 }

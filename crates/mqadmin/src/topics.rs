@@ -8,7 +8,8 @@ use super::flags::{FILE, ON_BROKER, ON_CLUSTER, ROUTE_OF, TOPIC, flag};
 use super::java::{self, Layout};
 use super::name_servers::{ORDER_NAMESPACE, order_conf, put_kv};
 use super::tool::{Tool, addresses, lag, unless_refused};
-use rmq_lite_protocol::name::{AUTO_CREATE_TOPIC, DLQ_PREFIX, RETRY_PREFIX};
+use rmq_lite_client::requests::create_topic;
+use rmq_lite_protocol::name::{DLQ_PREFIX, RETRY_PREFIX};
 use rmq_lite_protocol::wire::body::route::{BrokerData, QueueData};
 use rmq_lite_protocol::wire::body::stats::{BrokerStatsData, TopicStatsTable};
 use rmq_lite_protocol::wire::body::topic::perm;
@@ -20,7 +21,7 @@ use rmq_lite_protocol::wire::command::Request;
 use rmq_lite_protocol::wire::fastjson;
 use rmq_lite_protocol::wire::fields::NoHeader;
 use rmq_lite_protocol::wire::header::admin::ViewBrokerStatsDataRequestHeader;
-use rmq_lite_protocol::wire::header::topic::{CreateTopicRequestHeader, GetTopicStatsInfoRequestHeader};
+use rmq_lite_protocol::wire::header::topic::GetTopicStatsInfoRequestHeader;
 use rmq_lite_terminal::print_line;
 
 pub(super) const COMMANDS: &[Command] = &[
@@ -103,22 +104,6 @@ pub(super) const COMMANDS: &[Command] = &[
     },
 ];
 
-fn creation(config: &TopicConfig, attributes: Option<&str>) -> Request {
-    let header = CreateTopicRequestHeader {
-        topic: config.topic_name.as_str().into(),
-        default_topic: AUTO_CREATE_TOPIC.into(),
-        read_queue_nums: config.read_queue_nums,
-        write_queue_nums: config.write_queue_nums,
-        perm: config.perm,
-        topic_filter_type: config.topic_filter_type.name().into(),
-        topic_sys_flag: Some(config.topic_sys_flag),
-        order: config.order,
-        attributes: attributes.map(Into::into),
-        force: false,
-    };
-    Request::new(request::UPDATE_AND_CREATE_TOPIC, &header)
-}
-
 fn described(config: &TopicConfig) -> String {
     let TopicConfig { topic_name, read_queue_nums, write_queue_nums, topic_sys_flag, order, .. } = config;
     let letter = |(bit, letter): (i32, char)| if config.perm & bit == 0 { '-' } else { letter };
@@ -139,7 +124,7 @@ async fn update(tool: &Tool) -> anyhow::Result<()> {
         attributes: java::attributes(tool.text('a')),
         ..TopicConfig::new(tool.text('t'), tool.get('r'), tool.get('p'))
     };
-    tool.change(creation(&config, tool.given_text('a')), |address| {
+    tool.change(create_topic(&config, tool.given_text('a')), |address| {
         format!("create topic to {address} success.")
     })
     .await?;
@@ -199,7 +184,7 @@ async fn update_perm(tool: &Tool) -> anyhow::Result<()> {
             return print_line("new perm equals to the old one!");
         }
         let config = TopicConfig { perm, attributes: BTreeMap::new(), ..known };
-        tool.cluster.ask(&address, creation(&config, None)).await?;
+        tool.cluster.ask(&address, create_topic(&config, None)).await?;
         print_line(format_args!("update topic perm from {before} to {perm} in {address} success."))?;
         if is_one {
             print_line(described(&config) + ".")?;

@@ -1,50 +1,50 @@
-//! What a consumer does whose group pops: it is lent messages of any queue, each for a time.
+//! Pop consumption: a consumer gets messages of any queue, and each is invisible to its group for a time.
 //!
-//! A message comes with a receipt, which the consumer brings back with all that it says of the message. Receipts are made
+//! Each message comes with a receipt, which every later request about the message carries. Receipts are built
 //! as `MQClientAPIImpl.processPopResponse` does, for one message.
 
 use anyhow::Context as _;
 
-use super::{Consumer, Fact, HOLD_MS, LIMIT, Message};
-use crate::broker::name::retry_topics;
-use crate::wire::body::pop::{MessageRequestMode, SetMessageRequestModeRequestBody};
-use crate::wire::code::{request, response};
-use crate::wire::command::{Command, Request};
-use crate::wire::fastjson;
-use crate::wire::fields::NoHeader;
-use crate::wire::header::pop::{
+use super::{Consumer, Fact, HOLD_MS, Message, TIMEOUT};
+use rmq_lite_protocol::name::retry_topics;
+use rmq_lite_protocol::wire::body::pop::{MessageRequestMode, SetMessageRequestModeRequestBody};
+use rmq_lite_protocol::wire::code::{request, response};
+use rmq_lite_protocol::wire::command::{Command, Request};
+use rmq_lite_protocol::wire::fastjson;
+use rmq_lite_protocol::wire::fields::NoHeader;
+use rmq_lite_protocol::wire::header::pop::{
     AckMessageRequestHeader, ChangeInvisibleTimeRequestHeader, PopMessageRequestHeader,
 };
-use crate::wire::message::{MessageRecord, property_name};
+use rmq_lite_protocol::wire::message::{MessageRecord, property_name};
 
-/// For how long a message is lent, milliseconds.
+/// Invisible time of a popped message, milliseconds.
 const INVISIBLE_MS: i64 = 60_000;
 /// Any queue.
 const ANY: i32 = -1;
 
-/// A message that is lent to a consumer.
-pub(in super::super) struct Popped {
-    pub(in super::super) message: Message,
+/// A popped message.
+pub(crate) struct Popped {
+    pub(crate) message: Message,
     /// Start offset, time of the pop, invisible time, revive queue, kind of topic, broker, queue, offset.
     receipt: String,
 }
 
 impl Consumer<'_> {
     /// Tells the server that the whole group pops, as `mqadmin setConsumeMode` does.
-    pub(in super::super) async fn set_to_pop(&self, topic: &str) -> anyhow::Result<()> {
+    pub(crate) async fn set_pop_mode(&self, topic: &str) -> anyhow::Result<()> {
         let body = SetMessageRequestModeRequestBody {
             consumer_group: self.group.clone(),
             topic: topic.to_owned(),
             mode: MessageRequestMode::Pop,
             pop_share_queue_num: 0,
         };
-        let asked =
+        let request =
             Request::new(request::SET_MESSAGE_REQUEST_MODE, &NoHeader).with_body(fastjson::to_string(&body));
-        self.line.ask(asked).await.map(drop)
+        self.connection.ask(request).await.map(drop)
     }
 
     /// Returns a message of any queue of a topic, once there is one. Nobody else of the group gets it for a minute.
-    pub(in super::super) async fn pop(&self, topic: &str) -> anyhow::Result<Popped> {
+    pub(crate) async fn pop(&self, topic: &str) -> anyhow::Result<Popped> {
         let coming = async {
             loop {
                 if let Some(popped) = self.pop_within(topic, HOLD_MS).await? {
@@ -52,12 +52,12 @@ impl Consumer<'_> {
                 }
             }
         };
-        let come = tokio::time::timeout(LIMIT, coming).await;
+        let come = tokio::time::timeout(TIMEOUT, coming).await;
         come.with_context(|| format!("no message of {topic} has come"))?
     }
 
     /// Does the same as [`pop`](Self::pop) without waiting.
-    pub(in super::super) async fn pop_now(&self, topic: &str) -> anyhow::Result<Option<Popped>> {
+    pub(crate) async fn pop_now(&self, topic: &str) -> anyhow::Result<Option<Popped>> {
         self.pop_within(topic, 0).await
     }
 
@@ -76,25 +76,26 @@ impl Consumer<'_> {
             order: false,
             attempt_id: None,
         };
-        let answer = self.line.call(Request::new(request::POP_MESSAGE, &header)).await?;
-        match answer.code {
-            response::SUCCESS => self.popped(topic, &answer).map(Some),
+        let response = self.connection.call(Request::new(request::POP_MESSAGE, &header)).await?;
+        match response.code {
+            response::SUCCESS => self.popped(topic, &response).map(Some),
             response::POLLING_TIMEOUT => Ok(None),
-            code => anyhow::bail!("a pop is refused with {code}: {}", answer.remark.unwrap_or_default()),
+            code => anyhow::bail!("a pop is refused with {code}: {}", response.remark.unwrap_or_default()),
         }
     }
 
-    fn popped(&self, topic: &str, answer: &Command) -> anyhow::Result<Popped> {
+    fn popped(&self, topic: &str, response: &Command) -> anyhow::Result<Popped> {
         let record =
-            MessageRecord::decode_all(&answer.body).next().context("the answer has no message")??;
-        let field = |name| answer.fields.get(name).with_context(|| format!("the answer has no {name}"));
+            MessageRecord::decode_all(&response.body).next().context("the answer has no message")??;
+        let field = |name| response.fields.get(name).with_context(|| format!("the answer has no {name}"));
         let receipt = if let Some(receipt) = record.property(property_name::POP_CK) {
             receipt.to_owned()
         } else {
             // The list has one item: kind of topic, queue, start offset.
             let start = field("startOffsetInfo")?.rsplit(' ').next().unwrap_or_default();
             let (time, invisible, revive) = (field("popTime")?, field("invisibleTime")?, field("reviveQid")?);
-            let (broker, queue_id, offset) = (&self.world.broker_name, record.queue_id, record.queue_offset);
+            let (broker, queue_id, offset) =
+                (&self.context.host.addresses().broker_name, record.queue_id, record.queue_offset);
             format!("{start} {time} {invisible} {revive} 0 {broker} {queue_id} {offset}")
         };
         // A message that comes again is in the group's retry topic for this one.
@@ -104,12 +105,12 @@ impl Consumer<'_> {
             Some("2") => &retry_v2,
             _ => topic,
         };
-        let queue = self.world.queue(stored_topic, record.queue_id);
-        Ok(Popped { message: self.given(queue, &record), receipt })
+        let queue = self.context.queue(stored_topic, record.queue_id);
+        Ok(Popped { message: self.delivered(queue, &record), receipt })
     }
 
-    /// Says that the group is done with a message; with this one, not with those before it.
-    pub(in super::super) async fn acknowledge(&self, popped: &Popped) -> anyhow::Result<()> {
+    /// Acknowledges this one message.
+    pub(crate) async fn acknowledge(&self, popped: &Popped) -> anyhow::Result<()> {
         let Popped { message: Message { queue, offset, .. }, receipt } = popped;
         let header = AckMessageRequestHeader {
             consumer_group: self.group.as_str().into(),
@@ -118,12 +119,16 @@ impl Consumer<'_> {
             extra_info: receipt.as_str().into(),
             offset: *offset,
         };
-        self.line.report(Fact::Acknowledged(popped.message.place()));
-        self.line.ask(Request::new(request::ACK_MESSAGE, &header)).await.map(drop)
+        self.report(Fact::Acknowledged(popped.message.position()));
+        self.connection.ask(Request::new(request::ACK_MESSAGE, &header)).await.map(drop)
     }
 
-    /// Keeps a message for so long from now on.
-    pub(in super::super) async fn keep(&self, popped: &mut Popped, invisible_ms: i64) -> anyhow::Result<()> {
+    /// Keeps a message invisible for this long from now on.
+    pub(crate) async fn change_invisible_time(
+        &self,
+        popped: &mut Popped,
+        invisible_ms: i64,
+    ) -> anyhow::Result<()> {
         let Popped { message: Message { queue, offset, .. }, receipt } = popped;
         let header = ChangeInvisibleTimeRequestHeader {
             consumer_group: self.group.as_str().into(),
@@ -133,11 +138,12 @@ impl Consumer<'_> {
             offset: *offset,
             invisible_time: invisible_ms,
         };
-        let answer = self.line.ask(Request::new(request::CHANGE_MESSAGE_INVISIBLETIME, &header)).await?;
-        let field = |name| answer.fields.get(name).with_context(|| format!("the answer has no {name}"));
+        let response =
+            self.connection.ask(Request::new(request::CHANGE_MESSAGE_INVISIBLETIME, &header)).await?;
+        let field = |name| response.fields.get(name).with_context(|| format!("the answer has no {name}"));
         let (time, invisible, revive) = (field("popTime")?, field("invisibleTime")?, field("reviveQid")?);
-        let place = receipt.splitn(5, ' ').nth(4).unwrap_or_default();
-        *receipt = format!("{offset} {time} {invisible} {revive} {place}");
+        let position = receipt.splitn(5, ' ').nth(4).unwrap_or_default();
+        *receipt = format!("{offset} {time} {invisible} {revive} {position}");
         Ok(())
     }
 }

@@ -5,15 +5,14 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
+use rmq_lite_protocol::filter::is_tag;
+use rmq_lite_protocol::filter::tag::asks_for;
+use rmq_lite_protocol::name::is_system_group;
+use rmq_lite_protocol::wire::message::{MessageRecord, property_name};
+
 use super::seeds::{DONE, INVOICE, ORDERS, PAID_ORDER, PAYMENTS, SALES, STEPS, TAGGED_ORDERS, TRANSFERS};
-use crate::broker::Broker;
-use crate::broker::event::What;
-use crate::broker::filter::is_tag;
-use crate::broker::filter::tag::asks_for;
-use crate::broker::message::timeline::Step;
-use crate::broker::name::is_system_group;
-use crate::broker::snapshot::Snapshot;
-use crate::wire::message::{MessageRecord, property_name};
+use crate::host::{Event, EventKind, HostedBroker, Step};
 
 /// Solved, or what is wrong, in English and in Chinese.
 pub(super) type Verdict = Result<(), [String; 2]>;
@@ -29,19 +28,19 @@ macro_rules! require {
 
 /// What the learner has done so far.
 pub(super) struct Attempt<'a> {
-    broker: &'a Broker,
-    state: Snapshot,
+    broker: &'a dyn HostedBroker,
+    records: Vec<Bytes>,
     /// Whether a client has consumed in a way that guarantees order.
     is_orderly: bool,
 }
 
 impl<'a> Attempt<'a> {
-    pub(super) fn of(broker: &'a Broker, is_orderly: bool) -> Self {
-        Self { broker, state: broker.take_snapshot(), is_orderly }
+    pub(super) fn of(broker: &'a dyn HostedBroker, is_orderly: bool) -> Self {
+        Self { broker, records: broker.snapshot_records(), is_orderly }
     }
 
     fn all(&self, topic: &str) -> impl Iterator<Item = MessageRecord<'_>> {
-        let records = self.state.records.iter().filter_map(|bytes| MessageRecord::decode(bytes).ok());
+        let records = self.records.iter().filter_map(|bytes| MessageRecord::decode(bytes).ok());
         records.filter(move |record| record.topic == topic)
     }
 
@@ -56,10 +55,10 @@ impl<'a> Attempt<'a> {
             .collect()
     }
 
-    /// Returns the steps of these kinds on the way of the messages with a key.
+    /// Returns the steps of these kinds in the timelines of the messages with a key.
     fn steps(&self, topic: &str, key: &str, kinds: &[&str]) -> Vec<Step> {
-        let steps = self.broker.timeline(Some(topic), key).into_iter().flat_map(|timeline| timeline.steps);
-        steps.filter(|step| kinds.contains(&step.what)).collect()
+        let steps = self.broker.timelines(topic, key).into_iter().flatten();
+        steps.filter(|step| kinds.contains(&step.kind)).collect()
     }
 
     /// Requires that a group was given a message, and has reported it.
@@ -83,9 +82,9 @@ impl<'a> Attempt<'a> {
     /// Says whether a group has committed or acknowledged all messages with a key. Its offset does not tell: a pop moves that.
     fn is_through(&self, group: &str, topic: &str, key: &str) -> bool {
         let is_end = |step: &Step| {
-            ["offset passed", "consumed"].contains(&step.what) && step.group.as_deref() == Some(group)
+            ["offset passed", "consumed"].contains(&step.kind) && step.group.as_deref() == Some(group)
         };
-        self.broker.timeline(Some(topic), key).iter().all(|timeline| timeline.steps.iter().any(is_end))
+        self.broker.timelines(topic, key).iter().all(|steps| steps.iter().any(is_end))
     }
 
     /// Requires that a topic has the steps of an order once, and in order.
@@ -144,9 +143,8 @@ pub(super) fn booked_once(attempt: &Attempt<'_>) -> Verdict {
 
 pub(super) fn paid_order_shipped(attempt: &Attempt<'_>) -> Verdict {
     // While the consumer runs its tags count: a pull that overtakes its heartbeat gets everything, and the client filters.
-    let subscription =
-        attempt.broker.consumers.with_subscription("shipping", "orders", |known, _| known.data.clone());
-    let tags = subscription.ok().filter(|data| is_tag(&data.expression_type)).map(|data| data.sub_string);
+    let subscription = attempt.broker.subscription("shipping", "orders");
+    let tags = subscription.filter(|data| is_tag(&data.expression_type)).map(|data| data.sub_string);
     require!(
         tags.as_ref().is_none_or(|tags| asks_for(tags, Some("PAID"))),
         "No consumer of the group shipping has received {PAID_ORDER}.",
@@ -161,9 +159,10 @@ pub(super) fn paid_order_shipped(attempt: &Attempt<'_>) -> Verdict {
                 .iter()
                 .any(|step| step.group.as_deref() == Some("shipping")),
         });
-    let events = attempt.broker.events.snapshot();
-    let got_several = tags.is_none()
-        && events.all().any(|(event, names)| &*names.group == "shipping" && event.messages > 1);
+    let is_batch = |event: &Event| {
+        event.group == "shipping" && matches!(event.kind, EventKind::Delivered { messages: 2.., .. })
+    };
+    let got_several = tags.is_none() && attempt.broker.past_events().iter().any(is_batch);
     let reports_others = attempt.all(DONE).count() > attempt.messages(DONE, PAID_ORDER).count();
     require!(
         !(gets_unpaid || got_several || reports_others),
@@ -174,9 +173,9 @@ pub(super) fn paid_order_shipped(attempt: &Attempt<'_>) -> Verdict {
 }
 
 pub(super) fn invoice_printed(attempt: &Attempt<'_>) -> Verdict {
-    // A letter that is sent again keeps its id; a new message with a mended body does not count.
-    let letter = attempt.all("%DLQ%printers").next().map(|letter| letter.message_id());
-    let is_back = attempt.all("invoices").any(|invoice| Some(invoice.message_id()) == letter);
+    // A resent dead letter keeps its ID; a new message with a fixed body does not count.
+    let dead_letter = attempt.all("%DLQ%printers").next().map(|dead_letter| dead_letter.message_id());
+    let is_back = attempt.all("invoices").any(|invoice| Some(invoice.message_id()) == dead_letter);
     require!(
         is_back,
         "{INVOICE} has not come back to the topic invoices.",
@@ -195,10 +194,7 @@ pub(super) fn reminder_waits(attempt: &Attempt<'_>) -> Verdict {
         "{sent} messages with the key order-1 were sent to reminders; one is wanted.",
         "发往 reminders 且 key 为 order-1 的消息有 {sent} 条，应为 1 条。"
     );
-    let delay_ms = attempt
-        .steps("reminders", "order-1", &["delayed"])
-        .iter()
-        .find_map(|step| Some(step.due_ms? - step.at_ms));
+    let delay_ms = attempt.steps("reminders", "order-1", &["delayed"]).iter().find_map(|step| step.delay_ms);
     let minutes = (delay_ms.unwrap_or(0) + 30_000) / 60_000;
     require!(
         minutes == 30,
@@ -211,7 +207,7 @@ pub(super) fn reminder_waits(attempt: &Attempt<'_>) -> Verdict {
 pub(super) fn transfers_decided(attempt: &Attempt<'_>) -> Verdict {
     for (key, is_booked) in TRANSFERS {
         let decision =
-            attempt.steps("transfers", key, &["committed", "rolled back"]).pop().map(|step| step.what);
+            attempt.steps("transfers", key, &["committed", "rolled back"]).pop().map(|step| step.kind);
         require!(
             decision.is_some(),
             "No producer of the group transfers has decided about {key}.",
@@ -229,9 +225,9 @@ pub(super) fn transfers_decided(attempt: &Attempt<'_>) -> Verdict {
             "{key} 已回滚，但钱已经扣除。"
         );
     }
-    let events = attempt.broker.events.snapshot();
+    let events = attempt.broker.past_events();
     let answers =
-        events.all().filter(|(event, _)| matches!(event.what, What::Decided { asked: true, .. })).count();
+        events.iter().filter(|event| matches!(event.kind, EventKind::Decided { checked: true, .. })).count();
     require!(
         answers >= TRANSFERS.len(),
         "That was decided by hand; a producer is to answer the server's checks.",

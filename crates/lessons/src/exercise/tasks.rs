@@ -1,9 +1,8 @@
 //! The exercises: what each asks for, its hints, and what it teaches.
 
 use super::checks::{self, Attempt, Verdict};
-use super::seeds;
-use crate::cli::demo::Text;
-use crate::inspect::export::Line;
+use super::seeds::{self, SeedLine};
+use crate::language::Text;
 
 /// One exercise.
 pub(super) struct Task {
@@ -15,7 +14,7 @@ pub(super) struct Task {
     pub(super) lesson: Text<'static>,
     /// A Java program with the mistake that it is about.
     pub(super) starter: &'static str,
-    pub(super) seed: fn() -> Vec<Line>,
+    pub(super) seed: fn() -> Vec<SeedLine>,
     pub(super) check: fn(&Attempt<'_>) -> Verdict,
 }
 

@@ -4,34 +4,34 @@
 //! [`Task`] that the lesson is about; in the others it keeps running while built-in clients and brokers die around it. It is judged
 //! by what the brokers see of it: requests, records and events. Any client will do, by remoting or by gRPC.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use futures_util::FutureExt as _;
+use futures_util::stream::LocalBoxStream;
+use futures_util::{FutureExt as _, StreamExt as _};
+use rmq_lite_admin::lesson::Tone;
+use rmq_lite_system::clock::Clock;
 
-use super::clients::World;
-use super::clients::trace::Frame;
 use super::snippets::Snippet;
-use super::{Lesson, Stage, Text, explain};
-use crate::broker::event::{Event, Names, Subscription};
-use crate::broker::requests::{Listener, Recorded, RecordedRequest};
-use crate::clock::Clock;
-use crate::server::Server;
-use crate::web::api::lesson::Tone;
+use super::stage::Stage;
+use super::{Lesson, explain};
+use crate::clients::Context;
+use crate::clients::trace::Frame;
+use crate::host::{ClientRequest, Event, EventReader};
+use crate::language::Text;
 
 mod consumer;
 mod producer;
 
-/// How long a client may take for a step once it has begun. Libraries commit every 5 s and ask for the route every 30 s.
-const PATIENCE: Duration = Duration::from_secs(90);
-/// How often the lesson looks what the client has done.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+/// How long a client may take for a step once it has started. Libraries commit every 5 s and ask for the route every 30 s.
+const STEP_TIMEOUT: Duration = Duration::from_secs(90);
+/// Time between two polls for the client's requests and events.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The keys of the messages.
 const KEYS: [&str; 3] = ["A", "B", "C"];
 /// The name of the reader's client in drawings.
 const YOURS: Text<'_> = ["yours", "你的客户端"];
-/// What is found at the end of the first step.
+/// The result of the first step.
 const DONE: Text<'_> = ["Your client did what was asked.", "你的客户端完成了任务。"];
 
 /// Which client the reader brings.
@@ -80,21 +80,20 @@ impl Task {
     }
 }
 
-/// Tells a lesson with the reader's client, and says how that did.
+/// Runs a lesson with the reader's client, and reports its mistakes.
 pub(super) async fn teach(
     lesson: Lesson,
     client: Bring,
     stage: &mut Stage,
-    world: &World,
-    server: &Server,
+    context: &Context,
 ) -> anyhow::Result<()> {
     // What a client sends may be anything.
     stage.caption = |it| {
         format!("{:.8}·{:.8}", explain::readable(it.key.as_bytes()), explain::readable(it.body.as_bytes()))
     };
     let done = match client {
-        Bring::Producer => producer::teach(Task::of(lesson), stage, world, server).await,
-        Bring::Consumer => consumer::teach(Task::of(lesson), stage, world, server).await,
+        Bring::Producer => producer::teach(Task::of(lesson), stage, context).await,
+        Bring::Consumer => consumer::teach(Task::of(lesson), stage, context).await,
     };
     let Err(cause) = done else { return Ok(()) };
     let Mistake([english, chinese]) = cause.downcast()?;
@@ -109,74 +108,76 @@ struct Mistake([String; 2]);
 /// Returns with a [`Mistake`] unless something holds. The texts are format strings.
 macro_rules! require {
     ($holds:expr, $english:literal, $chinese:literal $(,)?) => {
-        anyhow::ensure!($holds, $crate::cli::demo::bring::Mistake([format!($english), format!($chinese)]))
+        anyhow::ensure!($holds, $crate::lesson::bring::Mistake([format!($english), format!($chinese)]))
     };
 }
 use require;
 
-/// Looks at what the brokers hear from others than the built-in clients.
+/// Observes the requests and events of all clients except the built-in ones.
 struct Observer<'a> {
-    world: &'a World,
+    context: &'a Context,
     clock: Clock,
-    brokers: Vec<(Subscription, Listener)>,
-    /// When the client began the present step, nanoseconds on `clock`.
-    began_ns: Option<u64>,
+    brokers: Vec<(EventReader, LocalBoxStream<'static, ClientRequest>)>,
+    /// When the client started the current step, nanoseconds on `clock`.
+    started_ns: Option<u64>,
 }
 
 impl<'a> Observer<'a> {
-    /// Begins to look, and tells the reader how to connect.
-    async fn invite(stage: &Stage, world: &'a World, server: &Server, snippets: &[Snippet]) -> Self {
-        let brokers = (world.brokers)().iter().map(|it| (it.subscribe(), it.listen_to_requests())).collect();
+    /// Starts observing, and shows the reader how to connect.
+    async fn invite(stage: &Stage, context: &'a Context, snippets: &[Snippet]) -> Self {
+        let brokers =
+            context.host.brokers().iter().map(|it| (it.follow_events(), it.follow_requests())).collect();
         for snippet in snippets {
             stage.code(*snippet);
         }
-        let grpc = server.endpoints().grpc.as_deref().unwrap_or_default();
-        stage.command(["remoting"; 2], &format!("export NAMESRV_ADDR={}", world.namesrv)).await;
+        let grpc = &context.host.addresses().grpc;
+        stage.command(["remoting"; 2], &format!("export NAMESRV_ADDR={}", context.namesrv)).await;
         stage.command(["gRPC"; 2], &format!("export ROCKETMQ_ENDPOINTS={grpc}")).await;
         let text = [
             "Start your client now, and keep it running. Ctrl-C ends the lesson.",
             "现在请启动你的客户端并保持运行。按 Ctrl-C 结束课程。",
         ];
-        stage.tell(Tone::Strong, ["waiting", "等待"], text).await;
-        Self { world, clock: stage.clock.clone(), brokers, began_ns: None }
+        stage.paragraph(Tone::Strong, ["waiting", "等待"], text).await;
+        Self { context, clock: stage.clock.clone(), brokers, started_ns: None }
     }
 
-    /// Begins a further step with what it claims and what is done in it.
+    /// Starts a further step with its claim and its action.
     async fn step(&mut self, stage: &mut Stage, [title, claim, act]: [Text<'_>; 3]) -> anyhow::Result<()> {
         stage.claim(title, claim).await?;
         stage.act(act).await;
-        self.began_ns = Some(self.clock.elapsed_ns());
+        self.started_ns = Some(self.clock.elapsed_ns());
         Ok(())
     }
 
-    /// Returns what has happened in the next moment. No event comes before the request that caused it.
-    async fn look(&mut self) -> (Vec<RecordedRequest>, Vec<(Event, Arc<Names>)>) {
-        self.clock.sleep(LOOK_AGAIN).await;
-        let is_own = |client| self.world.events.is_own(client);
+    /// Waits for one poll interval, and returns the new requests and events. No event comes before the request that caused it.
+    async fn poll(&mut self) -> (Vec<ClientRequest>, Vec<Event>) {
+        self.clock.sleep(POLL_INTERVAL).await;
+        let is_own = |client| self.context.events.is_own(client);
         let (mut requests, mut events) = (Vec::new(), Vec::new());
-        for (subscription, listener) in &mut self.brokers {
-            events.extend(std::iter::from_fn(|| subscription.read()).flat_map(|news| news.events));
-            while let Some(Some(heard)) = tokio::task::unconstrained(listener.next()).now_or_never() {
-                if let Ok(Recorded::Request(request)) = heard.as_deref()
-                    && !request.client.parse().is_ok_and(is_own)
-                {
+        for (read_events, received) in &mut self.brokers {
+            events.extend(read_events().into_iter().filter(|event| !is_own(event.client)));
+            while let Some(Some(request)) = tokio::task::unconstrained(received.next()).now_or_never() {
+                if !request.client.parse().is_ok_and(is_own) {
                     let fields = request.fields.clone().into_iter().collect();
-                    let frame = Frame { code: request.request.clone(), fields };
-                    self.world.trace.exchanged(&request.client, frame, None);
-                    requests.push(request.clone());
+                    self.context.trace.exchanged(
+                        &request.client,
+                        Frame { code: request.name.clone(), fields },
+                        None,
+                    );
+                    requests.push(request);
                 }
             }
         }
-        events.retain(|(_, names)| !is_own(names.client));
         (requests, events)
     }
 
-    /// Notes that the client is at work.
-    fn has_begun(&mut self) {
-        self.began_ns.get_or_insert(self.clock.elapsed_ns());
+    /// Starts the step's timeout, unless it is running.
+    fn mark_started(&mut self) {
+        self.started_ns.get_or_insert(self.clock.elapsed_ns());
     }
 
-    fn is_patient(&self) -> bool {
-        self.began_ns.is_none_or(|began| Duration::from_nanos(self.clock.elapsed_ns() - began) < PATIENCE)
+    fn has_time_left(&self) -> bool {
+        self.started_ns
+            .is_none_or(|began| Duration::from_nanos(self.clock.elapsed_ns() - began) < STEP_TIMEOUT)
     }
 }

@@ -6,19 +6,20 @@
 use std::collections::HashSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::rc::{Rc, Weak};
 
-use super::Language;
-use super::clients::trace::{Exchange, Frame};
-use crate::os::FileExt as _;
-use crate::store::offline::{IndexReader, list_index};
-use crate::wire::message::{MessageRecord, java_string_hash, property_name};
+use crate::clients::trace::{Exchange, Frame};
+use crate::host::Host;
+use crate::language::Language;
+use rmq_lite_protocol::wire::message::{MessageRecord, java_string_hash, property_name};
+use rmq_lite_system::os::FileExt as _;
 
 /// The name of the first file of the log and of a queue.
 const FIRST_FILE: &str = "00000000000000000000";
 /// Bytes that are shown of one field.
 const SHOWN_BYTES: usize = 8;
-/// Letters that are shown of one value.
-const SHOWN_LETTERS: usize = 200;
+/// Characters that are shown of one value.
+const SHOWN_CHARS: usize = 200;
 /// What the fields `a` to `n` of SEND_MESSAGE_V2 stand for.
 const SEND_FIELDS: &str = "producerGroup topic defaultTopic defaultTopicQueueNums queueId sysFlag bornTimestamp flag \
                            properties reconsumeTimes unitMode maxReconsumeTimes batch bname";
@@ -26,15 +27,15 @@ const SEND_FIELDS: &str = "producerGroup topic defaultTopic defaultTopicQueueNum
 /// Lists the first exchange of each kind, and how many there were of it.
 pub(super) fn frames(exchanges: &[Exchange]) -> Vec<String> {
     let kind =
-        |it: &Exchange| (it.request.code.clone(), it.answer.as_ref().map(|answer| answer.code.clone()));
+        |it: &Exchange| (it.request.code.clone(), it.response.as_ref().map(|response| response.code.clone()));
     let (mut lines, mut shown) = (Vec::new(), HashSet::new());
     for exchange in exchanges.iter().filter(|it| shown.insert(kind(it))) {
         let count = exchanges.iter().filter(|other| kind(other) == kind(exchange)).count();
         lines.push(format!("{} > {}, {count} ×", exchange.sender, exchange.request.code));
         lines.extend(fields(&exchange.request));
-        if let Some(answer) = &exchange.answer {
-            lines.push(format!("  < {}", answer.code));
-            lines.extend(fields(answer));
+        if let Some(response) = &exchange.response {
+            lines.push(format!("  < {}", response.code));
+            lines.extend(fields(response));
         }
     }
     lines
@@ -53,8 +54,10 @@ fn fields(frame: &Frame) -> Option<String> {
 /// Returns bytes of a client as a short text without control characters; the separators of properties become `:` and `;`.
 pub(super) fn readable(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(bytes).replace('\u{1}', ":").replace('\u{2}', "; ");
-    let letters = text.trim_end().chars().take(SHOWN_LETTERS);
-    letters.map(|letter| if crate::escape::is_control(letter) { '.' } else { letter }).collect()
+    let characters = text.trim_end().chars().take(SHOWN_CHARS);
+    characters
+        .map(|character| if rmq_lite_text::escape::is_control(character) { '.' } else { character })
+        .collect()
 }
 
 /// A broker's files, and which records of them were shown.
@@ -62,18 +65,18 @@ pub(super) fn readable(bytes: &[u8]) -> String {
 pub(super) struct Disk {
     /// Its `storePathRootDir`.
     pub(super) root: PathBuf,
-    index_slots: u32,
+    host: Option<Weak<dyn Host>>,
     /// Whole records and not their end, because a power cut makes the log shorter.
     known: HashSet<Vec<u8>>,
 }
 
 impl Disk {
-    pub(super) fn at(root: &Path, index_slots: u32) -> Self {
-        Self { root: root.to_owned(), index_slots, known: HashSet::new() }
+    pub(super) fn of(host: &Rc<dyn Host>) -> Self {
+        Self { root: host.store_root().to_owned(), host: Some(Rc::downgrade(host)), known: HashSet::new() }
     }
 
     /// Lists how many records have come since the last call, and the first of them with its queue entry and index slot.
-    pub(super) fn news(&mut self, language: Language) -> Vec<String> {
+    pub(super) fn changes(&mut self, language: Language) -> Vec<String> {
         let log = Path::new("commitlog").join(FIRST_FILE);
         let (mut at, mut new) = (0, Vec::new());
         while let Some(size) = self.read(&log, at, 4).map(|size| number(&size)).filter(|size| *size > 0)
@@ -106,21 +109,14 @@ impl Disk {
     fn index(&self, record: &MessageRecord<'_>) -> Option<Vec<String>> {
         let key = format!("{}#{}", record.topic, record.property(property_name::KEYS)?.split(' ').next()?);
         let hash = java_string_hash(&key).checked_abs().unwrap_or(0);
-        let path = list_index(&self.root.join("index")).ok()?.0.pop()?;
-        let mut found = None;
-        let read = IndexReader::open(&path, (self.index_slots, 0)).ok()??.for_each(|entry| {
-            if (entry.key_hash, entry.physical_offset.0) == (hash, record.physical_offset) {
-                found = Some(entry);
-            }
-            Ok(())
-        });
-        let (entry, path) = (read.ok().and(found)?, path.strip_prefix(&self.root).ok()?);
-        let slot = hash as u32 % self.index_slots;
-        let mut lines =
-            vec![format!("slot {slot} = hash({}) % {}", readable(key.as_bytes()), self.index_slots)];
+        let host = self.host.as_ref()?.upgrade()?;
+        let (path, position) = host.index_entry(&self.root, hash, record.physical_offset)?;
+        let (path, slots) = (path.strip_prefix(&self.root).ok()?, host.index_slots());
+        let slot = hash as u32 % slots;
+        let mut lines = vec![format!("slot {slot} = hash({}) % {slots}", readable(key.as_bytes()))];
         lines.extend(self.dump(path, 40 + 4 * u64::from(slot), &[("newestEntry", 4)]));
         let fields = [("keyHash", 4), ("physicalOffset", 8), ("timeDiff", 4), ("olderEntry", 4)];
-        lines.extend(self.dump(path, entry.position, &fields));
+        lines.extend(self.dump(path, position, &fields));
         Some(lines)
     }
 

@@ -1,27 +1,27 @@
-//! Drawings that move. A step takes milliseconds, so what its clients did is shown afterwards in slow motion, one picture
+//! Animations. A step takes milliseconds, so what its clients did is shown afterwards in slow motion, one frame
 //! for each move; no claim depends on how fast the reader is.
 
-use super::Language;
-use super::clients::Message;
-use super::clients::trace::Move;
-use crate::broker::name::RETRY_PREFIX;
-use crate::web::api::lesson::{Lane, Part, Row};
-use crate::wire::message::property_name::{DELAY, TIMER_DELIVER_MS, TRAN_MSG};
+use crate::clients::Message;
+use crate::clients::trace::Move;
+use crate::language::Language;
+use rmq_lite_admin::lesson::{Lane, Part, Row};
+use rmq_lite_protocol::name::RETRY_PREFIX;
+use rmq_lite_protocol::wire::message::property_name::{DELAY, TIMER_DELIVER_MS, TRAN_MSG};
 
 /// Says how a message is written in a lane.
 pub(super) type Caption = fn(&Message) -> String;
 
 /// Returns a sequence as it grows.
 pub(super) fn sequence(actors: &[String], rows: &[Row]) -> Vec<Part> {
-    let picture = |end| Part::Sequence { actors: actors.to_vec(), rows: rows[..end].to_vec() };
-    (1..=rows.len()).map(picture).collect()
+    let frame = |end| Part::Sequence { actors: actors.to_vec(), rows: rows[..end].to_vec() };
+    (1..=rows.len()).map(frame).collect()
 }
 
 /// Returns lanes as they fill: messages that wait, then the queues, then the consumers. A message that is read stays in its
 /// queue, as it does on the disk.
 pub(super) fn lanes(moves: &[Move], language: Language, caption: Caption) -> Vec<Part> {
     let is_retry = |message: &Message| message.queue.topic.starts_with(RETRY_PREFIX);
-    let messages = moves.iter().map(|(Move::Sent(it) | Move::Given(_, it) | Move::Failed(_, it))| it);
+    let messages = moves.iter().map(|(Move::Sent(it) | Move::Delivered(_, it) | Move::Failed(_, it))| it);
     let topics: Vec<_> = messages.filter(|it| !is_retry(it)).map(|it| &it.queue.topic).collect();
     let has_one_topic = topics.iter().all(|topic| *topic == topics[0]);
     let queue_of = |message: &Message| {
@@ -48,7 +48,7 @@ pub(super) fn lanes(moves: &[Move], language: Language, caption: Caption) -> Vec
                 stored.push((queue_of(it), it.offset));
                 state.push((queue_of(it), caption(it)));
             }
-            Move::Given(consumer, it) => {
+            Move::Delivered(consumer, it) => {
                 if !stored.contains(&(queue_of(it), it.offset)) {
                     stored.push((queue_of(it), it.offset));
                     state.retain(|(lane, item)| *lane != waiting || *item != caption(it));
@@ -68,15 +68,15 @@ pub(super) fn lanes(moves: &[Move], language: Language, caption: Caption) -> Vec
         }
         states.push(state.clone());
     }
-    // Every picture has all lanes, so that none jumps.
+    // Every frame has all lanes, so that none jumps.
     let all: std::collections::BTreeSet<_> = states.iter().flatten().map(|(lane, _)| lane).collect();
-    let picture = |state: &Vec<((Kind, String), String)>| {
+    let frame = |state: &Vec<((Kind, String), String)>| {
         let items = |lane| state.iter().filter(|(of, _)| of == lane).map(|(_, item)| item.clone()).collect();
         Part::Lanes {
             lanes: all.iter().map(|lane| Lane { name: lane.1.clone(), items: items(*lane) }).collect(),
         }
     };
-    states.iter().map(picture).collect()
+    states.iter().map(frame).collect()
 }
 
 /// The kinds of lanes, from top to bottom.

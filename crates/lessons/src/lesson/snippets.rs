@@ -16,13 +16,8 @@ pub enum Code {
     None,
 }
 
-const PROGRAMS: [(Code, &str, &str); 5] = [
-    (Code::Java, "Java", include_str!("../../../examples/lessons/Lessons.java")),
-    (Code::Java, "Java", include_str!("../../../examples/lessons/Pop.java")),
-    (Code::Go, "Go", include_str!("../../../examples/lessons/lessons.go")),
-    (Code::Go, "Go", include_str!("../../../examples/lessons/pop.go")),
-    (Code::Python, "Python", include_str!("../../../examples/lessons/lessons.py")),
-];
+/// The programs in `examples/lessons`, each with its language and that language's name. They belong to the executable's package.
+pub type Programs = &'static [(Code, &'static str, &'static str)];
 
 /// What a client does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -43,7 +38,7 @@ pub(super) enum Snippet {
 
 impl Snippet {
     /// Returns the code in these languages, each with the language's name.
-    pub(super) fn written_in(self, wanted: &[Code]) -> Vec<(String, String)> {
+    pub(super) fn written_in(self, wanted: &[Code], programs: Programs) -> Vec<(String, String)> {
         let mark = format!(" snippet {}", super::name_of(&self));
         let cut = |program: &str| {
             let mut lines = program.lines().skip_while(|line| !line.ends_with(&mark));
@@ -52,7 +47,7 @@ impl Snippet {
             let lines: Vec<_> = lines.map(|line| line.get(indent..).unwrap_or_default()).collect();
             Some(lines.join("\n").replace('\t', "    "))
         };
-        let programs = PROGRAMS.iter().filter(|(code, ..)| wanted.contains(code));
+        let programs = programs.iter().filter(|(code, ..)| wanted.contains(code));
         programs.filter_map(|(_, name, program)| Some(((*name).to_owned(), cut(program)?))).collect()
     }
 }

@@ -1,7 +1,7 @@
-//! Tells a lesson in the reader's language and at the reader's pace.
+//! Presents a lesson in the reader's language and at the reader's pace.
 //!
 //! Whatever a lesson says becomes a [`Part`], which goes both to the terminal and to the console's page. Steps that only lead
-//! up to the one that the reader went back to are done without a word.
+//! up to the one that the reader went back to run silently.
 
 use std::cell::RefCell;
 use std::io::{self, IsTerminal as _};
@@ -10,22 +10,24 @@ use std::time::Duration;
 use anyhow::Context as _;
 use tokio::sync::watch;
 
-use super::clients::World;
-use super::clients::events::Events;
-use super::clients::trace::Trace;
 use super::explain::{self, Disk};
 use super::motion::{self, Caption};
-use super::snippets::{Code, Snippet};
+use super::snippets::{Code, Programs, Snippet};
 use super::terminal::{self, Key, Keys, Screen};
-use super::{DemoArgs, Language, Lesson, Text, name_of, page};
-use crate::clock::Clock;
-use crate::web::api::lesson::{Lane, Part, Row, Slide, Tone};
+use super::{Lesson, name_of};
+use crate::clients::Context;
+use crate::clients::events::Events;
+use crate::clients::trace::Trace;
+use crate::language::{Language, Text};
+use crate::{DemoArgs, page};
+use rmq_lite_admin::lesson::{Lane, Part, Row, Slide, Tone};
+use rmq_lite_system::clock::Clock;
 
 /// How long a person reads one column.
 const READING: Duration = Duration::from_millis(45);
-/// How long one picture of a moving drawing is shown at most, and all of them together.
-const PICTURE: Duration = Duration::from_millis(350);
-const PICTURES: Duration = Duration::from_secs(4);
+/// How long one frame of an animation is shown at most, and all of them together.
+const FRAME_TIME_MAX: Duration = Duration::from_millis(350);
+const ANIMATION_TIME_MAX: Duration = Duration::from_secs(4);
 
 /// The reader does not want the next step.
 #[derive(Debug, thiserror::Error)]
@@ -36,7 +38,7 @@ pub(super) enum Interrupted {
     Quit,
 }
 
-/// Tells a lesson.
+/// Presents a lesson.
 pub(super) struct Stage {
     /// The machine's time, which no lesson moves.
     pub(super) clock: Clock,
@@ -48,12 +50,13 @@ pub(super) struct Stage {
     pub(super) disk: Disk,
     language: Language,
     code: Vec<Code>,
+    programs: Programs,
     explains: bool,
-    /// Whether the reader's client takes part, so that no step can be done without a word.
-    has_brought_client: bool,
+    /// Whether the reader's client takes part, so that no step can run silently.
+    has_user_client: bool,
     /// Whether there is time to read each text, and to watch each drawing move.
     pauses_for_texts: bool,
-    pauses_for_pictures: bool,
+    pauses_for_animations: bool,
     screen: Screen,
     /// `None` when the lesson goes on by itself.
     keys: Option<Keys>,
@@ -66,12 +69,12 @@ pub(super) struct Stage {
     first_shown: usize,
     /// What the present step claims.
     claim: String,
-    /// The drawings of the present step, until it tells what it found.
+    /// The drawings of the present step, until its claim is verified.
     drawings: RefCell<Vec<Part>>,
 }
 
 impl Stage {
-    pub(super) fn new(args: &DemoArgs) -> Self {
+    pub(super) fn new(args: &DemoArgs, programs: Programs) -> Self {
         let has_reader = io::stdout().is_terminal() && io::stdin().is_terminal();
         let waits = args.step || (has_reader && !args.auto && !args.fast);
         Self {
@@ -81,10 +84,11 @@ impl Stage {
             disk: Disk::default(),
             language: args.language(),
             code: args.code.clone(),
+            programs,
             explains: args.explain,
-            has_brought_client: args.bring.is_some(),
+            has_user_client: args.bring.is_some(),
             pauses_for_texts: args.auto,
-            pauses_for_pictures: args.auto || (waits && !args.fast),
+            pauses_for_animations: args.auto || (waits && !args.fast),
             screen: Screen::default(),
             keys: waits.then(Keys::listen),
             trace: Trace::default(),
@@ -102,16 +106,17 @@ impl Stage {
         self.language.say(text)
     }
 
-    /// Begins a lesson at a new server.
-    pub(super) fn open(&mut self, lesson: Lesson, world: &World) {
+    /// Starts a lesson at a new server.
+    pub(super) fn open(&mut self, lesson: Lesson, context: &Context) {
         let (name, title) = (name_of(&lesson), self.say(lesson.title()).to_owned());
-        let text = format!("{}/#/lessons/{name}", world.web);
+        let text = format!("{}/#/lessons/{name}", context.web);
         let link = Part::Command { label: self.say(["console", "控制台"]).to_owned(), text };
         self.heading(&title);
         self.screen.print(&terminal::page().lines(&link));
         self.slide.send_replace(Slide { name, title, language: name_of(&self.language), ..Slide::default() });
-        (self.trace, self.namesrv) = (world.trace.clone(), world.namesrv.clone());
-        self.events = world.events.clone();
+        (self.trace, self.namesrv) = (context.trace.clone(), context.namesrv.clone());
+        self.events = context.events.clone();
+        self.disk = Disk::of(&context.host);
         self.steps.clear();
     }
 
@@ -123,15 +128,15 @@ impl Stage {
             "All claims held. The server and its data go with the lesson.",
             "所有论断都成立。服务器及其数据随课程结束而清除。",
         ];
-        self.tell(Tone::Strong, ["the end", "结束"], text).await;
-        self.turn().await
+        self.paragraph(Tone::Strong, ["the end", "结束"], text).await;
+        self.navigate().await
     }
 
-    /// Begins a step with what it claims, once the reader is done with the one before.
+    /// Starts a step with what it claims, once the reader is done with the one before.
     pub(super) async fn claim(&mut self, title: Text<'_>, claim: Text<'_>) -> anyhow::Result<()> {
         if !self.steps.is_empty() {
             self.explain();
-            self.turn().await?;
+            self.navigate().await?;
         }
         self.steps.push(self.say(title).to_owned());
         self.say(claim).clone_into(&mut self.claim);
@@ -139,13 +144,13 @@ impl Stage {
             self.heading(&format!("{}  {}", self.steps.len(), self.say(title)));
             self.slide.send_modify(|slide| (slide.steps, slide.parts) = (self.steps.clone(), Vec::new()));
         }
-        self.tell(Tone::Strong, ["claim", "论断"], claim).await;
+        self.paragraph(Tone::Strong, ["claim", "论断"], claim).await;
         self.screen.check()
     }
 
     /// Says what is done next.
     pub(super) async fn act(&self, text: Text<'_>) {
-        self.tell(Tone::Plain, ["we do", "做法"], text).await;
+        self.paragraph(Tone::Plain, ["we do", "做法"], text).await;
     }
 
     /// Adds a lane to the step's drawing.
@@ -170,33 +175,33 @@ impl Stage {
     }
 
     /// Shows what happened, and ends the lesson if that is not what was claimed, or not what the brokers' events say.
-    pub(super) async fn found(&self, holds: bool, text: Text<'_>) -> anyhow::Result<()> {
+    pub(super) async fn verify(&self, holds: bool, text: Text<'_>) -> anyhow::Result<()> {
         self.draw().await;
         let refuted =
             || format!("{}: {}", self.say(["this claim does not hold", "此论断不成立"]), self.claim);
         anyhow::ensure!(holds, refuted());
         self.events.confirm().with_context(refuted)?;
-        self.tell(Tone::Good, ["it holds", "成立"], text).await;
+        self.paragraph(Tone::Good, ["it holds", "成立"], text).await;
         Ok(())
     }
 
     /// Shows what the reader's own client did wrong. The error says whether the reader tries again or the lesson ends.
     pub(super) async fn wrong(&mut self, text: Text<'_>) -> anyhow::Result<()> {
         self.draw().await;
-        self.tell(Tone::Bad, ["wrong", "错误"], text).await;
+        self.paragraph(Tone::Bad, ["wrong", "错误"], text).await;
         self.explain();
         match self
-            .ask(["End your client. Then Enter tries again, q ends", "请先停止客户端。回车重试，q 退出"])
+            .prompt(["End your client. Then Enter tries again, q ends", "请先停止客户端。回车重试，q 退出"])
             .await
         {
             Some(Key::Next | Key::Back) => Err(Interrupted::Back.into()),
-            _ => self.found(false, text).await,
+            _ => self.verify(false, text).await,
         }
     }
 
     /// Says why.
     pub(super) async fn because(&self, text: Text<'_>) {
-        self.tell(Tone::Plain, ["why", "原因"], text).await;
+        self.paragraph(Tone::Plain, ["why", "原因"], text).await;
     }
 
     /// Names a command that shows the same. What it sends must go to another topic: the lesson counts its messages.
@@ -212,7 +217,7 @@ impl Stage {
 
     /// Shows code in the languages that the reader wants.
     pub(super) fn code(&self, snippet: Snippet) {
-        let snippets = snippet.written_in(&self.code);
+        let snippets = snippet.written_in(&self.code, self.programs);
         if !snippets.is_empty() {
             self.show(Part::Code { snippets });
         }
@@ -224,8 +229,8 @@ impl Stage {
         self.read(text).await;
     }
 
-    /// Says something behind a label.
-    pub(super) async fn tell(&self, tone: Tone, label: Text<'_>, text: Text<'_>) {
+    /// Shows a paragraph.
+    pub(super) async fn paragraph(&self, tone: Tone, label: Text<'_>, text: Text<'_>) {
         self.show(Part::Text { label: self.say(label).to_owned(), tone, text: self.say(text).to_owned() });
         self.read(self.say(text)).await;
     }
@@ -245,26 +250,26 @@ impl Stage {
         }
     }
 
-    /// Shows how messages moved, then the step's own drawings in that place; if it has none, the last picture stays.
+    /// Shows how messages moved, then the step's own drawings in that place; if it has none, the last frame stays.
     async fn draw(&self) {
         let (mut drawings, moves) = (self.drawings.take(), self.trace.take_moves());
         if !self.is_shown() {
             return;
         }
-        let pictures = match drawings.first() {
+        let frames = match drawings.first() {
             Some(Part::Sequence { actors, rows }) => motion::sequence(actors, rows),
             _ => motion::lanes(&moves, self.language, self.caption),
         };
-        for picture in &pictures {
-            self.screen.flash(&terminal::page().lines(picture));
-            self.slide.send_modify(|slide| slide.parts.push(picture.clone()));
-            if self.pauses_for_pictures {
-                self.clock.sleep(PICTURE.min(PICTURES / pictures.len() as u32)).await;
+        for frame in &frames {
+            self.screen.flash(&terminal::page().lines(frame));
+            self.slide.send_modify(|slide| slide.parts.push(frame.clone()));
+            if self.pauses_for_animations {
+                self.clock.sleep(FRAME_TIME_MAX.min(ANIMATION_TIME_MAX / frames.len() as u32)).await;
             }
             self.slide.send_modify(|slide| drop(slide.parts.pop()));
         }
         if drawings.is_empty() {
-            drawings.extend(pictures.last().cloned());
+            drawings.extend(frames.last().cloned());
         }
         for (at, drawing) in drawings.into_iter().enumerate() {
             if at > 0 {
@@ -278,7 +283,7 @@ impl Stage {
     fn explain(&mut self) {
         if self.explains {
             let (frames, disk) =
-                (explain::frames(&self.trace.take_exchanges()), self.disk.news(self.language));
+                (explain::frames(&self.trace.take_exchanges()), self.disk.changes(self.language));
             for (label, lines) in [(["frames", "报文"], frames), (["on disk", "磁盘"], disk)] {
                 if !lines.is_empty() {
                     self.show(Part::Listing { label: self.say(label).to_owned(), lines });
@@ -295,24 +300,24 @@ impl Stage {
     }
 
     /// Lets the reader say where to go from a step that was shown.
-    async fn turn(&mut self) -> anyhow::Result<()> {
+    async fn navigate(&mut self) -> anyhow::Result<()> {
         self.screen.check()?;
         if !self.is_shown() {
             return Ok(());
         }
-        match self.ask(["Enter goes on, b goes back, q ends", "回车继续，b 返回上一步，q 退出"]).await
+        match self.prompt(["Enter goes on, b goes back, q ends", "回车继续，b 返回上一步，q 退出"]).await
         {
             None | Some(Key::Next) => Ok(()),
             Some(Key::Quit) => Err(Interrupted::Quit.into()),
             Some(Key::Back) => {
-                self.first_shown = if self.has_brought_client { 1 } else { (self.steps.len() - 1).max(1) };
+                self.first_shown = if self.has_user_client { 1 } else { (self.steps.len() - 1).max(1) };
                 Err(Interrupted::Back.into())
             }
         }
     }
 
     /// Waits for a key; `None` when there is nobody to press one.
-    async fn ask(&mut self, text: Text<'_>) -> Option<Key> {
+    async fn prompt(&mut self, text: Text<'_>) -> Option<Key> {
         let lines = [String::new(), format!("  {}", terminal::page().painted(Tone::Plain, self.say(text)))];
         let keys = self.keys.as_mut()?;
         keys.forget();
@@ -331,12 +336,13 @@ mod tests {
 
     /// A claim that does not hold ends the lesson, also in a step that is not shown, and the error names it.
     #[tokio::test]
-    async fn false_claims_are_told() {
-        let mut stage = Stage::new(&DemoArgs { fast: true, lang: Some(Language::En), ..DemoArgs::default() });
+    async fn a_false_claim_ends_the_lesson() {
+        let mut stage =
+            Stage::new(&DemoArgs { fast: true, lang: Some(Language::En), ..DemoArgs::default() }, &[]);
         stage.first_shown = 2;
         stage.claim(["Title", "标题"], ["Water is dry.", "水是干的。"]).await.unwrap();
-        let told = stage.found(false, ["it is", "是"]).await.unwrap_err().to_string();
-        assert_eq!(told, "this claim does not hold: Water is dry.");
-        stage.found(true, ["it is", "是"]).await.unwrap();
+        let error = stage.verify(false, ["it is", "是"]).await.unwrap_err().to_string();
+        assert_eq!(error, "this claim does not hold: Water is dry.");
+        stage.verify(true, ["it is", "是"]).await.unwrap();
     }
 }

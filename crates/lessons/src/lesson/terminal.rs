@@ -7,9 +7,9 @@ use std::io::{self, IsTerminal as _, Read as _, Write as _};
 
 use tokio::sync::mpsc;
 
-use super::page::Page;
-use crate::cli::OutputClosed;
-use crate::os::{self, SingleKeys};
+use crate::page::Page;
+use rmq_lite_system::os::{self, SingleKeys};
+use rmq_lite_terminal::OutputClosed;
 use rmq_lite_terminal::screen::{has_colour, is_screen};
 
 /// Columns and rows where they are not known.
@@ -72,7 +72,7 @@ impl Screen {
     }
 }
 
-/// What the reader wants.
+/// A key that navigates the lesson.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Key {
     Next,
@@ -104,7 +104,7 @@ impl Keys {
         Self { pressed, _mode: mode }
     }
 
-    /// Forgets what a person has pressed before being asked, such as an Enter behind a `b`. A script means all it says.
+    /// Discards keys that were pressed before the prompt, such as an Enter after a `b`. Piped input is never discarded.
     pub(super) fn forget(&mut self) {
         while io::stdin().is_terminal() && self.pressed.try_recv().is_ok() {}
     }

@@ -1,23 +1,21 @@
-//! The reader's own consumer: how it is asked to consume, and what can be wrong with its requests and answers.
+//! The reader's own consumer: its task, and the mistakes that its requests and events can show.
 
 use std::collections::BTreeSet;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use rmq_lite_protocol::name::{RETRY_PREFIX, TOOLS_CONSUMER_GROUP};
+use rmq_lite_protocol::wire::body::group::SubscriptionGroupConfig;
+use rmq_lite_protocol::wire::body::heartbeat::{HeartbeatData, MessageModel};
+use rmq_lite_protocol::wire::fastjson;
 
-use super::super::clients::trace::Move;
-use super::super::clients::{Consumer, Message, Producer, World};
-use super::super::explain::readable;
-use super::super::snippets::Snippet;
-use super::super::{Lesson, Stage, Text, ha};
 use super::{DONE, KEYS, Observer, Task, YOURS, require};
-use crate::broker::event::{Event, Names, What};
-use crate::broker::name::{RETRY_PREFIX, TOOLS_CONSUMER_GROUP};
-use crate::broker::requests::RecordedRequest;
-use crate::server::Server;
-use crate::wire::body::group::SubscriptionGroupConfig;
-use crate::wire::body::heartbeat::{HeartbeatData, MessageModel};
-use crate::wire::fastjson;
+use crate::clients::trace::Move;
+use crate::clients::{Consumer, Context, Message, Producer};
+use crate::host::{ClientRequest, Event, EventKind};
+use crate::language::Text;
+use crate::lesson::Lesson;
+use crate::lesson::explain::readable;
+use crate::lesson::snippets::Snippet;
+use crate::lesson::stage::Stage;
 
 mod steps;
 
@@ -37,7 +35,7 @@ pub(super) enum Consuming {
 }
 
 impl Consuming {
-    /// Returns what is claimed, what the reader is told beside topic and group, and code that helps.
+    /// Returns the claim, the instruction that follows topic and group, and example code.
     fn describe(self) -> (Text<'static>, Text<'static>, Snippet) {
         match self {
             Self::All => (
@@ -86,34 +84,34 @@ impl Consuming {
 
 /// What a consumer's requests have shown so far.
 #[derive(Default)]
-struct Conduct {
+struct ObservedBehaviour {
     /// Whether queue 1 is still that of [`OTHER`].
     has_to_share: bool,
     pops: bool,
     locks: bool,
     broadcasts: bool,
-    /// Whether it has asked for the first message of the topic.
-    listens: bool,
-    gave_back: bool,
-    /// Whether it has changed for how long a message is invisible, which is how one that pops gives it back.
-    postponed: bool,
+    /// Whether it has requested the first message of the topic.
+    has_pulled_from_start: bool,
+    sent_back: bool,
+    /// Whether it has changed a message's invisible time, which is how a pop consumer reports a failure.
+    changed_invisible_time: bool,
 }
 
-impl Conduct {
+impl ObservedBehaviour {
     fn judge(
         &mut self,
         Task { topic, group, consuming, .. }: Task,
-        request: &RecordedRequest,
+        request: &ClientRequest,
     ) -> anyhow::Result<()> {
         let field = |name| request.fields.get(name).map(|value: &String| readable(value.as_bytes()));
-        let pulls = match &*request.request {
+        let pulls = match &*request.name {
             "PULL_MESSAGE" | "LITE_PULL_MESSAGE" => true,
             "POP_MESSAGE" | "ReceiveMessage" => false,
             other => {
                 self.locks |= other == "LOCK_BATCH_MQ";
                 self.broadcasts |= other == "HEART_BEAT" && is_of_broadcast(request).unwrap_or(false);
-                self.gave_back |= other == "CONSUMER_SEND_MSG_BACK";
-                self.postponed |=
+                self.sent_back |= other == "CONSUMER_SEND_MSG_BACK";
+                self.changed_invisible_time |=
                     ["CHANGE_MESSAGE_INVISIBLETIME", "ChangeInvisibleDuration"].contains(&other);
                 return Ok(());
             }
@@ -164,44 +162,39 @@ impl Conduct {
             "它读了队列 1，而这个队列属于 {group} 的另一个成员。请用订阅的方式，让客户端库分配队列。",
         );
         self.pops = !pulls;
-        // One that remembers an offset of an earlier lesson is corrected by the server first.
-        self.listens |= field("queueOffset").is_none_or(|offset| offset == "0");
+        // The server first corrects a consumer that remembers an offset of an earlier lesson.
+        self.has_pulled_from_start |= field("queueOffset").is_none_or(|offset| offset == "0");
         Ok(())
     }
 }
 
-fn is_of_broadcast(heartbeat: &RecordedRequest) -> Option<bool> {
-    let heartbeat: HeartbeatData = fastjson::from_slice(&STANDARD.decode(&heartbeat.body).ok()?).ok()?;
+fn is_of_broadcast(heartbeat: &ClientRequest) -> Option<bool> {
+    let heartbeat: HeartbeatData = fastjson::from_slice(&heartbeat.body).ok()?;
     Some(heartbeat.consumer_data_set.iter().any(|it| it.message_model == MessageModel::Broadcasting))
 }
 
 /// Takes the consumer through its steps; the error may be a [`super::Mistake`].
-pub(super) async fn teach(
-    task: Task,
-    stage: &mut Stage,
-    world: &World,
-    server: &Server,
-) -> anyhow::Result<()> {
+pub(super) async fn teach(task: Task, stage: &mut Stage, context: &Context) -> anyhow::Result<()> {
     let Task { lesson, topic, group, consuming, .. } = task;
-    // Clients by gRPC are told by the server whether to keep the order.
+    // gRPC clients learn from this configuration whether to consume in order.
     let consume_message_orderly = consuming == Consuming::Orderly;
     let config = SubscriptionGroupConfig { consume_message_orderly, ..SubscriptionGroupConfig::new(group) };
-    let prepare = async |master: &World| {
+    let prepare = async |master: &Context| {
         for queue in master.topic(topic, if task.is_shared() { 2 } else { 1 }).await? {
             master.cluster.put_group(&queue.address, &config).await?;
             master.cluster.commit(&queue, group, 0).await?;
         }
         Ok(())
     };
-    world.at_master(prepare).await?;
-    let start = async |stage: &mut Stage| Brought::start(task, stage, world, server).await;
-    let other = async || Consumer::join(world, OTHER, group, topic).await;
+    context.at_master(prepare).await?;
+    let start = async |stage: &mut Stage| UserConsumer::start(task, stage, context).await;
+    let other = async || Consumer::join(context, OTHER, group, topic).await;
     match lesson {
         Lesson::Ordered => {
             let other = other().await?;
-            let mut yours = start(stage).await?;
-            yours.takes_over(stage, other).await?;
-            yours.suspends(stage).await
+            let mut user = start(stage).await?;
+            user.takes_over(stage, other).await?;
+            user.suspends(stage).await
         }
         Lesson::Rebalance | Lesson::Backlog | Lesson::ZeroLoss => {
             let other = other().await?;
@@ -213,24 +206,24 @@ pub(super) async fn teach(
         Lesson::Broadcast => start(stage).await?.reads_beside_another(stage).await,
         Lesson::Pop => {
             let other = other().await?;
-            other.set_to_pop(topic).await?;
-            send(task, world, 0, &[LENT]).await?;
+            other.set_pop_mode(topic).await?;
+            send(task, context, 0, &[LENT]).await?;
             let mut lent = other.pop(topic).await?;
             // However long the reader takes.
-            other.keep(&mut lent, 12 * 3_600_000).await?;
+            other.change_invisible_time(&mut lent, 12 * 3_600_000).await?;
             start(stage).await?.gets_what_was_lent(stage, other, lent).await
         }
         Lesson::Ha => {
-            ha::reconnect_slave(world).await?;
-            start(stage).await?.reads_from_the_slave(stage, server).await
+            context.reconnect_slave().await?;
+            start(stage).await?.reads_from_the_slave(stage).await
         }
-        Lesson::Failover => start(stage).await?.follows_the_leader(stage, server).await,
+        Lesson::Failover => start(stage).await?.follows_the_leader(stage).await,
     }
 }
 
 /// Sends a message for each key to a queue.
-async fn send(task: Task, world: &World, queue_id: i32, keys: &[&str]) -> anyhow::Result<Vec<Message>> {
-    let send = async |master: &World| {
+async fn send(task: Task, context: &Context, queue_id: i32, keys: &[&str]) -> anyhow::Result<Vec<Message>> {
+    let send = async |master: &Context| {
         let (producer, mut sent) = (Producer::join(master, "producer", "producers").await?, Vec::new());
         for key in keys {
             let is_bad =
@@ -240,32 +233,32 @@ async fn send(task: Task, world: &World, queue_id: i32, keys: &[&str]) -> anyhow
         }
         Ok(sent)
     };
-    world.at_master(send).await
+    context.at_master(send).await
 }
 
 /// The reader's consumer, as far as the brokers know it.
-struct Brought<'a> {
+struct UserConsumer<'a> {
     task: Task,
-    world: &'a World,
+    context: &'a Context,
     observer: Observer<'a>,
-    conduct: Conduct,
+    behaviour: ObservedBehaviour,
     /// The messages that are meant for it, with their retries.
     messages: Vec<Message>,
-    /// Keys of those that it was given, and of those that it has finished. A bad one is finished when it has come again.
-    given: BTreeSet<String>,
+    /// Keys of the delivered and of the finished messages. A bad one is finished when it has come again.
+    delivered: BTreeSet<String>,
     finished: BTreeSet<String>,
-    /// Whether it tells a broker what it has finished; otherwise what it was given counts as that.
+    /// Whether it commits or acknowledges; otherwise a delivered message counts as finished.
     commits: bool,
     has_left: bool,
 }
 
-impl<'a> Brought<'a> {
+impl<'a> UserConsumer<'a> {
     /// The first step: waits for the consumer, and until it has finished three messages.
-    async fn start(task: Task, stage: &mut Stage, world: &'a World, server: &Server) -> anyhow::Result<Self> {
+    async fn start(task: Task, stage: &mut Stage, context: &'a Context) -> anyhow::Result<Self> {
         let Task { topic, group, consuming, .. } = task;
         let commits = consuming != Consuming::Broadcast;
         // A broadcast member begins at the end, so its messages are sent when it is there.
-        let messages = send(task, world, 0, if commits { &KEYS } else { &[] }).await?;
+        let messages = send(task, context, 0, if commits { &KEYS } else { &[] }).await?;
         let (claim, [english, chinese], snippet) = consuming.describe();
         stage.claim(["Your consumer", "你的消费者"], claim).await?;
         stage
@@ -274,48 +267,48 @@ impl<'a> Brought<'a> {
                 &format!("以组 {group} 消费 Topic {topic}，先来三条消息。{chinese}"),
             ])
             .await;
-        let mut yours = Self {
+        let mut user = Self {
             task,
-            world,
-            observer: Observer::invite(stage, world, server, &[snippet]).await,
-            conduct: Conduct { has_to_share: task.is_shared(), ..Conduct::default() },
+            context,
+            observer: Observer::invite(stage, context, &[snippet]).await,
+            behaviour: ObservedBehaviour { has_to_share: task.is_shared(), ..ObservedBehaviour::default() },
             messages,
-            given: BTreeSet::new(),
+            delivered: BTreeSet::new(),
             finished: BTreeSet::new(),
             commits,
             has_left: false,
         };
         let mut is_hurried = false;
-        while yours.is_working_on(&KEYS, !yours.has_left)? {
-            yours.look(stage).await?;
-            if yours.conduct.listens && yours.messages.is_empty() {
-                yours.send(0, &KEYS).await?;
+        while user.is_working_on(&KEYS, !user.has_left)? {
+            user.poll(stage).await?;
+            if user.behaviour.has_pulled_from_start && user.messages.is_empty() {
+                user.send(0, &KEYS).await?;
             }
-            let has_failed =
-                consuming == Consuming::Failing && (yours.conduct.gave_back || yours.conduct.postponed);
+            let has_failed = consuming == Consuming::Failing
+                && (user.behaviour.sent_back || user.behaviour.changed_invisible_time);
             // So that nobody has to wait for the retry.
-            if has_failed && !is_hurried && yours.finished.iter().eq(["A", "C"]) {
+            if has_failed && !is_hurried && user.finished.iter().eq(["A", "C"]) {
                 is_hurried = true;
-                world.travel("scale", 5).await?;
+                context.control_clock("scale", 5).await?;
             }
         }
         if is_hurried {
-            world.travel("scale", 1).await?;
+            context.control_clock("scale", 1).await?;
         }
-        stage.found(true, DONE).await?;
-        Ok(yours)
+        stage.verify(true, DONE).await?;
+        Ok(user)
     }
 
     /// Sends messages that are meant for it.
     async fn send(&mut self, queue_id: i32, keys: &[&str]) -> anyhow::Result<()> {
-        self.messages.extend(send(self.task, self.world, queue_id, keys).await?);
+        self.messages.extend(send(self.task, self.context, queue_id, keys).await?);
         Ok(())
     }
 
     /// Waits until it has finished these messages.
     async fn finish(&mut self, stage: &Stage, keys: &[&str]) -> anyhow::Result<()> {
         while self.is_working_on(keys, true)? {
-            self.look(stage).await?;
+            self.poll(stage).await?;
         }
         Ok(())
     }
@@ -325,73 +318,72 @@ impl<'a> Brought<'a> {
         let rest: Vec<_> = keys.iter().copied().filter(|key| !self.finished.contains(*key)).collect();
         let rest = rest.join(", ");
         require!(
-            rest.is_empty() || (may_go_on && self.observer.is_patient()),
+            rest.is_empty() || (may_go_on && self.observer.has_time_left()),
             "It has not finished {rest}. Acknowledge each message, and let the consumer run until it has committed.",
             "它没有处理完 {rest}。请确认每条消息，并让消费者运行到提交位点为止。",
         );
         Ok(!rest.is_empty())
     }
 
-    /// Judges what it does in the next moment.
-    async fn look(&mut self, stage: &Stage) -> anyhow::Result<()> {
-        let (requests, events) = self.observer.look().await;
-        requests.iter().try_for_each(|request| self.conduct.judge(self.task, request))?;
-        if self.conduct.listens {
-            self.observer.has_begun();
+    /// Judges its requests and events of the next poll interval.
+    async fn poll(&mut self, stage: &Stage) -> anyhow::Result<()> {
+        let (requests, events) = self.observer.poll().await;
+        requests.iter().try_for_each(|request| self.behaviour.judge(self.task, request))?;
+        if self.behaviour.has_pulled_from_start {
+            self.observer.mark_started();
         }
-        for (event, names) in events.iter().filter(|(_, names)| *names.group != *TOOLS_CONSUMER_GROUP) {
-            self.has_left |=
-                self.conduct.listens && event.what == What::Member { joined: false, producer: false };
-            if event.what == What::Delivered && names.topic.starts_with(RETRY_PREFIX) {
-                let queue = self.world.queue(&names.topic, event.queue_id);
+        for event in events.iter().filter(|event| event.group != TOOLS_CONSUMER_GROUP) {
+            self.has_left |= self.behaviour.has_pulled_from_start && event.kind == EventKind::ConsumerLeft;
+            if matches!(event.kind, EventKind::Delivered { .. }) && event.topic.starts_with(RETRY_PREFIX) {
+                let queue = self.context.queue(&event.topic, event.queue_id);
                 self.messages.retain(|message| message.queue != queue);
-                self.messages.extend(self.world.messages(&queue).await?);
+                self.messages.extend(self.context.messages(&queue).await?);
             }
-            self.judge(stage.say(YOURS), event, names)?;
+            self.judge(stage.say(YOURS), event)?;
         }
         Ok(())
     }
 
-    fn judge(&mut self, lane: &str, event: &Event, names: &Names) -> anyhow::Result<()> {
-        let offsets = match event.what {
-            What::Delivered => event.from..event.to,
-            What::Committed => 0..event.from,
-            _ => event.from..event.from + 1,
+    fn judge(&mut self, lane: &str, event: &Event) -> anyhow::Result<()> {
+        let offsets = match event.kind {
+            EventKind::Delivered { end, .. } => event.offset..end,
+            EventKind::Committed => 0..event.offset,
+            _ => event.offset..event.offset + 1,
         };
         let is_concerned = |it: &&Message| {
-            it.queue.topic == *names.topic
+            it.queue.topic == event.topic
                 && it.queue.queue_id == event.queue_id
                 && offsets.contains(&it.offset)
         };
         for message in self.messages.iter().filter(is_concerned) {
-            let (key, is_bad, is_retry) = (&message.key, message.body == "bad", message.tries > 0);
-            let is_finished = match event.what {
-                What::Delivered => {
+            let (key, is_bad, is_retry) = (&message.key, message.body == "bad", message.reconsume_times > 0);
+            let is_finished = match event.kind {
+                EventKind::Delivered { .. } => {
                     require!(
                         !is_retry || is_bad || key == LENT,
                         "{key} came again, although it is good.",
                         "{key} 没有问题，却又来了一次。"
                     );
                     if is_retry && is_bad {
-                        self.world.trace.moved(Move::Failed(lane.to_owned(), message.clone()));
+                        self.context.trace.moved(Move::Failed(lane.to_owned(), message.clone()));
                     }
-                    self.world.trace.moved(Move::Given(lane.to_owned(), message.clone()));
-                    self.given.insert(key.clone());
+                    self.context.trace.moved(Move::Delivered(lane.to_owned(), message.clone()));
+                    self.delivered.insert(key.clone());
                     !self.commits || (is_retry && is_bad)
                 }
-                What::Failed { .. } => {
+                EventKind::Failed => {
                     require!(is_bad, "It gave {key} back, which is good.", "{key} 没有问题，它却退回了。");
                     false
                 }
                 _ => {
                     require!(
-                        self.given.contains(key),
+                        self.delivered.contains(key),
                         "It skipped {key}. Subscribe to all tags, with *.",
                         "它跳过了 {key}。请用 * 订阅所有 Tag。"
                     );
                     // A retry is acknowledged when it becomes a dead letter.
                     require!(
-                        !is_bad || is_retry || self.conduct.gave_back,
+                        !is_bad || is_retry || self.behaviour.sent_back,
                         "It answered that {key} has succeeded, so {key} never comes again. Answer that it has failed.",
                         "它对 {key} 返回了成功，{key} 再也不会重来。请返回消费失败。",
                     );

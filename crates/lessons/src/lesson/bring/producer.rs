@@ -1,22 +1,23 @@
-//! The reader's own producer: what it is asked to send, and what can be wrong with the records that it leaves.
+//! The reader's own producer: its task, and the mistakes that its records can show.
 
 use std::collections::BTreeMap;
 
-use anyhow::Context as _;
-
-use super::super::clients::trace::Move;
-use super::super::clients::{Consumer, Message, World};
-use super::super::explain::readable;
-use super::super::snippets::Snippet;
-use super::super::{Lesson, Stage, Text, ha};
-use super::{DONE, KEYS, Observer, Task, require};
-use crate::broker::event::What;
-use crate::broker::name::{SCHEDULE_TOPIC, TIMER_TOPIC, TRACE_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC};
-use crate::server::Server;
-use crate::store::PhysicalOffset;
-use crate::wire::message::MessageRecord;
-use crate::wire::message::property_name::{KEYS as KEYS_PROPERTY, PGROUP, REAL_TOPIC};
 use rmq_lite_client::Queue;
+use rmq_lite_protocol::name::{
+    SCHEDULE_TOPIC, TIMER_TOPIC, TRACE_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC,
+};
+use rmq_lite_protocol::wire::message::MessageRecord;
+use rmq_lite_protocol::wire::message::property_name::{KEYS as KEYS_PROPERTY, PGROUP, REAL_TOPIC};
+
+use super::{DONE, KEYS, Observer, Task, require};
+use crate::clients::trace::Move;
+use crate::clients::{Consumer, Context, Message};
+use crate::host::EventKind;
+use crate::language::Text;
+use crate::lesson::Lesson;
+use crate::lesson::explain::readable;
+use crate::lesson::snippets::Snippet;
+use crate::lesson::stage::Stage;
 
 mod steps;
 
@@ -31,7 +32,7 @@ pub(super) enum Sending {
 }
 
 impl Sending {
-    /// Returns what is claimed, what the reader is told beside topic and keys, and code that helps.
+    /// Returns the claim, the instruction that follows topic and keys, and example code.
     fn describe(self) -> (Text<'static>, Text<'static>, &'static [Snippet]) {
         match self {
             Self::Spread => (
@@ -79,20 +80,15 @@ impl Sending {
 }
 
 /// Takes the producer through its steps; the error may be a [`super::Mistake`].
-pub(super) async fn teach(
-    task: Task,
-    stage: &mut Stage,
-    world: &World,
-    server: &Server,
-) -> anyhow::Result<()> {
+pub(super) async fn teach(task: Task, stage: &mut Stage, context: &Context) -> anyhow::Result<()> {
     let Task { lesson, topic, sending, .. } = task;
     let queues = if sending == Sending::Numbered { 1 } else { 4 };
-    let queues = world.at_master(async |master| master.topic(topic, queues).await).await?;
+    let queues = context.at_master(async |master| master.topic(topic, queues).await).await?;
     if lesson == Lesson::Ha {
-        world.configure("brokerRole=SYNC_MASTER").await?;
-        world.steer("stop", "master").await?;
-        world.steer("start", "master").await?;
-        ha::reconnect_slave(world).await?;
+        context.configure("brokerRole=SYNC_MASTER").await?;
+        context.control_replication("stop", "master").await?;
+        context.control_replication("start", "master").await?;
+        context.reconnect_slave().await?;
     }
     let (claim, [english, chinese], snippets) = sending.describe();
     stage.claim(["Your producer", "你的生产者"], claim).await?;
@@ -102,12 +98,12 @@ pub(super) async fn teach(
             &format!("向 Topic {topic} 发送 Key 为 A、B、C 的消息，{chinese}"),
         ])
         .await;
-    let mut observer = Observer::invite(stage, world, server, snippets).await;
+    let mut observer = Observer::invite(stage, context, snippets).await;
     if sending == Sending::Numbered {
-        return steps::outlives_a_broker(task, stage, observer, server).await;
+        return steps::outlives_a_broker(task, stage, observer).await;
     }
-    let sent = receive(task, &queues, &mut observer, server).await?;
-    stage.found(true, DONE).await?;
+    let sent = receive(task, &queues, &mut observer).await?;
+    stage.verify(true, DONE).await?;
     if sending == Sending::Transactions {
         steps::answers_for_another(&queues[0], sent[0].property(PGROUP), stage, observer).await?;
     }
@@ -115,14 +111,9 @@ pub(super) async fn teach(
 }
 
 /// Waits for the producer's messages, consumes them, and returns them as they were sent.
-async fn receive(
-    task: Task,
-    queues: &[Queue],
-    observer: &mut Observer<'_>,
-    server: &Server,
-) -> anyhow::Result<Vec<Message>> {
-    let (Task { topic, group, sending, .. }, world) = (task, observer.world);
-    let store = server.broker().context("the server has no broker")?.store.clone();
+async fn receive(task: Task, queues: &[Queue], observer: &mut Observer<'_>) -> anyhow::Result<Vec<Message>> {
+    let (Task { topic, group, sending, .. }, context) = (task, observer.context);
+    let master = context.host.master()?;
     let wanted = KEYS.len() * if sending == Sending::ByKey { 4 } else { 1 };
     // By id, because the broker stores a message again when it is due, checked or committed.
     let mut sent = BTreeMap::new();
@@ -131,17 +122,17 @@ async fn receive(
     while sent.len() < wanted || !undecided.is_empty() {
         let (count, open) = (sent.len(), undecided.join(", "));
         require!(
-            observer.is_patient() || count == wanted,
+            observer.has_time_left() || count == wanted,
             "Only {count} of {wanted} messages came.",
             "应有 {wanted} 条消息，只来了 {count} 条。"
         );
         require!(
-            observer.is_patient(),
+            observer.has_time_left(),
             "Nothing was decided about {open}. The producer must keep running until the server has asked.",
             "{open} 始终未决。生产者必须保持运行，直到服务器回查。",
         );
-        let (_, events) = observer.look().await;
-        while let Some(bytes) = store.first_record(PhysicalOffset(at), store.max_physical_offset()) {
+        let (_, events) = observer.poll().await;
+        while let Some(bytes) = master.record_from(at) {
             let record = MessageRecord::decode(&bytes)?;
             at = record.physical_offset + i64::from(record.total_size);
             if [TRACE_TOPIC, TRANS_OP_HALF_TOPIC].contains(&record.topic)
@@ -149,9 +140,9 @@ async fn receive(
             {
                 continue;
             }
-            observer.has_begun();
-            let message = Message::of(world.queue(topic, record.queue_id), &record);
-            world.trace.moved(Move::Sent(message.clone()));
+            observer.mark_started();
+            let message = Message::of(context.queue(topic, record.queue_id), &record);
+            context.trace.moved(Move::Sent(message.clone()));
             judge(
                 task,
                 &record,
@@ -159,9 +150,9 @@ async fn receive(
             )?;
             sent.insert(record.message_id(), message);
         }
-        for (event, _) in events {
-            if let What::Decided { commit, asked } = event.what
-                && let Some(bytes) = store.read_record(PhysicalOffset(event.from))?
+        for event in events {
+            if let EventKind::Decided { commit, checked } = event.kind
+                && let Some(bytes) = master.record_from(event.offset)
             {
                 let key =
                     MessageRecord::decode(&bytes)?.property(KEYS_PROPERTY).unwrap_or_default().trim_end();
@@ -176,7 +167,7 @@ async fn receive(
                     "B 应当回滚，却被提交了。"
                 );
                 require!(
-                    asked || key != "C",
+                    checked || key != "C",
                     "C was committed before the server asked.",
                     "服务器还没回查，C 就被提交了。"
                 );
@@ -190,11 +181,11 @@ async fn receive(
         "所有消息都进了同一个队列，只有一个消费者能工作。请让生产者自己选择队列。",
     );
 
-    let consumer = Consumer::join(world, "consumer", group, topic).await?;
+    let consumer = Consumer::join(context, "consumer", group, topic).await?;
     if sending == Sending::Delayed {
-        world.travel("advance", "61s").await?;
+        context.control_clock("advance", "61s").await?;
     }
-    world.until("all is in its queue", async || Ok(store.has_dispatched().then_some(()))).await?;
+    context.until("all is in its queue", async || Ok(master.is_dispatched_master().then_some(()))).await?;
     let mut come = 0;
     for queue in queues {
         come += consumer.take_all(queue).await?.len();

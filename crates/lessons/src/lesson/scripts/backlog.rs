@@ -3,8 +3,8 @@
 //! It measures by the server's clock, which moves by the time that one message takes whenever every consumer has handled one.
 //! So the figures are the same on each machine: they tell how many work at once, not how fast anything is.
 
-use super::clients::{Consumer, Message, Producer, World, are_same};
 use super::{Snippet, Stage};
+use crate::clients::{Consumer, Context, Message, Producer, are_same};
 use rmq_lite_client::Queue;
 
 const TOPIC: &str = "photos";
@@ -39,13 +39,13 @@ impl Work {
     }
 }
 
-pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()> {
+pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Result<()> {
     stage.caption = text;
-    let queues = world.topic(TOPIC, 2).await?;
-    let camera = Producer::join(world, "camera", "cameras").await?;
-    let pile = send(world, &camera, &queues, 'a').await?;
+    let queues = context.topic(TOPIC, 2).await?;
+    let camera = Producer::join(context, "camera", "cameras").await?;
+    let pile = send(context, &camera, &queues, 'a').await?;
     // Only the work of the consumers is to count.
-    world.travel("freeze", true).await?;
+    context.control_clock("freeze", true).await?;
 
     stage
         .claim(
@@ -64,10 +64,10 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
              每当所有消费者各压缩完一张，就拨快一秒。",
         ])
         .await;
-    let alone = work_off(world, &mut crew(world, "crew-of-1", 1, TOPIC).await?, &queues).await?;
+    let alone = work_off(context, &mut crew(context, "crew-of-1", 1, TOPIC).await?, &queues).await?;
     alone.show(stage);
     stage
-        .found(
+        .verify(
             alone.seconds == PILE as i64 && alone.is(&pile),
             [
                 &format!("It took {} s for {PILE} photos.", alone.seconds),
@@ -98,10 +98,10 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "每个组有自己的位点，所以另一个组面对的是同样的堆积。这个组有两个消费者。",
         ])
         .await;
-    let two = work_off(world, &mut crew(world, "crew-of-2", 2, TOPIC).await?, &queues).await?;
+    let two = work_off(context, &mut crew(context, "crew-of-2", 2, TOPIC).await?, &queues).await?;
     two.show(stage);
     stage
-        .found(
+        .verify(
             two.seconds * 2 == alone.seconds && two.is(&pile),
             [
                 &format!("{} s instead of {} s.", two.seconds, alone.seconds),
@@ -127,10 +127,10 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         )
         .await?;
     stage.act(["The same pile, now with four consumers.", "同样的堆积，这次四个消费者。"]).await;
-    let four = work_off(world, &mut crew(world, "crew-of-4", 4, TOPIC).await?, &queues).await?;
+    let four = work_off(context, &mut crew(context, "crew-of-4", 4, TOPIC).await?, &queues).await?;
     four.show(stage);
     stage
-        .found(
+        .verify(
             four.seconds == two.seconds && four.idle() == 2 && four.is(&pile),
             [
                 &format!("{} s, as with two consumers. The other two got nothing.", four.seconds),
@@ -164,16 +164,16 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "把 Topic 从两个队列加到四个。四个消费者先处理堆积，然后又来 12 张新照片，再处理这些。",
         ])
         .await;
-    let more_queues = world.topic(TOPIC, 4).await?;
-    let mut crew_of_4 = crew(world, "crew-of-4-new", 4, TOPIC).await?;
-    let old = work_off(world, &mut crew_of_4, &more_queues).await?;
-    let come = send(world, &camera, &more_queues, 'm').await?;
-    let new = work_off(world, &mut crew_of_4, &more_queues).await?;
+    let more_queues = context.topic(TOPIC, 4).await?;
+    let mut crew_of_4 = crew(context, "crew-of-4-new", 4, TOPIC).await?;
+    let old = work_off(context, &mut crew_of_4, &more_queues).await?;
+    let come = send(context, &camera, &more_queues, 'm').await?;
+    let new = work_off(context, &mut crew_of_4, &more_queues).await?;
     old.show(stage);
     stage.gap();
     new.show(stage);
     stage
-        .found(
+        .verify(
             old.seconds == two.seconds
                 && old.is(&pile)
                 && new.seconds * 2 == old.seconds
@@ -210,22 +210,22 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "新 Topic 有六个队列。一个消费者读出堆积的照片，不压缩，原样转发。六个消费者在新 Topic 上处理。",
         ])
         .await;
-    let wide = world.topic(WIDE_TOPIC, 6).await?;
-    let mover = Consumer::join(world, "mover", "movers", TOPIC).await?;
-    let began_ms = stage.clock.now_ms();
+    let wide = context.topic(WIDE_TOPIC, 6).await?;
+    let mover = Consumer::join(context, "mover", "movers", TOPIC).await?;
+    let started_ms = stage.clock.now_ms();
     let mut copies = Vec::new();
     for (at, photo) in pile.iter().enumerate() {
         let photo = mover.next(&photo.queue).await?;
         copies.push(camera.send(&wide[at % wide.len()], &photo.key, &photo.body).await?);
         mover.done(&photo).await?;
     }
-    let copied_ms = stage.clock.now_ms() - began_ms;
-    world.readable(&copies).await?;
-    let six = work_off(world, &mut crew(world, "crew-of-6", 6, WIDE_TOPIC).await?, &wide).await?;
+    let copied_ms = stage.clock.now_ms() - started_ms;
+    context.readable(&copies).await?;
+    let six = work_off(context, &mut crew(context, "crew-of-6", 6, WIDE_TOPIC).await?, &wide).await?;
     six.show(stage);
     let keys = |messages: &[Message]| messages.iter().map(|it| it.key.clone()).collect::<Vec<_>>();
     stage
-        .found(
+        .verify(
             six.seconds * 3 == two.seconds && six.is(&copies) && keys(&copies) == keys(&pile),
             [
                 &format!(
@@ -254,7 +254,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
 
 /// Sends as many photos as make a pile to the queues in turn, named by letters from `first` on.
 async fn send(
-    world: &World,
+    context: &Context,
     camera: &Producer,
     queues: &[Queue],
     first: char,
@@ -263,33 +263,33 @@ async fn send(
     for (name, queue) in (first..='z').take(PILE).zip(queues.iter().cycle()) {
         sent.push(camera.send(queue, &name.to_string(), "photo").await?);
     }
-    world.readable(&sent).await?;
+    context.readable(&sent).await?;
     Ok(sent)
 }
 
 /// Makes a group with so many consumers.
 async fn crew<'a>(
-    world: &'a World,
+    context: &'a Context,
     group: &str,
     size: usize,
     topic: &str,
 ) -> anyhow::Result<Vec<Consumer<'a>>> {
     let mut crew = Vec::new();
     for number in 1..=size {
-        crew.push(Consumer::join(world, &format!("consumer-{number}"), group, topic).await?);
+        crew.push(Consumer::join(context, &format!("consumer-{number}"), group, topic).await?);
     }
     Ok(crew)
 }
 
 /// Has the members of a group share the queues, and handle one message each second until nothing is left.
-async fn work_off(world: &World, crew: &mut [Consumer<'_>], queues: &[Queue]) -> anyhow::Result<Work> {
+async fn work_off(context: &Context, crew: &mut [Consumer<'_>], queues: &[Queue]) -> anyhow::Result<Work> {
     let members = crew.len();
     let mut shares = Vec::new();
     for consumer in &mut *crew {
         shares.push(consumer.share(members, queues).await?);
     }
     let mut got = vec![Vec::new(); members];
-    let began_ms = world.now_ms().await?;
+    let started_ms = context.now_ms().await?;
     loop {
         let mut is_over = true;
         for ((consumer, share), got) in crew.iter().zip(&shares).zip(&mut got) {
@@ -299,10 +299,10 @@ async fn work_off(world: &World, crew: &mut [Consumer<'_>], queues: &[Queue]) ->
             }
         }
         if is_over {
-            let seconds = (world.now_ms().await? - began_ms) / 1_000;
+            let seconds = (context.now_ms().await? - started_ms) / 1_000;
             return Ok(Work { seconds, got });
         }
-        world.travel("advance", "1s").await?;
+        context.control_clock("advance", "1s").await?;
     }
 }
 

@@ -1,9 +1,9 @@
 //! Lesson `broadcast`: what it means that every member of a group gets every message.
 
-use super::clients::{Consumer, Message, Producer, World, are_same};
 use super::{Snippet, Stage};
-use crate::broker::name::retry_topic;
+use crate::clients::{Consumer, Context, Message, Producer, are_same};
 use rmq_lite_client::Queue;
+use rmq_lite_protocol::name::retry_topic;
 
 const TOPIC: &str = "prices";
 /// The group of which every member gets every message.
@@ -22,8 +22,8 @@ struct Cache<'a> {
 }
 
 impl<'a> Cache<'a> {
-    async fn start(world: &'a World, name: &'static str, offsets: Vec<i64>) -> anyhow::Result<Self> {
-        let consumer = Consumer::join_broadcast(world, name, CACHES, TOPIC).await?;
+    async fn start(context: &'a Context, name: &'static str, offsets: Vec<i64>) -> anyhow::Result<Self> {
+        let consumer = Consumer::join_broadcast(context, name, CACHES, TOPIC).await?;
         Ok(Self { name, consumer, offsets, got: Vec::new() })
     }
 
@@ -39,17 +39,17 @@ impl<'a> Cache<'a> {
     }
 }
 
-pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()> {
+pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Result<()> {
     stage.caption = text;
-    let queues = world.topic(TOPIC, 2).await?;
-    let shop = Producer::join(world, "shop", "shops").await?;
+    let queues = context.topic(TOPIC, 2).await?;
+    let shop = Producer::join(context, "shop", "shops").await?;
     let mut caches = Vec::new();
     for name in ["cache-1", "cache-2", "cache-3"] {
-        caches.push(Cache::start(world, name, vec![0; queues.len()]).await?);
+        caches.push(Cache::start(context, name, vec![0; queues.len()]).await?);
     }
     let mut printers = Vec::new();
     for name in ["printer-1", "printer-2"] {
-        printers.push((name, Consumer::join(world, name, PRINTERS, TOPIC).await?));
+        printers.push((name, Consumer::join(context, name, PRINTERS, TOPIC).await?));
     }
 
     stage
@@ -69,7 +69,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
              两台打印机为每个价格只打一张标签，组成普通的组。",
         ])
         .await;
-    let sent = send(world, &shop, &queues, &[("tea", 3), ("rice", 5), ("salt", 1), ("milk", 2)]).await?;
+    let sent = send(context, &shop, &queues, &[("tea", 3), ("rice", 5), ("salt", 1), ("milk", 2)]).await?;
     let mut labels = Vec::new();
     for (_, printer) in &mut printers {
         let mut printed = Vec::new();
@@ -87,7 +87,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         stage.lane(name, texts(printed).iter().map(|text| &**text));
     }
     stage
-        .found(
+        .verify(
             caches.iter().all(|cache| are_same(&cache.got, &sent))
                 && labels.iter().all(|printed| printed.len() == 2)
                 && are_same(&labels.concat(), &sent),
@@ -124,21 +124,21 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         ])
         .await;
     forget(&mut caches);
-    let sent = send(world, &shop, &queues, &[("soap", 4), ("figs", 6)]).await?;
+    let sent = send(context, &shop, &queues, &[("soap", 4), ("figs", 6)]).await?;
     caches[0].read(&queues).await?;
     caches[1].read(&queues[..1]).await?;
     let so_far: Vec<_> = caches.iter().map(|cache| cache.got.len()).collect();
     let (mut of_caches, mut of_printers) = (Vec::new(), Vec::new());
     for queue in &queues {
-        of_caches.extend(world.cluster.committed(queue, CACHES).await?);
-        of_printers.extend(world.cluster.committed(queue, PRINTERS).await?);
+        of_caches.extend(context.cluster.committed(queue, CACHES).await?);
+        of_printers.extend(context.cluster.committed(queue, PRINTERS).await?);
     }
     for cache in &mut caches {
         cache.read(&queues).await?;
     }
     show(stage, &caches);
     stage
-        .found(
+        .verify(
             so_far == [2, 1, 0]
                 && of_caches.is_empty()
                 && of_printers == [2, 2]
@@ -182,7 +182,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     for queue in &queues {
         printer.take_all(queue).await?;
     }
-    let tea = send(world, &shop, &queues, &[("tea", 4)]).await?;
+    let tea = send(context, &shop, &queues, &[("tea", 4)]).await?;
     let failed = printer.next(&queues[0]).await?;
     printer.send_back(&failed).await?;
     printer.done(&failed).await?;
@@ -191,8 +191,8 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         cache.read(&queues).await?;
     }
     let dropped = std::mem::take(&mut caches[1].got);
-    world.travel("advance", "1h").await?;
-    let again = printer.next(&world.queue(&retry_topic(PRINTERS), 0)).await?;
+    context.control_clock("advance", "1h").await?;
+    let again = printer.next(&context.queue(&retry_topic(PRINTERS), 0)).await?;
     printer.done(&again).await?;
     caches[1].read(&queues).await?;
     for (name, got) in [("printer-1", vec![&failed, &again]), ("cache-2", dropped.iter().collect())] {
@@ -200,10 +200,10 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         stage.lane(name, tries.iter().map(|text| &**text));
     }
     stage
-        .found(
+        .verify(
             are_same(&dropped, &tea)
                 && text(&failed) == text(&again)
-                && again.tries == 1
+                && again.reconsume_times == 1
                 && caches[1].got.is_empty(),
             [
                 "The printer got the price a second time. The cache did not, and still has the old one.",
@@ -239,24 +239,24 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         ])
         .await;
     forget(&mut caches);
-    let kept = caches[1].offsets.clone();
+    let saved_offsets = caches[1].offsets.clone();
     caches.truncate(1);
-    let missed = send(world, &shop, &queues, &[("rice", 6), ("salt", 2)]).await?;
+    let missed = send(context, &shop, &queues, &[("rice", 6), ("salt", 2)]).await?;
     let mut ends = Vec::new();
     for queue in &queues {
-        ends.push(world.cluster.bounds(queue).await?.1);
+        ends.push(context.cluster.bounds(queue).await?.1);
     }
-    caches.push(Cache::start(world, "cache-2", kept).await?);
+    caches.push(Cache::start(context, "cache-2", saved_offsets).await?);
     // By default (CONSUME_FROM_LAST_OFFSET) the library begins at the end.
-    caches.push(Cache::start(world, "cache-3", ends).await?);
-    let later = send(world, &shop, &queues, &[("milk", 3)]).await?;
+    caches.push(Cache::start(context, "cache-3", ends).await?);
+    let later = send(context, &shop, &queues, &[("milk", 3)]).await?;
     for cache in &mut caches {
         cache.read(&queues).await?;
     }
     show(stage, &caches);
     let all = [missed, later.clone()].concat();
     stage
-        .found(
+        .verify(
             caches[..2].iter().all(|cache| are_same(&cache.got, &all)) && are_same(&caches[2].got, &later),
             [
                 "Cache 2 got all three prices, as did cache 1, which had stayed. Cache 3 got only the last one.",
@@ -292,16 +292,16 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         ])
         .await;
     let run = async |name| {
-        let till = Consumer::join(world, name, name, TOPIC).await?;
+        let till = Consumer::join(context, name, name, TOPIC).await?;
         anyhow::Ok([till.take_all(&queues[0]).await?, till.take_all(&queues[1]).await?].concat())
     };
     let before = [run("till-1").await?, run("till-2").await?];
     // The drawing begins here.
-    world.trace.take_moves();
-    let missed = send(world, &shop, &queues, &[("figs", 7), ("soap", 5)]).await?;
+    context.trace.take_moves();
+    let missed = send(context, &shop, &queues, &[("figs", 7), ("soap", 5)]).await?;
     let after = [run("till-1").await?, run("till-2").await?];
     stage
-        .found(
+        .verify(
             are_same(&before[0], &before[1]) && after.iter().all(|got| are_same(got, &missed)),
             [
                 "Each till got exactly the two prices that it had missed.",
@@ -323,7 +323,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
 
 /// Sends prices to the queues in turn.
 async fn send(
-    world: &World,
+    context: &Context,
     shop: &Producer,
     queues: &[Queue],
     prices: &[(&str, i32)],
@@ -332,7 +332,7 @@ async fn send(
     for ((thing, price), queue) in prices.iter().zip(queues.iter().cycle()) {
         sent.push(shop.send(queue, thing, &price.to_string()).await?);
     }
-    world.readable(&sent).await?;
+    context.readable(&sent).await?;
     Ok(sent)
 }
 

@@ -1,20 +1,20 @@
 //! Lesson `delay`: messages that come later, to the millisecond when they should.
 
-use super::clients::{Consumer, Producer, World};
 use super::{Snippet, Stage};
-use crate::broker::name::SCHEDULE_TOPIC;
-use crate::wire::message::property_name;
+use crate::clients::{Consumer, Context, Producer};
+use rmq_lite_protocol::name::SCHEDULE_TOPIC;
+use rmq_lite_protocol::wire::message::property_name;
 
 const TOPIC: &str = "reminders";
 /// Milliseconds of a day.
 const DAY_MS: i64 = 24 * 3_600_000;
 
-pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()> {
-    let queue = world.topic(TOPIC, 1).await?.remove(0);
-    let sender = Producer::join(world, "calendar", "calendars").await?;
-    let reader = Consumer::join(world, "phone", "phones", TOPIC).await?;
+pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Result<()> {
+    let queue = context.topic(TOPIC, 1).await?.remove(0);
+    let sender = Producer::join(context, "calendar", "calendars").await?;
+    let reader = Consumer::join(context, "phone", "phones", TOPIC).await?;
     // Otherwise the time that this program needs would count as well.
-    world.travel("freeze", true).await?;
+    context.control_clock("freeze", true).await?;
 
     stage
         .claim(
@@ -32,16 +32,16 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "用 setDelayTimeLevel(5) 发送一条消息。服务器的时钟停住，只由本课拨动：先拨 59.999 秒，再拨 1 毫秒。",
         ])
         .await;
-    let sent_ms = world.now_ms().await?;
+    let sent_ms = context.now_ms().await?;
     sender.send_with(&queue, "tea", "1m", &[(property_name::DELAY, "5")]).await?;
-    world.travel("advance", "59s 999ms").await?;
+    context.control_clock("advance", "59s 999ms").await?;
     let early = reader.poll(&queue).await?;
-    world.travel("advance", "1ms").await?;
+    context.control_clock("advance", "1ms").await?;
     let tea = reader.next(&queue).await?;
     reader.done(&tea).await?;
     let waited_ms = tea.stored_ms - sent_ms;
     stage
-        .found(
+        .verify(
             early.is_none() && waited_ms == 60_000,
             [
                 &format!("After 59.999 s there was nothing. The message came after {waited_ms} ms."),
@@ -74,15 +74,15 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "用等级 18（2 小时）发送一条消息。先数一数两个 Topic 里各有多少条，再让两小时过去。",
         ])
         .await;
-    let hidden = world.queue(SCHEDULE_TOPIC, 17);
-    let before = world.cluster.bounds(&queue).await?.1;
+    let hidden = context.queue(SCHEDULE_TOPIC, 17);
+    let before = context.cluster.bounds(&queue).await?.1;
     sender.send_with(&queue, "bus", "2h", &[(property_name::DELAY, "18")]).await?;
-    let meanwhile = (world.cluster.bounds(&queue).await?.1, world.first(&hidden).await?.key);
-    world.travel("advance", "2h").await?;
+    let meanwhile = (context.cluster.bounds(&queue).await?.1, context.first(&hidden).await?.key);
+    context.control_clock("advance", "2h").await?;
     let bus = reader.next(&queue).await?;
     reader.done(&bus).await?;
     stage
-        .found(
+        .verify(
             meanwhile == (before, "bus".to_owned()) && bus.offset == before,
             [
                 &format!("It was in queue 17 of {SCHEDULE_TOPIC}, and after two hours in {TOPIC}."),
@@ -97,7 +97,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         ])
         .await;
     stage.by_hand(Snippet::DelayLevel, &format!("topicStatus -t {SCHEDULE_TOPIC}")).await;
-    stage.see(&format!("curl {}/api/v1/delayed", world.web)).await;
+    stage.see(&format!("curl {}/api/v1/delayed", context.web)).await;
 
     stage
         .claim(
@@ -114,11 +114,11 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "同时发送三条消息，等级分别为 14（10 分钟）、3（10 秒）、5（1 分钟）。然后过去一小时。",
         ])
         .await;
-    let sent_ms = world.now_ms().await?;
+    let sent_ms = context.now_ms().await?;
     for (key, level) in [("10m", "14"), ("10s", "3"), ("1m", "5")] {
         sender.send_with(&queue, key, key, &[(property_name::DELAY, level)]).await?;
     }
-    world.travel("advance", "1h").await?;
+    context.control_clock("advance", "1h").await?;
     let mut come = Vec::new();
     for _ in 0..3 {
         let message = reader.next(&queue).await?;
@@ -128,7 +128,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     let shown: Vec<_> = come.iter().map(|(key, after_s)| format!("{key}·{after_s}s")).collect();
     stage.lane(stage.say(["came", "到达"]), shown.iter().map(|text| &**text));
     stage
-        .found(
+        .verify(
             come == [("10s".to_owned(), 10), ("1m".to_owned(), 60), ("10m".to_owned(), 600)],
             [
                 "Each came at its own time, the last one sent in the middle.",
@@ -161,20 +161,20 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "用 setDeliverTimeMs 指定一天一小时零 234 毫秒之后。先把时钟拨到前 1 毫秒，再拨 1 毫秒。",
         ])
         .await;
-    let due_ms = world.now_ms().await? + DAY_MS + 3_600_234;
+    let due_ms = context.now_ms().await? + DAY_MS + 3_600_234;
     sender
         .send_with(&queue, "call", "call", &[(property_name::TIMER_DELIVER_MS, &due_ms.to_string())])
         .await?;
-    let listed = async || Ok(world.get("/api/v1/delayed").await?["messages"][0]["due_ms"].as_i64());
-    let listed_ms = world.until("the timer has the message", listed).await?;
-    world.travel("advance", "25h 233ms").await?;
+    let listed = async || Ok(context.get("/api/v1/delayed").await?["messages"][0]["due_ms"].as_i64());
+    let listed_ms = context.until("the timer has the message", listed).await?;
+    context.control_clock("advance", "25h 233ms").await?;
     let early = reader.poll(&queue).await?;
-    world.travel("advance", "1ms").await?;
+    context.control_clock("advance", "1ms").await?;
     let call = reader.next(&queue).await?;
     reader.done(&call).await?;
     let late_ms = call.stored_ms - due_ms;
     stage
-        .found(
+        .verify(
             listed_ms == due_ms && early.is_none() && late_ms == 0,
             [
                 &format!("1 ms before there was nothing. The message came {late_ms} ms late."),
@@ -206,7 +206,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         .await;
     let mut answers = Vec::new();
     for more_ms in [0, 1_000] {
-        let due_ms = (world.now_ms().await? + 3 * DAY_MS + more_ms).to_string();
+        let due_ms = (context.now_ms().await? + 3 * DAY_MS + more_ms).to_string();
         let sent =
             sender.send_with(&queue, "far", "far", &[(property_name::TIMER_DELIVER_MS, &due_ms)]).await;
         answers.push(sent.map(drop).map_err(|cause| cause.to_string()));
@@ -214,7 +214,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     let refusal =
         answers[1].as_ref().err().map_or("", |refusal| refusal.split(';').next().unwrap_or_default());
     stage
-        .found(
+        .verify(
             answers[0].is_ok() && refusal.contains("max delay 259200000ms"),
             [
                 &format!("The first is taken. The second: {refusal}"),
@@ -230,6 +230,6 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         ])
         .await;
     stage.by_hand(Snippet::DeliverAt, "getBrokerConfig -c DefaultCluster").await;
-    stage.see(&format!("curl {}/api/v1/delayed", world.web)).await;
+    stage.see(&format!("curl {}/api/v1/delayed", context.web)).await;
     Ok(())
 }

@@ -6,19 +6,17 @@
 use anyhow::Context as _;
 use serde_json::Value;
 
-use super::clients::{Consumer, Producer, World};
 use super::{Snippet, Stage};
-use crate::server::Server;
-use crate::web::Which;
+use crate::clients::{Consumer, Context, Producer};
 
 const TOPIC: &str = "bids";
 const GROUP: &str = "auction";
 const BIDS: [&str; 5] = ["b1", "b2", "b3", "b4", "b5"];
 
-pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> anyhow::Result<()> {
-    let members = server.endpoints().members.iter().map(|address| world.at(address)).collect();
-    let mut group = Group { world, server, members, dead: Vec::new() };
-    world.at_master(async |leader| leader.topic(TOPIC, 1).await).await?;
+pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Result<()> {
+    let members = context.host.addresses().members.iter().map(|address| context.at(address)).collect();
+    let mut group = Group { context, members, dead: Vec::new() };
+    context.at_master(async |leader| leader.topic(TOPIC, 1).await).await?;
 
     stage
         .claim(
@@ -42,12 +40,12 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
         }
         Ok((answers.contains(&"SEND_OK") && group.leader().await? == before).then_some((before, answers)))
     };
-    let ((leader, term), answers) = world.until("a leader takes the bid", offer_to_all).await?;
+    let ((leader, term), answers) = context.until("a leader takes the bid", offer_to_all).await?;
     for (number, answer) in answers.iter().enumerate() {
         stage.lane(&name(number, Some(leader)), [*answer]);
     }
     stage
-        .found(
+        .verify(
             answers.iter().enumerate().all(|(number, answer)| (*answer == "SEND_OK") == (number == leader)),
             [
                 &format!("n{leader} leads in term {term} and took the bid. The other two refused it."),
@@ -83,7 +81,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
     group.send(BIDS[1]).await?;
     group.send(BIDS[2]).await?;
     let all_have = group.show(stage, &BIDS[..3]).await?;
-    stage.found(all_have, ["All three have b1, b2 and b3.", "三个 Broker 都有 b1、b2、b3。"]).await?;
+    stage.verify(all_have, ["All three have b1, b2 and b3.", "三个 Broker 都有 b1、b2、b3。"]).await?;
     stage
         .because([
             "The leader passes its log on, and answers SEND_OK once two of the three have the message. No consumer sees \
@@ -113,7 +111,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
     let (leader, term) = group.leader().await?;
     let all_have = group.show(stage, &BIDS[..3]).await?;
     stage
-        .found(
+        .verify(
             leader != former && term > former_term && all_have,
             [
                 &format!("n{leader} leads in term {term}, and has all three bids."),
@@ -147,17 +145,17 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
         .await;
     group.send(BIDS[3]).await?;
     let all_have = group.show(stage, &BIDS[..4]).await?;
-    let consume = async |leader: &World| {
+    let consume = async |leader: &Context| {
         let queue = leader.queue(TOPIC, 0);
         let consumer = Consumer::join(leader, "consumer", GROUP, TOPIC).await?;
         leader.cluster.commit(&queue, GROUP, 0).await?;
         consumer.take_all(&queue).await
     };
-    let mut got: Vec<_> = world.at_master(consume).await?.into_iter().map(|bid| bid.key).collect();
+    let mut got: Vec<_> = context.at_master(consume).await?.into_iter().map(|bid| bid.key).collect();
     got.dedup();
     stage.lane("consumer", got.iter().map(|key| &**key));
     stage
-        .found(
+        .verify(
             all_have && got == BIDS[..4],
             [
                 "b4 was answered SEND_OK, and the consumer got all four bids.",
@@ -193,11 +191,11 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
         .await;
     let (last, _) = group.leader().await?;
     group.kill((0..3).find(|number| ![former, last].contains(number)).context("there is no follower")?).await;
-    world.without_master().await?;
+    context.without_master().await?;
     let answer = offer(&group.members[last], BIDS[4]).await?;
     let all_have = group.show(stage, &BIDS[..4]).await?;
     stage
-        .found(
+        .verify(
             answer != "SEND_OK" && all_have,
             [
                 &format!("n{last} has stepped down and answers {answer}. What it has can still be read."),
@@ -231,13 +229,13 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
             &format!("启动从未见过 b4 的 n{former}。选举之后，竞拍者重发 b5。"),
         ])
         .await;
-    world.steer("start", format!("n{former}")).await?;
+    context.control_replication("start", format!("n{former}")).await?;
     group.dead.retain(|number| *number != former);
     let (leader, term) = group.leader().await?;
     group.send(BIDS[4]).await?;
     let all_have = group.show(stage, &BIDS).await?;
     stage
-        .found(
+        .verify(
             all_have,
             [
                 &format!("n{leader} leads in term {term}. Both have all five bids."),
@@ -258,36 +256,36 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
 
 /// The brokers, by their number.
 struct Group<'a> {
-    world: &'a World,
-    server: &'a Server,
-    members: Vec<World>,
+    context: &'a Context,
+    members: Vec<Context>,
     dead: Vec<usize>,
 }
 
 impl Group<'_> {
     /// Returns the number and the term of the leader, if there is one that the NameServer names as the master.
     async fn leader_now(&self) -> anyhow::Result<Option<(usize, i64)>> {
-        let masters = self.world.cluster.all_masters().await?;
-        let raft: Value = self.world.get("/api/v1/replication").await?["raft"].take();
-        let named = self.server.endpoints().members.iter().position(|address| masters.contains(address));
+        let masters = self.context.cluster.all_masters().await?;
+        let raft: Value = self.context.get("/api/v1/replication").await?["raft"].take();
+        let named =
+            self.context.host.addresses().members.iter().position(|address| masters.contains(address));
         Ok(named.filter(|number| raft["leader"] == format!("n{number}")).zip(raft["term"].as_i64()))
     }
 
     async fn leader(&self) -> anyhow::Result<(usize, i64)> {
-        self.world.until("a leader is elected", async || self.leader_now().await).await
+        self.context.until("a leader is elected", async || self.leader_now().await).await
     }
 
     async fn send(&self, bid: &str) -> anyhow::Result<()> {
-        let send = async |leader: &World| {
+        let send = async |leader: &Context| {
             let answer = offer(leader, bid).await?;
             (answer == "SEND_OK").then_some(()).context(answer)
         };
-        self.world.at_master(send).await
+        self.context.at_master(send).await
     }
 
     async fn kill(&mut self, number: usize) {
         self.dead.push(number);
-        self.server.kill(Which::Member(number)).await;
+        self.context.host.kill_member(number).await;
     }
 
     /// Draws what each broker has once it has so many bids; says whether all that run have exactly these.
@@ -298,24 +296,24 @@ impl Group<'_> {
                 stage.lane(&name(number, None), ["†"]);
                 continue;
             }
-            let look = async || {
+            let poll = async || {
                 let mut keys = member.keys(&member.queue(TOPIC, 0), 0).await?;
                 keys.dedup();
                 Ok((keys.len() >= bids.len()).then_some(keys))
             };
-            let keys = self.world.until(&format!("n{number} has caught up"), look).await?;
+            let keys = self.context.until(&format!("n{number} has caught up"), poll).await?;
             stage.lane(&name(number, leader), keys.iter().map(|key| &**key));
             all_have &= keys == bids;
         }
-        if let Some(leader) = self.server.broker() {
-            stage.disk.root.clone_from(&leader.store.options().root);
+        if let Ok(leader) = self.context.host.master() {
+            stage.disk.root = leader.store_root();
         }
         Ok(all_have)
     }
 }
 
 /// Sends a bid to one broker, and returns the name of its answer.
-async fn offer(broker: &World, bid: &str) -> anyhow::Result<&'static str> {
+async fn offer(broker: &Context, bid: &str) -> anyhow::Result<&'static str> {
     Producer::join(broker, "bidder", "bidders").await?.status(&broker.queue(TOPIC, 0), bid).await
 }
 

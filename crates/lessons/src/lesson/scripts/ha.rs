@@ -2,18 +2,17 @@
 
 use anyhow::Context as _;
 
-use super::clients::{Consumer, Producer, World};
 use super::{Snippet, Stage};
-use crate::server::Server;
+use crate::clients::{Consumer, Context, Producer};
 
 const TOPIC: &str = "tickets";
 const GROUP: &str = "gates";
 
-pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> anyhow::Result<()> {
-    let slave = &world.at(server.endpoints().slave.as_deref().context("the server has no slave")?);
-    let (queue, copy) = (world.topic(TOPIC, 1).await?.remove(0), slave.queue(TOPIC, 0));
+pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Result<()> {
+    let slave = &context.at(context.host.addresses().slave.as_deref().context("the server has no slave")?);
+    let (queue, copy) = (context.topic(TOPIC, 1).await?.remove(0), slave.queue(TOPIC, 0));
     let office = async |broker| Producer::join(broker, "office", "offices").await;
-    reconnect_slave(world).await?;
+    context.reconnect_slave().await?;
 
     stage
         .claim(
@@ -30,14 +29,14 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
             "售票处向 Master 发送三张票，然后分别在两个 Broker 上读这个队列。",
         ])
         .await;
-    let producer = office(world).await?;
+    let producer = office(context).await?;
     for key in ["t1", "t2", "t3"] {
         producer.send(&queue, key, key).await?;
     }
-    let (here, there) = (world.keys(&queue, 3).await?, world.keys(&copy, 3).await?);
+    let (here, there) = (context.keys(&queue, 3).await?, context.keys(&copy, 3).await?);
     show(stage, &here, true, &there);
     stage
-        .found(
+        .verify(
             here == ["t1", "t2", "t3"] && there == here,
             ["Both have t1, t2 and t3.", "两边都有 t1、t2、t3。"],
         )
@@ -66,16 +65,16 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
             "闸机从 Master 读到 t1。随后 Master 宕机，闸机向 Slave 要下一个位点的消息。",
         ])
         .await;
-    let first = Consumer::join(world, "gate", GROUP, TOPIC).await?.next(&queue).await?;
-    world.kill_master(server).await?;
-    let is_gone = world.cluster.bounds(&queue).await.is_err();
+    let first = Consumer::join(context, "gate", GROUP, TOPIC).await?.next(&queue).await?;
+    context.kill_master().await?;
+    let is_gone = context.cluster.bounds(&queue).await.is_err();
     let gate = Consumer::join(slave, "gate", GROUP, TOPIC).await?;
     gate.done(&first).await?;
     let read: Vec<_> = [first].into_iter().chain(gate.take_all(&copy).await?).map(|it| it.key).collect();
     show(stage, &here, false, &there);
     stage.lane("gate", read.iter().map(|key| &**key));
     stage
-        .found(
+        .verify(
             is_gone && read == here,
             [
                 "The master does not answer. The gate got t2 and t3 from the slave.",
@@ -107,12 +106,12 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
             "售票处向 NameServer 查询 Master，再试着发给 Slave。",
         ])
         .await;
-    let masters = world.cluster.all_masters().await?;
+    let masters = context.cluster.all_masters().await?;
     let status = office(slave).await?.status(&copy, "t4").await?;
-    let there = world.keys(&copy, 3).await?;
+    let there = context.keys(&copy, 3).await?;
     show(stage, &here, false, &there);
     stage
-        .found(
+        .verify(
             masters.is_empty() && status != "SEND_OK" && there == here,
             [
                 &format!("There is no master, and the slave answers {status}."),
@@ -146,18 +145,18 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
             "Master 恢复。我们暂停复制，模拟缓慢的网络。售票处发送 t4，Master 再次宕机。",
         ])
         .await;
-    world.steer("start", "master").await?;
-    reconnect_slave(world).await?;
-    world.steer("paused", true).await?;
-    let status = office(world).await?.status(&queue, "t4").await?;
-    let here = world.keys(&queue, 4).await?;
+    context.control_replication("start", "master").await?;
+    context.reconnect_slave().await?;
+    context.control_replication("paused", true).await?;
+    let status = office(context).await?.status(&queue, "t4").await?;
+    let here = context.keys(&queue, 4).await?;
     // For its next start.
-    world.configure("brokerRole=SYNC_MASTER").await?;
-    world.kill_master(server).await?;
-    let there = world.keys(&copy, 3).await?;
+    context.configure("brokerRole=SYNC_MASTER").await?;
+    context.kill_master().await?;
+    let there = context.keys(&copy, 3).await?;
     show(stage, &here, false, &there);
     stage
-        .found(
+        .verify(
             status == "SEND_OK" && there == here[..3],
             [
                 "The office was told SEND_OK, and nobody can read t4.",
@@ -190,19 +189,19 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
             "Master 以 brokerRole=SYNC_MASTER 重启。售票处在复制暂停时发送 t5，在 Slave 停止后发送 t6。",
         ])
         .await;
-    world.steer("start", "master").await?;
-    reconnect_slave(world).await?;
-    world.configure("slaveTimeout=200").await?;
-    world.steer("paused", true).await?;
-    let producer = office(world).await?;
+    context.control_replication("start", "master").await?;
+    context.reconnect_slave().await?;
+    context.configure("slaveTimeout=200").await?;
+    context.control_replication("paused", true).await?;
+    let producer = office(context).await?;
     let slow = producer.status(&queue, "t5").await?;
-    let there = world.keys(&copy, 4).await?;
-    stop_slave(world).await?;
+    let there = context.keys(&copy, 4).await?;
+    context.stop_slave().await?;
     let away = producer.status(&queue, "t6").await?;
-    let here = world.keys(&queue, 6).await?;
+    let here = context.keys(&queue, 6).await?;
     show(stage, &here, true, &[&there[..], &["†".to_owned()]].concat());
     stage
-        .found(
+        .verify(
             [slow, away] == ["FLUSH_SLAVE_TIMEOUT", "SLAVE_NOT_AVAILABLE"] && there == here[..4],
             [
                 &format!("The answers were {slow} and {away}. Only the master has t5 and t6."),
@@ -235,18 +234,18 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
             "Slave 恢复，但复制延迟 200 毫秒。售票处发送 t7，刚得到应答，复制就中断，Master 宕机。",
         ])
         .await;
-    world.steer("paused", false).await?;
-    reconnect_slave(world).await?;
-    world.configure(PATIENT).await?;
-    world.steer("lag_ms", 200).await?;
+    context.control_replication("paused", false).await?;
+    context.reconnect_slave().await?;
+    context.configure(LONG_TIMEOUTS).await?;
+    context.control_replication("lag_ms", 200).await?;
     let status = producer.status(&queue, "t7").await?;
-    world.steer("paused", true).await?;
-    let here = world.keys(&queue, 7).await?;
-    world.kill_master(server).await?;
-    let there = world.keys(&copy, 7).await?;
+    context.control_replication("paused", true).await?;
+    let here = context.keys(&queue, 7).await?;
+    context.kill_master().await?;
+    let there = context.keys(&copy, 7).await?;
     show(stage, &here, false, &there);
     stage
-        .found(
+        .verify(
             status == "SEND_OK" && there == here,
             [
                 "The answer was SEND_OK, and the slave has all seven tickets.",
@@ -266,22 +265,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
 }
 
 /// Settings with which no send times out because the machine is busy.
-pub(super) const PATIENT: &str = "slaveTimeout=15000\nsyncFlushTimeout=15000";
-
-/// Stops the slave, and waits until the master has noticed.
-pub(super) async fn stop_slave(world: &World) -> anyhow::Result<()> {
-    world.steer("stop", "slave").await?;
-    let look =
-        async || Ok(world.get("/api/v1/replication").await?["master"]["slaves"][0].is_null().then_some(()));
-    world.until("the master misses its slave", look).await
-}
-
-/// Starts the slave anew and waits until it has caught up. By itself it would take seconds to find a new topic or master.
-pub(super) async fn reconnect_slave(world: &World) -> anyhow::Result<()> {
-    stop_slave(world).await?;
-    world.steer("start", "slave").await?;
-    world.in_sync().await
-}
+pub(super) const LONG_TIMEOUTS: &str = "slaveTimeout=15000\nsyncFlushTimeout=15000";
 
 /// Draws what the master has, or had when it died, and what the slave has.
 pub(super) fn show(stage: &Stage, master: &[String], is_alive: bool, slave: &[String]) {

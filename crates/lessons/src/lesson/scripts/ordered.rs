@@ -1,21 +1,22 @@
 //! Lesson `ordered`: what has to be done so that the steps of an order are consumed in order, and what that costs.
 
-use super::clients::{Consumer, Message, Producer, World};
-use super::{Snippet, Stage, Text};
-use crate::wire::message::java_string_hash;
+use super::{Snippet, Stage};
+use crate::clients::{Consumer, Context, Message, Producer};
+use crate::language::Text;
 use rmq_lite_client::Queue;
+use rmq_lite_protocol::wire::message::java_string_hash;
 
 /// What happens to an order, in this order.
 const STEPS: [Text<'_>; 4] = [["create", "创建"], ["pay", "付款"], ["ship", "推送"], ["finish", "完成"]];
 /// The group whose consumers work in order.
 const GROUP: &str = "delivery";
 
-pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()> {
+pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Result<()> {
     stage.caption = text;
     let orders = ["A", "B", "C"];
-    let shop = Producer::join(world, "shop", "shops").await?;
+    let shop = Producer::join(context, "shop", "shops").await?;
     // Nobody renews locks here, and none may expire while the reader thinks.
-    world.travel("freeze", true).await?;
+    context.control_clock("freeze", true).await?;
 
     stage
         .claim(
@@ -34,12 +35,12 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
              消费者先读完一个队列，再读另一个。",
         ])
         .await;
-    let queues = world.topic("orders-in-turn", 2).await?;
+    let queues = context.topic("orders-in-turn", 2).await?;
     let mut sent = Vec::new();
     for (turn, (order, step)) in events(&orders).enumerate() {
         sent.push(shop.send(&queues[turn % 2], order, stage.say(step)).await?);
     }
-    let reader = Consumer::join(world, "reader", "readers", "orders-in-turn").await?;
+    let reader = Consumer::join(context, "reader", "readers", "orders-in-turn").await?;
     let mut received = Vec::new();
     for queue in &queues {
         for _ in within(queue, &sent) {
@@ -58,7 +59,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     let mixed: Vec<_> = orders.into_iter().filter(|order| !is_in_order(stage, order, &received)).collect();
     let mixed = mixed.join(", ");
     stage
-        .found(
+        .verify(
             queues.iter().all(as_sent) && !mixed.is_empty(),
             [
                 &format!("Each queue gave its messages as they were sent. The steps of {mixed} came in a wrong order."),
@@ -90,7 +91,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "同样的 12 条消息，这次用队列选择器：订单号的哈希值对队列数取模，与 SelectMessageQueueByHash 相同。",
         ])
         .await;
-    let queues = world.topic("orders", 2).await?;
+    let queues = context.topic("orders", 2).await?;
     let sent = send_by_order(stage, &shop, &queues, &orders).await?;
     show_queues(stage, &queues, &sent);
     let has_own_queue = |order: &&str| {
@@ -102,7 +103,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         first.and_then(|first| steps.try_fold(first, follows)).is_some()
     };
     stage
-        .found(
+        .verify(
             orders.iter().all(has_own_queue),
             [
                 "The server's answers name one queue for each order, and offsets that grow step by step. \
@@ -136,15 +137,15 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "两个消费者加入同一个组。第一个向服务器申请队列 1 的锁，第二个申请两个队列的锁。",
         ])
         .await;
-    let first = Consumer::join(world, "consumer-1", GROUP, "orders").await?;
-    let mut second = Consumer::join(world, "consumer-2", GROUP, "orders").await?;
+    let first = Consumer::join(context, "consumer-1", GROUP, "orders").await?;
+    let mut second = Consumer::join(context, "consumer-2", GROUP, "orders").await?;
     let locked = (first.lock(&queues[1..]).await?, second.lock(&queues).await?);
     for (name, locked) in [("consumer-1", &locked.0), ("consumer-2", &locked.1)] {
         let locked: Vec<_> = locked.iter().map(|id| queue_name(stage, *id)).collect();
         stage.lane(name, locked.iter().map(|name| &**name));
     }
     stage
-        .found(
+        .verify(
             locked == (vec![1], vec![0]),
             [
                 "The first got queue 1. The second asked for both and got only queue 0.",
@@ -160,7 +161,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         ])
         .await;
     stage.by_hand(Snippet::Orderly, &format!("consumerConnection -g {GROUP}")).await;
-    stage.see(&format!("curl {}/api/v1/locks", world.web)).await;
+    stage.see(&format!("curl {}/api/v1/locks", context.web)).await;
 
     stage
         .claim(
@@ -187,7 +188,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     drop(first);
     let mut locked = Vec::new();
     while locked.len() < queues.len() {
-        // It is told of its own coming, too.
+        // It is also notified when it joins itself.
         second.members_changed().await?;
         locked = second.lock(&queues).await?;
     }
@@ -207,7 +208,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     let all = [by_first, by_second].concat();
     let unfinished = text(&unfinished);
     stage
-        .found(
+        .verify(
             locked == [0, 1] && is_repeated && orders.iter().all(|order| is_in_order(stage, order, &all)),
             [
                 &format!(
@@ -260,13 +261,13 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     }
     show_queues(stage, &queues, &handled);
     let committed = [
-        world.cluster.committed(&queues[0], GROUP).await?,
-        world.cluster.committed(&queues[1], GROUP).await?,
+        context.cluster.committed(&queues[0], GROUP).await?,
+        context.cluster.committed(&queues[1], GROUP).await?,
     ];
     let end = within(&queues[1], &sent).last().map(|last| last.offset + 1);
     let waiting = within(&queues[0], &sent).filter(|it| Some(it.offset) > committed[0]).count();
     stage
-        .found(
+        .verify(
             failed[0].offset == failed[1].offset && committed == [Some(failed[0].offset), end] && waiting > 0,
             [
                 &format!(
@@ -303,7 +304,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     show_queues(stage, &queues, &handled);
     let is_complete = |order: &&str| about(order, &handled).count() == STEPS.len();
     stage
-        .found(
+        .verify(
             orders.iter().all(|order| is_complete(order) && is_in_order(stage, order, &handled)),
             ["All twelve steps are done, each order's in order.", "12 个步骤全部完成，每个订单都有序。"],
         )
@@ -333,12 +334,12 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "把 A、B、C 的 12 条消息发往只有一个队列的 Topic，两个消费者都申请它的锁。",
         ])
         .await;
-    let queues = world.topic("orders-global", 1).await?;
+    let queues = context.topic("orders-global", 1).await?;
     let sent = send_by_order(stage, &shop, &queues, &["A", "B", "C"]).await?;
-    world.readable(&sent).await?;
+    context.readable(&sent).await?;
     let (mut auditors, mut got) = (Vec::new(), Vec::new());
     for name in ["auditor-1", "auditor-2"] {
-        let auditor = Consumer::join(world, name, "auditors", "orders-global").await?;
+        let auditor = Consumer::join(context, name, "auditors", "orders-global").await?;
         let has_lock = auditor.lock(&queues).await? == [0];
         let taken = if has_lock { Some(texts(&auditor.take_all(&queues[0]).await?)) } else { None };
         stage.lane(name, taken.iter().flatten().map(|text| &**text));
@@ -346,7 +347,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         auditors.push(auditor);
     }
     stage
-        .found(
+        .verify(
             got == [Some(texts(&sent)), None],
             [
                 "The first got all twelve exactly as they were sent. The second was refused the lock.",
@@ -406,8 +407,8 @@ fn count(queue: &Queue, messages: &[Message]) -> i64 {
 
 /// Says whether no step of an order came before one that belongs in front of it. Steps may come twice.
 fn is_in_order(stage: &Stage, order: &str, messages: &[Message]) -> bool {
-    let place = |message: &Message| STEPS.iter().position(|step| stage.say(*step) == message.body);
-    about(order, messages).map(place).is_sorted()
+    let step_index = |message: &Message| STEPS.iter().position(|step| stage.say(*step) == message.body);
+    about(order, messages).map(step_index).is_sorted()
 }
 
 fn text(message: &Message) -> String {

@@ -1,20 +1,20 @@
 //! Lesson `pop`: consumers that are lent messages instead of queues.
 
-use super::clients::pop::Popped;
-use super::clients::{Consumer, Producer, World};
 use super::{Snippet, Stage};
+use crate::clients::pop::Popped;
+use crate::clients::{Consumer, Context, Producer};
 
 const TOPIC: &str = "calls";
 const GROUP: &str = "agents";
 
-pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()> {
-    let queue = world.topic(TOPIC, 1).await?.remove(0);
-    let desk = Producer::join(world, "desk", "desks").await?;
-    let first = Consumer::join(world, "agent-1", GROUP, TOPIC).await?;
-    let second = Consumer::join(world, "agent-2", GROUP, TOPIC).await?;
-    let third = Consumer::join(world, "agent-3", GROUP, TOPIC).await?;
+pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Result<()> {
+    let queue = context.topic(TOPIC, 1).await?.remove(0);
+    let desk = Producer::join(context, "desk", "desks").await?;
+    let first = Consumer::join(context, "agent-1", GROUP, TOPIC).await?;
+    let second = Consumer::join(context, "agent-2", GROUP, TOPIC).await?;
+    let third = Consumer::join(context, "agent-3", GROUP, TOPIC).await?;
     // No message may come again while the reader thinks.
-    world.travel("freeze", true).await?;
+    context.control_clock("freeze", true).await?;
 
     stage
         .claim(
@@ -41,7 +41,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         stage.lane(agent, [name(call)]);
     }
     stage
-        .found(
+        .verify(
             [&ann, &bob, &cem].map(name) == ["Ann", "Bob", "Cem"]
                 && [&ann, &bob, &cem].iter().all(|call| call.message.queue == queue),
             [
@@ -63,7 +63,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     stage
         .see(&format!(
             "NAMESRV_ADDR={} mqadmin setConsumeMode -c DefaultCluster -t {TOPIC} -g own -m POP",
-            world.namesrv
+            context.namesrv
         ))
         .await;
 
@@ -97,7 +97,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     stage.lane("agent-2", [name(&bob), name(&dora)]);
     stage.lane("agent-3", [name(&cem), name(&eve)]);
     stage
-        .found(
+        .verify(
             [&dora, &eve].map(name) == ["Dora", "Eve"] && more.iter().all(Option::is_none),
             [
                 "Agents 2 and 3 took all the calls behind Ann's, and then there was nothing: hers is invisible.",
@@ -132,16 +132,18 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         ])
         .await;
     drop(first);
-    world.travel("advance", "59s 999ms").await?;
+    context.control_clock("advance", "59s 999ms").await?;
     let early = [second.pop_now(TOPIC).await?, third.pop_now(TOPIC).await?];
-    world.travel("advance", "1ms").await?;
+    context.control_clock("advance", "1ms").await?;
     let again = third.pop(TOPIC).await?;
     third.acknowledge(&again).await?;
     stage.lane("agent-1", [name(&ann), "†"]);
     stage.lane("agent-3", [name(&again)]);
     stage
-        .found(
-            early.iter().all(Option::is_none) && name(&again) == name(&ann) && again.message.tries == 1,
+        .verify(
+            early.iter().all(Option::is_none)
+                && name(&again) == name(&ann)
+                && again.message.reconsume_times == 1,
             [
                 "After 59.999 s there was nothing, after 60 s agent 3 got Ann's call.",
                 "59.999 秒时什么也没有，到 60 秒时客服 3 接到了 Ann 的电话。",
@@ -177,19 +179,19 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         .await;
     desk.send(&queue, "Finn", "rings").await?;
     let mut finn = second.pop(TOPIC).await?;
-    world.travel("advance", "50s").await?;
-    second.keep(&mut finn, 120_000).await?;
-    world.travel("advance", "10s").await?;
+    context.control_clock("advance", "50s").await?;
+    second.change_invisible_time(&mut finn, 120_000).await?;
+    context.control_clock("advance", "10s").await?;
     let after_60_s = third.pop_now(TOPIC).await?;
-    world.travel("advance", "109s 999ms").await?;
+    context.control_clock("advance", "109s 999ms").await?;
     let after_169_s = third.pop_now(TOPIC).await?;
     second.acknowledge(&finn).await?;
-    world.travel("advance", "1h").await?;
+    context.control_clock("advance", "1h").await?;
     let after_an_hour = third.pop_now(TOPIC).await?;
     stage.lane("agent-2", [name(&finn)]);
     stage.lane("agent-3", []);
     stage
-        .found(
+        .verify(
             name(&finn) == "Finn" && [after_60_s, after_169_s, after_an_hour].iter().all(Option::is_none),
             ["Agent 3 got nothing, neither before nor after.", "客服 3 始终什么也没收到。"],
         )
@@ -219,21 +221,21 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         .await;
     desk.send(&queue, "Gus", "rings").await?;
     let forgotten = second.pop(TOPIC).await?;
-    world.travel("advance", "60s").await?;
+    context.control_clock("advance", "60s").await?;
     let repeated = third.pop(TOPIC).await?;
     second.acknowledge(&forgotten).await?;
-    world.travel("advance", "60s").await?;
+    context.control_clock("advance", "60s").await?;
     let last = second.pop(TOPIC).await?;
     second.acknowledge(&last).await?;
-    world.travel("advance", "1h").await?;
+    context.control_clock("advance", "1h").await?;
     let more = third.pop_now(TOPIC).await?;
     stage.lane("agent-2", [name(&forgotten), name(&last)]);
     stage.lane("agent-3", [name(&repeated)]);
     let calls = [&forgotten, &repeated, &last];
     stage
-        .found(
+        .verify(
             calls.map(name) == ["Gus"; 3]
-                && calls.map(|call| call.message.tries) == [0, 1, 2]
+                && calls.map(|call| call.message.reconsume_times) == [0, 1, 2]
                 && more.is_none(),
             [
                 "The call came three times. Only the last acknowledgement, which was in time, ended that.",

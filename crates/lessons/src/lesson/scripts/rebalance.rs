@@ -1,7 +1,7 @@
 //! Lesson `rebalance`: how the members of a group share the queues of a topic, and what happens when one comes or goes.
 
-use super::clients::{Consumer, Message, Producer, World, are_same};
 use super::{Snippet, Stage};
+use crate::clients::{Consumer, Context, Message, Producer, are_same};
 use rmq_lite_client::Queue;
 
 const TOPIC: &str = "parcels";
@@ -18,17 +18,17 @@ struct Driver<'a> {
 }
 
 impl<'a> Driver<'a> {
-    async fn join(world: &'a World, name: &'static str) -> anyhow::Result<Self> {
-        let consumer = Consumer::join(world, name, GROUP, TOPIC).await?;
+    async fn join(context: &'a Context, name: &'static str) -> anyhow::Result<Self> {
+        let consumer = Consumer::join(context, name, GROUP, TOPIC).await?;
         Ok(Self { name, consumer, queues: Vec::new(), got: Vec::new() })
     }
 }
 
-pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()> {
+pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Result<()> {
     stage.caption = text;
-    let queues = world.topic(TOPIC, 4).await?;
-    let depot = Producer::join(world, "depot", "depots").await?;
-    let mut drivers = vec![Driver::join(world, "driver-1").await?];
+    let queues = context.topic(TOPIC, 4).await?;
+    let depot = Producer::join(context, "depot", "depots").await?;
+    let mut drivers = vec![Driver::join(context, "driver-1").await?];
 
     stage
         .claim(
@@ -46,12 +46,12 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "Topic 有四个队列，每个队列放两个包裹。3·1 表示队列 3 中位点为 1 的包裹。只有一个司机。",
         ])
         .await;
-    let sent = send(world, &depot, &queues, &mut drivers).await?;
+    let sent = send(context, &depot, &queues, &mut drivers).await?;
     share(&mut drivers, &queues).await?;
     work(&mut drivers).await?;
     show(stage, &drivers);
     stage
-        .found(
+        .verify(
             are_same(&drivers[0].got, &sent),
             ["Driver 1 got all eight parcels.", "司机 1 收到全部八个包裹。"],
         )
@@ -79,13 +79,13 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "司机 2 加入该组，然后每个队列再放两个包裹。",
         ])
         .await;
-    drivers.push(Driver::join(world, "driver-2").await?);
+    drivers.push(Driver::join(context, "driver-2").await?);
     share(&mut drivers, &queues).await?;
-    let sent = send(world, &depot, &queues, &mut drivers).await?;
+    let sent = send(context, &depot, &queues, &mut drivers).await?;
     work(&mut drivers).await?;
     show(stage, &drivers);
     stage
-        .found(
+        .verify(
             drivers.iter().all(|driver| driver.got.len() == 4) && are_same(&all(&drivers), &sent),
             [
                 "Each driver got four parcels, those of two queues. None came twice.",
@@ -120,15 +120,15 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         ])
         .await;
     for name in ["driver-3", "driver-4", "driver-5"] {
-        drivers.push(Driver::join(world, name).await?);
+        drivers.push(Driver::join(context, name).await?);
     }
     share(&mut drivers, &queues).await?;
-    let sent = send(world, &depot, &queues, &mut drivers).await?;
+    let sent = send(context, &depot, &queues, &mut drivers).await?;
     work(&mut drivers).await?;
     show(stage, &drivers);
     let loads: Vec<_> = drivers.iter().map(|driver| driver.got.len()).collect();
     stage
-        .found(
+        .verify(
             loads == [2, 2, 2, 2, 0] && are_same(&all(&drivers), &sent),
             [
                 "Four drivers got the parcels of one queue each. Driver 5 has nothing to do.",
@@ -162,7 +162,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "每个队列放两个包裹。司机 1 送完一个，拿着第二个时宕机。其他司机重新分配队列。",
         ])
         .await;
-    let sent = send(world, &depot, &queues, &mut drivers).await?;
+    let sent = send(context, &depot, &queues, &mut drivers).await?;
     let dead = drivers.remove(0);
     let delivered = dead.consumer.next(&queues[0]).await?;
     dead.consumer.done(&delivered).await?;
@@ -180,7 +180,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     let delivered = [vec![delivered], all(&drivers)].concat();
     let unfinished = text(&unfinished);
     stage
-        .found(
+        .verify(
             is_repeated && drivers.iter().all(is_busy) && are_same(&delivered, &sent),
             [
                 &format!(
@@ -217,9 +217,9 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "这次没有谁宕机。司机 2 正在送两个包裹中的第一个，司机 1 回来了，并分到这个队列。",
         ])
         .await;
-    let sent = send(world, &depot, &queues, &mut drivers).await?;
+    let sent = send(context, &depot, &queues, &mut drivers).await?;
     let on_the_way = drivers[0].consumer.next(&queues[0]).await?;
-    drivers.insert(0, Driver::join(world, "driver-1").await?);
+    drivers.insert(0, Driver::join(context, "driver-1").await?);
     share(&mut drivers, &queues).await?;
     // Driver 2 delivers it, but a library does not commit for a queue that it has lost.
     drivers[1].got.push(on_the_way.clone());
@@ -228,7 +228,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     let twice = text(&on_the_way);
     let by: Vec<_> = drivers.iter().filter(|it| texts(&it.got).contains(&twice)).map(|it| it.name).collect();
     stage
-        .found(
+        .verify(
             by == ["driver-1", "driver-2"] && are_same(&all(&drivers), &[sent, vec![on_the_way]].concat()),
             [
                 &format!("Drivers 1 and 2 both got {twice}. All others came once."),
@@ -250,7 +250,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
 
 /// Begins a round: puts two parcels into each queue.
 async fn send(
-    world: &World,
+    context: &Context,
     depot: &Producer,
     queues: &[Queue],
     drivers: &mut [Driver<'_>],
@@ -264,7 +264,7 @@ async fn send(
             sent.push(depot.send(queue, "parcel", "parcel").await?);
         }
     }
-    world.readable(&sent).await?;
+    context.readable(&sent).await?;
     Ok(sent)
 }
 

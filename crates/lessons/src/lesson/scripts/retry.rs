@@ -1,9 +1,9 @@
 //! Lesson `retry`: what becomes of a message that no consumer can handle, and how it gets another chance.
 
-use super::clients::{Consumer, Message, Producer, World};
 use super::{Snippet, Stage};
-use crate::broker::name::{dlq_topic, retry_topic};
-use crate::wire::message::property_name;
+use crate::clients::{Consumer, Context, Message, Producer};
+use rmq_lite_protocol::name::{dlq_topic, retry_topic};
+use rmq_lite_protocol::wire::message::property_name;
 
 const TOPIC: &str = "invoices";
 const GROUP: &str = "printers";
@@ -11,14 +11,14 @@ const GROUP: &str = "printers";
 const WAITS_S: [i64; 16] =
     [10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1_200, 1_800, 3_600, 7_200];
 
-pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()> {
-    let queue = world.topic(TOPIC, 1).await?.remove(0);
-    let retries = world.queue(&retry_topic(GROUP), 0);
-    let dead = world.queue(&dlq_topic(GROUP), 0);
-    let office = Producer::join(world, "office", "offices").await?;
-    let printer = Consumer::join(world, "printer", GROUP, TOPIC).await?;
+pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Result<()> {
+    let queue = context.topic(TOPIC, 1).await?.remove(0);
+    let retries = context.queue(&retry_topic(GROUP), 0);
+    let dead = context.queue(&dlq_topic(GROUP), 0);
+    let office = Producer::join(context, "office", "offices").await?;
+    let printer = Consumer::join(context, "printer", GROUP, TOPIC).await?;
     // Otherwise the time that this program needs would count as well.
-    world.travel("freeze", true).await?;
+    context.control_clock("freeze", true).await?;
 
     stage
         .claim(
@@ -41,13 +41,13 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     let mut failed = fail(&printer, printer.next(&queue).await?).await?;
     let good = printer.next(&queue).await?;
     printer.done(&good).await?;
-    world.travel("advance", "9s 999ms").await?;
+    context.control_clock("advance", "9s 999ms").await?;
     let early = printer.poll(&retries).await?;
-    world.travel("advance", "1ms").await?;
+    context.control_clock("advance", "1ms").await?;
     let mut again = printer.next(&retries).await?;
     stage
-        .found(
-            good.key == "good" && early.is_none() && again.key == "bad" && again.tries == 1,
+        .verify(
+            good.key == "good" && early.is_none() && again.key == "bad" && again.reconsume_times == 1,
             [
                 "The good invoice was printed at once. After 9.999 s there was nothing, after 10 s the bad one came again.",
                 "好的那张马上打印了。9.999 秒时什么也没有，到 10 秒时坏的那张又来了。",
@@ -81,7 +81,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     let mut waits_s = vec![(again.stored_ms - failed) / 1_000];
     while waits_s.len() < WAITS_S.len() {
         failed = fail(&printer, again).await?;
-        world.travel("advance_to_next", "retry").await?;
+        context.control_clock("advance_to_next", "retry").await?;
         again = printer.next(&retries).await?;
         waits_s.push((again.stored_ms - failed) / 1_000);
     }
@@ -89,8 +89,8 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     stage.lane(stage.say(["waits", "间隔"]), shown.iter().map(|span| &**span));
     let hours = waits_s.iter().sum::<i64>() / 3_600;
     stage
-        .found(
-            waits_s == WAITS_S && again.tries == 16,
+        .verify(
+            waits_s == WAITS_S && again.reconsume_times == 16,
             [
                 &format!(
                     "16 retries within {hours} hours of the server's time, each as late as it should be."
@@ -119,12 +119,12 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
         .await?;
     stage.act(["It fails once more. Then a day passes.", "再失败一次，然后过去一天。"]).await;
     fail(&printer, again).await?;
-    world.travel("advance", "24h").await?;
+    context.control_clock("advance", "24h").await?;
     let more = printer.poll(&retries).await?;
-    let letters = world.get(&format!("/api/v1/dead-letters/{GROUP}")).await?;
+    let dlq = context.get(&format!("/api/v1/dead-letters/{GROUP}")).await?;
     stage
-        .found(
-            more.is_none() && letters["open"] == 1,
+        .verify(
+            more.is_none() && dlq["open"] == 1,
             ["No further retry came, and the group has one dead letter.", "没有再重试，该组有一条死信。"],
         )
         .await?;
@@ -149,18 +149,24 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
     stage
         .act(["We read the group's dead letter topic, as a tool does.", "像工具那样读取该组的死信 Topic。"])
         .await;
-    let letter = world.first(&dead).await?;
-    let origin = letter.property(property_name::RETRY_TOPIC);
-    stage.lane(&letter.key, [&*letter.body]);
+    let dead_letter = context.first(&dead).await?;
+    let origin = dead_letter.property(property_name::RETRY_TOPIC);
+    stage.lane(&dead_letter.key, [&*dead_letter.body]);
     stage
-        .found(
-            letter.key == "bad" && letter.body == "page 0 of 1" && origin == TOPIC && letter.tries == 17,
+        .verify(
+            dead_letter.key == "bad"
+                && dead_letter.body == "page 0 of 1"
+                && origin == TOPIC
+                && dead_letter.reconsume_times == 17,
             [
                 &format!(
                     "Key and body are those that were sent. It came from {origin} and failed {} times.",
-                    letter.tries
+                    dead_letter.reconsume_times
                 ),
-                &format!("Key 和消息体与发送时相同；来自 {origin}，失败了 {} 次。", letter.tries),
+                &format!(
+                    "Key 和消息体与发送时相同；来自 {origin}，失败了 {} 次。",
+                    dead_letter.reconsume_times
+                ),
             ],
         )
         .await?;
@@ -189,13 +195,13 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "打印机修好了，把该组的死信重新发送。",
         ])
         .await;
-    world.post(&format!("/api/v1/dead-letters/{GROUP}/resend"), &serde_json::json!({})).await?;
+    context.post(&format!("/api/v1/dead-letters/{GROUP}/resend"), &serde_json::json!({})).await?;
     let last = printer.next(&queue).await?;
     printer.done(&last).await?;
-    let letters = world.get(&format!("/api/v1/dead-letters/{GROUP}")).await?;
+    let dlq = context.get(&format!("/api/v1/dead-letters/{GROUP}")).await?;
     stage
-        .found(
-            last.key == "bad" && last.body == "page 0 of 1" && last.tries == 0 && letters["open"] == 0,
+        .verify(
+            last.key == "bad" && last.body == "page 0 of 1" && last.reconsume_times == 0 && dlq["open"] == 0,
             [
                 "The invoice came to its old topic, with all its retries before it, and was printed.",
                 "发票回到原来的 Topic，重试次数从零开始，这次打印成功。",
@@ -217,7 +223,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
 async fn fail(printer: &Consumer<'_>, message: Message) -> anyhow::Result<i64> {
     printer.send_back(&message).await?;
     printer.done(&message).await?;
-    printer.world.now_ms().await
+    printer.context.now_ms().await
 }
 
 fn span(seconds: i64) -> String {

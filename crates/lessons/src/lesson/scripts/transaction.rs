@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::clients::{Consumer, Decision, Message, Producer, World};
-use super::{Snippet, Stage, Text};
-use crate::broker::name::{TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC};
-use crate::web::api::lesson::Row;
-use crate::wire::message::property_name::REAL_TOPIC;
+use super::{Snippet, Stage};
+use crate::clients::{Consumer, Context, Decision, Message, Producer};
+use crate::language::Text;
+use rmq_lite_admin::lesson::Row;
 use rmq_lite_client::Queue;
+use rmq_lite_protocol::name::{TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC};
+use rmq_lite_protocol::wire::message::property_name::REAL_TOPIC;
 
 /// What Anna and Ben have together.
 const SUM: i64 = 200;
@@ -15,7 +16,7 @@ const TOPIC: &str = "transfers";
 /// The group of the tellers: any of them can say what became of a transfer.
 const TELLERS: &str = "tellers";
 
-/// Places in the drawings. Ben's bank is always the last one.
+/// Indexes of the actors in the drawings. Ben's bank is always the last one.
 const TELLER: usize = 0;
 const SERVER: usize = 1;
 const OTHER: usize = 2;
@@ -49,15 +50,15 @@ impl Accounts {
 }
 
 /// The banks, and what has happened in the present step.
-struct Play<'a> {
-    world: &'a World,
+struct Scenario<'a> {
+    context: &'a Context,
     queue: Queue,
     ben: Consumer<'a>,
     accounts: Accounts,
     rows: Vec<Row>,
 }
 
-impl Play<'_> {
+impl Scenario<'_> {
     fn add(&mut self, stage: &Stage, from: usize, to: usize, text: Text<'_>) {
         self.rows.push((from, to, stage.say(text).to_owned()));
     }
@@ -73,14 +74,14 @@ impl Play<'_> {
         let half = teller.send_half(&self.queue, transfer, amount).await?;
         let text = [&*format!("half {transfer}: {amount}"), &*format!("半消息 {transfer}: {amount}")];
         self.add(stage, TELLER, SERVER, text);
-        self.look(stage).await?;
+        self.note_half_topics(stage).await?;
         Ok(half)
     }
 
     /// Notes what the half topic and the op topic hold at this moment, and returns the transfers without a decision.
-    async fn look(&mut self, stage: &Stage) -> anyhow::Result<Vec<String>> {
-        let undecided = self.world.undecided().await?;
-        let read = async |topic| self.world.messages(&self.world.queue(topic, 0)).await;
+    async fn note_half_topics(&mut self, stage: &Stage) -> anyhow::Result<Vec<String>> {
+        let undecided = self.context.half_message_keys().await?;
+        let read = async |topic| self.context.messages(&self.context.queue(topic, 0)).await;
         // A record is in its queue a moment after it is stored.
         let both = async || {
             let (mut halves, ops) = (read(TRANS_HALF_TOPIC).await?, read(TRANS_OP_HALF_TOPIC).await?);
@@ -94,7 +95,7 @@ impl Play<'_> {
             let all: BTreeSet<_> = halves.into_iter().map(|half| half.key).collect();
             Ok(all.difference(&decided).eq(&undecided).then_some([("half:", all), ("op:", decided)]))
         };
-        for (topic, keys) in self.world.until("the op topic names what is decided", both).await? {
+        for (topic, keys) in self.context.until("the op topic names what is decided", both).await? {
             let keys = if keys.is_empty() { "-".to_owned() } else { Vec::from_iter(keys).join(" ") };
             self.add(stage, SERVER, SERVER, [&format!("{topic:<5} {keys}"); 2]);
         }
@@ -110,35 +111,36 @@ impl Play<'_> {
     async fn decide(
         &mut self,
         stage: &Stage,
-        (place, teller): (usize, &Producer),
+        (actor, teller): (usize, &Producer),
         half: &Message,
         decision: Decision,
     ) -> anyhow::Result<Vec<String>> {
         teller.decide(half, decision).await?;
-        self.add(stage, place, SERVER, decision.name());
-        self.look(stage).await
+        self.add(stage, actor, SERVER, decision.name());
+        self.note_half_topics(stage).await
     }
 
-    /// Moves the clock until the server asks about a half message, and lets a teller answer from the books. Returns which
-    /// transfer it was asked about, and what it said.
+    /// Advances the clock to the next transaction check, which a teller answers from the books. Returns the transfer and the
+    /// teller's decision.
     async fn answer(
         &mut self,
         stage: &Stage,
-        place: usize,
+        actor: usize,
         teller: &mut Producer,
     ) -> anyhow::Result<(String, Decision)> {
         let accounts = &self.accounts;
         let answering = async {
-            let asked = teller.asked().await?;
-            let decision = accounts.decision(&asked.key);
-            teller.decide(&asked, decision).await?;
-            anyhow::Ok((asked.key, decision))
+            let check = teller.next_check().await?;
+            let decision = accounts.decision(&check.key);
+            teller.decide(&check, decision).await?;
+            anyhow::Ok((check.key, decision))
         };
-        let (asked, ()) = tokio::try_join!(answering, self.world.travel("advance_to_next", "check"))?;
-        self.add(stage, SERVER, place, [&format!("{}?", asked.0), &format!("回查 {}", asked.0)]);
-        self.add(stage, place, SERVER, asked.1.name());
-        self.look(stage).await?;
-        Ok(asked)
+        let (check, ()) =
+            tokio::try_join!(answering, self.context.control_clock("advance_to_next", "check"))?;
+        self.add(stage, SERVER, actor, [&format!("{}?", check.0), &format!("回查 {}", check.0)]);
+        self.add(stage, actor, SERVER, check.1.name());
+        self.note_half_topics(stage).await?;
+        Ok(check)
     }
 
     /// Gives Ben the money of the next message.
@@ -163,17 +165,17 @@ impl Play<'_> {
     }
 }
 
-pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()> {
-    let queue = world.topic(TOPIC, 1).await?.remove(0);
-    let ben = Consumer::join(world, "bens-bank", "bens-bank", TOPIC).await?;
+pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Result<()> {
+    let queue = context.topic(TOPIC, 1).await?.remove(0);
+    let ben = Consumer::join(context, "bens-bank", "bens-bank", TOPIC).await?;
     let accounts = Accounts { anna: SUM / 2, ben: SUM / 2, paid: BTreeSet::new() };
-    let mut play = Play { world, queue, ben, accounts, rows: Vec::new() };
-    let mut first = Producer::join(world, "teller-1", TELLERS).await?;
+    let mut scenario = Scenario { context, queue, ben, accounts, rows: Vec::new() };
+    let mut first = Producer::join(context, "teller-1", TELLERS).await?;
     // Otherwise the server might ask on its own while this program still works.
-    world.travel("freeze", true).await?;
+    context.control_clock("freeze", true).await?;
     let three = [["teller 1", "柜员 1"], ["server", "服务器"], ["Ben's bank", "Ben 的银行"]];
     let four = [three[0], three[1], ["teller 2", "柜员 2"], three[2]];
-    let waiting = format!("curl {}/api/v1/transactions", world.web);
+    let waiting = format!("curl {}/api/v1/transactions", context.web);
 
     stage
         .claim(
@@ -191,15 +193,15 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "Anna 和 Ben 各有 100。Anna 给 Ben 转 30：先发半消息，再从她的账户扣款，最后提交。",
         ])
         .await;
-    let half = play.send_half(stage, &first, "t1", "30").await?;
-    let is_hidden = play.is_quiet().await?;
-    let decision = play.pay(stage, "t1", 30);
-    let left = play.decide(stage, (TELLER, &first), &half, decision).await?;
-    play.credit(stage, OTHER).await?;
-    play.draw(stage, &three);
+    let half = scenario.send_half(stage, &first, "t1", "30").await?;
+    let is_hidden = scenario.is_quiet().await?;
+    let decision = scenario.pay(stage, "t1", 30);
+    let left = scenario.decide(stage, (TELLER, &first), &half, decision).await?;
+    scenario.credit(stage, OTHER).await?;
+    scenario.draw(stage, &three);
     stage
-        .found(
-            is_hidden && left.is_empty() && play.accounts.ben == 130 && play.accounts.sum() == SUM,
+        .verify(
+            is_hidden && left.is_empty() && scenario.accounts.ben == 130 && scenario.accounts.sum() == SUM,
             [
                 "Ben's bank got nothing until the commit, then the message. Together they have 200.",
                 "提交前 Ben 的银行什么也收不到，提交后才收到。两人合计仍是 200。",
@@ -232,14 +234,14 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "Anna 想转 500，但余额不足，柜员回滚。",
         ])
         .await;
-    let half = play.send_half(stage, &first, "t2", "500").await?;
-    let decision = play.pay(stage, "t2", 500);
-    let left = play.decide(stage, (TELLER, &first), &half, decision).await?;
-    let is_hidden = play.is_quiet().await?;
-    play.draw(stage, &three);
+    let half = scenario.send_half(stage, &first, "t2", "500").await?;
+    let decision = scenario.pay(stage, "t2", 500);
+    let left = scenario.decide(stage, (TELLER, &first), &half, decision).await?;
+    let is_hidden = scenario.is_quiet().await?;
+    scenario.draw(stage, &three);
     stage
-        .found(
-            decision == Decision::Rollback && is_hidden && left.is_empty() && play.accounts.sum() == SUM,
+        .verify(
+            decision == Decision::Rollback && is_hidden && left.is_empty() && scenario.accounts.sum() == SUM,
             [
                 "The half topic has nothing to decide, Ben's bank got nothing, and together they have 200.",
                 "半消息已了结，Ben 的银行什么也没收到，两人合计仍是 200。",
@@ -268,19 +270,19 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "Anna 转 20。款已扣，但柜员回答“未知”。把时钟拨到服务器回查之时，柜员查账后作答。",
         ])
         .await;
-    let half = play.send_half(stage, &first, "t3", "20").await?;
-    play.pay(stage, "t3", 20);
-    let undecided = play.decide(stage, (TELLER, &first), &half, Decision::Unknown).await?;
-    let on_the_way = SUM - play.accounts.sum();
-    let asked = play.answer(stage, TELLER, &mut first).await?;
-    play.credit(stage, OTHER).await?;
-    play.draw(stage, &three);
+    let half = scenario.send_half(stage, &first, "t3", "20").await?;
+    scenario.pay(stage, "t3", 20);
+    let undecided = scenario.decide(stage, (TELLER, &first), &half, Decision::Unknown).await?;
+    let on_the_way = SUM - scenario.accounts.sum();
+    let check = scenario.answer(stage, TELLER, &mut first).await?;
+    scenario.credit(stage, OTHER).await?;
+    scenario.draw(stage, &three);
     stage
-        .found(
+        .verify(
             undecided == ["t3"]
-                && asked == ("t3".to_owned(), Decision::Commit)
+                && check == ("t3".to_owned(), Decision::Commit)
                 && on_the_way == 20
-                && play.accounts.sum() == SUM,
+                && scenario.accounts.sum() == SUM,
             [
                 "While t3 was undecided, 20 were on the way. The server asked about t3, the teller committed, and \
                  together they have 200 again.",
@@ -313,23 +315,23 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "Anna 转 40。柜员 1 扣款后、提交前宕机。柜员 2 从未听说 t4，但用的是同一本账。",
         ])
         .await;
-    let mut second = Producer::join(world, "teller-2", TELLERS).await?;
-    play.send_half(stage, &first, "t4", "40").await?;
-    play.pay(stage, "t4", 40);
+    let mut second = Producer::join(context, "teller-2", TELLERS).await?;
+    scenario.send_half(stage, &first, "t4", "40").await?;
+    scenario.pay(stage, "t4", 40);
     drop(first);
-    world.left_alone(TELLERS).await?;
-    play.add(stage, TELLER, TELLER, ["† dies", "† 宕机"]);
-    let undecided = world.undecided().await?;
-    let on_the_way = SUM - play.accounts.sum();
-    let asked = play.answer(stage, OTHER, &mut second).await?;
-    play.credit(stage, OTHER + 1).await?;
-    play.draw(stage, &four);
+    context.wait_for_single_producer(TELLERS).await?;
+    scenario.add(stage, TELLER, TELLER, ["† dies", "† 宕机"]);
+    let undecided = context.half_message_keys().await?;
+    let on_the_way = SUM - scenario.accounts.sum();
+    let check = scenario.answer(stage, OTHER, &mut second).await?;
+    scenario.credit(stage, OTHER + 1).await?;
+    scenario.draw(stage, &four);
     stage
-        .found(
+        .verify(
             undecided == ["t4"]
-                && asked == ("t4".to_owned(), Decision::Commit)
+                && check == ("t4".to_owned(), Decision::Commit)
                 && on_the_way == 40
-                && play.accounts.sum() == SUM,
+                && scenario.accounts.sum() == SUM,
             [
                 "Teller 2 was asked about t4, found it paid, and committed. Ben has his 40; together they have 200.",
                 "柜员 2 被问到 t4，查到已扣款，于是提交。Ben 收到 40，两人合计 200。",
@@ -360,21 +362,21 @@ pub(super) async fn teach(stage: &mut Stage, world: &World) -> anyhow::Result<()
             "Anna 转 50。这次柜员 2 刚发完半消息就宕机，柜员 3 被问到。",
         ])
         .await;
-    let mut third = Producer::join(world, "teller-3", TELLERS).await?;
-    play.send_half(stage, &second, "t5", "50").await?;
+    let mut third = Producer::join(context, "teller-3", TELLERS).await?;
+    scenario.send_half(stage, &second, "t5", "50").await?;
     drop(second);
-    world.left_alone(TELLERS).await?;
-    play.add(stage, TELLER, TELLER, ["† dies", "† 宕机"]);
-    let asked = play.answer(stage, OTHER, &mut third).await?;
-    let left = world.undecided().await?;
-    let is_hidden = play.is_quiet().await?;
-    play.draw(stage, &[["teller 2", "柜员 2"], three[1], ["teller 3", "柜员 3"], three[2]]);
+    context.wait_for_single_producer(TELLERS).await?;
+    scenario.add(stage, TELLER, TELLER, ["† dies", "† 宕机"]);
+    let check = scenario.answer(stage, OTHER, &mut third).await?;
+    let left = context.half_message_keys().await?;
+    let is_hidden = scenario.is_quiet().await?;
+    scenario.draw(stage, &[["teller 2", "柜员 2"], three[1], ["teller 3", "柜员 3"], three[2]]);
     stage
-        .found(
-            asked == ("t5".to_owned(), Decision::Rollback)
+        .verify(
+            check == ("t5".to_owned(), Decision::Rollback)
                 && left.is_empty()
                 && is_hidden
-                && play.accounts.sum() == SUM,
+                && scenario.accounts.sum() == SUM,
             [
                 "Nothing was paid for t5, so teller 3 rolled back. Ben got nothing; together they have 200.",
                 "账上没有 t5 的扣款，柜员 3 回滚。Ben 什么也没收到，两人合计 200。",

@@ -3,31 +3,25 @@
 //! No program can cut the power, so [`power_cut`] does to the files the worst that a cut may do: it wipes what the store had
 //! not flushed. The start that follows is the real recovery.
 
-use std::fs::{self, OpenOptions};
-use std::sync::Arc;
-
 use anyhow::Context as _;
 
-use super::clients::{Consumer, Decision, Producer, World};
-use super::ha::{PATIENT, reconnect_slave, show};
+use super::ha::{LONG_TIMEOUTS, show};
 use super::{Snippet, Stage};
-use crate::faults::{Fault, FaultPoint};
-use crate::lifecycle::spawn_blocking;
-use crate::os::FileExt as _;
-use crate::server::Server;
-use crate::store::{MessageStore, offline};
+use crate::clients::{Consumer, Context, Decision, Producer};
 use rmq_lite_client::Queue;
+use rmq_lite_system::faults::{Fault, FaultPoint};
+use rmq_lite_system::lifecycle::spawn_blocking;
 
 const TOPIC: &str = "payments";
 const GROUP: &str = "ledger";
 const SHOPS: &str = "shops";
 
-pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> anyhow::Result<()> {
-    let slave = &world.at(server.endpoints().slave.as_deref().context("the server has no slave")?);
-    let (queue, copy) = (world.topic(TOPIC, 1).await?.remove(0), slave.queue(TOPIC, 0));
-    let shop = async || Producer::join(world, "shop", SHOPS).await;
-    world.steer("stop", "slave").await?;
-    world.configure(PATIENT).await?;
+pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Result<()> {
+    let slave = &context.at(context.host.addresses().slave.as_deref().context("the server has no slave")?);
+    let (queue, copy) = (context.topic(TOPIC, 1).await?.remove(0), slave.queue(TOPIC, 0));
+    let shop = async || Producer::join(context, "shop", SHOPS).await;
+    context.control_replication("stop", "slave").await?;
+    context.configure(LONG_TIMEOUTS).await?;
 
     stage
         .claim(
@@ -47,13 +41,14 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
         .await;
     let producer = shop().await?;
     producer.send(&queue, "p1", "p1").await?;
-    flush(server).await?;
+    let master = context.host.master()?;
+    spawn_blocking(move || master.flush()).await??;
     // The cut is to come before the next flush, however busy the machine is.
-    server.faults().order(Fault::at(FaultPoint::Flush));
+    context.host.faults().order(Fault::at(FaultPoint::Flush));
     let status = producer.status(&queue, "p2").await?;
-    let (before, after) = power_cut(stage, world, server, &queue, 2).await?;
+    let (before, after) = power_cut(stage, context, &queue, 2).await?;
     stage
-        .found(
+        .verify(
             status == "SEND_OK" && before == ["p1", "p2"] && after == ["p1"],
             ["The shop was told SEND_OK for p2, and p2 is gone.", "商店得到了 p2 的 SEND_OK，p2 却没了。"],
         )
@@ -82,11 +77,11 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
             "设置 flushDiskType=SYNC_FLUSH。商店发送 p3，再同样断电一次。",
         ])
         .await;
-    world.configure("flushDiskType=SYNC_FLUSH").await?;
+    context.configure("flushDiskType=SYNC_FLUSH").await?;
     let status = shop().await?.status(&queue, "p3").await?;
-    let (before, after) = power_cut(stage, world, server, &queue, 2).await?;
+    let (before, after) = power_cut(stage, context, &queue, 2).await?;
     stage
-        .found(
+        .verify(
             status == "SEND_OK" && before == ["p1", "p3"] && after == before,
             ["p3 is still there.", "p3 还在。"],
         )
@@ -117,13 +112,13 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
         ])
         .await;
     let mut books = vec!["p4"];
-    pay_and_die(world, &queue, "p5", &mut books).await?;
-    let stored = world.keys(&queue, 3).await?;
+    pay_and_die(context, &queue, "p5", &mut books).await?;
+    let stored = context.keys(&queue, 3).await?;
     stage.lane(stage.say(["booked", "已记账"]), books.iter().copied());
     stage.lane("master", stored.iter().map(|key| &**key));
     stage
-        .found(
-            stored == ["p1", "p3", "p5"] && world.undecided().await?.is_empty(),
+        .verify(
+            stored == ["p1", "p3", "p5"] && context.half_message_keys().await?.is_empty(),
             [
                 "The server asked about p5, which has arrived. It will never ask about p4.",
                 "服务器回查了 p5，p5 已送达；而 p4 永远不会有人问起。",
@@ -155,17 +150,17 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
         ])
         .await;
     for (name, answers_first) in [("ledger-1", true), ("ledger-2", false)] {
-        let ledger = Consumer::join(world, name, GROUP, TOPIC).await?;
+        let ledger = Consumer::join(context, name, GROUP, TOPIC).await?;
         let payment = ledger.next(&queue).await?;
         if answers_first {
             ledger.done(&payment).await?;
         }
         stage.lane(name, [&*payment.key, "†"]);
     }
-    let left = Consumer::join(world, "ledger-3", GROUP, TOPIC).await?.take_all(&queue).await?;
+    let left = Consumer::join(context, "ledger-3", GROUP, TOPIC).await?.take_all(&queue).await?;
     stage.lane("ledger-3", left.iter().map(|it| &*it.key));
     stage
-        .found(
+        .verify(
             left.iter().map(|it| &it.key).eq(["p3", "p5"]),
             [
                 "p3 came again. p1 did not, although nobody has entered it.",
@@ -197,20 +192,20 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
             "加入一个 Slave，然后暂停复制，模拟缓慢的网络。商店提交 p6，随后 Master 宕机。",
         ])
         .await;
-    reconnect_slave(world).await?;
+    context.reconnect_slave().await?;
     // By then the slave knows the topic, too.
-    world.keys(&copy, 3).await?;
-    world.steer("paused", true).await?;
+    context.keys(&copy, 3).await?;
+    context.control_replication("paused", true).await?;
     let producer = shop().await?;
     producer.decide(&producer.send_half(&queue, "p6", "p6").await?, Decision::Commit).await?;
-    let here = world.keys(&queue, 4).await?;
+    let here = context.keys(&queue, 4).await?;
     // For its next start.
-    world.configure("brokerRole=SYNC_MASTER").await?;
-    world.kill_master(server).await?;
-    let there = world.keys(&copy, 3).await?;
+    context.configure("brokerRole=SYNC_MASTER").await?;
+    context.kill_master().await?;
+    let there = context.keys(&copy, 3).await?;
     show(stage, &here, false, &there);
     stage
-        .found(
+        .verify(
             here[3] == "p6" && there == here[..3],
             ["The only copy of p6 is on the master's disk.", "p6 唯一的一份在 Master 的磁盘上。"],
         )
@@ -240,14 +235,14 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
              第一个消费者处理 p7 时宕机。",
         ])
         .await;
-    world.steer("start", "master").await?;
-    reconnect_slave(world).await?;
-    pay_and_die(world, &queue, "p7", &mut books).await?;
-    // The answer to a commit waits for no slave; until that has it, it has the half message.
-    world.in_sync().await?;
-    let (_, here) = power_cut(stage, world, server, &queue, 5).await?;
-    world.kill_master(server).await?;
-    let there = world.keys(&copy, 5).await?;
+    context.control_replication("start", "master").await?;
+    context.reconnect_slave().await?;
+    pay_and_die(context, &queue, "p7", &mut books).await?;
+    // A commit does not wait for the slave, which until then has only the half message.
+    context.in_sync().await?;
+    let (_, here) = power_cut(stage, context, &queue, 5).await?;
+    context.kill_master().await?;
+    let there = context.keys(&copy, 5).await?;
     stage.gap();
     show(stage, &here, false, &there);
     // The group is done with all before p7.
@@ -257,7 +252,7 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
     stage.lane("ledger-1", [&*unfinished.key, "†"]);
     stage.lane("ledger-2", [&*again.key]);
     stage
-        .found(
+        .verify(
             here == there && unfinished.key == "p7" && again.key == "p7",
             ["p7 has reached the ledger, by way of the slave.", "p7 经由 Slave 到达了账本。"],
         )
@@ -273,62 +268,44 @@ pub(super) async fn teach(stage: &mut Stage, world: &World, server: &Server) -> 
     Ok(())
 }
 
-/// Has a shop send a half message, book the payment and die; another one answers the server's question from the books.
+/// Has a shop send a half message, book the payment and die; another one answers the transaction check from the books.
 async fn pay_and_die(
-    world: &World,
+    context: &Context,
     queue: &Queue,
     key: &'static str,
     books: &mut Vec<&str>,
 ) -> anyhow::Result<()> {
-    // The server is not to ask the one that is about to die.
-    world.travel("freeze", true).await?;
-    Producer::join(world, "shop-1", SHOPS).await?.send_half(queue, key, key).await?;
+    // No transaction check may go to the shop that is about to die.
+    context.control_clock("freeze", true).await?;
+    Producer::join(context, "shop-1", SHOPS).await?.send_half(queue, key, key).await?;
     books.push(key);
-    let mut other = Producer::join(world, "shop-2", SHOPS).await?;
-    world.left_alone(SHOPS).await?;
+    let mut other = Producer::join(context, "shop-2", SHOPS).await?;
+    context.wait_for_single_producer(SHOPS).await?;
     let answering = async {
-        let half = other.asked().await?;
+        let half = other.next_check().await?;
         other
             .decide(&half, if books.contains(&&*half.key) { Decision::Commit } else { Decision::Rollback })
             .await
     };
-    tokio::try_join!(answering, world.travel("advance_to_next", "check"))?;
-    world.travel("freeze", false).await
-}
-
-fn store(server: &Server) -> anyhow::Result<Arc<MessageStore>> {
-    Ok(server.broker().context("the master does not run")?.store.clone())
-}
-
-async fn flush(server: &Server) -> anyhow::Result<()> {
-    let store = store(server)?;
-    Ok(spawn_blocking(move || store.flush_all()).await??)
+    tokio::try_join!(answering, context.control_clock("advance_to_next", "check"))?;
+    context.control_clock("freeze", false).await
 }
 
 /// Starts the master again with no more than it has flushed when a queue has so many messages. Draws and returns the keys in
 /// that queue before and after.
 async fn power_cut(
     stage: &Stage,
-    world: &World,
-    server: &Server,
+    context: &Context,
     queue: &Queue,
     messages: usize,
 ) -> anyhow::Result<(Vec<String>, Vec<String>)> {
-    let before = world.keys(queue, messages).await?;
-    let store = store(server)?;
-    let (files, flushed) = (store.options(), store.flushed_offset().0);
-    server.faults().clear();
-    world.steer("stop", "master").await?;
-    let lost = vec![0; (store.max_physical_offset().0 - flushed) as usize];
-    drop(store);
-    let log =
-        offline::list(&files.commit_log_dir)?.files.into_iter().next().context("there is no commit log")?;
-    OpenOptions::new().write(true).open(log.path)?.write_all_at(&lost, flushed as u64)?;
-    // The orderly stop has noted that all is on the disk, and removed the mark of a store in use.
-    fs::remove_file(&files.checkpoint_file)?;
-    fs::write(&files.abort_file, "0 before-the-power-cut")?;
-    world.steer("start", "master").await?;
-    let after = world.keys(queue, 0).await?;
+    let before = context.keys(queue, messages).await?;
+    let wipe_unflushed = context.host.master()?.prepare_power_cut();
+    context.host.faults().clear();
+    context.control_replication("stop", "master").await?;
+    wipe_unflushed()?;
+    context.control_replication("start", "master").await?;
+    let after = context.keys(queue, 0).await?;
     for (name, keys) in [(["before cut", "断电前"], &before), (["after cut", "断电后"], &after)] {
         stage.lane(stage.say(name), keys.iter().map(|key| &**key));
     }

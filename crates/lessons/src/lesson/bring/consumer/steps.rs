@@ -1,23 +1,19 @@
 //! The steps that the reader's consumer goes through after its first, one function each.
 
-use anyhow::Context as _;
-
 use super::super::require;
-use super::{Brought, Consuming, LENT, OTHER, send};
-use crate::cli::demo::Stage;
-use crate::cli::demo::clients::pop::Popped;
-use crate::cli::demo::clients::{Consumer, Decision, Producer};
-use crate::faults::{Fault, FaultPoint, Mishap};
-use crate::server::Server;
-use crate::web::Which;
-use crate::web::api::lesson::Tone;
-use crate::wire::code::response;
-use crate::wire::message::property_name::DELAY;
+use super::{Consuming, LENT, OTHER, UserConsumer, send};
+use crate::clients::pop::Popped;
+use crate::clients::{Consumer, Decision, Producer};
+use crate::lesson::stage::Stage;
+use rmq_lite_admin::lesson::Tone;
+use rmq_lite_protocol::wire::code::response;
+use rmq_lite_protocol::wire::message::property_name::DELAY;
+use rmq_lite_system::faults::{Fault, FaultPoint, Mishap};
 
 /// The keys of the messages of a second step.
 const KEYS: [&str; 3] = ["D", "E", "F"];
 
-impl Brought<'_> {
+impl UserConsumer<'_> {
     pub(super) async fn takes_over(&mut self, stage: &mut Stage, other: Consumer<'_>) -> anyhow::Result<()> {
         let texts = [
             ["A member dies", "成员宕机"],
@@ -31,23 +27,23 @@ impl Brought<'_> {
             ],
         ];
         self.observer.step(stage, texts).await?;
-        let queue = self.world.queue(self.task.topic, 1);
+        let queue = self.context.queue(self.task.topic, 1);
         if self.task.consuming == Consuming::Orderly {
             other.lock(std::slice::from_ref(&queue)).await?;
         }
-        send(self.task, self.world, 1, &KEYS[..1]).await?;
+        send(self.task, self.context, 1, &KEYS[..1]).await?;
         self.send(1, &KEYS[1..]).await?;
         other.done(&other.next(&queue).await?).await?;
         let unfinished = other.next(&queue).await?;
-        self.look(stage).await?;
+        self.poll(stage).await?;
         drop(other);
-        self.conduct.has_to_share = false;
+        self.behaviour.has_to_share = false;
         self.finish(stage, &KEYS[1..]).await?;
         let text = [
             "E came a second time, to yours, which went on with F.",
             "E 又来了一次，由你的消费者处理，接着是 F。",
         ];
-        stage.found(unfinished.key == "E", text).await
+        stage.verify(unfinished.key == "E", text).await
     }
 
     pub(super) async fn suspends(&mut self, stage: &mut Stage) -> anyhow::Result<()> {
@@ -73,7 +69,7 @@ impl Brought<'_> {
             "它抢在 H 之前处理了 I。请重试 H，让后面的消息等着。"
         );
         stage
-            .found(true, ["G and J are finished. I waits behind H.", "G 和 J 已处理完，I 在 H 后面等着。"])
+            .verify(true, ["G and J are finished. I waits behind H.", "G 和 J 已处理完，I 在 H 后面等着。"])
             .await
     }
 
@@ -87,8 +83,10 @@ impl Brought<'_> {
             ],
         ];
         self.observer.step(stage, texts).await?;
-        let (queue, teller) =
-            (self.world.queue(self.task.topic, 0), Producer::join(self.world, "teller", "tellers").await?);
+        let (queue, teller) = (
+            self.context.queue(self.task.topic, 0),
+            Producer::join(self.context, "teller", "tellers").await?,
+        );
         for (key, decision) in KEYS.into_iter().zip([Decision::Rollback, Decision::Unknown, Decision::Commit])
         {
             teller.decide(&teller.send_half(&queue, key, "good").await?, decision).await?;
@@ -106,23 +104,25 @@ impl Brought<'_> {
             ],
         ];
         self.observer.step(stage, texts).await?;
-        let calendar = Producer::join(self.world, "calendar", "calendars").await?;
+        let calendar = Producer::join(self.context, "calendar", "calendars").await?;
         for (key, level) in [("D", "18"), ("E", "5")] {
-            calendar.send_with(&self.world.queue(self.task.topic, 0), key, "good", &[(DELAY, level)]).await?;
+            calendar
+                .send_with(&self.context.queue(self.task.topic, 0), key, "good", &[(DELAY, level)])
+                .await?;
         }
-        self.world.travel("advance", "1m").await?;
+        self.context.control_clock("advance", "1m").await?;
         self.finish_only(stage, "E").await
     }
 
     /// Ends a step in which one message enters the queue after waiting elsewhere.
     async fn finish_only(&mut self, stage: &Stage, key: &str) -> anyhow::Result<()> {
-        let queue = self.world.queue(self.task.topic, 0);
-        self.world.keys(&queue, self.messages.len() + 1).await?;
-        self.messages = self.world.messages(&queue).await?;
+        let queue = self.context.queue(self.task.topic, 0);
+        self.context.keys(&queue, self.messages.len() + 1).await?;
+        self.messages = self.context.messages(&queue).await?;
         self.finish(stage, &[key]).await?;
-        let is_alone = KEYS.into_iter().filter(|other| self.given.contains(*other)).eq([key]);
+        let is_alone = KEYS.into_iter().filter(|other| self.delivered.contains(*other)).eq([key]);
         stage
-            .found(
+            .verify(
                 is_alone,
                 [&format!("Yours got {key} and nothing else."), &format!("你的消费者只收到了 {key}。")],
             )
@@ -139,25 +139,25 @@ impl Brought<'_> {
             ["The clock moves on from retry to retry.", "把时钟一次次拨到下一次重试。"],
         ];
         self.observer.step(stage, texts).await?;
-        let letters = format!("/api/v1/dead-letters/{}", self.task.group);
+        let dlq = format!("/api/v1/dead-letters/{}", self.task.group);
         // Before its first dead letter a group has no such list.
-        while !self.world.get(&letters).await.is_ok_and(|letters| letters["open"] == 1) {
+        while !self.context.get(&dlq).await.is_ok_and(|dlq| dlq["open"] == 1) {
             require!(
-                self.observer.is_patient(),
+                self.observer.has_time_left(),
                 "B has not become a dead letter. Let it fail each time.",
                 "B 没有进入死信队列。请让它每次都失败。"
             );
             // Refused while the consumer has the message.
-            let _ = self.world.travel("advance_to_next", "retry").await;
-            self.look(stage).await?;
+            let _ = self.context.control_clock("advance_to_next", "retry").await;
+            self.poll(stage).await?;
         }
-        self.look(stage).await?;
+        self.poll(stage).await?;
         let tries = self.messages.iter().filter(|message| message.key == "B").count();
         let text = [
             &*format!("B is a dead letter after {tries} tries."),
             &format!("B 尝试 {tries} 次后进入了死信队列。"),
         ];
-        stage.found(tries > 1, text).await
+        stage.verify(tries > 1, text).await
     }
 
     pub(super) async fn reads_beside_another(&mut self, stage: &mut Stage) -> anyhow::Result<()> {
@@ -167,7 +167,7 @@ impl Brought<'_> {
             ["Another cache joins. Then D, E and F come.", "另一个缓存加入，随后来了 D、E、F。"],
         ];
         self.observer.step(stage, texts).await?;
-        let other = Consumer::join_broadcast(self.world, OTHER, self.task.group, self.task.topic).await?;
+        let other = Consumer::join_broadcast(self.context, OTHER, self.task.group, self.task.topic).await?;
         let before = self.messages.len();
         self.send(0, &KEYS).await?;
         self.finish(stage, &KEYS).await?;
@@ -175,7 +175,7 @@ impl Brought<'_> {
         for sent in &self.messages[before..] {
             got.extend(other.poll_from(&sent.queue, sent.offset).await?.map(|message| message.key));
         }
-        stage.found(got == KEYS, ["Both got all three.", "两者都收到了全部三条。"]).await
+        stage.verify(got == KEYS, ["Both got all three.", "两者都收到了全部三条。"]).await
     }
 
     pub(super) async fn gets_what_was_lent(
@@ -196,30 +196,26 @@ impl Brought<'_> {
             ],
         ];
         self.observer.step(stage, texts).await?;
-        self.look(stage).await?;
-        let was_invisible = !self.given.contains(LENT);
-        other.keep(&mut lent, 1_000).await?;
+        self.poll(stage).await?;
+        let was_invisible = !self.delivered.contains(LENT);
+        other.change_invisible_time(&mut lent, 1_000).await?;
         drop(other);
         self.finish(stage, &[LENT]).await?;
         stage
-            .found(
+            .verify(
                 was_invisible,
                 ["Yours got Z only now, and acknowledged it.", "你的消费者这时才收到 Z，并确认了它。"],
             )
             .await
     }
 
-    pub(super) async fn reads_from_the_slave(
-        &mut self,
-        stage: &mut Stage,
-        server: &Server,
-    ) -> anyhow::Result<()> {
-        if self.conduct.pops {
+    pub(super) async fn reads_from_the_slave(&mut self, stage: &mut Stage) -> anyhow::Result<()> {
+        if self.behaviour.pops {
             let text = [
                 "Yours pops, and a slave lends no messages. Bring it to the lesson \"failover\" to see it outlive a broker.",
                 "你的消费者用的是 Pop，而 Slave 不出借消息。想看它如何度过 Broker 宕机，请看 failover 一课。",
             ];
-            stage.tell(Tone::Plain, ["left out", "略过"], text).await;
+            stage.paragraph(Tone::Plain, ["left out", "略过"], text).await;
             return Ok(());
         }
         let texts = [
@@ -234,17 +230,17 @@ impl Brought<'_> {
             ],
         ];
         self.observer.step(stage, texts).await?;
-        self.refuse_pulls(stage, server).await?;
+        self.refuse_pulls(stage).await?;
         self.send(0, &KEYS).await?;
-        self.world.in_sync().await?;
-        self.look(stage).await?;
-        let were_held_back = KEYS.iter().all(|key| !self.given.contains(*key));
-        self.world.kill_master(server).await?;
+        self.context.in_sync().await?;
+        self.poll(stage).await?;
+        let were_held_back = KEYS.iter().all(|key| !self.delivered.contains(*key));
+        self.context.kill_master().await?;
         // Go's library commits only at a master.
         self.commits = false;
         self.finish(stage, &KEYS).await?;
         stage
-            .found(
+            .verify(
                 were_held_back,
                 ["Yours got all three from the slave.", "你的消费者从 Slave 读到了全部三条。"],
             )
@@ -252,26 +248,22 @@ impl Brought<'_> {
     }
 
     /// Has the master refuse the consumer's pulls, and waits until it holds none from before.
-    async fn refuse_pulls(&mut self, stage: &Stage, server: &Server) -> anyhow::Result<()> {
+    async fn refuse_pulls(&mut self, stage: &Stage) -> anyhow::Result<()> {
         let refusal =
             Mishap::Refuse { code: response::SYSTEM_BUSY, remark: "the master is about to die".to_owned() };
         let mut fault = Fault::at(FaultPoint::Request(refusal)).for_topic(self.task.topic);
         fault.only.group = Some(self.task.group.to_owned());
-        server.faults().order(fault);
-        let refused =
-            || server.faults().all().into_iter().flat_map(|it| it.last_hits).filter_map(|hit| hit.request);
+        self.context.host.faults().order(fault);
+        let faults = self.context.host.faults();
+        let refused = || faults.all().into_iter().flat_map(|it| it.last_hits).filter_map(|hit| hit.request);
         while !refused().any(|request| request.contains("PULL")) && self.is_working_on(&KEYS, true)? {
-            server.broker().context("the master does not run")?.hold.wake_topic(self.task.topic);
-            self.look(stage).await?;
+            self.context.host.master()?.wake_pulls(self.task.topic);
+            self.poll(stage).await?;
         }
         Ok(())
     }
 
-    pub(super) async fn follows_the_leader(
-        &mut self,
-        stage: &mut Stage,
-        server: &Server,
-    ) -> anyhow::Result<()> {
+    pub(super) async fn follows_the_leader(&mut self, stage: &mut Stage) -> anyhow::Result<()> {
         let texts = [
             ["The leader dies", "Leader 宕机"],
             ["Your consumer goes on at the new leader.", "你的消费者在新 Leader 上继续消费。"],
@@ -281,9 +273,9 @@ impl Brought<'_> {
             ],
         ];
         self.observer.step(stage, texts).await?;
-        server.kill(Which::Master).await;
+        self.context.host.kill_master().await;
         self.send(0, &KEYS).await?;
         self.finish(stage, &KEYS).await?;
-        stage.found(true, ["Yours has finished all three.", "你的消费者处理完了全部三条。"]).await
+        stage.verify(true, ["Yours has finished all three.", "你的消费者处理完了全部三条。"]).await
     }
 }

@@ -2,16 +2,15 @@
 
 use super::super::{DONE, Observer, Task, require};
 use super::judge_topic;
-use crate::broker::event::What;
-use crate::broker::name::is_system_topic;
-use crate::cli::demo::clients::trace::Move;
-use crate::cli::demo::clients::{Message, Producer};
-use crate::cli::demo::explain::readable;
-use crate::cli::demo::{Lesson, Stage, ha};
-use crate::server::Server;
-use crate::web::Which;
-use crate::wire::message::MessageRecord;
+use crate::clients::trace::Move;
+use crate::clients::{Message, Producer};
+use crate::host::EventKind;
+use crate::lesson::Lesson;
+use crate::lesson::explain::readable;
+use crate::lesson::stage::Stage;
 use rmq_lite_client::Queue;
+use rmq_lite_protocol::name::is_system_topic;
+use rmq_lite_protocol::wire::message::MessageRecord;
 
 /// Has a built-in member of the producer's `group` leave a half message behind.
 pub(super) async fn answers_for_another(
@@ -32,15 +31,15 @@ pub(super) async fn answers_for_another(
         ],
     ];
     observer.step(stage, texts).await?;
-    Producer::join(observer.world, "other", group).await?.send_half(queue, "D", "1").await?;
+    Producer::join(observer.context, "other", group).await?.send_half(queue, "D", "1").await?;
     loop {
         require!(
-            observer.is_patient(),
+            observer.has_time_left(),
             "Nothing was decided about D. Keep running, and roll back what the books do not have.",
             "D 始终未决。请保持运行，账上没有的就回滚。"
         );
-        for (event, _) in observer.look().await.1 {
-            if let What::Decided { commit, asked } = event.what {
+        for event in observer.poll().await.1 {
+            if let EventKind::Decided { commit, checked } = event.kind {
                 require!(
                     !commit,
                     "It committed D, which nobody has booked. Answer a check from the books.",
@@ -48,23 +47,22 @@ pub(super) async fn answers_for_another(
                 );
                 let text =
                     ["The server asked yours, which rolled D back.", "服务器回查了你的生产者，它回滚了 D。"];
-                return stage.found(asked, text).await;
+                return stage.verify(checked, text).await;
             }
         }
     }
 }
 
-/// Ends the first step of a producer that sends numbers, and then takes the slave or the leader away.
+/// Ends the first step of a producer that sends numbers, and then stops the slave or kills the leader.
 pub(super) async fn outlives_a_broker(
     task: Task,
     stage: &mut Stage,
     observer: Observer<'_>,
-    server: &Server,
 ) -> anyhow::Result<()> {
-    let world = observer.world;
+    let context = observer.context;
     let mut numbers = Numbers { topic: task.topic, observer, stored: Vec::new() };
     numbers.reach(3).await?;
-    stage.found(true, DONE).await?;
+    stage.verify(true, DONE).await?;
     if task.lesson == Lesson::Ha {
         let texts = [
             ["The slave is away", "Slave 不在"],
@@ -78,7 +76,7 @@ pub(super) async fn outlives_a_broker(
             ],
         ];
         numbers.observer.step(stage, texts).await?;
-        ha::stop_slave(world).await?;
+        context.stop_slave().await?;
         let at = numbers.catch_up().await?;
         // More than the three attempts that libraries make by themselves.
         while numbers.stored.len() < at + 5 {
@@ -90,7 +88,7 @@ pub(super) async fn outlives_a_broker(
             "{refused} was answered SLAVE_NOT_AVAILABLE, and it went on with {next}. Look at the status: nothing is thrown.",
             "{refused} 的应答是 SLAVE_NOT_AVAILABLE，它却接着发了 {next}。请检查返回的状态，这时不会抛异常。"
         );
-        ha::reconnect_slave(world).await?;
+        context.reconnect_slave().await?;
     } else {
         let texts = [
             ["The leader dies", "Leader 宕机"],
@@ -104,7 +102,7 @@ pub(super) async fn outlives_a_broker(
             ],
         ];
         numbers.observer.step(stage, texts).await?;
-        server.kill(Which::Master).await;
+        context.host.kill_master().await;
         numbers.catch_up().await?;
     }
     numbers.reach(numbers.last() + 2).await?;
@@ -113,7 +111,7 @@ pub(super) async fn outlives_a_broker(
         &*format!("No number up to {last} is missing. Duplicates: {twice}."),
         &format!("到 {last} 为止一个不缺，重复 {twice} 条。"),
     ];
-    stage.found(true, text).await
+    stage.verify(true, text).await
 }
 
 /// Follows the one queue to which the producer sends its numbers.
@@ -138,45 +136,46 @@ impl Numbers<'_> {
 
     /// Reads what was sent while the reader was thinking, without drawing it; returns the queue offset behind that.
     async fn catch_up(&mut self) -> anyhow::Result<usize> {
-        let world = self.observer.world;
-        let is_dispatched = || (world.brokers)().iter().any(|it| !it.is_slave() && it.store.has_dispatched());
-        world.until("all is in its queue", async || Ok(is_dispatched().then_some(()))).await?;
-        let (_, end) =
-            world.at_master(async |master| master.cluster.bounds(&master.queue(self.topic, 0)).await).await?;
+        let context = self.observer.context;
+        let is_dispatched = || context.host.brokers().iter().any(|it| it.is_dispatched_master());
+        context.until("all is in its queue", async || Ok(is_dispatched().then_some(()))).await?;
+        let (_, end) = context
+            .at_master(async |master| master.cluster.bounds(&master.queue(self.topic, 0)).await)
+            .await?;
         while self.stored.len() < end as usize {
             self.read().await?;
         }
-        world.trace.take_moves();
+        context.trace.take_moves();
         Ok(end as usize)
     }
 
-    /// Judges the numbers that come in the next moment.
+    /// Judges the numbers of the next poll interval.
     async fn read(&mut self) -> anyhow::Result<()> {
-        let (world, last) = (self.observer.world, self.last());
+        let (context, last) = (self.observer.context, self.last());
         require!(
-            self.observer.is_patient(),
+            self.observer.has_time_left(),
             "No number came after {last}. Keep sending, also after an error.",
             "{last} 之后再没有编号了。请持续发送，出错后也不要停。"
         );
-        for request in self.observer.look().await.0 {
-            // SEND_MESSAGE_V2 has letters for names.
+        for request in self.observer.poll().await.0 {
+            // SEND_MESSAGE_V2 has one-letter field names.
             let topic = request.fields.get("topic").or(request.fields.get("b"));
             if let Some(topic) = topic.filter(|topic| !is_system_topic(topic))
-                && request.request.to_ascii_uppercase().starts_with("SEND")
+                && request.name.to_ascii_uppercase().starts_with("SEND")
             {
                 judge_topic(self.topic, topic)?;
             }
         }
-        let Some(master) = world.cluster.all_masters().await?.pop() else { return Ok(()) };
-        let queue = Queue { address: master, ..world.queue(self.topic, 0) };
-        // A leader may lose its place at any time.
-        let Ok(pulled) = world.cluster.pull(&queue, self.stored.len() as i64).await else { return Ok(()) };
+        let Some(master) = context.cluster.all_masters().await?.pop() else { return Ok(()) };
+        let queue = Queue { address: master, ..context.queue(self.topic, 0) };
+        // A leader may step down at any time.
+        let Ok(pulled) = context.cluster.pull(&queue, self.stored.len() as i64).await else { return Ok(()) };
         for record in MessageRecord::decode_all(&pulled.records) {
             let message = Message::of(queue.clone(), &record?);
             let (body, due) = (readable(message.body.as_bytes()), self.last() + 1);
             let number = body.parse().unwrap_or(0);
-            world.trace.moved(Move::Sent(message));
-            self.observer.has_begun();
+            context.trace.moved(Move::Sent(message));
+            self.observer.mark_started();
             require!(
                 number > 0 && [due - 1, due].contains(&number),
                 "{due} was due, and \"{body}\" came. Repeat each number until it is answered SEND_OK.",

@@ -1,0 +1,151 @@
+//! `demo`: starts and stops the throw-away servers of the lessons and exercises in `rmq_lite_lessons`.
+//!
+//! The exit code of a lesson is 1 if a claim fails. That of an exercise is 0 once it is solved, and 1 if the learner leaves before.
+
+use std::io::Write as _;
+use std::net::{Ipv4Addr, TcpListener};
+use std::process::ExitCode;
+use std::rc::Rc;
+
+use rmq_lite_lessons::exercise::{self, Exercise, ExerciseArgs, Practice};
+pub use rmq_lite_lessons::lesson::Lesson;
+use rmq_lite_lessons::lesson::{self, Code, Ending, Programs, Session, Topology};
+pub use rmq_lite_lessons::{DemoArgs, Language};
+
+use super::args::StartArgs;
+use super::{exit_code, misused};
+use crate::config::{Choices, Role, Settings};
+use crate::os::Signals;
+use crate::server::Endpoints;
+
+mod host;
+
+use host::DemoServer;
+
+/// Name by which other commands find the server of a lesson.
+const NAME: &str = "demo";
+
+/// A package can include only files below its own folder, so the lessons get these from here.
+const PROGRAMS: Programs = &[
+    (Code::Java, "Java", include_str!("../../examples/lessons/Lessons.java")),
+    (Code::Java, "Java", include_str!("../../examples/lessons/Pop.java")),
+    (Code::Go, "Go", include_str!("../../examples/lessons/lessons.go")),
+    (Code::Go, "Go", include_str!("../../examples/lessons/pop.go")),
+    (Code::Python, "Python", include_str!("../../examples/lessons/lessons.py")),
+];
+
+/// `rmq-lite demo [LESSON]` and `rmq-lite demo exercise [NUMBER]`
+pub(super) fn run(args: &DemoArgs) -> ExitCode {
+    match (&args.practice, args.lesson) {
+        (Some(Practice::Exercise(args)), _) => run_exercise(args),
+        (None, None) => exit_code(lesson::list(args).map(|()| ExitCode::SUCCESS)),
+        (None, Some(lesson)) => match lesson_settings(lesson, None) {
+            Ok(settings) => super::runtime(&settings, None, |settings| serve_lesson(settings, lesson, args)),
+            Err(cause) => misused(&cause),
+        },
+    }
+}
+
+/// Returns the settings of a lesson's server. It gets the ports of a `former` one if they are still free, so that the console's
+/// page and copied commands keep working.
+fn lesson_settings(lesson: Lesson, former: Option<&Endpoints>) -> anyhow::Result<Settings> {
+    let port = |of: fn(&Endpoints) -> &Option<String>| {
+        let port = former.and_then(|former| of(former).as_ref()?.rsplit(':').next()?.parse().ok());
+        port.filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok()).or(Some(0))
+    };
+    let topology = Topology::of(lesson);
+    let slave = topology == Topology::MasterAndSlave;
+    let choices = Choices {
+        namesrv_port: port(|former| &former.namesrv),
+        broker_port: Some(0),
+        web_port: port(|former| &former.web),
+        grpc_port: port(|former| &former.grpc),
+        enable_proxy: true,
+        raft: (topology == Topology::Raft).then_some(3),
+        slave,
+        slave_port: slave.then_some(0),
+        name: Some(NAME.to_owned()),
+        ephemeral: true,
+        log: Some("off".to_owned()),
+        ..Choices::default()
+    };
+    Ok(Settings::resolve(Role::Everything, choices)?)
+}
+
+/// Runs a lesson on a server, and on a new one whenever the reader goes back.
+async fn serve_lesson(mut settings: Settings, lesson: Lesson, args: &DemoArgs) -> ExitCode {
+    let mut session = Session::new(lesson, args, PROGRAMS);
+    let mut signals = match Signals::new() {
+        Ok(signals) => signals,
+        Err(cause) => return misused(&cause),
+    };
+    loop {
+        let server = match DemoServer::start(&settings, &mut signals).await {
+            Ok(server) => Rc::new(server),
+            Err(code) => return code,
+        };
+        let code = tokio::select! {
+            result = session.run(server.clone()) => match result {
+                Ok(Ending::Restart) => None,
+                result => Some(exit_code(result.map(|_| ExitCode::SUCCESS))),
+            },
+            // The convention of shells.
+            signal = signals.next() => Some(ExitCode::from(128 + signal as u8)),
+        };
+        let running = Rc::into_inner(server).expect("only the future of the run shared it").running;
+        let former = running.endpoints().clone();
+        running.stop(&mut signals).await;
+        if let Some(code) = code {
+            return code;
+        }
+        settings = match lesson_settings(lesson, Some(&former)) {
+            Ok(settings) => settings,
+            Err(cause) => return misused(&cause),
+        };
+    }
+}
+
+fn run_exercise(args: &ExerciseArgs) -> ExitCode {
+    let Some(exercise) = Exercise::of(args) else {
+        return exit_code(exercise::list(args).map(|()| ExitCode::SUCCESS));
+    };
+    if let Some(dir) = &args.starter {
+        return exit_code(exercise.write_starter(dir).map(|()| ExitCode::SUCCESS));
+    }
+    match exercise_settings(&exercise) {
+        Ok((settings, _seed)) => super::runtime(&settings, None, async |settings| {
+            exit_code(Box::pin(serve_exercise(&exercise, settings)).await)
+        }),
+        Err(cause) => misused(&cause),
+    }
+}
+
+/// Returns the settings of an exercise's server, and the seed file that they name.
+fn exercise_settings(exercise: &Exercise) -> anyhow::Result<(Settings, tempfile::NamedTempFile)> {
+    let mut seed = tempfile::NamedTempFile::new()?;
+    seed.write_all(exercise.seed()?.as_bytes())?;
+    let flags = StartArgs {
+        free_ports: true,
+        ephemeral: true,
+        name: Some(exercise::NAME.to_owned()),
+        seed: Some(seed.path().to_owned()),
+        log: Some("off".to_owned()),
+        set: exercise::BROKER_KEYS.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+        ..StartArgs::default()
+    };
+    Ok((flags.settings()?, seed))
+}
+
+async fn serve_exercise(exercise: &Exercise, settings: Settings) -> anyhow::Result<ExitCode> {
+    let mut signals = Signals::new()?;
+    let server = match DemoServer::start(&settings, &mut signals).await {
+        Ok(server) => server,
+        Err(code) => return Ok(code),
+    };
+    let is_solved = tokio::select! {
+        is_solved = exercise.run(&server) => is_solved,
+        _ = signals.next() => Ok(false),
+    };
+    server.running.stop(&mut signals).await;
+    Ok(if is_solved? { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
