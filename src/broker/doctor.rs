@@ -7,13 +7,14 @@
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeSet, HashSet};
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::Broker;
 use super::client::ConsumerGroup;
@@ -21,7 +22,9 @@ use super::name::{DLQ_PREFIX, RETRY_PREFIX, is_system_group};
 use super::topic::queue_ids;
 use crate::store::{QueueEntry, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
+use rmq_lite_text::coded::Param;
 use rmq_lite_text::suggest::edit_distance_within;
+use rmq_lite_text::{CodedText, coded};
 
 mod apache;
 mod connections;
@@ -30,11 +33,13 @@ mod limits;
 mod members;
 mod progress;
 mod standstill;
+mod subject;
 #[cfg(test)]
 mod tests;
 mod topics;
 mod transactions;
 
+use limits::Skipped;
 pub use standstill::PATIENCE;
 
 /// Where the kinds are explained.
@@ -89,10 +94,10 @@ struct Kind {
     severity: Severity,
     /// Whether it is found without reading messages, so that housekeeping can look for it.
     is_in_memory: bool,
-    look: fn(&Look<'_>) -> Vec<Found>,
+    look: fn(&Look<'_>) -> Vec<Symptom>,
 }
 
-type Search = fn(&Look<'_>) -> Vec<Found>;
+type Search = fn(&Look<'_>) -> Vec<Symptom>;
 
 const fn error(id: &'static str, look: Search) -> Kind {
     Kind { id, severity: Severity::Error, is_in_memory: false, look }
@@ -145,11 +150,27 @@ pub struct Finding {
     pub evidence: Value,
 }
 
-/// What a search returns: a [`Finding`] without what its kind says.
-struct Found {
-    subject: String,
-    detail: String,
-    remedy: String,
+/// A finding whose sentences have stable codes.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct CodedFinding {
+    #[serde(flatten)]
+    pub(crate) finding: Finding,
+    /// Identifies the sentence in `detail`; stable across releases. One `id` may have several.
+    code: String,
+    /// The values in `detail`.
+    params: Map<String, Value>,
+    /// `subject` with its code.
+    coded_subject: CodedText,
+    /// `remedy` with its code.
+    coded_remedy: CodedText,
+}
+
+/// The result of a check: a [`Finding`] without the fields that come from its kind.
+struct Symptom {
+    subject: CodedText,
+    detail: CodedText,
+    remedy: CodedText,
     evidence: Value,
 }
 
@@ -189,8 +210,8 @@ struct Look<'a> {
     groups: Vec<String>,
     topics: OnceCell<Vec<topics::Use>>,
     unmatched: OnceCell<Vec<filters::Unmatched>>,
-    /// The kinds of things of which only a part was checked, such as `topics`.
-    skipped: RefCell<BTreeSet<&'static str>>,
+    /// The kinds of things of which only a part was checked.
+    skipped: RefCell<BTreeSet<Skipped>>,
 }
 
 impl Broker {
@@ -198,6 +219,11 @@ impl Broker {
     /// and may wait for it. A group stands still when it has been at one message for longer than `patience`, usually
     /// [`PATIENCE`]; housekeeping notes where the groups are, and so does whoever asks with less.
     pub fn findings(&self, patience: Duration) -> Vec<Finding> {
+        self.coded_findings(patience).into_iter().map(|coded| coded.finding).collect()
+    }
+
+    /// As [`Broker::findings`], with codes.
+    pub(crate) fn coded_findings(&self, patience: Duration) -> Vec<CodedFinding> {
         if patience < PATIENCE {
             self.note_standstill();
         }
@@ -209,7 +235,7 @@ impl Broker {
     /// Returns the same for clients that have just ended, as those of a command whose tests have failed: what is open now
     /// stays so, and groups are looked at as they were before.
     pub fn findings_at_the_end(&self) -> Vec<Finding> {
-        self.examine(true, PATIENCE, |_| true)
+        self.examine(true, PATIENCE, |_| true).into_iter().map(|coded| coded.finding).collect()
     }
 
     /// Notes which groups stand still, and logs what has been wrong for two looks in a row: one alone may see members amid a
@@ -220,7 +246,8 @@ impl Broker {
         }
         self.note_standstill();
         let found = self.examine(false, PATIENCE, |kind| kind.is_in_memory);
-        let now: HashSet<_> = found.iter().map(|finding| (finding.id, finding.subject.clone())).collect();
+        let now: HashSet<_> =
+            found.iter().map(|CodedFinding { finding, .. }| (finding.id, finding.subject.clone())).collect();
         let before = {
             let mut logged = self.doctor.logged.lock();
             std::mem::replace(&mut logged.new, now)
@@ -228,7 +255,7 @@ impl Broker {
         self.log_once(&found, |key| before.contains(key));
     }
 
-    fn examine(&self, is_over: bool, patience: Duration, wanted: fn(&Kind) -> bool) -> Vec<Finding> {
+    fn examine(&self, is_over: bool, patience: Duration, wanted: fn(&Kind) -> bool) -> Vec<CodedFinding> {
         let groups = self.group_names().into_iter().filter(|group| !is_system_group(group));
         let look = Look {
             broker: self,
@@ -240,24 +267,30 @@ impl Broker {
             skipped: RefCell::default(),
         };
         let of_kind = |kind: &'static Kind| {
-            let found = (kind.look)(&look).into_iter().take(OF_A_KIND_MAX).map(Found::shortened);
-            found.map(move |Found { subject, detail, remedy, evidence }| Finding {
-                id: kind.id,
-                severity: kind.severity,
-                subject,
-                detail,
-                remedy,
-                docs: format!("{PAGE}#{}", kind.id),
-                evidence,
+            let found = (kind.look)(&look).into_iter().take(OF_A_KIND_MAX).map(Symptom::shortened);
+            found.map(move |Symptom { subject, detail, remedy, evidence }| CodedFinding {
+                code: detail.code().to_owned(),
+                params: detail.params().clone(),
+                finding: Finding {
+                    id: kind.id,
+                    severity: kind.severity,
+                    subject: subject.to_string(),
+                    detail: detail.into(),
+                    remedy: remedy.to_string(),
+                    docs: format!("{PAGE}#{}", kind.id),
+                    evidence,
+                },
+                coded_subject: subject,
+                coded_remedy: remedy,
             })
         };
         KINDS.iter().filter(|kind| wanted(kind)).flat_map(of_kind).collect()
     }
 
     /// Logs the findings that are meant and not in the log yet.
-    fn log_once(&self, found: &[Finding], is_meant: impl Fn(&(&'static str, String)) -> bool) {
+    fn log_once(&self, found: &[CodedFinding], is_meant: impl Fn(&(&'static str, String)) -> bool) {
         let mut logged = self.doctor.logged.lock();
-        for finding in found {
+        for CodedFinding { finding, .. } in found {
             let key = (finding.id, finding.subject.clone());
             if !is_meant(&key) || logged.done.len() >= LOGGED_MAX || !logged.done.insert(key) {
                 continue;
@@ -282,7 +315,7 @@ impl Look<'_> {
     }
 
     /// Looks at each of these groups; they are those of [`Look::group`].
-    fn in_groups(&self, look: impl Fn(&str, &ConsumerGroup) -> Option<Found>) -> Vec<Found> {
+    fn in_groups(&self, look: impl Fn(&str, &ConsumerGroup) -> Option<Symptom>) -> Vec<Symptom> {
         let each = |group: &String| look(group, &self.group(group)?);
         self.groups.iter().filter_map(each).collect()
     }
@@ -297,13 +330,13 @@ impl Look<'_> {
         let is_own = move |config: &Arc<TopicConfig>| self.is_own(&config.topic_name);
         let own: Vec<_> = self.broker.topics.all().into_iter().filter(is_own).take(TOPICS_MAX + 1).collect();
         if own.len() > TOPICS_MAX {
-            self.skip("topics");
+            self.skip(Skipped::Topics);
         }
         own.into_iter().take(TOPICS_MAX)
     }
 
     /// Notes that a limit has kept some of these things from being checked.
-    fn skip(&self, things: &'static str) {
+    fn skip(&self, things: Skipped) {
         self.skipped.borrow_mut().insert(things);
     }
 
@@ -358,14 +391,31 @@ fn have_similar_length(one: &str, other: &str) -> bool {
 }
 
 /// Joins a few texts as a sentence does: `a, b and 3 more`.
-fn listed(texts: &[String]) -> String {
-    /// Texts that are written out.
-    const SHOWN: usize = 3;
-    let more = texts.len().saturating_sub(SHOWN);
-    match texts {
-        [] => String::new(),
-        [one] => one.clone(),
-        _ if more > 0 => format!("{} and {more} more", texts[..SHOWN].join(", ")),
-        [before @ .., last] => format!("{} and {last}", before.join(", ")),
+fn listed<T: Param + Display>(items: &[T]) -> CodedText {
+    match items {
+        [] => CodedText::default(),
+        [first] => coded!("list-of-one", "{first}", first),
+        [first, second] => coded!("list-of-two", "{first} and {second}", first, second),
+        [first, second, third] => {
+            coded!("list-of-three", "{first}, {second} and {third}", first, second, third)
+        }
+        [first, second, third, rest @ ..] => {
+            coded!(
+                "list-of-more",
+                "{first}, {second}, {third} and {more} more",
+                first,
+                second,
+                third,
+                more = rest.len()
+            )
+        }
+    }
+}
+
+/// Names queues: `queues 0, 1 and 2 of orders`.
+fn queues_of(topic: &str, queue_ids: &[i32]) -> CodedText {
+    match queue_ids {
+        [queue_id] => coded!("queue-of-topic", "queue {queue_id} of {topic}", queue_id, topic),
+        _ => coded!("queues-of-topic", "queues {queue_ids} of {topic}", queue_ids = listed(queue_ids), topic),
     }
 }

@@ -19,6 +19,7 @@ use crate::store::{MessageStore, QueueEntry, QueueOffset};
 use crate::wire::body::heartbeat::ConsumeType;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::{MessageRecord, property_name};
+use rmq_lite_text::{CodedText, coded};
 
 pub(crate) mod report;
 
@@ -39,26 +40,45 @@ pub struct Outstanding {
     pub delayed: i64,
 }
 
-impl fmt::Display for Outstanding {
-    /// Writes it as people say it: `3 messages, 2 with its consumers, 1 to be retried later`.
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(&messages(self.messages))?;
-        for (count, what) in [
-            (self.in_flight, "with its consumers"),
-            (self.retrying, "failed before"),
-            (self.delayed, "to be retried later"),
-        ] {
-            if count > 0 {
-                write!(out, ", {count} {what}")?;
-            }
-        }
-        Ok(())
+impl Outstanding {
+    /// Returns it in words: `3 messages, 2 with its consumers, 1 to be retried later`.
+    pub(crate) fn text(&self) -> CodedText {
+        let clause = |count: i64, text: fn(i64) -> CodedText| {
+            if count > 0 { text(count) } else { CodedText::default() }
+        };
+        coded!(
+            "pending-messages",
+            "{messages}{in_flight}{retrying}{delayed}",
+            messages = messages(self.messages),
+            in_flight = clause(self.in_flight, |count| coded!(
+                "pending-in-flight",
+                ", {count} with its consumers",
+                count
+            )),
+            retrying =
+                clause(self.retrying, |count| coded!("pending-retrying", ", {count} failed before", count)),
+            delayed = clause(self.delayed, |count| coded!(
+                "pending-delayed",
+                ", {count} to be retried later",
+                count
+            )),
+        )
     }
 }
 
-/// Returns a number of messages as people say it.
-pub(crate) fn messages(count: i64) -> String {
-    if count == 1 { "1 message".to_owned() } else { format!("{count} messages") }
+impl fmt::Display for Outstanding {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(self.text().as_str())
+    }
+}
+
+/// Returns a number of messages in words.
+pub(crate) fn messages(count: i64) -> CodedText {
+    if count == 1 {
+        coded!("count-one-message", "1 message")
+    } else {
+        coded!("count-messages", "{count} messages", count)
+    }
 }
 
 impl Broker {

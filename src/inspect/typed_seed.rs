@@ -10,15 +10,18 @@ use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 
 use super::export::{Line, MessageLine};
-use crate::broker::name::{validate_group, validate_kept_topic};
+use crate::broker::name::{check_group, check_kept_topic};
 use crate::broker::topic::perm;
 use crate::clock::check_skew_ms;
-use crate::document::{self, Content, Error, Item, Node, explain, same_name, shown, wrong_field};
+use crate::document::{
+    self, Content, Error, Item, Node, explain_without_line, same_name, shown, wrong_field,
+};
 use crate::wire::body::group::SubscriptionGroupConfig;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::{self, property_name};
 use rmq_lite_client::message::{Decision, NEW_TOPIC_QUEUES, NewMessage, valid_name};
 use rmq_lite_text::suggest::nearest;
+use rmq_lite_text::{CodedText, coded};
 
 const SECTIONS: [&str; 4] = ["topics", "groups", "messages", "offsets"];
 /// Most queues of a topic with plain fields.
@@ -135,7 +138,9 @@ impl Reader<'_> {
             Line::Clock { ahead_ms } => check_skew_ms(*ahead_ms).map_err(|text| Error::new(number, text))?,
             _ => {}
         }
-        (self.each)(line).map_err(|cause| Error::new(number, format_args!("{cause:#}")))
+        (self.each)(line).map_err(|cause| {
+            Error::new(number, coded!("seed-line-rejected", "{cause}", cause = format!("{cause:#}")))
+        })
     }
 
     /// Remembers what messages depend on.
@@ -311,14 +316,16 @@ impl Reader<'_> {
     }
 
     /// Returns the message as the broker would have stored it; `stored` has the fields that only exports have.
-    fn line_of(&mut self, message: &NewMessage, stored: MessageLine) -> Result<MessageLine, String> {
+    fn line_of(&mut self, message: &NewMessage, stored: MessageLine) -> Result<MessageLine, CodedText> {
         if message.body.is_empty() {
-            return Err("`body` is empty; a message needs at least one byte".to_owned());
+            return Err(coded!("seed-body-empty", "`body` is empty; a message needs at least one byte"));
         }
         let delays = [property_name::DELAY, property_name::TIMER_DELAY_SEC];
         if let Some(name) = delays.into_iter().find(|name| message.properties.contains_key(*name)) {
-            return Err(format!(
-                "the property {name} does not delay a message in a seed; use `delay`, such as 10s"
+            return Err(coded!(
+                "seed-delay-property",
+                "the property {name} does not delay a message in a seed; use `delay`, such as 10s",
+                name
             ));
         }
         let queues = self.queues(&message.topic);
@@ -383,8 +390,7 @@ fn exported(node: &Node) -> Result<Line, Error> {
 
 /// Rewords an error about JSON that was made from the given line.
 fn reworded(line: usize, path: &str, cause: &serde_json::Error) -> Error {
-    let text = explain(&format!("{path}{cause}"));
-    Error::new(line, text.strip_prefix("line 1: ").unwrap_or(&text))
+    Error::new(line, explain_without_line(&format!("{path}{cause}")).0)
 }
 
 /// Takes the fields that only exports have out of a message.
@@ -436,11 +442,11 @@ fn topic(node: &Node) -> Result<Line, Error> {
         &["readable"],
         &["writable"],
     ];
-    let fields = node.fields("a topic", &known)?;
+    let fields = node.fields(coded!("seed-topic", "a topic"), &known)?;
     let queues = fields.whole_number("queues", 1..=QUEUES_MAX)?.unwrap_or(NEW_TOPIC_QUEUES);
     let bit = |name, bit| fields.boolean(name).map(|allowed| if allowed == Some(false) { 0 } else { bit });
     let perm = bit("readable", perm::READ)? | bit("writable", perm::WRITE)?;
-    let mut config = TopicConfig::new(valid_name(&fields, "name", validate_kept_topic)?, queues, perm);
+    let mut config = TopicConfig::new(valid_name(&fields, "name", check_kept_topic)?, queues, perm);
     let types = ["NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED"].map(|word| (word, word));
     if let Some(message_type) = fields.word("message_type", &types)? {
         config.attributes.insert("message.type".to_owned(), message_type.to_owned());
@@ -454,8 +460,8 @@ fn group(node: &Node) -> Result<Line, Error> {
         &["max_retries", "retries", "retry_max_times"],
         &["fifo", "ordered", "orderly", "consume_message_orderly"],
     ];
-    let fields = node.fields("a consumer group", &known)?;
-    let mut config = SubscriptionGroupConfig::new(valid_name(&fields, "name", validate_group)?);
+    let fields = node.fields(coded!("seed-group", "a consumer group"), &known)?;
+    let mut config = SubscriptionGroupConfig::new(valid_name(&fields, "name", check_group)?);
     config.retry_max_times =
         fields.whole_number("max_retries", 0..=i32::MAX)?.unwrap_or(config.retry_max_times);
     config.consume_message_orderly = fields.boolean("fifo")?.unwrap_or(config.consume_message_orderly);
@@ -468,11 +474,14 @@ fn offset(node: &Node) -> Result<Line, Error> {
     }
     let mut node = node.clone();
     node.take_fields(|name| same_name(name, "kind"));
-    let fields = node.fields("an offset", &[&["group"], &["topic"], &["queue_id", "queue"], &["offset"]])?;
+    let fields = node.fields(
+        coded!("seed-offset", "an offset"),
+        &[&["group"], &["topic"], &["queue_id", "queue"], &["offset"]],
+    )?;
     fields.required("offset")?;
     Ok(Line::Offset {
-        topic: valid_name(&fields, "topic", validate_kept_topic)?,
-        group: valid_name(&fields, "group", validate_group)?,
+        topic: valid_name(&fields, "topic", check_kept_topic)?,
+        group: valid_name(&fields, "group", check_group)?,
         queue_id: fields.whole_number("queue_id", 0..=QUEUES_MAX - 1)?.unwrap_or(0),
         offset: fields.whole_number("offset", 0..=i64::MAX)?.unwrap_or(0),
     })

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use rmq_lite_client::Refused;
 use rmq_lite_protocol::wire::code::response;
-use rmq_lite_remoting::Refusal;
+use rmq_lite_remoting::{CodedRefusal, Refusal};
 use rmq_lite_text::CodedText;
 use serde::{Deserialize, Serialize};
 
@@ -58,13 +58,20 @@ impl Problem {
 /// A mistake in a request's body.
 impl From<rmq_lite_text::document::Error> for Problem {
     fn from(mistake: rmq_lite_text::document::Error) -> Self {
-        Self::bad_request(mistake.to_string()).with("line", mistake.line.into())
+        let line = mistake.line;
+        Self::bad_request(mistake).with("line", line.into())
     }
 }
 
-/// What the broker refuses to a client, in its own words.
 impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Self {
+        CodedRefusal::from(refusal).into()
+    }
+}
+
+/// A broker's refusal; the HTTP status follows from the response code.
+impl From<CodedRefusal> for Problem {
+    fn from(refusal: CodedRefusal) -> Self {
         let status = match refusal.code {
             response::TOPIC_NOT_EXIST | response::SUBSCRIPTION_GROUP_NOT_EXIST => StatusCode::NOT_FOUND,
             response::MESSAGE_ILLEGAL | response::INVALID_PARAMETER => StatusCode::BAD_REQUEST,

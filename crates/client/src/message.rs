@@ -10,13 +10,14 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
 use rmq_lite_protocol::dead_letter::properties_of_resent;
-use rmq_lite_protocol::name::{AUTO_CREATE_TOPIC, validate_kept_topic};
+use rmq_lite_protocol::name::{AUTO_CREATE_TOPIC, check_kept_topic};
 use rmq_lite_protocol::wire::header::send::SendMessageRequestHeader;
 use rmq_lite_protocol::wire::message::{
     NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR, append_property, java_string_hash, property_name, sys_flag,
 };
-use rmq_lite_system::clock::parse_span;
+use rmq_lite_system::clock::parse_duration;
 use rmq_lite_text::document::{Content, Error, Fields, Node, same_name, shown};
+use rmq_lite_text::{CodedText, coded};
 
 /// Queues of a topic that its first message creates.
 pub const NEW_TOPIC_QUEUES: i32 = 4;
@@ -82,21 +83,29 @@ impl Decision {
 }
 
 /// Reads a time with its zone, as milliseconds since 1970.
-pub fn parse_time_ms(text: &str) -> Result<i64, &'static str> {
+pub fn parse_time_ms(text: &str) -> Result<i64, CodedText> {
     let time = text.trim().parse::<jiff::Timestamp>();
     time.map(jiff::Timestamp::as_millisecond)
-        .map_err(|_| "a time with its zone, such as 2027-01-01T00:00:00Z")
+        .map_err(|_| coded!("value-timestamp", "a time with its zone, such as 2027-01-01T00:00:00Z"))
 }
 
 /// Returns a required field that names a topic or a group; `validate` has the broker's rule for it.
-pub fn valid_name(
+pub fn valid_name<E: Into<CodedText>>(
     fields: &Fields<'_>,
     field: &str,
-    validate: fn(&str) -> Result<(), String>,
+    validate: fn(&str) -> Result<(), E>,
 ) -> Result<String, Error> {
     let node = fields.required(field)?;
     let name = node.text(field)?;
-    validate(name).map_err(|rule| node.error(format_args!("`{field}` is \"{}\": {rule}", shown(name))))?;
+    validate(name).map_err(E::into).map_err(|rule| {
+        node.error(coded!(
+            "field-name-invalid",
+            "`{field}` is \"{name}\": {rule}",
+            field,
+            name = shown(name),
+            rule
+        ))
+    })?;
     Ok(name.to_owned())
 }
 
@@ -112,16 +121,22 @@ impl NewMessage {
         for kind in node.take_fields(|name| same_name(name, "kind")) {
             kind.value.word("kind", &[("message", ())])?;
         }
-        let fields = node.fields("a message", &FIELDS)?;
+        let fields = node.fields(coded!("value-message", "a message"), &FIELDS)?;
         let mut message = Self { line: node.line, ..defaults.clone() };
         if defaults.topic.is_empty() {
-            message.topic = valid_name(&fields, "topic", validate_kept_topic)?;
+            message.topic = valid_name(&fields, "topic", check_kept_topic)?;
         } else if let Some(topic) = fields.get("topic")
             && !is_printed
             && topic.text("topic")? != defaults.topic
         {
-            return Err(topic
-                .expected("topic", format_args!("the command's topic {}, or no `topic`", defaults.topic)));
+            return Err(topic.expected(
+                "topic",
+                coded!(
+                    "value-command-topic",
+                    "the command's topic {topic}, or no `topic`",
+                    topic = defaults.topic
+                ),
+            ));
         }
         message.body = body(&fields)?;
         message.read_optional(&fields)?;
@@ -190,11 +205,15 @@ impl NewMessage {
     }
 
     /// Returns its queue in a topic with so many queues; `None` if any will do.
-    pub fn queue(&self, queues: i32) -> Result<Option<i32>, String> {
+    pub fn queue(&self, queues: i32) -> Result<Option<i32>, CodedText> {
         match self.queue_id {
-            Some(queue_id) if queue_id >= queues => Err(format!(
-                "`queue_id` is {queue_id}, but topic \"{}\" has {queues} queues, counted from 0; choose one of them or add queues",
-                shown(&self.topic)
+            Some(queue_id) if queue_id >= queues => Err(coded!(
+                "queue-id-too-large",
+                "`queue_id` is {queue_id}, but topic \"{topic}\" has {queues} queues, counted from 0; choose one of them or \
+                 add queues",
+                queue_id,
+                topic = shown(&self.topic),
+                queues
             )),
             Some(queue_id) => Ok(Some(queue_id)),
             // As Java's `SelectMessageQueueByHash`.
@@ -203,7 +222,7 @@ impl NewMessage {
     }
 
     /// Makes header and body of the request, for a topic with so many queues; the error is one line for a person.
-    pub fn request(&self, queues: i32, now_ms: i64) -> Result<(SendMessageRequestHeader, Bytes), String> {
+    pub fn request(&self, queues: i32, now_ms: i64) -> Result<(SendMessageRequestHeader, Bytes), CodedText> {
         let header = SendMessageRequestHeader {
             producer_group: GROUP.into(),
             topic: self.topic.as_str().into(),
@@ -224,13 +243,17 @@ impl NewMessage {
     }
 
     /// Returns all its properties as they are sent, with a new message ID.
-    pub fn properties_text(&self) -> Result<String, String> {
+    pub fn properties_text(&self) -> Result<String, CodedText> {
         let mut text = String::new();
         let mut add = |name: &str, value: &str| {
             if name.is_empty()
                 || [name, value].iter().any(|it| it.contains([NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR]))
             {
-                return Err(format!("the property \"{}\" has no name or a separator in it", shown(name)));
+                return Err(coded!(
+                    "property-malformed",
+                    "the property \"{name}\" has no name or a separator in it",
+                    name = shown(name)
+                ));
             }
             append_property(&mut text, name, value);
             Ok(())
@@ -258,10 +281,19 @@ impl NewMessage {
         for (name, value) in &self.properties {
             match WITH_FIELD.iter().find(|(property, _)| property == name) {
                 Some((_, Some(field))) => {
-                    return Err(format!("the property {name} has a field of its own; use `{field}`"));
+                    return Err(coded!(
+                        "property-has-field",
+                        "the property {name} has a field of its own; use `{field}`",
+                        name,
+                        field
+                    ));
                 }
                 Some((_, None)) => {
-                    return Err(format!("the property {name} is set by the server; leave it out"));
+                    return Err(coded!(
+                        "property-reserved",
+                        "the property {name} is set by the server; leave it out",
+                        name
+                    ));
                 }
                 None => add(name, value)?,
             }
@@ -281,7 +313,9 @@ fn body(fields: &Fields<'_>) -> Result<Bytes, Error> {
     let node = fields.required("body")?;
     if fields.word("body_encoding", &[("text", false), ("base64", true)])? == Some(true) {
         let digits: String = node.text("body")?.split_ascii_whitespace().collect();
-        let expected = |_| node.expected("body", "base64; for a text, leave out `body_encoding`");
+        let expected = |_| {
+            node.expected("body", coded!("value-base64", "base64; for a text, leave out `body_encoding`"))
+        };
         return STANDARD.decode(digits).map(Bytes::from).map_err(expected);
     }
     Ok(node.as_text().map_or_else(|| node.to_json(), str::to_owned).into())
@@ -292,7 +326,7 @@ fn tag(node: &Node) -> Result<String, Error> {
         Content::List(tags) if tags.len() == 1 => &tags[0],
         _ => node,
     };
-    let several = || node.expected("tag", "one text, because a message has one tag");
+    let several = || node.expected("tag", coded!("value-one-tag", "one text, because a message has one tag"));
     one.as_text().map(str::to_owned).ok_or_else(several)
 }
 
@@ -304,14 +338,16 @@ fn keys(node: &Node) -> Result<Vec<String>, Error> {
     let read = |key: &Node| {
         key.as_text()
             .map(str::to_owned)
-            .ok_or_else(|| key.expected("keys", "a text, a number, or a list of them"))
+            .ok_or_else(|| key.expected("keys", coded!("value-keys", "a text, a number, or a list of them")))
     };
     keys.iter().map(read).collect()
 }
 
 /// Reads an object, or the pairs of an export.
 fn properties(node: &Node) -> Result<BTreeMap<String, String>, Error> {
-    let wrong = |node: &Node| node.expected("properties", "an object, such as {\"region\": \"eu\"}");
+    let wrong = |node: &Node| {
+        node.expected("properties", coded!("value-properties", "an object, such as {{\"region\": \"eu\"}}"))
+    };
     let pairs: Vec<(&str, &Node)> = match &node.content {
         Content::Object(fields) => fields.iter().map(|field| (&*field.name, &field.value)).collect(),
         Content::List(pairs) => {
@@ -326,9 +362,11 @@ fn properties(node: &Node) -> Result<BTreeMap<String, String>, Error> {
     let mut properties = BTreeMap::new();
     for (name, value) in pairs.into_iter().filter(|(_, value)| !value.is_null()) {
         if properties.insert(name.to_owned(), value.text(name)?.to_owned()).is_some() {
-            return Err(
-                value.error(format_args!("the property `{}` is given twice; remove one", shown(name)))
-            );
+            return Err(value.error(coded!(
+                "property-repeated",
+                "the property `{name}` is given twice; remove one",
+                name = shown(name)
+            )));
         }
     }
     Ok(properties)
@@ -336,8 +374,11 @@ fn properties(node: &Node) -> Result<BTreeMap<String, String>, Error> {
 
 fn delay(node: &Node) -> Result<Duration, Error> {
     let text = node.text("delay")?.trim();
-    parse_span(text).map_err(|cause| match text.parse::<u32>() {
-        Ok(number @ 1..) => node.expected("delay", format_args!("a unit, as in {number}s or {number}ms")),
-        _ => node.error(format_args!("delay: {}", cause.replacen(text, &shown(text), 1))),
+    parse_duration(text).map_err(|cause| match text.parse::<u32>() {
+        Ok(number @ 1..) => node.expected(
+            "delay",
+            coded!("value-duration-with-unit", "a unit, as in {number}s or {number}ms", number),
+        ),
+        _ => node.error(coded!("message-delay-invalid", "delay: {cause}", cause)),
     })
 }

@@ -7,6 +7,7 @@ use self::sql::{SqlError, SqlExpression};
 use self::tag::TagFilter;
 use crate::wire::fields::shorten;
 use crate::wire::message::MessageRecord;
+use rmq_lite_text::{CodedText, coded};
 
 pub mod sql;
 pub mod tag;
@@ -27,8 +28,17 @@ pub enum FilterError {
     #[error(transparent)]
     Sql(#[from] SqlError),
     /// No kind of expression has this name.
-    #[error("{0} is neither TAG nor SQL92")]
+    #[error("{}", CodedText::from(self.clone()))]
     Kind(String),
+}
+
+impl From<FilterError> for CodedText {
+    fn from(error: FilterError) -> Self {
+        match error {
+            FilterError::Sql(error) => error.into(),
+            FilterError::Kind(kind) => coded!("filter-type-unknown", "{kind} is neither TAG nor SQL92", kind),
+        }
+    }
 }
 
 /// Says whether an `expressionType` means tags.

@@ -3,6 +3,8 @@
 //! Every name that comes from outside passes here before it becomes a key of a table or a part of a path.
 //! Mirrors `TopicValidator` and the prefixes of `MixAll`; the texts are those of the released 5.3.3.
 
+use rmq_lite_text::{CodedText, coded};
+
 /// Prefix of the topic that holds a group's retries.
 pub const RETRY_PREFIX: &str = "%RETRY%";
 /// Prefix of the topic that holds a group's dead letters.
@@ -127,50 +129,87 @@ pub fn is_system_group(group: &str) -> bool {
 
 /// Refuses a topic name that is blank, has an illegal character or is too long; the text is the remark.
 pub fn validate_topic(topic: &str) -> Result<(), String> {
-    let long = topic.starts_with(RETRY_PREFIX) || topic.starts_with(DLQ_PREFIX);
-    validate("topic", topic, if long { RETRY_TOPIC_BYTES_MAX } else { TOPIC_BYTES_MAX })
+    check_topic(topic).map_err(String::from)
 }
 
 /// As [`validate_topic`], for a name that comes from the broker itself or from a file. It may also have the second form
 /// of the retry topic of popped messages, `%RETRY%<group>+<topic>`, whose `+` is illegal elsewhere.
 pub fn validate_kept_topic(topic: &str) -> Result<(), String> {
-    let second_form = topic.strip_prefix(RETRY_PREFIX).and_then(|rest| rest.split_once('+'));
-    let Some((group, of)) = second_form else { return validate_topic(topic) };
-    validate_group(group)?;
-    validate("topic", of, TOPIC_BYTES_MAX)?;
-    validate_popped(group, of)
+    check_kept_topic(topic).map_err(String::from)
 }
 
 /// Refuses a group and a topic whose names together are too long for the retry topic of popped messages.
 pub fn validate_popped(group: &str, topic: &str) -> Result<(), String> {
-    let (bytes, limit) = (group.len() + topic.len(), RETRY_TOPIC_BYTES_MAX - RETRY_PREFIX.len() - 1);
-    if bytes <= limit {
-        return Ok(());
-    }
-    Err(format!(
-        "what a group pops must fit into the topic {RETRY_PREFIX}<group>_<topic> to come again, so both names have at most \
-         {limit} characters together, and these have {bytes}; shorten one, or consume by pull"
-    ))
+    check_popped(group, topic).map_err(String::from)
 }
 
 /// Refuses a group name that is blank, has an illegal character or is too long; the text is the remark.
 pub fn validate_group(group: &str) -> Result<(), String> {
-    validate("group", group, GROUP_BYTES_MAX)
+    check_group(group).map_err(String::from)
 }
 
-fn validate(what: &str, name: &str, bytes_max: usize) -> Result<(), String> {
+/// As [`validate_topic`], with a coded error.
+#[doc(hidden)]
+pub fn check_topic(topic: &str) -> Result<(), CodedText> {
+    let long = topic.starts_with(RETRY_PREFIX) || topic.starts_with(DLQ_PREFIX);
+    check(topic_noun, topic, if long { RETRY_TOPIC_BYTES_MAX } else { TOPIC_BYTES_MAX })
+}
+
+/// As [`validate_kept_topic`], with a coded error.
+#[doc(hidden)]
+pub fn check_kept_topic(topic: &str) -> Result<(), CodedText> {
+    let second_form = topic.strip_prefix(RETRY_PREFIX).and_then(|rest| rest.split_once('+'));
+    let Some((group, of)) = second_form else { return check_topic(topic) };
+    check_group(group)?;
+    check(topic_noun, of, TOPIC_BYTES_MAX)?;
+    check_popped(group, of)
+}
+
+/// As [`validate_popped`], with a coded error.
+#[doc(hidden)]
+pub fn check_popped(group: &str, topic: &str) -> Result<(), CodedText> {
+    let (bytes, limit) = (group.len() + topic.len(), RETRY_TOPIC_BYTES_MAX - RETRY_PREFIX.len() - 1);
+    if bytes <= limit {
+        return Ok(());
+    }
+    Err(coded!(
+        "pop-names-too-long",
+        "what a group pops must fit into the topic %RETRY%<group>_<topic> to come again, so both names have at most \
+         {limit} characters together, and these have {bytes}; shorten one, or consume by pull",
+        limit,
+        bytes
+    ))
+}
+
+/// As [`validate_group`], with a coded error.
+#[doc(hidden)]
+pub fn check_group(group: &str) -> Result<(), CodedText> {
+    check(|| coded!("name-of-group", "group"), group, GROUP_BYTES_MAX)
+}
+
+fn check(kind: fn() -> CodedText, name: &str, bytes_max: usize) -> Result<(), CodedText> {
     if name.trim().is_empty() {
-        return Err(format!("The specified {what} is blank."));
+        return Err(coded!("name-blank", "The specified {kind} is blank.", kind = kind()));
     }
     if !name.bytes().all(is_legal) {
-        return Err(format!(
-            "The specified {what} contains illegal characters, allowing only ^[%|a-zA-Z0-9_-]+$"
+        return Err(coded!(
+            "name-illegal",
+            "The specified {kind} contains illegal characters, allowing only ^[%|a-zA-Z0-9_-]+$",
+            kind = kind()
         ));
     }
     if name.len() > bytes_max {
-        return Err(format!("The specified {what} is longer than {what} max length."));
+        return Err(coded!(
+            "name-too-long",
+            "The specified {kind} is longer than {kind} max length.",
+            kind = kind()
+        ));
     }
     Ok(())
+}
+
+fn topic_noun() -> CodedText {
+    coded!("name-of-topic", "topic")
 }
 
 fn is_legal(byte: u8) -> bool {

@@ -19,6 +19,7 @@ use rmq_lite_system::lifecycle::Lifecycle;
 
 pub mod budget;
 pub mod client;
+mod coded_refusal;
 pub mod connection;
 mod foreign;
 #[doc(hidden)]
@@ -29,6 +30,8 @@ pub mod routes;
 pub mod tls;
 pub mod treatment;
 
+#[doc(hidden)]
+pub use coded_refusal::CodedRefusal;
 pub use foreign::Purpose;
 pub use peer::Peer;
 #[doc(hidden)]

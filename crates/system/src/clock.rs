@@ -14,6 +14,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
+use rmq_lite_text::document::shown;
+use rmq_lite_text::{CodedText, coded};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -91,21 +93,36 @@ pub const TIME_MS_MAX: i64 = 221_845_392_000_000;
 
 /// Refuses a skew that would put the clock past [`TIME_MS_MAX`]. A negative skew is allowed, and is restored as 0.
 #[doc(hidden)]
-pub fn check_skew_ms(skew_ms: i64) -> Result<(), String> {
+pub fn check_skew_ms(skew_ms: i64) -> Result<(), CodedText> {
     if machine_ms().saturating_add(skew_ms) <= TIME_MS_MAX {
         return Ok(());
     }
-    Err(format!("the clock cannot be {skew_ms} ms ahead: its latest time is 9000-01-01T00:00:00Z"))
+    Err(coded!(
+        "clock-too-far-ahead",
+        "the clock cannot be {skew_ms} ms ahead: its latest time is 9000-01-01T00:00:00Z",
+        skew_ms
+    ))
 }
 
 /// Reads a span of time as a person types it, such as `90s`, `2h 30m` or `3d`; the error says what is allowed.
 pub fn parse_span(text: &str) -> Result<Duration, String> {
+    parse_duration(text).map_err(String::from)
+}
+
+/// As [`parse_span`], with a coded error.
+#[doc(hidden)]
+pub fn parse_duration(text: &str) -> Result<Duration, CodedText> {
     let days_are_24_hours = jiff::SpanRelativeTo::days_are_24_hours();
     let span = text.parse::<jiff::Span>().and_then(|span| span.to_duration(days_are_24_hours));
     let span = span.ok().and_then(|span| Duration::try_from(span).ok());
     let limit = Duration::from_hours(JOURNEY_DAYS_MAX as u64 * 24);
     span.filter(|span| *span >= Duration::from_millis(1) && *span <= limit).ok_or_else(|| {
-        format!("\"{text}\" is no span of time: allowed is 1ms to {JOURNEY_DAYS_MAX}d, such as 500ms, 90s, 2h 30m or 3d")
+        coded!(
+            "duration-invalid",
+            "\"{text}\" is no span of time: allowed is 1ms to {max_days}d, such as 500ms, 90s, 2h 30m or 3d",
+            text = shown(text),
+            max_days = JOURNEY_DAYS_MAX
+        )
     })
 }
 

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rmq_lite_text::{CodedText, coded};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
@@ -205,13 +206,13 @@ impl Faults {
 
     /// Like [`Self::order`], but within the limits for faults that come over the network. The error names the limit.
     #[doc(hidden)]
-    pub fn inject(&self, fault: Fault) -> Result<(), String> {
+    pub fn inject(&self, fault: Fault) -> Result<(), CodedText> {
         self.change(|table| check_limits(table, &fault).map(|()| insert(table, fault)))
     }
 
     /// Fails as [`Self::inject`] would, and changes nothing.
     #[doc(hidden)]
-    pub fn check_limits(&self, fault: &Fault) -> Result<(), String> {
+    pub fn check_limits(&self, fault: &Fault) -> Result<(), CodedText> {
         check_limits(&self.inner.table.lock(), fault)
     }
 
@@ -305,18 +306,24 @@ fn insert(table: &mut Vec<Ordered>, fault: Fault) {
     }
 }
 
-fn check_limits(table: &[Ordered], fault: &Fault) -> Result<(), String> {
+fn check_limits(table: &[Ordered], fault: &Fault) -> Result<(), CodedText> {
     let others = || table.iter().map(|other| &other.fault).filter(|other| other.name != fault.name);
     if others().count() >= FAULTS_MAX {
-        return Err(format!("a server has at most {FAULTS_MAX} faults; remove one first"));
+        return Err(coded!(
+            "too-many-faults",
+            "a server has at most {max} faults; remove one first",
+            max = FAULTS_MAX
+        ));
     }
     let duplicates = |fault: &Fault| match fault.point {
         FaultPoint::Request(Mishap::Repeat(times)) => u64::from(times),
         _ => 0,
     };
     if others().chain([fault]).map(duplicates).sum::<u64>() > ALL_DUPLICATES_MAX {
-        return Err(format!(
-            "`duplicate` of all faults adds up to at most {ALL_DUPLICATES_MAX}; remove one first"
+        return Err(coded!(
+            "too-many-duplicates",
+            "`duplicate` of all faults adds up to at most {max}; remove one first",
+            max = ALL_DUPLICATES_MAX
         ));
     }
     Ok(())

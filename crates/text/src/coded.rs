@@ -4,7 +4,8 @@
 //! and its parameters; the English may change. `docs/reference/error-codes.md` is generated from the uses of the macro.
 
 use std::borrow::Cow;
-use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+use std::{fmt, io};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -54,6 +55,50 @@ impl CodedText {
         Self(Box::new(Parts { code: code.into(), params, detail: detail.to_string() }))
     }
 
+    /// Wraps an error that a library, the operating system or another process has worded. Common system errors get their own codes.
+    pub fn of_error(error: impl fmt::Display) -> Self {
+        let message = error.to_string();
+        let os_error = || {
+            let (_, number) = message.strip_suffix(')')?.rsplit_once("(os error ")?;
+            let cause = io::Error::from_raw_os_error(number.parse().ok()?);
+            let context = message.strip_suffix(&cause.to_string())?;
+            let message = &message[context.len()..];
+            match cause.kind() {
+                io::ErrorKind::ConnectionRefused => {
+                    Some(coded!("connection-refused", "{context}{message}", context, message))
+                }
+                io::ErrorKind::StorageFull => {
+                    Some(coded!("storage-full", "{context}{message}", context, message))
+                }
+                _ => None,
+            }
+        };
+        os_error().unwrap_or_else(|| coded!("external-error", "{message}", message))
+    }
+
+    /// Prefixes the text with the line of a document, counted from one.
+    #[must_use]
+    pub fn at_line(self, line: usize) -> Self {
+        coded!("error-at-line", "line {line}: {cause}", line, cause = self)
+    }
+
+    /// Cuts the English text and each value to `bytes_max` bytes and an ellipsis.
+    #[must_use]
+    pub fn truncated(mut self, bytes_max: usize) -> Self {
+        fn truncate_value(value: &mut Value, bytes_max: usize) {
+            match value {
+                Value::String(text) => truncate(text, bytes_max),
+                Value::Object(members) => {
+                    members.values_mut().for_each(|value| truncate_value(value, bytes_max))
+                }
+                _ => {}
+            }
+        }
+        truncate(&mut self.0.detail, bytes_max);
+        self.0.params.values_mut().for_each(|value| truncate_value(value, bytes_max));
+        self
+    }
+
     /// Returns the code, such as `topic-not-found`.
     pub fn code(&self) -> &str {
         &self.0.code
@@ -67,6 +112,13 @@ impl CodedText {
     /// Returns the English text.
     pub fn as_str(&self) -> &str {
         &self.0.detail
+    }
+}
+
+/// Cuts a longer text to `bytes_max` bytes and an ellipsis.
+pub fn truncate(text: &mut String, bytes_max: usize) {
+    if text.len() > bytes_max {
+        *text = format!("{}…", &text[..text.floor_char_boundary(bytes_max)]);
     }
 }
 
@@ -113,7 +165,23 @@ macro_rules! plain_params {
     )*};
 }
 
-plain_params!(str, String, Cow<'_, str>, char, i16, i32, i64, u8, u16, u32, u64, usize, f64);
+plain_params!(
+    str,
+    String,
+    Cow<'_, str>,
+    char,
+    i16,
+    i32,
+    i64,
+    u8,
+    u16,
+    u32,
+    u64,
+    usize,
+    f64,
+    IpAddr,
+    SocketAddr
+);
 
 impl<T: Param + ?Sized> Param for &T {
     fn to_json(&self) -> Value {
@@ -132,6 +200,21 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn truncation_reaches_nested_values() {
+        let text = CodedText::of_error("é".repeat(5_000)).at_line(1).truncated(101);
+        assert!(json!(text).to_string().len() < 500 && text.as_str().ends_with("é…"), "{text:?}");
+    }
+
+    #[test]
+    #[cfg(unix)]
+    fn system_errors_have_codes_and_keep_their_text() {
+        let message = format!("cannot write a: {}", io::Error::from_raw_os_error(28));
+        let text = CodedText::of_error(&message);
+        assert_eq!((text.code(), text.as_str()), ("storage-full", &*message));
+        assert_eq!(CodedText::of_error("odd (os error 28)").code(), "external-error");
+    }
 
     #[test]
     fn values_keep_their_types_and_sentences_nest() {

@@ -5,15 +5,17 @@
 //! exist ([`Node::fields`]). Every [`Error`] names the line and the fix. `docs/files.md` describes the formats for users.
 
 use std::borrow::Cow;
-use std::fmt;
 
+use crate::{CodedText, coded};
+
+pub mod expected;
 mod explain;
 mod json;
 mod node;
 mod tree;
 mod yaml;
 
-pub use explain::{explain, wrong_field};
+pub use explain::{explain, explain_without_line, wrong_field};
 pub use node::{Content, Field, Fields, Node, same_name};
 
 /// Most characters of a user's text that an error repeats.
@@ -26,14 +28,20 @@ pub struct Error {
     /// Counted from one.
     pub line: usize,
     /// What is wrong and how to fix it.
-    pub text: String,
+    pub text: CodedText,
     /// Whether the text ended inside a JSON value, so that more input could complete it.
     pub is_incomplete: bool,
 }
 
 impl Error {
-    pub fn new(line: usize, text: impl fmt::Display) -> Self {
-        Self { line, text: text.to_string(), is_incomplete: false }
+    pub fn new(line: usize, text: impl Into<CodedText>) -> Self {
+        Self { line, text: text.into(), is_incomplete: false }
+    }
+}
+
+impl From<Error> for CodedText {
+    fn from(error: Error) -> Self {
+        error.text.at_line(error.line)
     }
 }
 
@@ -53,13 +61,19 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
     let Some((units, unit_of)) = utf16(bytes) else {
         let bytes = bytes.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(bytes);
         return std::str::from_utf8(bytes).map(Cow::Borrowed).map_err(|cause| {
-            Error::new(line_after(&bytes[..cause.valid_up_to()]), "the text is not UTF-8; save it as UTF-8")
+            Error::new(
+                line_after(&bytes[..cause.valid_up_to()]),
+                coded!("text-not-utf8", "the text is not UTF-8; save it as UTF-8"),
+            )
         });
     };
     let (pairs, odd) = units.as_chunks::<2>();
     let mut text = String::with_capacity(pairs.len());
     let broken = |text: &str| {
-        Error::new(line_after(text.as_bytes()), "the text is not valid UTF-16; save it as UTF-8")
+        Error::new(
+            line_after(text.as_bytes()),
+            coded!("text-not-utf16", "the text is not valid UTF-16; save it as UTF-8"),
+        )
     };
     for letter in char::decode_utf16(pairs.iter().copied().map(unit_of)) {
         let letter = letter.ok().filter(|letter| *letter != '\0').ok_or_else(|| broken(&text))?;

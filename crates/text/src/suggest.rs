@@ -55,11 +55,11 @@ pub fn did_you_mean<'a>(key: &str, names: impl Iterator<Item = &'a str>) -> Code
 }
 
 /// Returns the end of an error about an unknown name: the nearest known name, or else all of them.
-pub(crate) fn advice(name: &str, known: &[&str]) -> String {
+pub(crate) fn advice(name: &str, known: &[&str]) -> CodedText {
     match nearest(name, known.iter().copied()) {
-        Some(near) => format!("did you mean `{near}`?"),
-        None if known.is_empty() => "leave it out".to_owned(),
-        None => format!("use one of `{}`", known.join("`, `")),
+        Some(near) => coded!("use-nearest-name", "did you mean `{near}`?", near),
+        None if known.is_empty() => coded!("leave-name-out", "leave it out"),
+        None => coded!("use-known-name", "use one of `{names}`", names = known.join("`, `")),
     }
 }
 

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use super::{Found, Look};
+use super::{Look, Symptom, subject};
 use crate::broker::filter::is_tag;
 use crate::escape::shell_word;
 use crate::remoting::Protocol;
 use crate::wire::message::{MessageRecord, property_name};
+use rmq_lite_text::coded;
 
 /// The key that lets consumers filter by SQL92.
 const FILTER_KEY: &str = "enablePropertyFilter";
@@ -16,20 +17,25 @@ const FILTER_KEY: &str = "enablePropertyFilter";
 const RECORDS_MAX: usize = 32;
 
 /// Filters by SQL92, which are on here unless told otherwise.
-pub(super) fn sql_filter_needs_key(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn sql_filter_needs_key(look: &Look<'_>) -> Vec<Symptom> {
     if look.broker.keys().is_explicit(FILTER_KEY) {
         return Vec::new();
     }
     look.in_groups(|name, group| {
         let by_sql = group.subscriptions.iter().filter(|(_, it)| !is_tag(&it.data.expression_type));
         let topic = by_sql.map(|(topic, _)| topic).min()?;
-        Some(Found {
-            subject: format!("group {name}"),
-            detail: format!(
-                "{name} filters {topic} by SQL92, which an Apache broker refuses with its defaults"
+        Some(Symptom {
+            subject: subject::group(name),
+            detail: coded!(
+                "sql-filter-needs-key",
+                "{group} filters {topic} by SQL92, which an Apache broker refuses with its defaults",
+                group = name,
+                topic
             ),
-            remedy: format!(
-                "set {FILTER_KEY}=true in the broker.conf of production, and here, which ends this note"
+            remedy: coded!(
+                "remedy-enable-sql-filter",
+                "set {key}=true in the broker.conf of production, and here, which ends this note",
+                key = FILTER_KEY
             ),
             evidence: json!({"group": name, "topic": topic, "key": FILTER_KEY}),
         })
@@ -37,7 +43,7 @@ pub(super) fn sql_filter_needs_key(look: &Look<'_>) -> Vec<Found> {
 }
 
 /// Topics to which gRPC clients send ordered, delayed or transactional messages, and whose type nobody has set.
-pub(super) fn topic_needs_type(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn topic_needs_type(look: &Look<'_>) -> Vec<Symptom> {
     let mut all = Vec::new();
     if look.broker.has_strict_topics() {
         return all;
@@ -62,15 +68,22 @@ pub(super) fn topic_needs_type(look: &Look<'_>) -> Vec<Found> {
             types.into_iter().find(|(name, _)| record.property(name).is_some()).map(|(_, kind)| kind)
         });
         let Some(kind) = kind else { continue };
-        all.push(Found {
-            subject: format!("topic {topic}"),
-            detail: format!(
-                "a gRPC client sends messages of type {kind} to {topic}, which an Apache broker takes only if the topic has that \
-                 type"
+        all.push(Symptom {
+            subject: subject::topic(topic),
+            detail: coded!(
+                "topic-needs-type",
+                "a gRPC client sends messages of type {kind} to {topic}, which an Apache broker takes only if the topic has \
+                 that type",
+                kind,
+                topic
             ),
-            remedy: format!(
-                "create the topic with its type, in production and here: `mqadmin updateTopic -c {} -t {} -a +message.type={kind}`",
-                shell_word(&look.broker.cluster()), shell_word(topic)
+            remedy: coded!(
+                "remedy-set-topic-type",
+                "create the topic with its type, in production and here: `mqadmin updateTopic -c {cluster} -t {topic} -a \
+                 +message.type={kind}`",
+                cluster = shell_word(&look.broker.cluster()),
+                topic = shell_word(topic),
+                kind
             ),
             evidence: json!({"topic": topic, "type": kind}),
         });

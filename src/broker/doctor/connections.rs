@@ -7,9 +7,10 @@ use std::net::SocketAddr;
 use parking_lot::Mutex;
 use serde_json::json;
 
-use super::{Found, Look};
+use super::{Look, Symptom};
 use crate::broker::Broker;
 use crate::remoting::Purpose;
+use rmq_lite_text::{CodedText, coded};
 
 /// How long a mistake counts, milliseconds: somebody may have corrected it.
 const RECENT_MS: i64 = 3_600_000;
@@ -73,36 +74,57 @@ impl Broker {
 }
 
 /// Clients that came to a port which is not for them.
-pub(super) fn wrong_port(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn wrong_port(look: &Look<'_>) -> Vec<Symptom> {
     let oldest_ms = look.broker.clock.liveness_ms() - RECENT_MS;
     let mistaken = look.broker.doctor.connections.mistaken.lock().clone();
     let name_servers = look.broker.registration.servers().collect::<Vec<_>>().join(";");
     let found = |Mistaken { at: (at, port), wanted, count, client, .. }| {
         let (said, remedy) = match wanted {
             Purpose::NameServer => (
-                "as one of the remoting protocol that looks for a NameServer",
-                format!("set its NameServer address (namesrvAddr, NAMESRV_ADDR) to {name_servers}"),
+                coded!("wanted-name-server", "as one of the remoting protocol that looks for a NameServer"),
+                coded!(
+                    "remedy-use-name-server-port",
+                    "set its NameServer address (namesrvAddr, NAMESRV_ADDR) to {name_servers}",
+                    name_servers
+                ),
             ),
             Purpose::Broker => (
-                "as if a broker were there",
-                "give it the broker's address, which `rmq-lite status` shows, or let it find the broker by the NameServer"
-                    .to_owned(),
+                coded!("wanted-broker", "as if a broker were there"),
+                coded!(
+                    "remedy-use-broker-port",
+                    "give it the broker's address, which `rmq-lite status` shows, or let it find the broker by the NameServer"
+                ),
             ),
             Purpose::Grpc => (
-                "by HTTP/2, as one of 5.x that speaks gRPC",
-                "set its endpoints to the gRPC port, which `rmq-lite status` shows (8081 unless it was chosen)".to_owned(),
+                coded!("wanted-grpc", "by HTTP/2, as one of 5.x that speaks gRPC"),
+                coded!(
+                    "remedy-use-grpc-port",
+                    "set its endpoints to the gRPC port, which `rmq-lite status` shows (8081 unless it was chosen)"
+                ),
             ),
             Purpose::Console => (
-                "by HTTP/1, as browsers and probes do",
-                "use the console's port, which `rmq-lite status` shows (8082 unless it was chosen)".to_owned(),
+                coded!("wanted-console", "by HTTP/1, as browsers and probes do"),
+                coded!(
+                    "remedy-use-console-port",
+                    "use the console's port, which `rmq-lite status` shows (8082 unless it was chosen)"
+                ),
             ),
         };
-        let times = if count == 1 { "once".to_owned() } else { format!("{count} times") };
-        Found {
-            subject: format!("port {port}"),
-            detail: format!(
-                "a client spoke to port {port}, {}, {said}: {times}, last from {client}",
-                name(at)
+        let times = if count == 1 {
+            coded!("count-once", "once")
+        } else {
+            coded!("count-times", "{count} times", count)
+        };
+        Symptom {
+            subject: coded!("subject-port", "port {port}", port),
+            detail: coded!(
+                "wrong-port",
+                "a client spoke to port {port}, {serves}, {wanted}: {times}, last from {client}",
+                port,
+                serves = name(at),
+                wanted = said,
+                times,
+                client
             ),
             remedy,
             evidence: json!({"port": port, "serves": key(at), "wanted": key(wanted), "times": count, "client": client}),
@@ -111,12 +133,12 @@ pub(super) fn wrong_port(look: &Look<'_>) -> Vec<Found> {
     mistaken.into_iter().filter(|it| it.last_ms >= oldest_ms).map(found).collect()
 }
 
-fn name(purpose: Purpose) -> &'static str {
+fn name(purpose: Purpose) -> CodedText {
     match purpose {
-        Purpose::NameServer => "which is the NameServer's",
-        Purpose::Broker => "which is the broker's",
-        Purpose::Grpc => "which is for gRPC",
-        Purpose::Console => "which is the console's",
+        Purpose::NameServer => coded!("port-of-name-server", "which is the NameServer's"),
+        Purpose::Broker => coded!("port-of-broker", "which is the broker's"),
+        Purpose::Grpc => coded!("port-of-grpc", "which is for gRPC"),
+        Purpose::Console => coded!("port-of-console", "which is the console's"),
     }
 }
 
@@ -130,17 +152,21 @@ fn key(purpose: Purpose) -> &'static str {
 }
 
 /// Clients on other machines that are told the loopback address.
-pub(super) fn broker_out_of_reach(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn broker_out_of_reach(look: &Look<'_>) -> Vec<Symptom> {
     let oldest_ms = look.broker.clock.liveness_ms() - RECENT_MS;
     let misled = look.broker.doctor.connections.misled.lock().clone();
-    let found = |Misled { address, count, client, .. }| Found {
-        subject: format!("address {address}"),
-        detail: format!(
-            "{} on another machine was told that the broker is at {address}, where it finds only itself",
-            client.ip()
+    let found = |Misled { address, count, client, .. }| Symptom {
+        subject: coded!("subject-address", "address {address}", address),
+        detail: coded!(
+            "broker-out-of-reach",
+            "{client} on another machine was told that the broker is at {address}, where it finds only itself",
+            client = client.ip(),
+            address
         ),
-        remedy: "leave out --advertise and brokerIP1, or set them to an address that every client can reach"
-            .to_owned(),
+        remedy: coded!(
+            "remedy-fix-advertised-address",
+            "leave out --advertise and brokerIP1, or set them to an address that every client can reach"
+        ),
         evidence: json!({"address": address, "times": count, "client": client}),
     };
     misled.filter(|it| it.last_ms >= oldest_ms).map(found).into_iter().collect()

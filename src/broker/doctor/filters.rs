@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use super::limits::{WorkBudget, short_name};
-use super::{Found, Look, OF_A_KIND_MAX, listed, meant};
+use super::limits::{Skipped, WorkBudget, short_name};
+use super::{Look, OF_A_KIND_MAX, Symptom, listed, meant, subject};
 use crate::broker::client::Subscription;
 use crate::broker::filter::Filter;
 use crate::broker::filter::tag::TagFilter;
@@ -14,6 +14,7 @@ use crate::store::QueueEntry;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::fields::shorten;
 use crate::wire::message::{MessageRecord, PROPERTIES_BYTES_MAX, for_each_property, property_name};
+use rmq_lite_text::{CodedText, coded};
 
 /// Latest messages of a topic that are compared by their tag.
 const TAGS_MAX: usize = 1_000;
@@ -35,8 +36,8 @@ pub(super) struct Unmatched {
     /// How many messages were looked at, and whether these are all.
     looked_at: usize,
     is_all: bool,
-    /// `tags` or `properties`, and those that the messages have.
-    what: &'static str,
+    /// Whether it filters by tag or by properties, and those that the messages have.
+    by_tag: bool,
     there: Vec<String>,
     /// A tag or property that the expression names, and the one that was probably meant.
     misspelt: Option<(String, String)>,
@@ -57,7 +58,7 @@ impl Look<'_> {
                     let Some(config) = self.broker.topics.get(topic) else { continue };
                     let unmatched = self.compare(name, &config, subscription, &budget);
                     if budget.is_spent() {
-                        self.skip("subscriptions");
+                        self.skip(Skipped::Subscriptions);
                         return all;
                     }
                     all.extend(unmatched.filter(|unmatched| {
@@ -100,15 +101,15 @@ impl Look<'_> {
         if entries.is_empty() || entries.iter().any(passes) || budget.is_spent() {
             return None;
         }
-        let (what, named, there) = match &**filter {
+        let (by_tag, named, there) = match &**filter {
             Filter::Tag(_) => {
                 let mut tags = BTreeSet::new();
                 for tag in expression.split("||").map(str::trim).filter(|tag| !tag.is_empty()) {
                     tags.insert(tag.to_owned());
                 }
-                ("tags", tags, self.tags(&entries, budget))
+                (true, tags, self.tags(&entries, budget))
             }
-            Filter::Sql(expression) => ("properties", expression.properties(), self.properties(&entries)),
+            Filter::Sql(expression) => (false, expression.properties(), self.properties(&entries)),
         };
         let misspelt = named.iter().filter(|name| !there.contains(*name)).find_map(|name| {
             let others = there.iter().filter(|there| !named.contains(*there)).map(String::as_str);
@@ -121,7 +122,7 @@ impl Look<'_> {
             expression: expression.clone(),
             looked_at: entries.len(),
             is_all: entries.len() as i64 >= self.broker.message_count(config),
-            what,
+            by_tag,
             there: there.iter().map(|name| short_name(name)).collect(),
             misspelt,
         })
@@ -161,17 +162,21 @@ fn properties_bytes(entry: &QueueEntry) -> usize {
 
 impl Unmatched {
     /// Says which messages were looked at.
-    fn of_which(&self) -> String {
+    fn of_which(&self) -> CodedText {
         let (count, topic) = (messages(self.looked_at as i64), &self.topic);
-        if self.is_all { format!("the {count} of {topic}") } else { format!("the latest {count} of {topic}") }
+        if self.is_all {
+            coded!("all-messages-of-topic", "the {count} of {topic}", count, topic)
+        } else {
+            coded!("latest-messages-of-topic", "the latest {count} of {topic}", count, topic)
+        }
     }
 
-    fn found(&self, detail: String, remedy: &str) -> Found {
+    fn found(&self, detail: CodedText, remedy: CodedText) -> Symptom {
         let Self { group, topic, expression, looked_at, there, misspelt, .. } = self;
-        Found {
-            subject: format!("group {group}, topic {topic}"),
+        Symptom {
+            subject: subject::group_and_topic(group, topic),
             detail,
-            remedy: remedy.to_owned(),
+            remedy,
             evidence: json!({
                 "group": group,
                 "topic": topic,
@@ -185,37 +190,48 @@ impl Unmatched {
 }
 
 /// Filters that name a tag or a property which no message has, and nearly the name of one that they have.
-pub(super) fn misspelt_filter(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn misspelt_filter(look: &Look<'_>) -> Vec<Symptom> {
     let found = |it: &Unmatched| {
         let (name, near) = it.misspelt.as_ref()?;
-        let detail = format!(
-            "{} gets none of {}: it asks for {name}, which none has, and not for {near}, which there is",
-            it.group,
-            it.of_which()
+        let detail = coded!(
+            "misspelt-filter",
+            "{group} gets none of {messages}: it asks for {name}, which none has, and not for {near}, which there is",
+            group = it.group,
+            messages = it.of_which(),
+            name,
+            near
         );
         Some(it.found(
             detail,
-            "let the producer and the subscription use the same spelling; upper and lower case differ",
+            coded!(
+                "remedy-match-spelling",
+                "let the producer and the subscription use the same spelling; upper and lower case differ"
+            ),
         ))
     };
     look.unmatched().iter().filter_map(found).collect()
 }
 
 /// Other filters that let nothing pass.
-pub(super) fn filter_without_match(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn filter_without_match(look: &Look<'_>) -> Vec<Symptom> {
     let found = |it: &Unmatched| {
-        let there = if it.there.is_empty() {
-            format!("they have no {}", it.what)
-        } else {
-            format!("their {} are {}", it.what, listed(&it.there))
+        let there = match (it.by_tag, listed(&it.there)) {
+            (true, _) if it.there.is_empty() => coded!("messages-without-tags", "they have no tags"),
+            (false, _) if it.there.is_empty() => {
+                coded!("messages-without-properties", "they have no properties")
+            }
+            (true, tags) => coded!("messages-with-tags", "their tags are {tags}", tags),
+            (false, names) => coded!("messages-with-properties", "their properties are {names}", names),
         };
-        let detail = format!(
-            "none of {} passes the filter of {} so far, {}; {there}",
-            it.of_which(),
-            it.group,
-            shorten(&it.expression)
+        let detail = coded!(
+            "filter-without-match",
+            "none of {messages} passes the filter of {group} so far, {expression}; {there}",
+            messages = it.of_which(),
+            group = it.group,
+            expression = shorten(&it.expression),
+            there
         );
-        it.found(detail, "compare the filter with what the producer sets")
+        it.found(detail, coded!("remedy-compare-filter", "compare the filter with what the producer sets"))
     };
     look.unmatched().iter().filter(|it| it.misspelt.is_none()).map(found).collect()
 }

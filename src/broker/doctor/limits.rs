@@ -4,7 +4,9 @@ use std::cell::Cell;
 
 use serde_json::{Value, json};
 
-use super::{Found, Look};
+use super::{Look, Symptom};
+use rmq_lite_text::coded;
+use rmq_lite_text::coded::truncate;
 
 /// Work that one search may do, counted roughly in bytes read; it takes some tenths of a second.
 const WORK_MAX: usize = 64 << 20;
@@ -41,22 +43,42 @@ impl WorkBudget {
     }
 }
 
+/// Things of which only a part was checked.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Skipped {
+    Subscriptions,
+    Topics,
+}
+
 /// Checks that were cut short. It runs after all others.
-pub(super) fn check_incomplete(look: &Look<'_>) -> Vec<Found> {
-    let found = |skipped: &&str| Found {
-        subject: (*skipped).to_owned(),
-        detail: format!("the doctor reached its limit and has not checked all {skipped}"),
-        remedy: "run the failing test alone, on a server with fewer topics and subscriptions".to_owned(),
-        evidence: json!({"skipped": skipped}),
+pub(super) fn check_incomplete(look: &Look<'_>) -> Vec<Symptom> {
+    let found = |skipped: &Skipped| {
+        let skipped = match skipped {
+            Skipped::Subscriptions => coded!("subject-subscriptions", "subscriptions"),
+            Skipped::Topics => coded!("subject-topics", "topics"),
+        };
+        Symptom {
+            detail: coded!(
+                "check-incomplete",
+                "the doctor reached its limit and has not checked all {skipped}",
+                skipped
+            ),
+            remedy: coded!(
+                "remedy-run-test-alone",
+                "run the failing test alone, on a server with fewer topics and subscriptions"
+            ),
+            evidence: json!({"skipped": skipped.as_str()}),
+            subject: skipped,
+        }
     };
     look.skipped.borrow().iter().map(found).collect()
 }
 
-impl Found {
+impl Symptom {
     /// Shortens long texts and lists. The remedy stays whole, because it may be a command.
     pub(super) fn shortened(mut self) -> Self {
-        shorten(&mut self.subject, SENTENCE_BYTES_MAX);
-        shorten(&mut self.detail, SENTENCE_BYTES_MAX);
+        self.subject = self.subject.truncated(SENTENCE_BYTES_MAX);
+        self.detail = self.detail.truncated(SENTENCE_BYTES_MAX);
         shorten_evidence(&mut self.evidence);
         self
     }
@@ -68,15 +90,9 @@ pub(super) fn short_name(name: &str) -> String {
     format!("{}{}", &name[..end], if end < name.len() { "…" } else { "" })
 }
 
-fn shorten(text: &mut String, bytes_max: usize) {
-    if text.len() > bytes_max {
-        *text = format!("{}…", &text[..text.floor_char_boundary(bytes_max)]);
-    }
-}
-
 fn shorten_evidence(value: &mut Value) {
     match value {
-        Value::String(text) => shorten(text, EVIDENCE_TEXT_BYTES_MAX),
+        Value::String(text) => truncate(text, EVIDENCE_TEXT_BYTES_MAX),
         Value::Array(items) => {
             items.truncate(EVIDENCE_ITEMS_MAX);
             items.iter_mut().for_each(shorten_evidence);

@@ -4,16 +4,17 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde_json::json;
 
-use super::{Found, Look, listed};
+use super::{Look, Symptom, listed, subject};
 use crate::broker::client::{ConsumerGroup, Member};
 use crate::escape::shell_operand;
 use crate::remoting::Protocol;
 use crate::wire::body::heartbeat::{ConsumeType, MessageModel};
 use crate::wire::body::pop::MessageRequestMode;
+use rmq_lite_text::coded;
 
 /// Members that subscribe to different topics or tags. The broker filters for all as the latest heartbeat says, and the members
 /// divide the queues of each topic among all of them.
-pub(super) fn subscriptions_differ(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn subscriptions_differ(look: &Look<'_>) -> Vec<Symptom> {
     look.in_groups(|name, group| {
         let mut wishes: BTreeMap<u64, (&str, Vec<&str>)> = BTreeMap::new();
         for member in group.members.values() {
@@ -27,42 +28,61 @@ pub(super) fn subscriptions_differ(look: &Look<'_>) -> Vec<Found> {
         }
         let mut wishes: Vec<_> = wishes.into_values().collect();
         wishes.sort_unstable();
-        let told: Vec<_> = wishes.iter().map(|(wish, clients)| format!("{} to {wish}", clients[0])).collect();
+        let told: Vec<_> = wishes.iter().map(|(wish, clients)| coded!(
+            "client-subscriptions",
+            "{client} to {subscriptions}",
+            client = clients[0],
+            subscriptions = wish
+        )).collect();
         let sets: Vec<_> =
             wishes.iter().map(|(wish, clients)| json!({"subscriptions": wish, "clients": clients})).collect();
-        Some(Found {
-            subject: format!("group {name}"),
-            detail: format!("the members of {name} do not subscribe to the same: {}", listed(&told)),
-            remedy: "let all members of a group subscribe to the same topics and tags, and give another application a group \
-                     of its own"
-                .to_owned(),
+        Some(Symptom {
+            subject: subject::group(name),
+            detail: coded!(
+                "subscriptions-differ",
+                "the members of {group} do not subscribe to the same: {members}",
+                group = name,
+                members = listed(&told)
+            ),
+            remedy: coded!(
+                "remedy-align-subscriptions",
+                "let all members of a group subscribe to the same topics and tags, and give another application a group of \
+                 its own"
+            ),
             evidence: json!({"group": name, "sets": sets}),
         })
     })
 }
 
 /// Members of which some share the messages and others want all of them.
-pub(super) fn message_models_differ(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn message_models_differ(look: &Look<'_>) -> Vec<Symptom> {
     look.in_groups(|name, group| {
         let of = |model| {
             let wants = |member: &&Member| member.wish.as_ref().is_some_and(|it| it.message_model == model);
             group.members.values().find(wants).map(|member| member.client_id.clone())
         };
         let (sharing, taking_all) = (of(MessageModel::Clustering)?, of(MessageModel::Broadcasting)?);
-        Some(Found {
-            subject: format!("group {name}"),
-            detail: format!(
-                "{sharing} shares the messages of {name} with the others (CLUSTERING), and {taking_all} wants all of them \
-                 (BROADCASTING)"
+        Some(Symptom {
+            subject: subject::group(name),
+            detail: coded!(
+                "message-models-differ",
+                "{sharing} shares the messages of {group} with the others (CLUSTERING), and {taking_all} wants all of them \
+                 (BROADCASTING)",
+                sharing,
+                group = name,
+                taking_all
             ),
-            remedy: "give consumers that want every message a group of their own".to_owned(),
+            remedy: coded!(
+                "remedy-separate-broadcasting",
+                "give consumers that want every message a group of their own"
+            ),
             evidence: json!({"group": name, "clustering": sharing, "broadcasting": taking_all}),
         })
     })
 }
 
 /// Consumers on different connections that have one client id, so that each takes the queues of the other.
-pub(super) fn client_id_shared(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn client_id_shared(look: &Look<'_>) -> Vec<Symptom> {
     look.in_groups(|name, group| {
         if group.message_model == MessageModel::Broadcasting {
             return None;
@@ -75,21 +95,27 @@ pub(super) fn client_id_shared(look: &Look<'_>) -> Vec<Found> {
             (former.last_update_ms > member.since_ms).then_some((former, member))
         })?;
         let (id, addresses) = (&one.client_id, [one.peer.address(), other.peer.address()]);
-        Some(Found {
-            subject: format!("group {name}"),
-            detail: format!(
-                "two consumers of {name} have the client id {id}, at {} and {}: both take the same queues",
-                addresses[0], addresses[1]
+        Some(Symptom {
+            subject: subject::group(name),
+            detail: coded!(
+                "client-id-shared",
+                "two consumers of {group} have the client id {id}, at {first} and {second}: both take the same queues",
+                group = name,
+                id,
+                first = addresses[0],
+                second = addresses[1]
             ),
-            remedy: "give each process an instanceName of its own; containers may have the same address and process id"
-                .to_owned(),
+            remedy: coded!(
+                "remedy-set-instance-name",
+                "give each process an instanceName of its own; containers may have the same address and process id"
+            ),
             evidence: json!({"group": name, "client_id": id, "addresses": addresses}),
         })
     })
 }
 
 /// More consumers than queues, where each queue has one.
-pub(super) fn idle_consumers(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn idle_consumers(look: &Look<'_>) -> Vec<Symptom> {
     if !look.broker.keys().namesrv_addrs().is_empty() {
         // Other brokers of the cluster may have queues for them.
         return Vec::new();
@@ -98,17 +124,18 @@ pub(super) fn idle_consumers(look: &Look<'_>) -> Vec<Found> {
         let consumers: BTreeSet<&str> = group.members.values().map(|member| &*member.client_id).collect();
         let (topic, queues) = most_queues(look, name, group)?;
         let idle = consumers.len().checked_sub(queues).filter(|idle| *idle > 0)?;
-        Some(Found {
-            subject: format!("group {name}"),
-            detail: format!(
-                "{name} has {} consumers and {topic} {queues} {}: {idle} of them {} nothing",
-                consumers.len(),
-                if queues == 1 { "queue" } else { "queues" },
-                if idle == 1 { "gets" } else { "get" }
-            ),
-            remedy: format!(
-                "give {topic} at least as many queues as the group has consumers: `rmq-lite topic set --queues {} {}`",
-                consumers.len(), shell_operand(&topic)
+ let idle = match idle { 1 => coded!("one-consumer-idle", "1 of them gets nothing"), count => coded!("several-consumers-idle", "{count} of them get nothing", count), };
+ let queue_count = match queues { 1 => coded!("count-one-queue", "1 queue"), count => coded!("count-queues", "{count} queues", count), };
+        Some(Symptom {
+            subject: subject::group(name),
+            detail: coded!("idle-consumers", "{group} has {consumers} consumers and {topic} {queues}: {idle}", group = name, consumers = consumers.len(), topic, queues = queue_count, idle),
+            remedy: coded!(
+                "remedy-add-queues",
+                "give {topic} at least as many queues as the group has consumers: `rmq-lite topic set --queues {queues} \
+                 {operand}`",
+                topic,
+                queues = consumers.len(),
+                operand = shell_operand(&topic)
             ),
             evidence: json!({"group": name, "consumers": consumers.len(), "topic": topic, "queues": queues}),
         })

@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-use super::{Found, Look, OF_A_KIND_MAX, listed};
+use super::{Look, OF_A_KIND_MAX, Symptom, listed, queues_of, subject};
 use crate::broker::event::What;
 use crate::broker::message::timeline::meant_for;
-use crate::broker::name::{DLQ_PREFIX, RETRY_PREFIX};
+use crate::broker::name::{RETRY_PREFIX, dlq_topic};
 use crate::broker::outstanding::messages;
 use crate::escape::{shell_operand, shell_word};
 use crate::store::QueueOffset;
 use crate::wire::body::heartbeat::{ConsumeFromWhere, ConsumeType, MessageModel};
 use crate::wire::message::MessageRecord;
+use rmq_lite_text::{CodedText, coded};
 
 /// Failures after which a message will hardly succeed.
 const FAILURES: i32 = 3;
@@ -22,7 +23,7 @@ const RETRIES_MAX: usize = 200;
 const CLIENTS_MAX: usize = 5;
 
 /// Groups that have messages to consume and no consumer.
-pub(super) fn unfinished_messages(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn unfinished_messages(look: &Look<'_>) -> Vec<Symptom> {
     let broker = look.broker;
     let left: Vec<&str> = look
         .groups
@@ -31,10 +32,19 @@ pub(super) fn unfinished_messages(look: &Look<'_>) -> Vec<Found> {
         .map(String::as_str)
         .collect();
     let open = left.iter().zip(broker.outstanding(&left)).filter(|(_, open)| open.messages > 0);
-    open.map(|(group, open)| Found {
-        subject: format!("group {group}"),
-        detail: format!("{group} has not finished {open}, and has no consumer now"),
-        remedy: format!("start a consumer of {group}, or look why it has ended before"),
+    open.map(|(group, open)| Symptom {
+        subject: subject::group(group),
+        detail: coded!(
+            "unfinished-messages",
+            "{group} has not finished {pending}, and has no consumer now",
+            group,
+            pending = open.text()
+        ),
+        remedy: coded!(
+            "remedy-start-consumer",
+            "start a consumer of {group}, or look why it has ended before",
+            group
+        ),
         evidence: json!({
             "group": group,
             "messages": open.messages,
@@ -73,7 +83,7 @@ fn miss(committed: i64, begin: i64, end: i64) -> Option<Miss> {
 }
 
 /// Groups that would go on where their queue has no message.
-pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Symptom> {
     let mut all = Vec::new();
     for group in &look.groups {
         let progress: BTreeMap<_, _> = look.broker.offsets.of_group(group).into_iter().collect();
@@ -85,22 +95,36 @@ pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Found> {
                 Some((*queue_id, *committed, begin, end, miss(*committed, begin, end)?))
             });
             let Some((queue_id, committed, begin, end, miss)) = misses else { continue };
-            let place = format!("queue {queue_id} of {topic}");
+            let queue = queues_of(&topic, &[queue_id]);
             let detail = match miss {
-                Miss::Beyond(count) => format!(
-                    "{group} goes on at message {committed} of {place}, which ends at {end}: it would skip the next {}",
-                    messages(count)
+                Miss::Beyond(count) => coded!(
+                    "offset-beyond-queue",
+                    "{group} goes on at message {committed} of {queue}, which ends at {end}: it would skip the next {messages}",
+                    group,
+                    committed,
+                    queue,
+                    end,
+                    messages = messages(count)
                 ),
                 Miss::Expired(count) => {
-                    format!("{group} has not read {} of {place} before they were deleted", messages(count))
+                    coded!(
+                        "offset-before-queue",
+                        "{group} has not read {messages} of {queue} before they were deleted",
+                        group,
+                        messages = messages(count),
+                        queue
+                    )
                 }
             };
-            all.push(Found {
-                subject: format!("group {group}, topic {topic}"),
+            all.push(Symptom {
+                subject: subject::group_and_topic(group, &topic),
                 detail,
-                remedy: format!(
-                    "reset its offsets with `mqadmin resetOffsetByTime -g {} -t {} -s now`, or with -s 0 to consume everything",
-                    shell_word(group), shell_word(&topic)
+                remedy: coded!(
+                    "remedy-reset-offsets",
+                    "reset its offsets with `mqadmin resetOffsetByTime -g {group} -t {topic} -s now`, or with -s 0 to consume \
+                     everything",
+                    group = shell_word(group),
+                    topic = shell_word(&topic)
                 ),
                 evidence: json!({
                     "group": group, "topic": topic, "queue_id": queue_id, "committed": committed, "begin": begin, "end": end,
@@ -112,7 +136,7 @@ pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Found> {
 }
 
 /// Messages that have failed again and again.
-pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
     // How often each message has failed, and what it is; by group.
     let mut failing: BTreeMap<String, Vec<(i32, String, String)>> = BTreeMap::new();
     for delayed in look.broker.delayed_messages(RETRIES_MAX).messages {
@@ -136,17 +160,30 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Found> {
         let count = failing.len() as i64;
         let (times, id, topic) = failing.into_iter().max()?;
         let clients = who_failed(look, &group);
-        let by = if clients.is_empty() { String::new() } else { format!(", last with {}", listed(&clients)) };
-        Some(Found {
-            subject: format!("group {group}"),
-            detail: format!(
-                "{group} has failed {times} times so far to consume message {id} of {topic}{by}; {} failed {FAILURES} times or \
-                 more",
-                messages(count)
+        let by = if clients.is_empty() {
+            CodedText::default()
+        } else {
+            coded!("last-failed-clients", ", last with {clients}", clients = listed(&clients))
+        };
+        Some(Symptom {
+            subject: subject::group(&group),
+            detail: coded!(
+                "retries-fail",
+                "{group} has failed {times} times so far to consume message {id} of {topic}{by}; {messages} failed \
+                 {threshold} times or more",
+                group,
+                times,
+                id,
+                topic,
+                by,
+                messages = messages(count),
+                threshold = FAILURES
             ),
-            remedy: "read the consumer's log for why it fails; a message that cannot succeed should be consumed and noted, not \
-                     retried"
-                .to_owned(),
+            remedy: coded!(
+                "remedy-read-consumer-log",
+                "read the consumer's log for why it fails; a message that cannot succeed should be consumed and noted, not \
+                 retried"
+            ),
             evidence: json!({
                 "group": group, "topic": topic, "message": id, "attempts": times, "messages": count, "clients": clients,
             }),
@@ -183,15 +220,23 @@ fn who_failed(look: &Look<'_>, group: &str) -> Vec<String> {
 }
 
 /// Groups with messages that they have given up.
-pub(super) fn dead_letters(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn dead_letters(look: &Look<'_>) -> Vec<Symptom> {
     let found = |group: &String| {
         let count = look.broker.open_dead_letters(group);
         let operand = shell_operand(group);
-        (count > 0).then(|| Found {
-            subject: format!("group {group}"),
-            detail: format!("{group} has given up {}, which {DLQ_PREFIX}{group} has now", messages(count)),
-            remedy: format!(
-                "`rmq-lite dlq show {operand}` shows them, and `rmq-lite dlq resend {operand}` sends them again"
+        (count > 0).then(|| Symptom {
+            subject: subject::group(group),
+            detail: coded!(
+                "dead-letters",
+                "{group} has given up {messages}, which {dlq} has now",
+                group,
+                messages = messages(count),
+                dlq = dlq_topic(group)
+            ),
+            remedy: coded!(
+                "remedy-resend-dead-letters",
+                "`rmq-lite dlq show {operand}` shows them, and `rmq-lite dlq resend {operand}` sends them again",
+                operand
             ),
             evidence: json!({"group": group, "messages": count}),
         })
@@ -200,7 +245,7 @@ pub(super) fn dead_letters(look: &Look<'_>) -> Vec<Found> {
 }
 
 /// Groups that began at the end of a topic, behind messages that were there before them.
-pub(super) fn messages_before_group(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn messages_before_group(look: &Look<'_>) -> Vec<Symptom> {
     look.in_groups(|name, group| {
         let begins_at_end = group.consume_type != ConsumeType::ConsumeActively
             && group.message_model == MessageModel::Clustering
@@ -213,15 +258,19 @@ pub(super) fn messages_before_group(look: &Look<'_>) -> Vec<Found> {
         };
         let own = group.subscriptions.keys().filter(|topic| begins_at_end && look.is_own(topic));
         let (count, topic) = own.filter_map(skipped).max()?;
-        Some(Found {
-            subject: format!("group {name}, topic {topic}"),
-            detail: format!(
-                "{name} began at the end of {topic}: {} before that are not for it",
-                messages(count)
+        Some(Symptom {
+            subject: subject::group_and_topic(name, &topic),
+            detail: coded!(
+                "messages-before-group",
+                "{group} began at the end of {topic}: {messages} before that are not for it",
+                group = name,
+                topic,
+                messages = messages(count)
             ),
-            remedy:
+            remedy: coded!(
+                "remedy-consume-from-first",
                 "set CONSUME_FROM_FIRST_OFFSET before the first start of a group that wants every message"
-                    .to_owned(),
+            ),
             evidence: json!({"group": name, "topic": topic, "messages": count}),
         })
     })

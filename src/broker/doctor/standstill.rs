@@ -10,14 +10,14 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde_json::json;
 
-use super::{Found, Look, listed};
+use super::{Look, Symptom, queues_of, subject};
 use crate::broker::Broker;
 use crate::broker::event::What;
 use crate::broker::lag::InvisibleMessages;
-use crate::broker::outstanding::messages;
 use crate::broker::topic::queue_ids;
 use crate::escape::shell_word;
 use crate::store::QueueOffset;
+use rmq_lite_text::{CodedText, coded};
 
 /// How long a group may be at one message, unless told. The clients report what they have consumed every five seconds, and a
 /// consumer whose filter lets nothing pass moves on after twenty.
@@ -180,7 +180,11 @@ fn is_wanted(broker: &Broker, place: &Place, at: Option<i64>) -> bool {
 }
 
 /// Makes one finding for each group and topic of the queues that this holds up.
-fn found(look: &Look<'_>, wanted: Cause, say: impl Fn(&Stuck, &str, i64) -> (String, String)) -> Vec<Found> {
+fn found(
+    look: &Look<'_>,
+    wanted: Cause,
+    say: impl Fn(&Stuck, &CodedText, i64) -> (CodedText, CodedText),
+) -> Vec<Symptom> {
     let now_ms = look.broker.clock.liveness_ms();
     let mut by_topic: BTreeMap<(String, String), Vec<Stuck>> = BTreeMap::new();
     for stuck in stuck(look, wanted) {
@@ -191,9 +195,8 @@ fn found(look: &Look<'_>, wanted: Cause, say: impl Fn(&Stuck, &str, i64) -> (Str
         stuck.sort_by_key(|stuck| stuck.place.queue_id);
         let oldest = stuck.iter().min_by_key(|stuck| stuck.stand.since_ms)?;
         let seconds = (now_ms - oldest.stand.since_ms) / 1_000;
-        let ids: Vec<String> = stuck.iter().map(|stuck| stuck.place.queue_id.to_string()).collect();
-        let queues =
-            format!("{} {} of {topic}", if ids.len() == 1 { "queue" } else { "queues" }, listed(&ids));
+        let ids: Vec<i32> = stuck.iter().map(|stuck| stuck.place.queue_id).collect();
+        let queues = queues_of(&topic, &ids);
         let (detail, remedy) = say(oldest, &queues, seconds);
         let evidence: Vec<_> = stuck
             .iter()
@@ -201,8 +204,8 @@ fn found(look: &Look<'_>, wanted: Cause, say: impl Fn(&Stuck, &str, i64) -> (Str
                 json!({"queue_id": place.queue_id, "at": stand.at, "waiting": stand.waiting, "client": client})
             })
             .collect();
-        Some(Found {
-            subject: format!("group {group}, topic {topic}"),
+        Some(Symptom {
+            subject: subject::group_and_topic(&group, &topic),
             detail,
             remedy,
             evidence: json!({"group": group, "topic": topic, "seconds": seconds, "queues": evidence}),
@@ -212,55 +215,87 @@ fn found(look: &Look<'_>, wanted: Cause, say: impl Fn(&Stuck, &str, i64) -> (Str
 }
 
 /// Queues with messages that no member of an online group reads.
-pub(super) fn queue_without_consumer(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn queue_without_consumer(look: &Look<'_>) -> Vec<Symptom> {
     found(look, Cause::Unread, |stuck, queues, seconds| {
         let group = &stuck.place.group;
         let members =
             look.broker.consumers.with_group(group, |group| group.members.len()).unwrap_or_default();
         (
-            format!("no consumer of {group} has read {queues} for {seconds} s, and it has {members} online"),
-            "look whether all members subscribe to the topic and none is suspended; starting them anew divides the queues again"
-                .to_owned(),
+            coded!(
+                "queue-without-consumer",
+                "no consumer of {group} has read {queues} for {seconds} s, and it has {members} online",
+                group,
+                queues,
+                seconds,
+                members
+            ),
+            coded!(
+                "remedy-check-members",
+                "look whether all members subscribe to the topic and none is suspended; starting them anew divides the \
+                 queues again"
+            ),
         )
     })
 }
 
 /// Queues in which an orderly consumer tries one message again and again.
-pub(super) fn ordered_queue_blocked(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn ordered_queue_blocked(look: &Look<'_>) -> Vec<Symptom> {
     found(look, Cause::Locked, |stuck, queues, seconds| {
         let (client, at) = (stuck.client.as_deref().unwrap_or_default(), stuck.stand.at.unwrap_or_default());
         (
-            format!(
-                "the orderly consumer {client} of {} has not got past message {at} in {queues} for {seconds} s; {} there",
-                stuck.place.group,
-                waits(stuck.stand.waiting)
+            coded!(
+                "ordered-queue-blocked",
+                "the orderly consumer {client} of {group} has not got past message {at} in {queues} for {seconds} s; \
+                 {waiting} there",
+                client,
+                group = stuck.place.group,
+                at,
+                queues,
+                seconds,
+                waiting = waits(stuck.stand.waiting)
             ),
-            "an orderly consumer tries a message that fails until it succeeds: let the listener succeed or give up, or set \
-             maxReconsumeTimes, after which the message becomes a dead letter"
-                .to_owned(),
+            coded!(
+                "remedy-unblock-ordered-queue",
+                "an orderly consumer tries a message that fails until it succeeds: let the listener succeed or give up, or \
+                 set maxReconsumeTimes, after which the message becomes a dead letter"
+            ),
         )
     })
 }
 
 /// Queues in which a consumer has one message for too long.
-pub(super) fn consumer_stands_still(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn consumer_stands_still(look: &Look<'_>) -> Vec<Symptom> {
     found(look, Cause::Held, |stuck, queues, seconds| {
         let (group, at) = (&stuck.place.group, stuck.stand.at.unwrap_or_default());
-        let client = stuck.client.as_deref().unwrap_or("a client");
+        let client = match &stuck.client {
+            Some(client) => coded!("client-named", "{client}", client),
+            None => coded!("client-unknown", "a client"),
+        };
         (
-            format!(
-                "{client} of {group} has had message {at} in {queues} for {seconds} s; {} there",
-                waits(stuck.stand.waiting)
+            coded!(
+                "consumer-stands-still",
+                "{client} of {group} has had message {at} in {queues} for {seconds} s; {waiting} there",
+                client,
+                group,
+                at,
+                queues,
+                seconds,
+                waiting = waits(stuck.stand.waiting)
             ),
-            format!(
-                "check its thread stacks with `mqadmin consumerStatus -g {} -s`; a message that is not consumed in time is \
-                 delivered again",
-                shell_word(group)
+            coded!(
+                "remedy-check-thread-stacks",
+                "check its thread stacks with `mqadmin consumerStatus -g {group} -s`; a message that is not consumed in time \
+                 is delivered again",
+                group = shell_word(group)
             ),
         )
     })
 }
 
-fn waits(count: i64) -> String {
-    format!("{} {}", messages(count), if count == 1 { "waits" } else { "wait" })
+fn waits(count: i64) -> CodedText {
+    if count == 1 {
+        coded!("one-message-waiting", "1 message waits")
+    } else {
+        coded!("messages-waiting", "{count} messages wait", count)
+    }
 }

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-use super::limits::WorkBudget;
-use super::{Found, Look, meant};
+use super::limits::{Skipped, WorkBudget};
+use super::{Look, Symptom, meant, subject};
 use crate::broker::outstanding::messages;
 use crate::broker::topic::queue_ids;
 use crate::wire::message::MessageRecord;
+use rmq_lite_text::coded;
 
 /// Messages of a topic whose size is looked at.
 const SIZES_MAX: usize = 1_000;
@@ -91,24 +92,29 @@ impl Look<'_> {
         };
         let empty = empty.into_iter().map(|it| (it, near(&it.topic))).collect();
         if budget.is_spent() {
-            self.skip("topics");
+            self.skip(Skipped::Topics);
         }
         empty
     }
 }
 
 /// Topics that are read and empty, while another one with nearly the same name is written and not read.
-pub(super) fn misspelt_topic(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn misspelt_topic(look: &Look<'_>) -> Vec<Symptom> {
     let found = |(it, near): (&Use, Option<&str>)| {
         let (topic, near) = (&it.topic, near?);
-        Some(Found {
-            subject: format!("topic {topic}"),
-            detail: format!(
-                "{} reads {topic}, to which no message was sent, and nobody reads {near}: one of the two names is misspelt",
-                it.readers[0]
+        Some(Symptom {
+            subject: subject::topic(topic),
+            detail: coded!(
+                "misspelt-topic",
+                "{group} reads {topic}, to which no message was sent, and nobody reads {near}: one of the two names is misspelt",
+                group = it.readers[0],
+                topic,
+                near
             ),
-            remedy: format!(
-                "let producers and consumers use the same name; --strict-topics refuses {topic} at once"
+            remedy: coded!(
+                "remedy-match-topic-names",
+                "let producers and consumers use the same name; --strict-topics refuses {topic} at once",
+                topic
             ),
             evidence: json!({"topic": topic, "groups": it.readers, "near": near}),
         })
@@ -117,13 +123,21 @@ pub(super) fn misspelt_topic(look: &Look<'_>) -> Vec<Found> {
 }
 
 /// Other topics that are read and empty.
-pub(super) fn empty_topic(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn empty_topic(look: &Look<'_>) -> Vec<Symptom> {
     let found = |(it, _): (&Use, Option<&str>)| {
         let topic = &it.topic;
-        Found {
-            subject: format!("topic {topic}"),
-            detail: format!("{} reads {topic}, to which no message was sent so far", it.readers[0]),
-            remedy: "look whether the producer is there, and to which topic it sends".to_owned(),
+        Symptom {
+            subject: subject::topic(topic),
+            detail: coded!(
+                "empty-topic",
+                "{group} reads {topic}, to which no message was sent so far",
+                group = it.readers[0],
+                topic
+            ),
+            remedy: coded!(
+                "remedy-check-producer",
+                "look whether the producer is there, and to which topic it sends"
+            ),
             evidence: json!({"topic": topic, "groups": it.readers}),
         }
     };
@@ -131,13 +145,21 @@ pub(super) fn empty_topic(look: &Look<'_>) -> Vec<Found> {
 }
 
 /// Topics whose messages nobody has read.
-pub(super) fn unread_topic(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn unread_topic(look: &Look<'_>) -> Vec<Symptom> {
     let found = |it: &Use| {
         let topic = &it.topic;
-        Found {
-            subject: format!("topic {topic}"),
-            detail: format!("no group has read the {} of {topic} so far", messages(it.new)),
-            remedy: "look whether the consumer is there, and to which topic it subscribes".to_owned(),
+        Symptom {
+            subject: subject::topic(topic),
+            detail: coded!(
+                "unread-topic",
+                "no group has read the {messages} of {topic} so far",
+                messages = messages(it.new),
+                topic
+            ),
+            remedy: coded!(
+                "remedy-check-consumer",
+                "look whether the consumer is there, and to which topic it subscribes"
+            ),
             evidence: json!({"topic": topic, "messages": it.new}),
         }
     };
@@ -145,19 +167,27 @@ pub(super) fn unread_topic(look: &Look<'_>) -> Vec<Found> {
 }
 
 /// Messages that could hardly be longer.
-pub(super) fn message_near_limit(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn message_near_limit(look: &Look<'_>) -> Vec<Symptom> {
     let limit = i64::from(look.broker.keys().max_message_size);
     let mut all = Vec::new();
     for config in look.own_topics() {
         let topic = &config.topic_name;
         let sizes = look.latest(&config, SIZES_MAX).into_iter().map(|entry| i64::from(entry.size));
         let Some(bytes) = sizes.max().filter(|bytes| bytes * 100 >= limit * NEAR_PER_CENT) else { continue };
-        all.push(Found {
-            subject: format!("topic {topic}"),
-            detail: format!("a message of {topic} takes {bytes} bytes, and {limit} are allowed (maxMessageSize)"),
-            remedy: "keep large things elsewhere and send where they are; a limit that is raised counts for the broker and \
-                     for every producer"
-                .to_owned(),
+        all.push(Symptom {
+            subject: subject::topic(topic),
+            detail: coded!(
+                "message-near-limit",
+                "a message of {topic} takes {bytes} bytes, and {limit} are allowed (maxMessageSize)",
+                topic,
+                bytes,
+                limit
+            ),
+            remedy: coded!(
+                "remedy-shrink-messages",
+                "keep large things elsewhere and send where they are; a limit that is raised counts for the broker and for \
+                 every producer"
+            ),
             evidence: json!({"topic": topic, "bytes": bytes, "limit": limit}),
         });
     }
@@ -165,7 +195,7 @@ pub(super) fn message_near_limit(look: &Look<'_>) -> Vec<Found> {
 }
 
 /// Producers whose clock is ahead of the machine's. One that is behind cannot be told from a message that was sent on later.
-pub(super) fn client_clock_ahead(look: &Look<'_>) -> Vec<Found> {
+pub(super) fn client_clock_ahead(look: &Look<'_>) -> Vec<Symptom> {
     if look.broker.clock.skew_ms() != 0 {
         // The times of messages are those of a clock that somebody has moved.
         return Vec::new();
@@ -180,13 +210,19 @@ pub(super) fn client_clock_ahead(look: &Look<'_>) -> Vec<Found> {
         });
         let Some((client, ahead_ms)) = ahead else { continue };
         let ahead = jiff::SignedDuration::from_secs((ahead_ms + 500) / 1_000);
-        all.push(Found {
-            subject: format!("client {}", client.ip()),
-            detail: format!(
-                "{client} sent a message to {} that was made {ahead:#} in the future: its clock is ahead of the server's",
-                config.topic_name
+        all.push(Symptom {
+            subject: coded!("subject-client", "client {client}", client = client.ip()),
+            detail: coded!(
+                "client-clock-ahead",
+                "{client} sent a message to {topic} that was made {ahead} in the future: its clock is ahead of the server's",
+                client,
+                topic = config.topic_name,
+                ahead = format!("{ahead:#}")
             ),
-            remedy: "set the clock of that machine (NTP): a delivery at a named time comes too late by as much".to_owned(),
+            remedy: coded!(
+                "remedy-set-client-clock",
+                "set the clock of that machine (NTP): a delivery at a named time comes too late by as much"
+            ),
             evidence: json!({"client": client, "topic": config.topic_name, "ahead_ms": ahead_ms}),
         });
     }

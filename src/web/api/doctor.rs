@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 use super::conditions::span;
 use super::extract::InQuery;
 use super::{Found, Resource, Shared, of_broker};
-use crate::broker::doctor::{Finding, PATIENCE};
+use crate::broker::doctor::{CodedFinding, PATIENCE};
 
 pub(super) fn resource() -> Resource {
     // One examination at a time, so that many requests cannot occupy the threads that the broker needs.
@@ -31,7 +31,7 @@ pub(super) fn resource() -> Resource {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Findings {
     /// The worst first.
-    findings: Vec<Finding>,
+    findings: Vec<CodedFinding>,
 }
 
 /// How the doctor is to look.
@@ -54,7 +54,7 @@ async fn doctor(
     of_broker(shown, move |broker| {
         // The permit goes with the work, which continues when the client disconnects.
         let _turn = turn;
-        Findings { findings: broker.findings(patience) }
+        Findings { findings: broker.coded_findings(patience) }
     })
     .await
 }

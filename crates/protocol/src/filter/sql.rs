@@ -17,6 +17,7 @@ use smallvec::SmallVec;
 
 use self::value::{Incomparable, Truth, Value};
 use crate::wire::message::for_each_property;
+use rmq_lite_text::{CodedText, coded};
 
 /// Longest expression in bytes.
 pub const EXPRESSION_BYTES_MAX: usize = 65_536;
@@ -29,24 +30,35 @@ pub const SEARCHES_MAX: usize = 128;
 
 /// Why a text is not an expression, and where.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("Invalid MessageSelector. {problem}: character {character}{near}")]
+#[error("{text}")]
 pub struct SqlError {
-    problem: String,
-    /// Place in the text, from one.
-    character: usize,
-    /// The text from there on, shortened.
-    near: String,
+    text: CodedText,
 }
 
 impl SqlError {
-    fn new(text: &str, at: usize, problem: impl Into<String>) -> Self {
+    fn new(text: &str, at: usize, problem: CodedText) -> Self {
         let (before, rest) = text.split_at(at);
         let near: String = rest.chars().take(20).collect();
-        Self {
-            problem: problem.into(),
-            character: before.chars().count() + 1,
-            near: if near.is_empty() { ", at the end".to_owned() } else { format!(", at '{near}'") },
-        }
+        let near = if near.is_empty() {
+            coded!("sql-at-end", ", at the end")
+        } else {
+            coded!("sql-near", ", at '{near}'", near)
+        };
+        let character = before.chars().count() + 1;
+        let text = coded!(
+            "sql-invalid",
+            "Invalid MessageSelector. {problem}: character {character}{near}",
+            problem,
+            character,
+            near
+        );
+        Self { text }
+    }
+}
+
+impl From<SqlError> for CodedText {
+    fn from(error: SqlError) -> Self {
+        error.text
     }
 }
 
@@ -121,9 +133,11 @@ impl SqlExpression {
     /// Compiles an expression; refuses one that is longer than [`EXPRESSION_BYTES_MAX`].
     pub fn compile(text: &str) -> Result<Self, SqlError> {
         if text.len() > EXPRESSION_BYTES_MAX {
-            let problem = format!(
-                "the expression has {} bytes, at most {EXPRESSION_BYTES_MAX} are allowed",
-                text.len()
+            let problem = coded!(
+                "sql-too-long",
+                "the expression has {bytes} bytes, at most {max} are allowed",
+                bytes = text.len(),
+                max = EXPRESSION_BYTES_MAX
             );
             return Err(SqlError::new(text, 0, problem));
         }

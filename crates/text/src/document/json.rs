@@ -6,6 +6,7 @@
 use super::node::{Content, Node};
 use super::tree::Builder;
 use super::{Error, shown};
+use crate::{CodedText, coded};
 
 /// Says whether a text is meant as JSON: it starts with brackets, and its first name or value is in double quotes.
 pub(super) fn is_json(text: &str) -> bool {
@@ -30,9 +31,10 @@ pub(super) fn read(text: &str, first_line: usize, tree: &mut Builder<'_>) -> Res
             '-' if reader.rest.starts_with("---") => reader.skip(3),
             '{' | '[' => reader.value(tree)?,
             _ => {
-                return Err(
-                    reader.unexpected("an object that starts with {, or a comment that starts with #")
-                );
+                return Err(reader.unexpected(coded!(
+                    "json-object-expected",
+                    "an object that starts with {{, or a comment that starts with #"
+                )));
             }
         }
     }
@@ -83,7 +85,12 @@ impl Reader<'_> {
                     "null" => Content::Null,
                     "true" | "false" => Content::Plain(word.to_owned()),
                     _ if is_number(word) => Content::Plain(word.to_owned()),
-                    _ => return Err(self.unexpected("a value; put text in straight double quotes")),
+                    _ => {
+                        return Err(self.unexpected(coded!(
+                            "json-value-expected",
+                            "a value; put text in straight double quotes"
+                        )));
+                    }
                 };
                 self.rest = &self.rest[word.len()..];
                 content
@@ -109,10 +116,17 @@ impl Reader<'_> {
                     '{' if self.line > line => {
                         return Err(Error { is_incomplete: false, ..not_closed(line, start, end) });
                     }
-                    _ => return Err(self.unexpected("a field name in straight double quotes")),
+                    _ => {
+                        return Err(self.unexpected(coded!(
+                            "json-name-expected",
+                            "a field name in straight double quotes"
+                        )));
+                    }
                 }
                 if next(self)? != ':' {
-                    return Err(self.unexpected("a colon after the field name"));
+                    return Err(
+                        self.unexpected(coded!("json-colon-expected", "a colon after the field name"))
+                    );
                 }
                 self.skip(1);
                 next(self)?;
@@ -127,8 +141,12 @@ impl Reader<'_> {
                     return Err(Error { is_incomplete: false, ..not_closed(line, start, end) });
                 }
                 _ => {
-                    let fix = format!("a comma or {end} before it (a quote inside text is written \\\")");
-                    return Err(self.unexpected(&fix));
+                    let fix = coded!(
+                        "json-comma-expected",
+                        "a comma or {end} before it (a quote inside text is written \\\")",
+                        end
+                    );
+                    return Err(self.unexpected(fix));
                 }
             }
         }
@@ -148,16 +166,27 @@ impl Reader<'_> {
             None => String::new(),
         };
         let text = if problem.contains("escape") || problem.contains("surrogate") {
-            "a string has an invalid escape; write a backslash as \\\\"
+            coded!("json-escape-invalid", "a string has an invalid escape; write a backslash as \\\\")
         } else {
-            "a string is not closed, or contains a tab or line break; close it with \", and write those as \\t and \\n"
+            coded!(
+                "json-string-not-closed",
+                "a string is not closed, or contains a tab or line break; close it with \", and write those as \\t and \\n"
+            )
         };
         Err(Error::new(self.line, text))
     }
 
-    fn unexpected(&self, expected: &str) -> Error {
+    fn unexpected(&self, expected: CodedText) -> Error {
         let found = self.rest.split(['\n', '\r']).next().unwrap_or_default().trim_end();
-        Error::new(self.line, format_args!("invalid JSON at `{}`: expected {expected}", shown(found)))
+        Error::new(
+            self.line,
+            coded!(
+                "json-syntax-error",
+                "invalid JSON at `{found}`: expected {expected}",
+                found = shown(found),
+                expected
+            ),
+        )
     }
 }
 
@@ -175,6 +204,11 @@ fn is_number(word: &str) -> bool {
 }
 
 fn not_closed(line: usize, start: impl std::fmt::Display, end: impl std::fmt::Display) -> Error {
-    let text = format!("the {start} on this line is not closed; add the missing {end}");
+    let text = coded!(
+        "json-bracket-not-closed",
+        "the {start} on this line is not closed; add the missing {end}",
+        start = start.to_string(),
+        end = end.to_string()
+    );
     Error { line, text, is_incomplete: true }
 }

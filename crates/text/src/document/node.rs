@@ -4,8 +4,10 @@ use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-use super::{Error, shown};
+use super::{Error, expected, shown};
+use crate::coded::Param;
 use crate::suggest::advice;
+use crate::{CodedText, coded};
 
 /// A value of a document.
 #[derive(Clone, Debug)]
@@ -38,7 +40,7 @@ pub struct Field {
 /// The members of an object whose names were checked. A member that is null counts as left out.
 pub struct Fields<'a> {
     line: usize,
-    what: &'a str,
+    what: CodedText,
     found: Vec<(&'static str, &'a Node)>,
 }
 
@@ -51,7 +53,7 @@ pub fn same_name(one: &str, other: &str) -> bool {
 }
 
 impl Node {
-    pub fn error(&self, text: impl Display) -> Error {
+    pub fn error(&self, text: impl Into<CodedText>) -> Error {
         Error::new(self.line, text)
     }
 
@@ -82,12 +84,17 @@ impl Node {
     /// Checks that this is an object with known fields, each given once.
     ///
     /// `what` is the object with its article, such as "a message". Each entry of `known` is a field's name, then its aliases.
-    pub fn fields<'a>(&'a self, what: &'a str, known: &[&[&'static str]]) -> Result<Fields<'a>, Error> {
+    pub fn fields(&self, what: impl Into<CodedText>, known: &[&[&'static str]]) -> Result<Fields<'_>, Error> {
+        let what: CodedText = what.into();
         let main_names = || known.iter().map(|names| names[0]).collect::<Vec<_>>();
         let Content::Object(fields) = &self.content else {
             let (found, names) = (self.described(), main_names().join("`, `"));
-            return Err(self.error(format_args!(
-                "expected {what}, found {found}; write an object with `name: value` fields, from `{names}`"
+            return Err(self.error(coded!(
+                "object-expected",
+                "expected {what}, found {found}; write an object with `name: value` fields, from `{names}`",
+                what,
+                found,
+                names
             )));
         };
         let mut found: Vec<(&'static str, &Self)> = Vec::new();
@@ -95,13 +102,19 @@ impl Node {
             let Some(names) = known.iter().find(|names| names.iter().any(|known| same_name(known, name)))
             else {
                 let fix = if name.contains([':', '=', '：']) {
-                    "write a colon and a space between the name and the value".to_owned()
+                    colon_advice()
                 } else {
                     advice(name, &main_names())
                 };
                 return Err(Error::new(
                     *line,
-                    format_args!("unknown field `{}` in {what}; {fix}", shown(name)),
+                    coded!(
+                        "field-unknown",
+                        "unknown field `{name}` in {what}; {fix}",
+                        name = shown(name),
+                        what,
+                        fix
+                    ),
                 ));
             };
             match found.iter_mut().find(|(known, _)| *known == names[0]) {
@@ -111,9 +124,11 @@ impl Node {
                 Some((name, former)) => {
                     return Err(Error::new(
                         *line,
-                        format_args!(
-                            "`{name}` is already given on line {}; remove one, or start the next entry of a YAML list with `- `",
-                            former.line
+                        coded!(
+                            "field-repeated",
+                            "`{name}` is already given on line {line}; remove one, or start the next entry of a YAML list with `- `",
+                            name,
+                            line = former.line
                         ),
                     ));
                 }
@@ -123,13 +138,21 @@ impl Node {
     }
 
     /// Returns the error for the field `name`, whose value this is.
-    pub fn expected(&self, name: &str, expected: impl Display) -> Error {
-        self.error(format_args!("`{}` is {}; expected {expected}", shown(name), self.described()))
+    pub fn expected(&self, name: &str, expected: impl Into<CodedText>) -> Error {
+        let expected: CodedText = expected.into();
+        self.error(coded!(
+            "field-invalid",
+            "`{name}` is {found}; expected {expected}",
+            name = shown(name),
+            found = self.described(),
+            expected
+        ))
     }
 
     /// Returns a single value as it was typed.
     pub fn text(&self, name: &str) -> Result<&str, Error> {
-        self.as_text().ok_or_else(|| self.expected(name, "one text or number"))
+        self.as_text()
+            .ok_or_else(|| self.expected(name, coded!("value-text-or-number", "one text or number")))
     }
 
     /// Returns the meaning of one of a few words, in any case.
@@ -138,16 +161,24 @@ impl Node {
         let found = words.iter().find(|(word, _)| same_name(word, text)).map(|(_, meaning)| *meaning);
         found.ok_or_else(|| {
             let words: Vec<_> = words.iter().map(|(word, _)| *word).collect();
-            self.error(format_args!("`{name}` is {}; {}", self.described(), advice(text, &words)))
+            self.error(coded!(
+                "field-word-unknown",
+                "`{name}` is {found}; {fix}",
+                name,
+                found = self.described(),
+                fix = advice(text, &words)
+            ))
         })
     }
 
-    fn described(&self) -> String {
+    fn described(&self) -> CodedText {
         match &self.content {
-            Content::Null => "empty".to_owned(),
-            Content::Plain(text) | Content::Quoted(text) => format!("\"{}\"", shown(text)),
-            Content::List(_) => "a list".to_owned(),
-            Content::Object(_) => "an object".to_owned(),
+            Content::Null => coded!("value-empty", "empty"),
+            Content::Plain(text) | Content::Quoted(text) => {
+                coded!("value-quoted", "\"{text}\"", text = shown(text))
+            }
+            Content::List(_) => expected::list(),
+            Content::Object(_) => expected::object(),
         }
     }
 
@@ -191,6 +222,10 @@ impl Node {
     }
 }
 
+pub(super) fn colon_advice() -> CodedText {
+    coded!("colon-missing", "write a colon and a space between the name and the value")
+}
+
 fn is_json_number(text: &str) -> bool {
     text.starts_with(|first: char| first == '-' || first.is_ascii_digit())
         && serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok()
@@ -208,7 +243,10 @@ impl<'a> Fields<'a> {
 
     pub fn required(&self, name: &str) -> Result<&'a Node, Error> {
         self.get(name).ok_or_else(|| {
-            Error::new(self.line, format_args!("missing field `{name}`; {} needs it", self.what))
+            Error::new(
+                self.line,
+                coded!("field-missing", "missing field `{name}`; {what} needs it", name, what = self.what),
+            )
         })
     }
 
@@ -227,12 +265,13 @@ impl<'a> Fields<'a> {
     pub fn boolean(&self, name: &str) -> Result<Option<bool>, Error> {
         let words =
             [("true", true), ("false", false), ("yes", true), ("no", false), ("on", true), ("off", false)];
-        let read = |node: &Node| node.word(name, &words).map_err(|_| node.expected(name, "true or false"));
+        let read =
+            |node: &Node| node.word(name, &words).map_err(|_| node.expected(name, expected::boolean()));
         self.get(name).map(read).transpose()
     }
 
     /// Returns a number, with or without quotes; `expected` describes it for the error.
-    pub fn number<T: FromStr>(&self, name: &str, expected: &str) -> Result<Option<T>, Error> {
+    pub fn number<T: FromStr>(&self, name: &str, expected: impl Into<CodedText>) -> Result<Option<T>, Error> {
         let read = |node: &Node| {
             let digits = node.as_text().map(|text| text.trim().strip_suffix(".0").unwrap_or(text.trim()));
             digits.and_then(|digits| digits.parse().ok()).ok_or_else(|| node.expected(name, expected))
@@ -242,11 +281,11 @@ impl<'a> Fields<'a> {
 
     pub fn whole_number<T>(&self, name: &str, range: RangeInclusive<T>) -> Result<Option<T>, Error>
     where
-        T: FromStr + PartialOrd + Display,
+        T: FromStr + PartialOrd + Display + Param,
     {
         let Some(node) = self.get(name) else { return Ok(None) };
-        let expected = format!("a whole number from {} to {}", range.start(), range.end());
-        let number = self.number(name, &expected)?.filter(|number| range.contains(number));
+        let expected = expected::whole_number_between(range.start(), range.end());
+        let number = self.number(name, expected.clone())?.filter(|number| range.contains(number));
         number.map(Some).ok_or_else(|| node.expected(name, expected))
     }
 }

@@ -2,6 +2,7 @@
 
 use super::node::{Content, Field, Node, same_name};
 use super::{Error, Item, Sink, shown};
+use crate::coded;
 use crate::suggest::{advice, nearest};
 
 /// Most lists and objects inside each other.
@@ -69,8 +70,10 @@ impl<'a> Builder<'a> {
     pub(super) fn add(&mut self, node: Node) -> Result<(), Error> {
         self.values += 1;
         if self.values > VALUES_MAX {
-            return Err(node.error(format_args!(
-                "one entry has more than {VALUES_MAX} names and values; write a large body as a string"
+            return Err(node.error(coded!(
+                "entry-too-large",
+                "one entry has more than {max} names and values; write a large body as a string",
+                max = VALUES_MAX
             )));
         }
         let Some(parent) = self.open.last_mut() else {
@@ -88,8 +91,10 @@ impl<'a> Builder<'a> {
                 Content::Plain(name) | Content::Quoted(name) => parent.name = Some((node.line, name)),
                 Content::Null => parent.name = Some((node.line, "null".to_owned())),
                 _ => {
-                    let text =
-                        "a field name is a list or an object; put a value that starts with { or [ in quotes";
+                    let text = coded!(
+                        "field-name-not-text",
+                        "a field name is a list or an object; put a value that starts with {{ or [ in quotes"
+                    );
                     return Err(Error::new(node.line, text));
                 }
             },
@@ -125,7 +130,10 @@ impl<'a> Builder<'a> {
                         self.emit_all(Some(section), value)?;
                     } else if !is_ignored(&name) {
                         let (fix, name) = (advice(&name, self.sections), shown(&name));
-                        return Err(Error::new(line, format_args!("unknown section `{name}`; {fix}")));
+                        return Err(Error::new(
+                            line,
+                            coded!("section-unknown", "unknown section `{name}`; {fix}", name, fix),
+                        ));
                     }
                 }
                 Ok(())
@@ -160,8 +168,10 @@ fn is_ignored(name: &str) -> bool {
 pub(super) fn too_deep(line: usize) -> Error {
     Error::new(
         line,
-        format_args!(
-            "lists and objects are nested more than {DEPTH_MAX} deep; write such a body as a string"
+        coded!(
+            "nesting-too-deep",
+            "lists and objects are nested more than {max} deep; write such a body as a string",
+            max = DEPTH_MAX
         ),
     )
 }

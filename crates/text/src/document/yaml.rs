@@ -5,9 +5,10 @@ use std::collections::{HashMap, HashSet};
 
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, Tag};
 
-use super::node::{Content, Field, Node};
+use super::node::{Content, Field, Node, colon_advice};
 use super::tree::{Builder, DEPTH_MAX, too_deep};
 use super::{Error, shown};
+use crate::coded;
 
 /// The copies that anchors and aliases make may take this many times the size of the text, within [`COPIES_MIB`].
 const COPIES_FACTOR: usize = 64;
@@ -24,7 +25,10 @@ pub(super) fn read(
     if let Some(at) = text.find('\0') {
         // The parser would take it for the end of the text.
         let line = first_line + text[..at].matches('\n').count();
-        return Err(Error::new(line, "the text contains a zero byte; save it as UTF-8"));
+        return Err(Error::new(
+            line,
+            coded!("yaml-zero-byte", "the text contains a zero byte; save it as UTF-8"),
+        ));
     }
     let marks = Cell::new(0);
     let letters = text.chars().take_while(|letter| {
@@ -39,8 +43,10 @@ pub(super) fn read(
     let mut follows_plain = false;
     for event in Parser::new_from_iter(letters) {
         if marks.replace(0) > LOOKAHEAD_MARKS_MAX {
-            let text = format!(
-                "one YAML value has more than {LOOKAHEAD_MARKS_MAX} punctuation marks; write this file as JSON"
+            let text = coded!(
+                "yaml-value-too-long",
+                "one YAML value has more than {max} punctuation marks; write this file as JSON",
+                max = LOOKAHEAD_MARKS_MAX
             );
             return Err(Error::new(line, text));
         }
@@ -55,12 +61,21 @@ pub(super) fn read(
             while numbered_comments.next_if(|start| *start < end).is_some() {}
             if follows_plain && value.is_empty() && name.contains([':', '=', '：']) {
                 // YAML reads `{region:eu}` as one name without a value.
-                let fix = "write a colon and a space between the name and the value";
-                return Err(Error::new(line, format_args!("`{}` has no value; {fix}", shown(name))));
+                let fix = colon_advice();
+                return Err(Error::new(
+                    line,
+                    coded!("yaml-value-missing", "`{name}` has no value; {fix}", name = shown(name), fix),
+                ));
             }
             if ["body", "text"].contains(&name) && numbered_comments.peek() == Some(&end) {
-                let fix = "put the whole value in quotes, or start a comment with \"# \"";
-                return Err(Error::new(line, format_args!("YAML ends `{name}` at the #; {fix}")));
+                return Err(Error::new(
+                    line,
+                    coded!(
+                        "yaml-comment-in-value",
+                        "YAML ends `{name}` at the #; put the whole value in quotes, or start a comment with \"# \"",
+                        name
+                    ),
+                ));
             }
         }
         follows_plain = plain.is_some();
@@ -107,12 +122,20 @@ fn numbered_comments(text: &str) -> impl Iterator<Item = (usize, usize)> {
 fn check_tag(line: usize, tag: Option<&Tag>) -> Result<(), Error> {
     const KNOWN: [&str; 7] = ["str", "int", "float", "bool", "null", "map", "seq"];
     match tag {
-        Some(tag) if tag.suffix == "binary" => {
-            Err(Error::new(line, "`!!binary` is not supported; remove it and add `body_encoding: base64`"))
-        }
-        Some(tag) if !tag.is_yaml_core_schema() || !KNOWN.contains(&&*tag.suffix) => {
-            Err(Error::new(line, "YAML reads a value that starts with ! as a type; put the value in quotes"))
-        }
+        Some(tag) if tag.suffix == "binary" => Err(Error::new(
+            line,
+            coded!(
+                "yaml-binary-unsupported",
+                "`!!binary` is not supported; remove it and add `body_encoding: base64`"
+            ),
+        )),
+        Some(tag) if !tag.is_yaml_core_schema() || !KNOWN.contains(&&*tag.suffix) => Err(Error::new(
+            line,
+            coded!(
+                "yaml-tag-unsupported",
+                "YAML reads a value that starts with ! as a type; put the value in quotes"
+            ),
+        )),
         _ => Ok(()),
     }
 }
@@ -133,7 +156,11 @@ impl Copies {
         if self.bytes <= self.mib_max << 20 {
             return Ok(());
         }
-        let text = format!("anchors and aliases expand to more than {} MiB; use fewer of them", self.mib_max);
+        let text = coded!(
+            "yaml-aliases-too-large",
+            "anchors and aliases expand to more than {max_mib} MiB; use fewer of them",
+            max_mib = self.mib_max
+        );
         Err(Error::new(line, text))
     }
 }
@@ -151,7 +178,12 @@ impl Anchors<'_> {
     }
 
     fn copy(&mut self, anchor: usize, line: usize, depth: usize) -> Result<Node, Error> {
-        let inside_itself = || Error::new(line, "an alias is inside the value that it refers to; remove it");
+        let inside_itself = || {
+            Error::new(
+                line,
+                coded!("yaml-alias-recursive", "an alias is inside the value that it refers to; remove it"),
+            )
+        };
         let (bytes, levels) = size(self.nodes.get(&anchor).ok_or_else(inside_itself)?);
         if depth + levels > DEPTH_MAX {
             return Err(too_deep(line));
@@ -192,7 +224,10 @@ fn merged(mut node: Node) -> Result<Node, Error> {
         };
         for source in sources {
             let Content::Object(inherited) = source.content else {
-                return Err(source.expected("<<", "an alias of an object, such as *defaults"));
+                return Err(source.expected(
+                    "<<",
+                    coded!("yaml-alias-expected", "an alias of an object, such as *defaults"),
+                ));
             };
             fields.extend(inherited.into_iter().filter(|field| names.insert(field.name.clone())));
         }
@@ -225,29 +260,45 @@ fn syntax_error(text: &str, first_line: usize, cause: &ScanError) -> Error {
     }
     let (number, source) = odd_colon.unwrap_or(place);
     let fix = if odd_colon.is_some() {
-        "write an ASCII colon and a plain space after the field name"
+        coded!("yaml-fix-colon", "write an ASCII colon and a plain space after the field name")
     } else if has_odd_indentation(source) || says(&["tab"]) {
-        "indent with plain spaces, not tabs"
+        coded!("yaml-fix-indentation", "indent with plain spaces, not tabs")
     } else if source.trim_start().starts_with("```") {
-        "remove the Markdown fence around the text"
+        coded!("yaml-fix-fence", "remove the Markdown fence around the text")
     } else if source.trim_start().starts_with("//") {
-        "start a comment with #"
+        coded!("yaml-fix-comment", "start a comment with #")
     } else if says(&["recursion"]) {
         return too_deep(first_line + number - 1);
     } else if says(&["anchor", "alias"]) {
-        "define an anchor (&name) before its alias (*name), and put a value that starts with * or & in quotes"
+        coded!(
+            "yaml-fix-anchor",
+            "define an anchor (&name) before its alias (*name), and put a value that starts with * or & in quotes"
+        )
     } else if says(&["escape"]) {
-        "write a backslash in double quotes as \\\\, or use single quotes"
+        coded!("yaml-fix-escape", "write a backslash in double quotes as \\\\, or use single quotes")
     } else if says(&["quoted"]) {
-        "close the quote, and put the whole value inside it"
+        coded!("yaml-fix-quote", "close the quote, and put the whole value inside it")
     } else if says(&["flow"]) {
-        "separate the entries of [...] and {...} with commas, and close the bracket"
+        coded!(
+            "yaml-fix-brackets",
+            "separate the entries of [...] and {{...}} with commas, and close the bracket"
+        )
     } else if says(&["mapping values"]) {
-        "put a value that contains \": \" in quotes, and check the indentation and the colon of the line before"
+        coded!(
+            "yaml-fix-colon-in-value",
+            "put a value that contains \": \" in quotes, and check the indentation and the colon of the line before"
+        )
     } else if says(&["unexpected character"]) {
-        "put a value that starts with a special character in quotes"
+        coded!("yaml-fix-special-character", "put a value that starts with a special character in quotes")
     } else {
-        "write each field as `name: value`, aligned with the fields beside it, and put values with special characters in quotes"
+        coded!(
+            "yaml-fix-fields",
+            "write each field as `name: value`, aligned with the fields beside it, and put values with special \
+             characters in quotes"
+        )
     };
-    Error::new(first_line + number - 1, format_args!("invalid YAML at `{}`: {fix}", shown(source.trim())))
+    Error::new(
+        first_line + number - 1,
+        coded!("yaml-syntax-error", "invalid YAML at `{found}`: {fix}", found = shown(source.trim()), fix),
+    )
 }

@@ -4,6 +4,7 @@
 //! hexadecimal or octal numbers, `--` comments that end with their line and `/* */` comments.
 
 use super::SqlError;
+use rmq_lite_text::{CodedText, coded};
 
 /// What one word is.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -97,7 +98,7 @@ fn blank(text: &str, line_ends: bool) -> Option<usize> {
     text.strip_prefix("/*")?.find("*/").map(|end| end + 4)
 }
 
-fn token(text: &str) -> Result<(Token<'_>, usize), &'static str> {
+fn token(text: &str) -> Result<(Token<'_>, usize), CodedText> {
     for (sign, token) in [
         ("<>", Token::NotEqual),
         (">=", Token::GreaterOrEqual),
@@ -124,8 +125,8 @@ fn token(text: &str) -> Result<(Token<'_>, usize), &'static str> {
             let known = WORDS.iter().find(|(known, _)| known.eq_ignore_ascii_case(word));
             Ok((known.map_or(Token::Name(word), |(_, token)| *token), word.len()))
         }
-        b'/' if text.starts_with("/*") => Err("a comment is not ended"),
-        _ => Err("a character is not part of the language"),
+        b'/' if text.starts_with("/*") => Err(coded!("sql-comment-not-closed", "a comment is not ended")),
+        _ => Err(coded!("sql-character-illegal", "a character is not part of the language")),
     }
 }
 
@@ -133,7 +134,7 @@ fn is_name(byte: u8) -> bool {
     byte.is_ascii_alphabetic() || byte == b'_' || byte == b'$'
 }
 
-fn quoted(text: &str) -> Result<(Token<'_>, usize), &'static str> {
+fn quoted(text: &str) -> Result<(Token<'_>, usize), CodedText> {
     let mut from = 1;
     while let Some(quote) = text[from..].find('\'') {
         let end = from + quote;
@@ -143,10 +144,10 @@ fn quoted(text: &str) -> Result<(Token<'_>, usize), &'static str> {
             return Ok((Token::Text(&text[1..end]), end + 1));
         }
     }
-    Err("a text is not ended by a quote")
+    Err(coded!("sql-string-not-closed", "a text is not ended by a quote"))
 }
 
-fn number(text: &str) -> Result<(Token<'_>, usize), &'static str> {
+fn number(text: &str) -> Result<(Token<'_>, usize), CodedText> {
     let digits = |from: usize| text[from..].bytes().take_while(u8::is_ascii_digit).count();
     let before = digits(0);
     let mut end = before;
@@ -154,7 +155,7 @@ fn number(text: &str) -> Result<(Token<'_>, usize), &'static str> {
     if text[end..].starts_with('.') {
         let after = digits(end + 1);
         if before + after == 0 {
-            return Err("a point is not a number");
+            return Err(coded!("sql-lone-point", "a point is not a number"));
         }
         end += 1 + after;
         is_fraction = true;
@@ -172,7 +173,11 @@ fn number(text: &str) -> Result<(Token<'_>, usize), &'static str> {
     }
     if text.starts_with('0') {
         // For the reference `007` is three numbers, which no rule allows.
-        return if before == 1 { Ok((Token::Whole("0"), 1)) } else { Err("a whole number begins with 0") };
+        return if before == 1 {
+            Ok((Token::Whole("0"), 1))
+        } else {
+            Err(coded!("sql-leading-zero", "a whole number begins with 0"))
+        };
     }
     let long = usize::from(text[end..].starts_with(['l', 'L']));
     Ok((Token::Whole(&text[..end]), end + long))

@@ -12,6 +12,7 @@ use super::lex::{Placed, Token, tokens};
 use super::{
     Constant, DEPTH_MAX, Node, Operator, PROPERTIES_MAX, SEARCHES_MAX, SqlError, SqlExpression, TextTest,
 };
+use rmq_lite_text::{CodedText, coded};
 
 const OR: u8 = 1;
 const AND: u8 = 2;
@@ -57,7 +58,10 @@ pub(super) fn parse(text: &str) -> Result<SqlExpression, SqlError> {
     let term = parser.expression(OR)?;
     let end = parser.peek();
     if end.token != Token::End {
-        return Err(parser.error(end.at, "the expression has ended here, but the text goes on"));
+        return Err(parser.error(
+            end.at,
+            coded!("sql-trailing-text", "the expression has ended here, but the text goes on"),
+        ));
     }
     let root = parser.boolean(term, 0)?.node;
     Ok(SqlExpression { root, names: parser.names })
@@ -75,7 +79,7 @@ struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    fn error(&self, at: usize, problem: impl Into<String>) -> SqlError {
+    fn error(&self, at: usize, problem: CodedText) -> SqlError {
         SqlError::new(self.text, at, problem)
     }
 
@@ -126,7 +130,9 @@ impl<'a> Parser<'a> {
                 Token::Is => {
                     let not = self.peek().token == Token::Not;
                     self.next += usize::from(not);
-                    self.expect(Token::Null, "after IS comes NULL or NOT NULL")?;
+                    self.expect(Token::Null, || {
+                        coded!("sql-null-expected", "after IS comes NULL or NOT NULL")
+                    })?;
                     let depth = self.deeper(operator.at, left.depth)?;
                     let node = Node::IsNull { of: Box::new(left.node), not };
                     Term { node, kind: Kind::Predicate, depth }
@@ -170,7 +176,9 @@ impl<'a> Parser<'a> {
             Token::Between => {
                 let low_at = self.peek().at;
                 let low = self.unary()?;
-                self.expect(Token::And, "BETWEEN wants AND between its two values")?;
+                self.expect(Token::And, || {
+                    coded!("sql-and-expected", "BETWEEN wants AND between its two values")
+                })?;
                 let high = self.unary()?;
                 self.between(at, low_at, left, low, high, not)
             }
@@ -209,7 +217,9 @@ impl<'a> Parser<'a> {
             }
             Token::Open => {
                 let inner = self.nested(at, |parser| parser.expression(OR))?;
-                self.expect(Token::Close, "a parenthesis is not closed")?;
+                self.expect(Token::Close, || {
+                    coded!("sql-parenthesis-not-closed", "a parenthesis is not closed")
+                })?;
                 return Ok(inner);
             }
             Token::Name(name) => (Node::Property(self.property(at, name)?), Kind::Property),
@@ -219,7 +229,11 @@ impl<'a> Parser<'a> {
             Token::True => (Node::Constant(Constant::Bool(true)), Kind::Truth),
             Token::False => (Node::Constant(Constant::Bool(false)), Kind::Truth),
             Token::Null => (Node::Constant(Constant::Null), Kind::Null),
-            _ => return Err(self.error(at, "a value, a property or '(' is expected")),
+            _ => {
+                return Err(
+                    self.error(at, coded!("sql-operand-expected", "a value, a property or '(' is expected"))
+                );
+            }
         };
         Ok(Term { node, kind, depth: 1 })
     }
@@ -237,7 +251,10 @@ impl<'a> Parser<'a> {
 
     fn deeper(&self, at: usize, depth: usize) -> Result<usize, SqlError> {
         if depth >= DEPTH_MAX {
-            return Err(self.error(at, format!("the expression is nested more than {DEPTH_MAX} times")));
+            return Err(self.error(
+                at,
+                coded!("sql-too-deep", "the expression is nested more than {max} times", max = DEPTH_MAX),
+            ));
         }
         Ok(depth + 1)
     }
@@ -247,26 +264,52 @@ impl<'a> Parser<'a> {
             return Ok(known);
         }
         if self.names.len() == PROPERTIES_MAX {
-            return Err(self.error(at, format!("more than {PROPERTIES_MAX} properties are named")));
+            return Err(self.error(
+                at,
+                coded!(
+                    "sql-too-many-properties",
+                    "more than {max} properties are named",
+                    max = PROPERTIES_MAX
+                ),
+            ));
         }
         self.names.push(name.as_bytes().into());
         Ok(self.names.len() - 1)
     }
 
     fn whole(&self, at: usize, digits: &str) -> Result<Constant, SqlError> {
-        let long: i64 =
-            digits.parse().map_err(|_| self.error(at, format!("a whole number is at most {}", i64::MAX)))?;
+        let long: i64 = digits.parse().map_err(|_| {
+            self.error(
+                at,
+                coded!(
+                    "sql-integer-too-large",
+                    "a whole number is at most {max}",
+                    max = i64::MAX.to_string()
+                ),
+            )
+        })?;
         // A number that fits is an `Integer` also with an L behind it, and a property must fit one to be compared.
         Ok(i32::try_from(long).map_or(Constant::Long(long), Constant::Int))
     }
 
     fn fraction(&self, at: usize, digits: &str) -> Result<Constant, SqlError> {
-        let double: f64 = digits.parse().map_err(|_| self.error(at, "not a number"))?;
+        let double: f64 =
+            digits.parse().map_err(|_| self.error(at, coded!("sql-number-invalid", "not a number")))?;
         if double.is_infinite() {
-            return Err(self.error(at, format!("the number is greater than {:E}", f64::MAX)));
+            return Err(self.error(
+                at,
+                coded!(
+                    "sql-number-too-large",
+                    "the number is greater than {max}",
+                    max = format!("{:E}", f64::MAX)
+                ),
+            ));
         }
         if double == 0.0 {
-            return Err(self.error(at, "the number is less than 4.9E-324; zero is written 0"));
+            return Err(self.error(
+                at,
+                coded!("sql-number-too-small", "the number is less than 4.9E-324; zero is written 0"),
+            ));
         }
         Ok(Constant::Double(double))
     }
@@ -275,7 +318,10 @@ impl<'a> Parser<'a> {
         let placed = self.take();
         match placed.token {
             Token::Text(raw) => Ok(unquoted(raw)),
-            _ => Err(self.error(placed.at, "a text in single quotes is expected")),
+            _ => {
+                Err(self
+                    .error(placed.at, coded!("sql-string-expected", "a text in single quotes is expected")))
+            }
         }
     }
 
@@ -287,7 +333,10 @@ impl<'a> Parser<'a> {
                 Ok(Term { node: Node::Truth(Box::new(term.node)), kind: Kind::Predicate, depth })
             }
             kind if kind.is_boolean() => Ok(term),
-            _ => Err(self.error(at, "a value stands where something true or false is expected")),
+            _ => Err(self.error(
+                at,
+                coded!("sql-condition-expected", "a value stands where something true or false is expected"),
+            )),
         }
     }
 
@@ -323,10 +372,16 @@ impl<'a> Parser<'a> {
 
     fn equal(&self, at: usize, left: Term, right: Term) -> Result<Term, SqlError> {
         if left.kind == Kind::Null || right.kind == Kind::Null {
-            return Err(self.error(at, "NULL cannot be compared; use IS NULL or IS NOT NULL"));
+            return Err(self.error(
+                at,
+                coded!("sql-null-compared", "NULL cannot be compared; use IS NULL or IS NOT NULL"),
+            ));
         }
         if left.kind == Kind::Truth && right.kind.is_literal() && right.kind != Kind::Truth {
-            return Err(self.error(at, "TRUE or FALSE cannot be compared with another value"));
+            return Err(self.error(
+                at,
+                coded!("sql-boolean-compared", "TRUE or FALSE cannot be compared with another value"),
+            ));
         }
         let depth = self.deeper(at, left.depth.max(right.depth))?;
         let node = Node::Equal(Box::new(left.node), Box::new(right.node));
@@ -336,7 +391,10 @@ impl<'a> Parser<'a> {
     fn order(&self, at: usize, operator: Operator, left: Term, right: Term) -> Result<Term, SqlError> {
         for side in [&left, &right] {
             if side.kind == Kind::Text || side.kind.is_boolean() {
-                return Err(self.error(at, "only numbers and properties can be compared by size"));
+                return Err(self.error(
+                    at,
+                    coded!("sql-not-ordered", "only numbers and properties can be compared by size"),
+                ));
             }
         }
         let depth = self.deeper(at, left.depth.max(right.depth))?;
@@ -354,13 +412,18 @@ impl<'a> Parser<'a> {
         not: bool,
     ) -> Result<Term, SqlError> {
         if low.kind == Kind::Null || high.kind == Kind::Null {
-            return Err(self.error(low_at, "the values of BETWEEN cannot be NULL"));
+            return Err(
+                self.error(low_at, coded!("sql-between-null", "the values of BETWEEN cannot be NULL"))
+            );
         }
         if let (Node::Constant(least), Node::Constant(greatest)) = (&low.node, &high.node)
             && (low.kind, high.kind, not) == (Kind::Number, Kind::Number, false)
             && super::value::order(greatest.value(), least.value()).is_ok_and(Ordering::is_lt)
         {
-            return Err(self.error(low_at, "the left value of BETWEEN is greater than the right one"));
+            return Err(self.error(
+                low_at,
+                coded!("sql-between-reversed", "the left value of BETWEEN is greater than the right one"),
+            ));
         }
         let again = Term { node: value.node.clone(), ..value };
         let (first, second) = if not {
@@ -378,15 +441,17 @@ impl<'a> Parser<'a> {
 
     fn among(&mut self, at: usize, left: &Term, not: bool) -> Result<Term, SqlError> {
         let Node::Property(property) = left.node else {
-            return Err(self.error(at, "before IN stands a property"));
+            return Err(self.error(at, coded!("sql-in-without-property", "before IN stands a property")));
         };
-        self.expect(Token::Open, "after IN comes '('")?;
+        self.expect(Token::Open, || coded!("sql-in-without-list", "after IN comes '('"))?;
         let mut values = vec![self.text()?];
         while self.peek().token == Token::Comma {
             self.next += 1;
             values.push(self.text()?);
         }
-        self.expect(Token::Close, "the texts of IN are separated by ',' and ended by ')'")?;
+        self.expect(Token::Close, || {
+            coded!("sql-in-list-invalid", "the texts of IN are separated by ',' and ended by ')'")
+        })?;
         values.sort_unstable();
         values.dedup();
         let depth = self.deeper(at, left.depth)?;
@@ -396,7 +461,14 @@ impl<'a> Parser<'a> {
     fn text_test(&mut self, at: usize, test: TextTest, left: Term, not: bool) -> Result<Term, SqlError> {
         self.searches += usize::from(matches!(test, TextTest::Contains));
         if self.searches > SEARCHES_MAX {
-            return Err(self.error(at, format!("CONTAINS stands there more than {SEARCHES_MAX} times")));
+            return Err(self.error(
+                at,
+                coded!(
+                    "sql-too-many-contains",
+                    "CONTAINS stands there more than {max} times",
+                    max = SEARCHES_MAX
+                ),
+            ));
         }
         let search = Finder::new(&self.text()?).into_owned();
         let depth = self.deeper(at, left.depth)?;
