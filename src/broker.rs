@@ -91,6 +91,7 @@ use pop::Pop;
 use pull::hold::PullHold;
 use register::Registration;
 use register::address::Address;
+use rmq_lite_text::{CodedText, coded};
 use role::Role;
 pub use runtime::{GRPC_PORT_KEY, REFUSAL_KEY};
 use settings::InForce;
@@ -216,7 +217,7 @@ impl Broker {
         let role = match &options.member {
             Some(member) => Role::of(member.clone()),
             None if keys.broker_role == keys::BrokerRole::Slave => {
-                store.forbid_puts(Some("this broker is a slave"));
+                store.forbid_puts(Some(crate::store::reason::SLAVE.as_str()));
                 let master = keys.ha_master_address.clone();
                 let fixed = master.is_some();
                 let replica = Replica::new(store.clone(), clock.clone(), ha_options, master);
@@ -452,17 +453,21 @@ impl Broker {
 
     /// Returns why messages are not taken now, in words for a person; `None` when they are. A slave takes messages only
     /// from its master, so for it only a stop counts, and in a Raft group that there is no leader.
-    pub(crate) fn unready_reason(&self) -> Option<String> {
+    pub(crate) fn unready_reason(&self) -> Option<CodedText> {
         if self.is_stopping() {
-            return Some("the server is stopping".to_owned());
+            return Some(coded!("server-is-stopping", "the server is stopping"));
         }
         if let Some(member) = self.member().filter(|_| self.is_slave() && !self.hears_master()) {
-            return Some(member.status().to_string());
+            return Some(coded!("raft-member-not-ready", "{status}", status = member.status().to_string()));
         }
         if self.is_slave() || self.store.is_writeable() {
             return None;
         }
-        Some(self.store.refusal_reason().unwrap_or_else(|| "the store takes no messages now".to_owned()))
+        Some(
+            self.store
+                .refusal()
+                .unwrap_or_else(|| coded!("store-takes-no-messages", "the store takes no messages now")),
+        )
     }
 
     /// Returns the configuration in force.

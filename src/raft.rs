@@ -7,6 +7,7 @@
 //! From outside to inside: `driver` is the task, with a `link` to each other member over which `frame`s go; `node` runs the
 //! library; `log` is its storage, in `files`; `state` is what the entries mean.
 
+mod change_error;
 mod driver;
 mod files;
 mod frame;
@@ -36,7 +37,9 @@ use crate::config::dledger::{GroupKeys, MEMBERS_MAX, PeerAddress};
 use crate::faults::Faults;
 use crate::lifecycle::Lifecycle;
 use crate::store::{self, FileSystem, MessageStore, RecoveryListener, ReplicaError, StoreOptions};
+use change_error::ChangeError;
 use node::Node;
+use rmq_lite_text::{CodedText, coded};
 
 /// Name of the directory with Raft's own files, in the store's.
 pub const DIRECTORY: &str = "raft";
@@ -58,7 +61,7 @@ pub enum Error {
     #[error("{0}")]
     Disk(String),
     /// A file in `raft/` is not as it was written.
-    #[error("{} is damaged or missing; move this member's directory away, and it gets a copy from its group", .0.display())]
+    #[error("{}", self.text())]
     Damaged(PathBuf),
     /// The directory is somebody else's.
     #[error("{} belongs to {owner}; {remedy}", path.display())]
@@ -71,17 +74,41 @@ pub enum Error {
         remedy: &'static str,
     },
     /// The group has lost what is committed here.
-    #[error("the group's log is another one than that which was committed here")]
+    #[error("{}", self.text())]
     Diverged,
     /// An entry cannot be read.
-    #[error("an entry of the group's log cannot be read: {0}")]
+    #[error("{}", self.text())]
     Entry(#[from] prost::DecodeError),
     /// The library refuses something.
     #[error(transparent)]
     Library(#[from] ::raft::Error),
     /// The member's task has panicked.
-    #[error("it met what Raft rules out; the log says more")]
+    #[error("{}", self.text())]
     Panicked,
+}
+
+impl Error {
+    /// Returns its text, with a code of its own if a running member can have it.
+    fn text(&self) -> CodedText {
+        match self {
+            Self::Damaged(path) => coded!(
+                "raft-file-damaged",
+                "{path} is damaged or missing; move this member's directory away, and it gets a copy from its group",
+                path = path.display().to_string()
+            ),
+            Self::Diverged => coded!(
+                "raft-log-diverged",
+                "the group's log is another one than that which was committed here"
+            ),
+            Self::Entry(cause) => coded!(
+                "raft-entry-unreadable",
+                "an entry of the group's log cannot be read: {cause}",
+                cause = cause.to_string()
+            ),
+            Self::Panicked => coded!("raft-panicked", "it met what Raft rules out; the log says more"),
+            _ => CodedText::of_error(self),
+        }
+    }
 }
 
 /// Who a member is.
@@ -112,6 +139,8 @@ struct Context {
     status: watch::Sender<Status>,
     /// Until when nobody else can be elected, by [`Clock::elapsed_ns`], which no jump of a clock moves.
     lease_ns: AtomicU64,
+    /// The latest [`Status::trouble`], with its code.
+    trouble: Mutex<CodedText>,
 }
 
 type Command = Box<dyn FnOnce(&mut Node) + Send>;
@@ -161,8 +190,14 @@ impl Member {
         let store =
             MessageStore::open_for_member(disk, store_options, clock.clone(), faults, listener, &bounds)?;
         let status = watch::Sender::new(Status::of(&options));
-        let context =
-            Context { options: Arc::new(options), store, clock, status, lease_ns: AtomicU64::new(0) };
+        let context = Context {
+            options: Arc::new(options),
+            store,
+            clock,
+            status,
+            lease_ns: AtomicU64::new(0),
+            trouble: Mutex::default(),
+        };
         let (commands, inbox) = mpsc::channel(COMMANDS_MAX);
         Ok(Self { context: Arc::new(context), commands, inbox: Mutex::new(Some(inbox)) })
     }
@@ -199,6 +234,13 @@ impl Member {
     /// Returns the `brokerId` that it has while it does not lead.
     pub fn follower_id(&self) -> i64 {
         self.context.options.group.own.id as i64
+    }
+
+    /// Returns [`Status::trouble`] with its code.
+    pub(crate) fn trouble(&self) -> Option<CodedText> {
+        let text = self.context.status.borrow().trouble.clone()?;
+        let latest = self.context.trouble.lock().clone();
+        Some(if latest.as_str() == text { latest } else { CodedText::of_error(text) })
     }
 
     /// Returns how things stand: the role as it is, figures as of the last tick.
@@ -265,10 +307,13 @@ impl Member {
 
     async fn ask<T: Send + 'static>(
         &self,
-        command: impl FnOnce(&mut Node) -> Result<T, String> + Send + 'static,
+        command: impl FnOnce(&mut Node) -> Result<T, ChangeError> + Send + 'static,
     ) -> Result<T, String> {
         let (done, over) = oneshot::channel();
-        let _ = self.commands.send(Box::new(|node| _ = done.send(command(node)))).await;
+        let _ = self
+            .commands
+            .send(Box::new(|node| _ = done.send(command(node).map_err(|cause| cause.to_string()))))
+            .await;
         over.await.unwrap_or_else(|_| Err(self.status().to_string()))
     }
 }
@@ -279,6 +324,12 @@ impl Context {
             let now = status(known);
             std::mem::replace(known, now) != *known
         });
+    }
+
+    /// Remembers the code of a trouble, and returns its text for the status.
+    fn note_trouble(&self, trouble: CodedText) -> String {
+        self.trouble.lock().clone_from(&trouble);
+        trouble.into()
     }
 
     fn end_term(&self) {

@@ -39,6 +39,7 @@ mod queue_inventory;
 mod queues;
 mod quorum;
 mod read;
+pub(crate) mod reason;
 mod receipt;
 mod recover;
 mod replica;
@@ -78,6 +79,7 @@ pub use types::*;
 use crate::clock::Clock;
 use crate::faults::Faults;
 use crate::lifecycle::Lifecycle;
+use rmq_lite_text::CodedText;
 
 /// The messages of one broker on disk.
 pub struct MessageStore {
@@ -135,7 +137,7 @@ enum RunningFlag {
 #[derive(Debug, Default)]
 struct RunningFlags {
     bits: AtomicU32,
-    reasons: Mutex<BTreeMap<RunningFlag, String>>,
+    reasons: Mutex<BTreeMap<RunningFlag, CodedText>>,
 }
 
 #[derive(Debug, Default)]
@@ -357,6 +359,11 @@ impl MessageStore {
 
     /// Returns why puts are refused, in words for a person.
     pub fn refusal_reason(&self) -> Option<String> {
+        self.refusal().map(String::from)
+    }
+
+    /// As [`Self::refusal_reason`], with a code.
+    pub(crate) fn refusal(&self) -> Option<CodedText> {
         let reasons = self.running_flags.reasons.lock().unwrap_or_else(PoisonError::into_inner);
         reasons.values().next().cloned()
     }
@@ -364,20 +371,20 @@ impl MessageStore {
     /// Refuses puts because of the broker's own state, such as being a slave, or accepts them again with `None`.
     pub fn forbid_puts(&self, reason: Option<&str>) {
         match reason {
-            Some(reason) => self.refuse(RunningFlag::Forbidden, || reason.to_owned()),
+            Some(reason) => self.refuse(RunningFlag::Forbidden, || reason::with_code(reason)),
             None => self.accept(RunningFlag::Forbidden),
         }
     }
 
     /// Rejects puts while a failed restore has left only a part of its messages, or accepts them again with `None`.
-    pub(crate) fn set_unfinished_restore(&self, reason: Option<String>) {
+    pub(crate) fn set_unfinished_restore(&self, reason: Option<CodedText>) {
         match reason {
             Some(reason) => self.refuse(RunningFlag::UnfinishedRestore, || reason),
             None => self.accept(RunningFlag::UnfinishedRestore),
         }
     }
 
-    fn refuse(&self, refusal: RunningFlag, reason: impl FnOnce() -> String) {
+    fn refuse(&self, refusal: RunningFlag, reason: impl FnOnce() -> CodedText) {
         let mut reasons = self.running_flags.reasons.lock().unwrap_or_else(PoisonError::into_inner);
         let bits = self.running_flags.bits.fetch_or(refusal as u32, Ordering::SeqCst);
         let reason = reason();

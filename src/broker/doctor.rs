@@ -161,9 +161,9 @@ pub(crate) struct CodedFinding {
     /// The values in `detail`.
     params: Map<String, Value>,
     /// `subject` with its code.
-    coded_subject: CodedText,
+    subject_text: CodedText,
     /// `remedy` with its code.
-    coded_remedy: CodedText,
+    remedy_text: CodedText,
 }
 
 /// The result of a check: a [`Finding`] without the fields that come from its kind.
@@ -280,8 +280,8 @@ impl Broker {
                     docs: format!("{PAGE}#{}", kind.id),
                     evidence,
                 },
-                coded_subject: subject,
-                coded_remedy: remedy,
+                subject_text: subject,
+                remedy_text: remedy,
             })
         };
         KINDS.iter().filter(|kind| wanted(kind)).flat_map(of_kind).collect()

@@ -47,7 +47,7 @@ pub(super) fn update_and_create_subscription_group_list(
 }
 
 fn change(broker: &Arc<Broker>, wanted: Result<Vec<SubscriptionGroupConfig>, Refusal>) -> Outcome {
-    let changed = refuse_on_slave(broker).and(wanted).and_then(|wanted| {
+    let changed = refuse_on_slave(broker).map_err(Refusal::from).and(wanted).and_then(|wanted| {
         broker.groups.update_all(wanted).map_err(|remark| Refusal::new(response::INVALID_PARAMETER, remark))
     });
     match changed {

@@ -31,6 +31,7 @@ use crate::wire::code::{request, response};
 use crate::wire::command::{Body, Reply};
 use crate::wire::fields::{FieldText, detached};
 use crate::wire::header::pull::PullMessageRequestHeader;
+use rmq_lite_text::coded;
 
 /// Bits of a pull's `sysFlag` (`PullSysFlag`).
 mod sys_flag {
@@ -272,9 +273,11 @@ fn check(
         )));
     }
     if broker.hears_master() && !keys.slave_read_enable {
-        return Err(super::refusal::rejected(
-            "this broker is a slave, its master is there, and slaveReadEnable is not set",
-        ));
+        return Err(super::refusal::rejected(&coded!(
+            "slave-read-disabled",
+            "this broker is a slave, its master is there, and slaveReadEnable is not set"
+        ))
+        .into());
     }
     let (group, topic) = (&header.consumer_group, &header.topic);
     let group_config = match broker.groups.with(group, GroupFacts::of) {

@@ -11,15 +11,17 @@ use super::inner::InnerMessage;
 use super::refusal::put_refused;
 use super::topic::Topic;
 use crate::config::keys::BrokerKeys;
-use crate::remoting::Refusal;
+use crate::remoting::CodedRefusal;
 use crate::store::{NewMessage, Receipt};
 use crate::wire::message::sys_flag;
 
 impl Broker {
     /// Stores a message and counts it.
-    pub(crate) fn put(&self, message: &NewMessage<'_>, keys: &BrokerKeys) -> Result<Receipt, Refusal> {
-        let receipt =
-            self.store.put(message).map_err(|cause| put_refused(&cause, keys.max_message_size as usize))?;
+    pub(crate) fn put(&self, message: &NewMessage<'_>, keys: &BrokerKeys) -> Result<Receipt, CodedRefusal> {
+        let receipt = self
+            .store
+            .put(message)
+            .map_err(|cause| put_refused(&self.store, &cause, keys.max_message_size as usize))?;
         self.keep_topic_of(message);
         self.stats.put(message.topic, 1, receipt.size);
         self.stats.put_took(message.topic, receipt.took_ms);
@@ -32,12 +34,13 @@ impl Broker {
         message: &NewMessage<'_>,
         topic: &Topic,
         keys: &BrokerKeys,
-    ) -> Result<Receipt, Refusal> {
+    ) -> Result<Receipt, CodedRefusal> {
         let put = match topic.queue(message.queue_id) {
             Some(slot) => self.store.put_in(slot, message),
             None => self.store.put(message),
         };
-        let receipt = put.map_err(|cause| put_refused(&cause, keys.max_message_size as usize))?;
+        let receipt =
+            put.map_err(|cause| put_refused(&self.store, &cause, keys.max_message_size as usize))?;
         self.keep_topic_of(message);
         let stats = topic.stats.get_or_init(|| self.stats.topic(message.topic));
         stats.put(1, receipt.size as u64);
@@ -50,9 +53,10 @@ impl Broker {
         &self,
         messages: &[NewMessage<'_>],
         keys: &BrokerKeys,
-    ) -> Result<Receipt, Refusal> {
+    ) -> Result<Receipt, CodedRefusal> {
         let put = self.store.put_batch(messages);
-        let receipt = put.map_err(|cause| put_refused(&cause, keys.max_message_size as usize))?;
+        let receipt =
+            put.map_err(|cause| put_refused(&self.store, &cause, keys.max_message_size as usize))?;
         self.keep_topic_of(&messages[0]);
         self.stats.put(messages[0].topic, receipt.msg_num, receipt.size);
         self.stats.put_took(messages[0].topic, receipt.took_ms);
@@ -66,14 +70,14 @@ impl Broker {
     }
 
     /// Stores one of the broker's own messages at once, even if its properties ask for a later delivery.
-    pub(super) fn put_as_it_is(&self, message: &mut InnerMessage) -> Result<Receipt, Refusal> {
+    pub(super) fn put_as_it_is(&self, message: &mut InnerMessage) -> Result<Receipt, CodedRefusal> {
         message.fit();
         self.put(&message.new_message(&[&message.properties]), &self.keys())
     }
 
     /// Moves a message that is due later to the topic where it waits. A half message stays where it is: its delay
     /// begins when it is committed.
-    pub(super) fn redirect(&self, message: &mut InnerMessage) -> Result<(), Refusal> {
+    pub(super) fn redirect(&self, message: &mut InnerMessage) -> Result<(), CodedRefusal> {
         let transaction = sys_flag::transaction_type(message.sys_flag);
         if transaction == 0 || transaction == sys_flag::TRANSACTION_COMMIT {
             timer::redirect(self, message)?;
@@ -83,7 +87,7 @@ impl Broker {
     }
 
     /// Stores a message, in the topic where it waits if it is due later.
-    pub(super) fn put_inner(&self, mut message: InnerMessage) -> Result<Receipt, Refusal> {
+    pub(super) fn put_inner(&self, mut message: InnerMessage) -> Result<Receipt, CodedRefusal> {
         self.redirect(&mut message)?;
         self.put_as_it_is(&mut message)
     }

@@ -6,25 +6,33 @@ use serde::de::DeserializeOwned;
 
 use super::filter::FilterError;
 use super::name::{self, CLIENT_NAME_BYTES_MAX};
-use crate::remoting::Refusal;
+use crate::remoting::{CodedRefusal, Refusal};
 use crate::store;
 use crate::wire::code::response;
 use crate::wire::fields::{shorten, shown};
 use crate::wire::{DecodeError, body};
+use rmq_lite_text::{CodedText, coded};
 
 /// Longest JSON body accepted from a client, enough for a heartbeat with thousands of subscriptions. Decoded, it can
 /// take many times its length in memory.
 const CLIENT_BODY_BYTES_MAX: usize = 4 << 20;
 
+const FAQ_URL: &str = "https://rocketmq.apache.org/docs/bestPractice/06FAQ";
 /// The tail of several of Apache's remarks (`FAQUrl`).
 const FAQ_TAIL: &str = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.";
 
-impl From<store::Error> for Refusal {
+impl From<store::Error> for CodedRefusal {
     fn from(cause: store::Error) -> Self {
         match cause {
-            store::Error::Poisoned { .. } => Self::new(response::SERVICE_NOT_AVAILABLE, cause),
-            _ => Self::new(response::SYSTEM_ERROR, cause),
+            store::Error::Poisoned { .. } => Self::new(response::SERVICE_NOT_AVAILABLE, cause.into()),
+            _ => Self::new(response::SYSTEM_ERROR, cause.into()),
         }
+    }
+}
+
+impl From<store::Error> for Refusal {
+    fn from(cause: store::Error) -> Self {
+        CodedRefusal::from(cause).into()
     }
 }
 
@@ -58,59 +66,85 @@ pub(crate) fn client_body<T: DeserializeOwned>(expected: &'static str, bytes: &[
 }
 
 /// Maps a refused put; `max_message_bytes` is named in the texts about sizes.
-pub(crate) fn put_refused(cause: &store::PutError, max_message_bytes: usize) -> Refusal {
+pub(crate) fn put_refused(
+    store: &store::MessageStore,
+    cause: &store::PutError,
+    max_message_bytes: usize,
+) -> CodedRefusal {
     use store::PutError::{Busy, CreateMappedFile, Illegal, NotWriteable, TooLong};
     match cause {
-        Busy { why } => rejected(why),
-        NotWriteable { reason } => Refusal::new(
+        Busy { .. } => rejected(&cause.text()),
+        NotWriteable { reason } => CodedRefusal::new(
             response::SERVICE_NOT_AVAILABLE,
-            format!(
-                "service not available now. It may be caused by one of the following reasons: the broker's disk \
-                 is full, the broker is slave, or it is shutting down. Here: {reason}"
+            coded!(
+                "service-not-available",
+                "service not available now. It may be caused by one of the following reasons: the broker's disk is full, the \
+                 broker is slave, or it is shutting down. Here: {reason}",
+                reason = store
+                    .refusal()
+                    .filter(|now| now.as_str() == reason)
+                    .unwrap_or_else(|| store::reason::with_code(reason))
             ),
         ),
-        TooLong { .. } | Illegal { .. } => Refusal::new(
+        TooLong { .. } | Illegal { .. } => CodedRefusal::new(
             response::MESSAGE_ILLEGAL,
-            format!(
+            coded!(
+                "message-exceeds-limits",
                 "the message is illegal, maybe msg body or properties length not matched. msg body length limit \
-                 {max_message_bytes}B, msg properties length limit 32KB. Here: {cause}"
+                 {max_message_bytes}B, msg properties length limit 32KB. Here: {cause}",
+                max_message_bytes,
+                cause = cause.text()
             ),
         ),
-        CreateMappedFile(_) => Refusal::new(response::SYSTEM_ERROR, cause),
+        CreateMappedFile(_) => CodedRefusal::new(response::SYSTEM_ERROR, cause.text()),
     }
 }
 
 /// Refuses a request that this broker does not serve in its present role (`NettyRequestProcessor.rejectRequest`).
-pub(crate) fn rejected(why: impl std::fmt::Display) -> Refusal {
-    Refusal::new(
+pub(crate) fn rejected(why: &CodedText) -> CodedRefusal {
+    CodedRefusal::new(
         response::SYSTEM_BUSY,
-        format!("[REJECTREQUEST]system busy, start flow control for a while: {why}"),
+        coded!("request-rejected", "[REJECTREQUEST]system busy, start flow control for a while: {why}", why),
     )
 }
 
 /// Answers what a Raft group has not confirmed. Not FLUSH_SLAVE_TIMEOUT, which clients count as sent.
-pub(crate) fn no_majority() -> Refusal {
-    let remark =
-        "in-sync replicas not enough: no majority of the group has confirmed it, so it may be stored or not";
-    Refusal::new(response::SYSTEM_ERROR, remark)
+pub(crate) fn no_majority() -> CodedRefusal {
+    let remark = coded!(
+        "no-majority",
+        "in-sync replicas not enough: no majority of the group has confirmed it, so it may be stored or not"
+    );
+    CodedRefusal::new(response::SYSTEM_ERROR, remark)
 }
 
 /// Refuses a message because of its content.
-pub(crate) fn illegal(problem: &str) -> Refusal {
-    Refusal::new(response::MESSAGE_ILLEGAL, format!("the message is illegal, {problem}"))
+pub(crate) fn illegal(problem: &CodedText) -> CodedRefusal {
+    CodedRefusal::new(
+        response::MESSAGE_ILLEGAL,
+        coded!("message-illegal", "the message is illegal, {problem}", problem),
+    )
 }
 
 /// Refuses a change that could not be written to its file.
-pub(crate) fn not_saved(why: String) -> Refusal {
-    let remark = format!("not saved, so that it counts only until the broker ends or can save it: {why}");
-    Refusal::new(response::SYSTEM_ERROR, remark)
+pub(crate) fn not_saved(why: CodedText) -> CodedRefusal {
+    let remark = coded!(
+        "change-not-saved",
+        "not saved, so that it counts only until the broker ends or can save it: {why}",
+        why
+    );
+    CodedRefusal::new(response::SYSTEM_ERROR, remark)
 }
 
 /// Refuses a topic that does not exist and may not be created now.
-pub(crate) fn topic_not_exist(topic: &str) -> Refusal {
-    Refusal::new(
+pub(crate) fn topic_not_exist(topic: &str) -> CodedRefusal {
+    CodedRefusal::new(
         response::TOPIC_NOT_EXIST,
-        format!("topic[{}] not exist, apply first please!{FAQ_TAIL}", shown(topic)),
+        coded!(
+            "topic-not-created",
+            "topic[{topic}] not exist, apply first please!\nSee {url} for further details.",
+            topic = shown(topic),
+            url = FAQ_URL
+        ),
     )
 }
 

@@ -179,7 +179,7 @@ pub(super) fn make_dead_letter(message: &mut InnerMessage, dlq: &TopicConfig) {
 fn group_of(broker: &Broker, group: &str) -> Result<Arc<SubscriptionGroupConfig>, Refusal> {
     let allowed = broker.keys().auto_create_subscription_group;
     broker.groups.get_or_create(group, allowed).ok_or_else(|| {
-        let illegal = name::validate_group(group).and_then(|()| broker.groups.check_case(group));
+        let illegal = name::check_group(group).and_then(|()| broker.groups.check_case(group));
         let illegal = illegal.err().unwrap_or_default();
         let remark = format!("subscription group not exist, {} {illegal}", shown(group));
         Refusal::new(response::SUBSCRIPTION_GROUP_NOT_EXIST, remark)

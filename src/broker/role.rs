@@ -12,8 +12,9 @@ use super::Broker;
 use super::refusal::{no_majority, rejected};
 use super::slave::Slave;
 use crate::raft::Member;
-use crate::remoting::Refusal;
+use crate::remoting::CodedRefusal;
 use crate::wire::code::response;
+use rmq_lite_text::coded;
 
 /// The role of one broker.
 pub(super) enum Role {
@@ -74,11 +75,14 @@ impl Broker {
     }
 
     /// Refuses what would store a message, or make a topic or a group for one, if this broker is a slave.
-    pub(super) fn takes_messages(&self) -> Result<(), Refusal> {
+    pub(super) fn takes_messages(&self) -> Result<(), CodedRefusal> {
         match self.role {
             Role::Slave(_) => {
-                let remark = "this broker is a slave, and takes no messages; send to its master";
-                Err(Refusal::new(response::SERVICE_NOT_AVAILABLE, remark))
+                let remark = coded!(
+                    "slave-takes-no-messages",
+                    "this broker is a slave, and takes no messages; send to its master"
+                );
+                Err(CodedRefusal::new(response::SERVICE_NOT_AVAILABLE, remark))
             }
             _ if self.is_slave() => Err(self.not_leader()),
             _ => Ok(()),
@@ -86,11 +90,17 @@ impl Broker {
     }
 
     /// Refuses what only the leader of the group does.
-    pub(crate) fn not_leader(&self) -> Refusal {
+    pub(crate) fn not_leader(&self) -> CodedRefusal {
         match self.other_leader() {
-            Some(leader) => rejected(format_args!("this broker is not the leader of its group, {leader} is")),
-            None if !self.is_slave() => rejected("this broker does not hear a majority of its group"),
-            None => rejected("this broker's group has no leader now"),
+            Some(leader) => rejected(&coded!(
+                "leader-is-other",
+                "this broker is not the leader of its group, {leader} is",
+                leader
+            )),
+            None if !self.is_slave() => {
+                rejected(&coded!("majority-unreachable", "this broker does not hear a majority of its group"))
+            }
+            None => rejected(&coded!("no-leader", "this broker's group has no leader now")),
         }
     }
 
@@ -116,7 +126,7 @@ impl Broker {
     }
 
     /// Resolves once a majority of the broker's group has all that was stored or changed so far; at once without a group.
-    pub(crate) fn committed(&self) -> impl Future<Output = Result<(), Refusal>> + Send + use<> {
+    pub(crate) fn committed(&self) -> impl Future<Output = Result<(), CodedRefusal>> + Send + use<> {
         let committed = self.member().map(|member| member.committed());
         async {
             if let Some(committed) = committed { committed.await.map_err(|_| no_majority()) } else { Ok(()) }

@@ -298,7 +298,7 @@ mod tests {
             let info = client.call(request::GET_BROKER_RUNTIME_INFO, &[], "").await;
             let table: KVTable = fastjson::from_slice(&info.body).unwrap();
             assert_eq!(table.table.get(REFUSAL_KEY).map(String::as_str), refusal);
-            assert_eq!(kit.broker.unready_reason().as_deref(), refusal);
+            assert_eq!(kit.broker.unready_reason().map(String::from).as_deref(), refusal);
         }
     }
 

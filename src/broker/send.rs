@@ -19,7 +19,7 @@ use super::stats::TopicStats;
 use super::topic::perm;
 use super::{retry, transaction};
 use crate::config::keys::BrokerKeys;
-use crate::remoting::{Answer, Call, Outcome, Peer, Refusal};
+use crate::remoting::{Answer, Call, CodedRefusal, Outcome, Peer};
 use crate::store::{NewMessage, PutStatus, Receipt};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::response;
@@ -30,6 +30,7 @@ use crate::wire::message::{
     self, PROPERTIES_BYTES_MAX, offset_message_id, property_name, push_offset_message_id, remove_property,
     upper_hex,
 };
+use rmq_lite_text::coded;
 
 /// What a message's properties ask of the broker.
 #[derive(Default)]
@@ -73,7 +74,7 @@ pub(super) fn send_message(broker: &Arc<Broker>, call: Call<SendMessageRequestHe
         let answer = answer_when_durable(broker, (!waits).then_some(message.topic), receipt, reply);
         if unsaved { broker.answer_when_topics_are_saved(answer) } else { answer }
     });
-    answer.unwrap_or_else(|refusal| Outcome::Now(Err(refusal)))
+    answer.unwrap_or_else(|refusal| Outcome::Now(Err(refusal.into())))
 }
 
 /// What became of a message that another part of this process has sent for its client.
@@ -90,7 +91,7 @@ pub(crate) struct Sent {
 pub(crate) async fn send(
     broker: &Arc<Broker>,
     call: &Call<SendMessageRequestHeader>,
-) -> Result<Sent, Refusal> {
+) -> Result<Sent, CodedRefusal> {
     let (receipt, topic, recall_handle, unsaved) = put_one(broker, call, |stored| {
         let topic =
             (!stored.waits && !stored.receipt.is_durable()).then(|| broker.stats.topic(stored.message.topic));
@@ -126,7 +127,7 @@ fn put_one<R>(
     broker: &Arc<Broker>,
     call: &Call<SendMessageRequestHeader>,
     answer: impl FnOnce(StoredMessage<'_>) -> R,
-) -> Result<R, Refusal> {
+) -> Result<R, CodedRefusal> {
     let header = &call.header;
     let keys = broker.keys();
     let guard = broker.topics.guard();
@@ -142,7 +143,7 @@ fn put_one<R>(
     };
     let queue_id = queue_of_send(broker, call, config)?;
     if call.body.is_empty() {
-        return Err(illegal("the message's body is empty"));
+        return Err(illegal(&coded!("body-empty", "the message's body is empty")));
     }
     let properties = header.properties.as_deref().unwrap_or_default();
     let shorter;
@@ -229,37 +230,45 @@ pub(super) fn message_of<'a>(
 
 /// SEND_BATCH_MESSAGE (320): all messages of the body, or none, with consecutive queue offsets.
 pub(super) fn send_batch_message(broker: &Arc<Broker>, call: Call<SendMessageRequestHeader>) -> Outcome {
-    put_batch(broker, &call).unwrap_or_else(|refusal| Outcome::Now(Err(refusal)))
+    put_batch(broker, &call).unwrap_or_else(|refusal| Outcome::Now(Err(refusal.into())))
 }
 
-fn put_batch(broker: &Arc<Broker>, call: &Call<SendMessageRequestHeader>) -> Result<Outcome, Refusal> {
+fn put_batch(broker: &Arc<Broker>, call: &Call<SendMessageRequestHeader>) -> Result<Outcome, CodedRefusal> {
     let header = &call.header;
     let keys = broker.keys();
     if header.topic.starts_with(RETRY_PREFIX) {
-        let remark = format!("batch request does not support retry group {}", shown(&header.topic));
-        return Err(Refusal::new(response::MESSAGE_ILLEGAL, remark));
+        let remark = coded!(
+            "batch-to-retry-topic",
+            "batch request does not support retry group {topic}",
+            topic = shown(&header.topic)
+        );
+        return Err(CodedRefusal::new(response::MESSAGE_ILLEGAL, remark));
     }
     let config = topic_of_send(broker, call, &keys)?;
     let queue_id = queue_of_send(broker, call, &config)?;
     let max_message_bytes = broker.store.options().max_message_bytes;
     if call.body.len() > max_message_bytes {
-        return Err(illegal(&format!(
-            "message body size exceeded: the batch has {} bytes, maxMessageSize is {max_message_bytes}",
-            call.body.len()
+        return Err(illegal(&coded!(
+            "batch-too-large",
+            "message body size exceeded: the batch has {bytes} bytes, maxMessageSize is {max_message_bytes}",
+            bytes = call.body.len(),
+            max_message_bytes
         )));
     }
     let common = header.properties.as_deref().unwrap_or_default();
     let wanted = SendProperties::of(common);
     if let Some(name) = wanted.later.or(wanted.half.then_some(property_name::TRAN_MSG)) {
-        return Err(illegal(&format!(
-            "a batch cannot be delayed or transactional, and it has property {name}"
+        return Err(illegal(&coded!(
+            "batch-delayed-or-transactional",
+            "a batch cannot be delayed or transactional, and it has property {name}",
+            name
         )));
     }
-    let entries: Vec<_> = message::batch_entries(&call.body)
-        .collect::<Result<_, _>>()
-        .map_err(|cause| illegal(&format!("the batch's body is broken: {cause}")))?;
+    let entries: Vec<_> = message::batch_entries(&call.body).collect::<Result<_, _>>().map_err(|cause| {
+        illegal(&coded!("batch-malformed", "the batch's body is broken: {cause}", cause = cause.to_string()))
+    })?;
     if entries.is_empty() {
-        return Err(illegal("the batch is empty"));
+        return Err(illegal(&coded!("batch-empty", "the batch is empty")));
     }
     let pieces: Vec<[&str; 5]> = entries
         .iter()
@@ -301,7 +310,7 @@ pub(super) fn topic_of_send(
     broker: &Arc<Broker>,
     call: &Call<SendMessageRequestHeader>,
     keys: &BrokerKeys,
-) -> Result<Arc<TopicConfig>, Refusal> {
+) -> Result<Arc<TopicConfig>, CodedRefusal> {
     may_send(broker, keys)?;
     let header = &call.header;
     let topic: &str = &header.topic;
@@ -310,14 +319,18 @@ pub(super) fn topic_of_send(
         broker.topics.confirm(topic);
         return Ok(config);
     }
-    name::validate_topic(topic).map_err(|problem| Refusal::new(response::INVALID_PARAMETER, problem))?;
+    name::check_topic(topic).map_err(|problem| CodedRefusal::new(response::INVALID_PARAMETER, problem))?;
     if name::is_sending_forbidden(topic) {
         return Err(forbidden_topic(topic));
     }
     if let Some(group) = topic.strip_prefix(RETRY_PREFIX) {
         let Some(group_config) = broker.groups.get(group) else {
-            let remark = format!("subscription group not exist, {} ", shown(group));
-            return Err(Refusal::new(response::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
+            let remark = coded!(
+                "retry-group-not-found",
+                "subscription group not exist, {group} ",
+                group = shown(group)
+            );
+            return Err(CodedRefusal::new(response::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
         };
         if let Some(config) = broker.retry_topic(group, group_config.retry_queue_nums) {
             return Ok(config);
@@ -330,58 +343,72 @@ pub(super) fn topic_of_send(
 }
 
 /// Says why a send did not create its topic.
-fn topic_not_created(broker: &Broker, topic: &str) -> Refusal {
+fn topic_not_created(broker: &Broker, topic: &str) -> CodedRefusal {
     match broker.topics.check_case(topic) {
         // Not TOPIC_NOT_EXIST, which clients retry and then report without the remark.
-        Err(problem) => Refusal::new(response::INVALID_PARAMETER, problem),
+        Err(problem) => CodedRefusal::new(response::INVALID_PARAMETER, problem),
         Ok(()) => topic_not_exist(topic),
     }
 }
 
 /// Refuses every send while this broker takes no messages.
-fn may_send(broker: &Broker, keys: &BrokerKeys) -> Result<(), Refusal> {
+fn may_send(broker: &Broker, keys: &BrokerKeys) -> Result<(), CodedRefusal> {
     broker.takes_messages()?;
     // Reads the clock only if the key is set, which is rare.
     if keys.start_accept_send_request_time_stamp > 0
         && broker.clock.now_ms() < keys.start_accept_send_request_time_stamp
     {
-        let remark = format!("broker unable to service, until {}", keys.start_accept_send_request_time_stamp);
-        return Err(Refusal::new(response::SYSTEM_ERROR, remark));
+        let remark = coded!(
+            "broker-not-accepting-yet",
+            "broker unable to service, until {until_ms}",
+            until_ms = keys.start_accept_send_request_time_stamp
+        );
+        return Err(CodedRefusal::new(response::SYSTEM_ERROR, remark));
     }
     Ok(())
 }
 
 /// Refuses sends to an existing topic that takes none.
-fn may_send_to(broker: &Broker, config: &TopicConfig, keys: &BrokerKeys) -> Result<(), Refusal> {
+fn may_send_to(broker: &Broker, config: &TopicConfig, keys: &BrokerKeys) -> Result<(), CodedRefusal> {
     if name::is_sending_forbidden(&config.topic_name) {
         return Err(forbidden_topic(&config.topic_name));
     }
     if config.order && keys.broker_permission & perm::WRITE == 0 {
-        let remark = format!("the broker[{}] sending message is forbidden", broker.address().host());
-        return Err(Refusal::new(response::NO_PERMISSION, remark));
+        let remark = coded!(
+            "broker-send-forbidden",
+            "the broker[{host}] sending message is forbidden",
+            host = broker.address().host().to_string()
+        );
+        return Err(CodedRefusal::new(response::NO_PERMISSION, remark));
     }
     Ok(())
 }
 
-fn forbidden_topic(topic: &str) -> Refusal {
-    Refusal::new(response::NO_PERMISSION, format!("Sending message to topic[{topic}] is forbidden."))
+fn forbidden_topic(topic: &str) -> CodedRefusal {
+    CodedRefusal::new(
+        response::NO_PERMISSION,
+        coded!("topic-send-forbidden", "Sending message to topic[{topic}] is forbidden.", topic),
+    )
 }
 
 pub(super) fn queue_of_send(
     broker: &Broker,
     call: &Call<SendMessageRequestHeader>,
     config: &TopicConfig,
-) -> Result<i32, Refusal> {
+) -> Result<i32, CodedRefusal> {
     let queue_id = call.header.queue_id;
     if queue_id >= config.write_queue_nums.max(config.read_queue_nums) {
-        let remark = format!(
-            "request queueId[{queue_id}] is illegal, topic[{}] has {} write and {} read queues, Producer: {}",
-            config.topic_name,
-            config.write_queue_nums,
-            config.read_queue_nums,
-            call.peer.address()
+        let remark = coded!(
+            "queue-id-illegal",
+            "request queueId[{queue_id}] is illegal, topic[{topic}] has {write_queues} write and {read_queues} read \
+             queues, Producer: {producer}",
+            queue_id,
+            topic = config.topic_name,
+            write_queues = config.write_queue_nums,
+            read_queues = config.read_queue_nums,
+            producer = call.peer.address()
         );
-        return Err(Refusal::new(response::INVALID_PARAMETER, remark));
+        return Err(CodedRefusal::new(response::INVALID_PARAMETER, remark));
     }
     Ok(if queue_id < 0 { broker.topics.next_queue(config) } else { queue_id })
 }
@@ -435,7 +462,7 @@ fn answer_when_durable(broker: &Arc<Broker>, topic: Option<&str>, receipt: Recei
             PutStatus::FlushDiskTimeout => response::FLUSH_DISK_TIMEOUT,
             PutStatus::FlushSlaveTimeout => response::FLUSH_SLAVE_TIMEOUT,
             PutStatus::SlaveNotAvailable => response::SLAVE_NOT_AVAILABLE,
-            PutStatus::InSyncReplicasNotEnough => return Err(super::refusal::no_majority()),
+            PutStatus::InSyncReplicasNotEnough => return Err(super::refusal::no_majority().into()),
         };
         Ok(Reply { code, ..reply })
     })

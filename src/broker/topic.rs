@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use super::refusal::{needed, not_saved, topic_not_exist};
 use super::{Broker, OFFSETS_FILE, TOPICS_FILE, name};
-use crate::remoting::{Answer, Call, Outcome, Refusal};
+use crate::remoting::{Answer, Call, CodedRefusal, Outcome, Refusal};
 use crate::store::QueueOffset;
 use crate::wire::body::mapping::TopicConfigAndQueueMapping;
 use crate::wire::body::message_queue::MessageQueue;
@@ -29,6 +29,7 @@ use crate::wire::header::topic::{
     GetTopicConfigRequestHeader, GetTopicStatsInfoRequestHeader,
 };
 use crate::wire::{body, fastjson};
+use rmq_lite_text::{CodedText, coded};
 
 mod attributes;
 mod table;
@@ -77,8 +78,13 @@ pub(crate) fn update_and_create_topic(broker: &Arc<Broker>, call: Call<CreateTop
     } = call.header;
     let wanted = || {
         may_change(broker, &topic)?;
-        let topic_filter_type = TopicFilterType::from_name(&topic_filter_type)
-            .ok_or_else(|| illegal(format!("topicFilterType {} is unknown", shorten(&topic_filter_type))))?;
+        let topic_filter_type = TopicFilterType::from_name(&topic_filter_type).ok_or_else(|| {
+            illegal(coded!(
+                "topic-filter-type-unknown",
+                "topicFilterType {name} is unknown",
+                name = shorten(&topic_filter_type)
+            ))
+        })?;
         Ok(TopicConfig {
             topic_name: topic.to_string(),
             read_queue_nums,
@@ -87,7 +93,8 @@ pub(crate) fn update_and_create_topic(broker: &Arc<Broker>, call: Call<CreateTop
             topic_filter_type,
             topic_sys_flag: topic_sys_flag.unwrap_or(0),
             order,
-            attributes: parse_changes(attributes.as_deref().unwrap_or_default()).map_err(failed)?,
+            attributes: parse_changes(attributes.as_deref().unwrap_or_default())
+                .map_err(|cause| failed(CodedText::of_error(cause)))?,
         })
     };
     change(broker, wanted().map(|wanted| vec![wanted]))
@@ -97,7 +104,7 @@ pub(crate) fn update_and_create_topic(broker: &Arc<Broker>, call: Call<CreateTop
 ///
 /// The reference stops at the first topic that is already as it should be.
 pub(super) fn update_and_create_topic_list(broker: &Arc<Broker>, call: Call<NoHeader>) -> Outcome {
-    let wanted = || {
+    let wanted = || -> Result<_, Refusal> {
         let list: CreateTopicListRequestBody = body::decode("a list of topics", &call.body)?;
         needed("topicConfigList", !list.topic_config_list.is_empty())?;
         for wanted in &list.topic_config_list {
@@ -105,68 +112,78 @@ pub(super) fn update_and_create_topic_list(broker: &Arc<Broker>, call: Call<NoHe
         }
         Ok(list.topic_config_list)
     };
-    change(broker, wanted())
+    change(broker, wanted().map_err(CodedRefusal::from))
 }
 
-fn change(broker: &Arc<Broker>, wanted: Result<Vec<TopicConfig>, Refusal>) -> Outcome {
+fn change(broker: &Arc<Broker>, wanted: Result<Vec<TopicConfig>, CodedRefusal>) -> Outcome {
     let mixed = |wanted: &Vec<TopicConfig>| {
         let mixed =
             |topic: &TopicConfig| topic.attributes.get("+message.type").is_some_and(|kind| kind == "MIXED");
         !broker.keys().enable_mixed_message_type && wanted.iter().any(mixed)
     };
     let changed = match wanted {
-        Ok(wanted) if mixed(&wanted) => Err(illegal("MIXED message type is not supported.".to_owned())),
-        Ok(wanted) => broker.topics.update_all(wanted).map_err(failed),
+        Ok(wanted) if mixed(&wanted) => {
+            Err(illegal(coded!("mixed-type-unsupported", "MIXED message type is not supported.")))
+        }
+        Ok(wanted) => broker.topics.apply(wanted).map_err(failed),
         Err(refusal) => Err(refusal),
     };
     match changed {
         Ok(true) => settled(broker),
         Ok(false) => Outcome::Now(Ok(Reply::success())),
-        Err(refusal) => Outcome::Now(Err(refusal)),
+        Err(refusal) => Outcome::Now(Err(refusal.into())),
     }
 }
 
 /// Refuses changes of system topics and of invalid names, and every change on a slave.
-fn may_change(broker: &Broker, topic: &str) -> Result<(), Refusal> {
+fn may_change(broker: &Broker, topic: &str) -> Result<(), CodedRefusal> {
     refuse_on_slave(broker)?;
-    validate_topic(topic).map_err(illegal)?;
+    name::check_topic(topic).map_err(illegal)?;
     refuse_system_topic(broker, topic)
 }
 
-fn refuse_system_topic(broker: &Broker, topic: &str) -> Result<(), Refusal> {
+fn refuse_system_topic(broker: &Broker, topic: &str) -> Result<(), CodedRefusal> {
     if broker.keys().validate_system_topic_when_update_topic && broker.topics.is_system(topic) {
-        return Err(illegal(format!("The topic[{topic}] is conflict with system topic.")));
+        return Err(system_topic(topic));
     }
     Ok(())
 }
 
 /// Refuses a change that the next copy from the master would undo (`AdminBrokerProcessor.validateSlave`, which 4.x
 /// calls).
-pub(crate) fn refuse_on_slave(broker: &Broker) -> Result<(), Refusal> {
+pub(crate) fn refuse_on_slave(broker: &Broker) -> Result<(), CodedRefusal> {
     if broker.is_slave() {
-        let remark = "Can't modify topic or subscription group from slave broker, please execute it from master broker.";
-        return Err(Refusal::new(response::SYSTEM_ERROR, remark));
+        let remark = coded!(
+            "slave-not-modifiable",
+            "Can't modify topic or subscription group from slave broker, please execute it from master broker."
+        );
+        return Err(CodedRefusal::new(response::SYSTEM_ERROR, remark));
     }
     Ok(())
 }
 
-fn illegal(remark: String) -> Refusal {
-    Refusal::new(response::INVALID_PARAMETER, remark)
+fn system_topic(topic: &str) -> CodedRefusal {
+    illegal(coded!("system-topic-conflict", "The topic[{topic}] is conflict with system topic.", topic))
 }
 
-fn failed(remark: String) -> Refusal {
-    Refusal::new(response::SYSTEM_ERROR, remark)
+fn illegal(remark: CodedText) -> CodedRefusal {
+    CodedRefusal::new(response::INVALID_PARAMETER, remark)
+}
+
+fn failed(remark: CodedText) -> CodedRefusal {
+    CodedRefusal::new(response::SYSTEM_ERROR, remark)
 }
 
 /// Answers once the change is on the disk and a NameServer knows it; refuses with the reason if it cannot be saved.
 fn settled(broker: &Arc<Broker>) -> Outcome {
     // Deleting a topic also deletes its offsets.
-    let (topics, offsets) = (broker.topics_saving.now(&[TOPICS_FILE]), broker.saving.now(&[OFFSETS_FILE]));
+    let (topics, offsets) =
+        (broker.topics_saving.flush(&[TOPICS_FILE]), broker.saving.flush(&[OFFSETS_FILE]));
     let broker = broker.clone();
     Outcome::later(async move {
         let (topics, offsets) = futures_util::future::join(topics, offsets).await;
         broker.registration.settled(REGISTRATION_WAIT).await;
-        topics.and(offsets).map(|()| Reply::success()).map_err(not_saved)
+        topics.and(offsets).map(|()| Reply::success()).map_err(|why| not_saved(why).into())
     })
 }
 
@@ -179,13 +196,13 @@ pub(crate) fn delete_topic_in_broker(broker: &Arc<Broker>, call: Call<DeleteTopi
     }
     match delete(broker, topic) {
         Ok(()) => settled(broker),
-        Err(refusal) => Outcome::Now(Err(refusal)),
+        Err(refusal) => Outcome::Now(Err(refusal.into())),
     }
 }
 
-fn delete(broker: &Arc<Broker>, topic: &str) -> Result<(), Refusal> {
+fn delete(broker: &Arc<Broker>, topic: &str) -> Result<(), CodedRefusal> {
     if topic.trim().is_empty() {
-        return Err(illegal("The specified topic is blank.".to_owned()));
+        name::check_topic(topic).map_err(illegal)?;
     }
     refuse_system_topic(broker, topic)?;
     let groups = if broker.keys().clear_retry_topic_when_delete_topic {
@@ -218,8 +235,13 @@ impl Broker {
     /// Deletes the messages of a topic, which stays, and whose readers go on with what comes next; returns how many there were.
     /// What is delayed, or waits for a decision, still comes to it. Apache has no counterpart. Blocks for the disk.
     pub fn empty_topic(&self, topic: &str) -> Result<i64, Refusal> {
+        Ok(self.delete_messages(topic)?)
+    }
+
+    /// As [`Broker::empty_topic`], with a coded error.
+    pub(crate) fn delete_messages(&self, topic: &str) -> Result<i64, CodedRefusal> {
         if self.topics.is_system(topic) {
-            return Err(illegal(format!("The topic[{topic}] is conflict with system topic.")));
+            return Err(system_topic(topic));
         }
         let config = self.topics.get(topic).ok_or_else(|| topic_not_exist(topic))?;
         let messages = self.message_count(&config);

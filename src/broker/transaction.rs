@@ -38,9 +38,11 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+use crate::remoting::CodedRefusal;
 pub(crate) use by_id::{DecisionError, TransactionOutcome, decide, undecided};
 use by_id::{RecentOutcomes, TransactionKey};
 use resend::ResendSchedule;
+use rmq_lite_text::coded;
 use table::HalfTable;
 pub(super) use table::{Half, Question};
 
@@ -221,12 +223,15 @@ pub(super) fn put_half(
     broker: &Broker,
     mut message: InnerMessage,
     sender: &Arc<Peer>,
-) -> Result<Receipt, Refusal> {
+) -> Result<Receipt, CodedRefusal> {
     let keys = broker.keys();
     if keys.reject_transaction_message {
-        let remark =
-            format!("the broker[{}] sending transaction message is forbidden", broker.address().host());
-        return Err(Refusal::new(response::NO_PERMISSION, remark));
+        let remark = coded!(
+            "transactions-forbidden",
+            "the broker[{host}] sending transaction message is forbidden",
+            host = broker.address().host().to_string()
+        );
+        return Err(CodedRefusal::new(response::NO_PERMISSION, remark));
     }
     // Only the broker's own copies may have these; from a client they would refer to another transaction.
     message.remove_property(PREPARED_QUEUE_OFFSET);
@@ -239,13 +244,17 @@ pub(super) fn put_half(
     if !fit::make_room(&mut message.properties, CHECK_BYTES_MAX) {
         let bytes = message.properties.len() + CHECK_BYTES_MAX;
         let too_long = PutError::TooLong { field: "properties", bytes, limit: PROPERTIES_BYTES_MAX };
-        return Err(put_refused(&too_long, keys.max_message_size as usize));
+        return Err(put_refused(&broker.store, &too_long, keys.max_message_size as usize));
     }
     let immunity = message.property(CHECK_IMMUNITY).map(str::to_owned);
     let mut state = broker.transactions.lock();
     if state.table.len() >= HALVES_MAX {
-        let remark = format!("[TOO_MANY]there are {HALVES_MAX} undecided transactions, no more are taken");
-        return Err(Refusal::new(response::SYSTEM_BUSY, remark));
+        let remark = coded!(
+            "too-many-transactions",
+            "[TOO_MANY]there are {max} undecided transactions, no more are taken",
+            max = HALVES_MAX
+        );
+        return Err(CodedRefusal::new(response::SYSTEM_BUSY, remark));
     }
     let receipt = broker.put_as_it_is(&mut message)?;
     let due_ms = check::due_ms(&keys, state.started_ms, 0, receipt.store_timestamp, immunity.as_deref());

@@ -36,6 +36,7 @@ use crate::wire::body::topic::{TopicConfig, TopicConfigSerializeWrapper};
 use crate::wire::message::{
     NAME_VALUE_SEPARATOR, PROPERTIES_BYTES_MAX, PROPERTY_SEPARATOR, append_property, sys_flag,
 };
+use rmq_lite_text::CodedText;
 
 /// Most queues of a topic; a file that asks for more would only fill the disk.
 const QUEUES_MAX: i32 = 65_536;
@@ -315,7 +316,7 @@ impl Plan {
     }
 
     /// Fails if two topics, of the file or of the queues in `dir`, differ only in case.
-    fn check_spellings(&self, dir: &Path) -> Result<(), String> {
+    fn check_spellings(&self, dir: &Path) -> Result<(), CodedText> {
         let topics =
             || self.topics.keys().chain(self.queues.keys().map(|(topic, _)| topic)).map(String::as_str);
         case::check_distinct("topic", topics())?;

@@ -1,6 +1,7 @@
 //! How a failure reaches a client: as a code and a sentence in the answer. Mirrors `ResponseBuilder`.
 
 use super::v2::{self, Code};
+use crate::remoting::CodedRefusal;
 use crate::remoting::Refusal;
 use crate::wire::code::response;
 
@@ -15,6 +16,12 @@ pub struct Failure {
 impl Failure {
     pub(super) fn new(code: Code, message: impl ToString) -> Self {
         Self { code, message: message.to_string() }
+    }
+}
+
+impl From<CodedRefusal> for Failure {
+    fn from(refusal: CodedRefusal) -> Self {
+        Refusal::from(refusal).into()
     }
 }
 

@@ -23,10 +23,12 @@ use tokio_util::sync::CancellationToken;
 use super::frame::Frame;
 use super::link::{self, Link};
 use super::log::DiskWork;
+use super::node::flush_stalled;
 use super::node::{Job, Node, Output};
 use super::{Command, Context, Error, MEMBERS_MAX, Role, Status};
 use crate::lifecycle::{blocking, spawn_blocking};
 use crate::store;
+use rmq_lite_text::{CodedText, coded};
 
 /// Ticks between pings, and of silence after which a connection is given up.
 const PING_TICKS: u32 = 10;
@@ -143,7 +145,14 @@ fn fail(context: &Context, cause: &Error) {
     if let Error::Store(cause) = cause {
         context.store.poison(cause);
     }
-    let trouble = Some(cause.to_string());
+    let text = match cause {
+        Error::Disk(why) => [context.store.disk_failure(), Some(flush_stalled())]
+            .into_iter()
+            .flatten()
+            .find(|text| text.as_str() == why),
+        _ => None,
+    };
+    let trouble = Some(context.note_trouble(text.unwrap_or_else(|| cause.text())));
     context.tell(|former| {
         if former.role != Role::Failed {
             tracing::error!(member = former.id, "takes no part in its group until that is over: {cause}");
@@ -259,20 +268,28 @@ impl<H: Host> Driver<'_, H> {
                     }
                 }
                 (Ok(Some(frame)), Some(from), _) => self.node.receive(from, frame)?,
-                (Ok(Some(_)), None, _) => self.refuse(at, "it has not said who it is"),
+                (Ok(Some(_)), None, _) => {
+                    self.refuse(at, &coded!("raft-peer-unidentified", "it has not said who it is"))
+                }
                 (Err(why), ..) => self.refuse(at, &why),
             }
         }
         Ok(())
     }
 
-    fn refuse(&mut self, at: usize, why: &str) {
+    fn refuse(&mut self, at: usize, why: &CodedText) {
         let link = &mut self.links[at];
         link.is_closed = true;
-        let trouble = format!("the peer at {} is refused: {why}", link.address);
-        if self.complaints.len() < COMPLAINTS_MAX && self.complaints.insert(why.to_owned()) {
+        let trouble = coded!(
+            "raft-peer-rejected",
+            "the peer at {address} is refused: {why}",
+            address = link.address,
+            why
+        );
+        if self.complaints.len() < COMPLAINTS_MAX && self.complaints.insert(why.to_string()) {
             tracing::warn!(member = self.context.options.group.own.name, "{trouble}");
         }
+        let trouble = self.context.note_trouble(trouble);
         self.context
             .tell(|former| Status { trouble: former.leader.is_none().then_some(trouble), ..former.clone() });
     }

@@ -10,6 +10,7 @@ use prost::Message as _;
 
 use super::log;
 use super::state::{Payload, State};
+use rmq_lite_text::{CodedText, coded};
 
 /// The first bytes of a connection; the last one is the version.
 pub(super) const PREFACE: &[u8; 8] = b"RMQRAFT1";
@@ -156,12 +157,17 @@ impl Frame {
     }
 
     /// Takes a frame from `bytes`, if a whole one is there; the error says what is there instead.
-    pub(super) fn take(bytes: &mut BytesMut, bytes_max: usize) -> Result<Option<Self>, String> {
+    pub(super) fn take(bytes: &mut BytesMut, bytes_max: usize) -> Result<Option<Self>, CodedText> {
         let Some(length) = bytes.first_chunk().map(|length| u32::from_be_bytes(*length) as usize) else {
             return Ok(None);
         };
         if length > bytes_max {
-            return Err(format!("it sent a frame of {length} bytes, and at most {bytes_max} are allowed"));
+            return Err(coded!(
+                "raft-frame-too-large",
+                "it sent a frame of {length} bytes, and at most {bytes_max} are allowed",
+                length,
+                bytes_max
+            ));
         }
         if bytes.len() < 4 + length {
             return Ok(None);
@@ -169,7 +175,7 @@ impl Frame {
         bytes.advance(4);
         let frame =
             Envelope::decode(bytes.split_to(length).freeze()).ok().and_then(|envelope| envelope.frame);
-        frame.map(Some).ok_or_else(|| "it sent a frame that cannot be read".to_owned())
+        frame.map(Some).ok_or_else(|| coded!("raft-frame-unreadable", "it sent a frame that cannot be read"))
     }
 }
 

@@ -11,6 +11,7 @@ use bytes::{Buf as _, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 
 use super::frame::{FRAME_BYTES_MAX, Frame, HELLO_BYTES_MAX, Hello, PREFACE};
+use rmq_lite_text::{CodedText, coded};
 
 /// Room for one read.
 const READ_BYTES: usize = 64 << 10;
@@ -94,12 +95,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
     }
 
     /// Takes the next frame; the error says what is wrong with the other side.
-    pub(super) fn next_frame(&mut self) -> Result<Option<Frame>, String> {
+    pub(super) fn next_frame(&mut self) -> Result<Option<Frame>, CodedText> {
         if !self.has_preface {
             match self.read.first_chunk() {
                 None => return Ok(None),
                 Some(PREFACE) => self.read.advance(PREFACE.len()),
-                Some(other) => return Err(stranger(*other).to_owned()),
+                Some(other) => return Err(stranger(*other)),
             }
             self.has_preface = true;
         }
@@ -108,40 +109,58 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
 }
 
 /// Names who begins with these bytes.
-fn stranger(first: [u8; 8]) -> &'static str {
+fn stranger(first: [u8; 8]) -> CodedText {
     match first {
         [word @ .., _] if PREFACE.starts_with(&word) => {
-            "it runs a version of rmq-lite with another Raft protocol"
+            coded!("raft-peer-version-differs", "it runs a version of rmq-lite with another Raft protocol")
         }
         // A length below 16 MiB, and one of the two encodings of a header.
         [0, _, _, _, 0 | 1, ..] => {
-            "it speaks RocketMQ's remoting protocol: Apache's DLedger cannot be in one group with rmq-lite, and clients need \
-             the NameServer's port"
+            coded!(
+                "raft-peer-speaks-remoting",
+                "it speaks RocketMQ's remoting protocol: Apache's DLedger cannot be in one group with rmq-lite, and clients \
+                 need the NameServer's port"
+            )
         }
-        _ => "it is no member of a Raft group, and this port is for those only",
+        _ => {
+            coded!("raft-peer-not-member", "it is no member of a Raft group, and this port is for those only")
+        }
     }
 }
 
 /// Fails with the reason if the one that says `other` cannot be in one group with this member.
-pub(super) fn check(own: &Hello, other: &Hello, dialed: Option<u64>) -> Result<(), String> {
+pub(super) fn check(own: &Hello, other: &Hello, dialed: Option<u64>) -> Result<(), CodedText> {
     Err(if other.group != own.group {
-        format!("it belongs to the group {:?}, and dLegerGroup is {:?} here", other.group, own.group)
+        coded!(
+            "raft-peer-group-differs",
+            "it belongs to the group {peer_group}, and dLegerGroup is {own_group} here",
+            peer_group = format!("{:?}", other.group),
+            own_group = format!("{:?}", own.group)
+        )
     } else if other.id == own.id || other.id == 0 || dialed.is_some_and(|id| id != other.id) {
-        format!(
-            "its dLegerSelfId has the number {}, which dLegerPeers does not give to it",
-            other.id.saturating_sub(1)
+        coded!(
+            "raft-peer-id-differs",
+            "its dLegerSelfId has the number {id}, which dLegerPeers does not give to it",
+            id = other.id.saturating_sub(1)
         )
     } else if other.file_bytes != own.file_bytes {
-        format!(
-            "its mappedFileSizeCommitLog is {}, and {} here; all need the same",
-            other.file_bytes, own.file_bytes
+        coded!(
+            "raft-peer-file-size-differs",
+            "its mappedFileSizeCommitLog is {peer_bytes}, and {own_bytes} here; all need the same",
+            peer_bytes = other.file_bytes,
+            own_bytes = own.file_bytes
         )
     } else if other.identity != own.identity && other.identity != 0 && own.identity != 0 {
-        "its directory and the one here are of different groups of one name; move the foreign one away, and its member gets a \
-         copy"
-            .to_owned()
+        coded!(
+            "raft-peer-directory-foreign",
+            "its directory and the one here are of different groups of one name; move the foreign one away, and its \
+             member gets a copy"
+        )
     } else if other.members != own.members && other.identity == 0 && own.identity == 0 {
-        "its dLegerPeers names other members; a new group needs the same list everywhere".to_owned()
+        coded!(
+            "raft-peer-members-differ",
+            "its dLegerPeers names other members; a new group needs the same list everywhere"
+        )
     } else {
         return Ok(());
     })

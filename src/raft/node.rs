@@ -21,6 +21,7 @@ use super::status::{PeerStatus, Role, Status};
 use super::{Context, Error};
 use crate::lifecycle::blocking;
 use crate::store;
+use rmq_lite_text::{CodedText, coded};
 
 /// Ticks without a leader after which a member stands for election, at least and less than.
 pub(super) const ELECTION_TICKS: (usize, usize) = (10, 16);
@@ -315,7 +316,7 @@ impl Node {
             }
         }
         if self.unsynced.len() > UNSYNCED_MAX {
-            return Err(Error::Disk("a flush does not end".to_owned()));
+            return Err(Error::Disk(flush_stalled().into()));
         }
         if !self.unsynced.is_empty() {
             self.sync();
@@ -446,6 +447,10 @@ impl Node {
             ..Status::of(&self.context.options)
         });
     }
+}
+
+pub(super) fn flush_stalled() -> CodedText {
+    coded!("raft-flush-stalled", "a flush does not end")
 }
 
 impl Drop for Node {

@@ -24,6 +24,7 @@ use super::{
     Arrival, Error, FlushDiskType, MessageStore, PhysicalOffset, QueueEntry, QueueOffset, RunningFlag,
 };
 use crate::wire::message::{MessageRecord, for_each_property, sys_flag, tags_code};
+use rmq_lite_text::{CodedText, coded};
 
 /// Topic of messages that wait for a delay level; their tag code is the time of delivery.
 pub use rmq_lite_protocol::name::SCHEDULE_TOPIC;
@@ -460,7 +461,11 @@ impl Runner<Dispatcher> for Dispatch<'_> {
                         store.poison(&error);
                     }
                     store.refuse(RunningFlag::QueueError, || {
-                        format!("a consume queue cannot be written, or the index: {error}")
+                        coded!(
+                            "queue-write-failed",
+                            "a consume queue cannot be written, or the index: {error}",
+                            error = CodedText::of_error(&error)
+                        )
                     });
                     stuck = true;
                 }

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 use super::disk::NamedFile;
+use super::reason;
+use rmq_lite_text::{CodedText, coded};
 
 /// A failure of the store itself.
 #[derive(Debug, Error)]
@@ -120,21 +122,19 @@ impl Error {
 
 /// Why a message was not stored.
 #[derive(Debug, Error)]
+#[error("{}", self.text())]
 pub enum PutError {
     /// A member of a Raft group cannot take it at the moment.
-    #[error("{why}")]
     Busy {
         /// Why, in words for a person.
         why: &'static str,
     },
     /// The store accepts no messages at present: stopped, disk full, poisoned, or an injected fault.
-    #[error("service not available now: {reason}")]
     NotWriteable {
         /// Why, in words for a person, with path and numbers.
         reason: String,
     },
     /// A field is longer than allowed (MESSAGE_ILLEGAL; for properties PROPERTIES_SIZE_EXCEEDED).
-    #[error("the message is illegal: {field} of {bytes} bytes, at most {limit} are allowed")]
     TooLong {
         /// `body`, `topic`, `properties` or `message`.
         field: &'static str,
@@ -144,12 +144,54 @@ pub enum PutError {
         limit: usize,
     },
     /// A field has a value that no message can have.
-    #[error("the message is illegal: {what}")]
     Illegal {
         /// What is wrong.
         what: &'static str,
     },
     /// The next commit-log file could not be made (CREATE_MAPPED_FILE_FAILED).
-    #[error("create mapped file failed, server is busy or broken: {0}")]
     CreateMappedFile(#[source] Error),
+}
+
+impl PutError {
+    /// Returns its text with a code.
+    pub(crate) fn text(&self) -> CodedText {
+        match self {
+            Self::Busy { why } => reason::with_code(why),
+            Self::NotWriteable { reason } => coded!(
+                "store-not-writable",
+                "service not available now: {reason}",
+                reason = reason::with_code(reason)
+            ),
+            Self::TooLong { field, bytes, limit } => coded!(
+                "message-field-too-long",
+                "the message is illegal: {field} of {bytes} bytes, at most {limit} are allowed",
+                field,
+                bytes,
+                limit
+            ),
+            Self::Illegal { what } => coded!(
+                "message-not-storable",
+                "the message is illegal: {what}",
+                what = reason::with_code(what)
+            ),
+            Self::CreateMappedFile(cause) => coded!(
+                "mapped-file-not-created",
+                "create mapped file failed, server is busy or broken: {cause}",
+                cause = CodedText::of_error(cause)
+            ),
+        }
+    }
+}
+
+impl From<Error> for CodedText {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Poisoned { reason } => coded!(
+                "store-poisoned",
+                "the store takes no more messages since a flush failed: {reason}",
+                reason = Self::of_error(reason)
+            ),
+            _ => Self::of_error(error),
+        }
+    }
 }

@@ -26,6 +26,7 @@ use super::combining_lock::Sleeper;
 use super::{Error, FlushDiskType, MessageStore, RunningFlag};
 use crate::faults::{Event, FaultPoint};
 use crate::lifecycle::Lifecycle;
+use rmq_lite_text::{CodedText, coded};
 
 /// Announced by [`Flushed`] when nothing will be flushed any more.
 pub(crate) const FAILED: i64 = i64::MIN;
@@ -222,7 +223,7 @@ pub(crate) fn stop_within(store: &MessageStore, flush_ns: u64) {
     if store.threads.stopping.swap(true, Ordering::SeqCst) {
         return;
     }
-    store.refuse(RunningFlag::Stopped, || "the broker is stopping".to_owned());
+    store.refuse(RunningFlag::Stopped, || coded!("store-stopping", "the broker is stopping"));
     // The thread that holds the put lock now does the last put: each put checks for a refusal again under the lock.
     drop(store.log.lock());
     store.threads.wake();
@@ -346,7 +347,11 @@ impl MessageStore {
             return;
         }
         self.refuse(RunningFlag::Poisoned, || {
-            format!("a flush failed, so what the disk holds is unknown; restart the broker: {error}")
+            coded!(
+                "flush-failed",
+                "a flush failed, so what the disk holds is unknown; restart the broker: {error}",
+                error = CodedText::of_error(error)
+            )
         });
         self.flushed.fail();
         if let Err(error) = super::abort_file::mark_flush_failed(&*self.disk, &self.options.load().abort_file)

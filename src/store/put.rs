@@ -111,7 +111,7 @@ impl MessageStore {
         let Some(first) = messages.first() else { return Err(PutError::Illegal { what: "an empty batch" }) };
         let put = || Event { at_ms: self.clock.now_ms(), topic: Some(first.topic), ..Event::default() };
         if !self.gate.is_owned() && self.faults.strikes(FaultPoint::BeforeAppend, put) {
-            let reason = "a fault was ordered, by which the disk counts as full".to_owned();
+            let reason = super::reason::DISK_FULL_FAULT.to_string();
             return Err(PutError::NotWriteable { reason });
         }
         self.measure(first, messages)
@@ -166,7 +166,7 @@ impl MessageStore {
             let body_crc = body_crc(message.body);
             let total = record(message, body_crc).encoded_len().map_err(|error| match error {
                 RecordError::TooLong { field, bytes, limit } => PutError::TooLong { field, bytes, limit },
-                _ => PutError::Illegal { what: "a field that no record can hold" },
+                _ => PutError::Illegal { what: super::reason::FIELD_TOO_LARGE.as_str() },
             })?;
             // The sum is limited, because a batch has its properties once in its request but again in every record.
             records += total;

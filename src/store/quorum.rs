@@ -11,9 +11,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
 use super::commit_log::Tail;
+use super::reason;
 use super::receipt::ConfirmationWait;
 use super::{Error, MessageStore, PutError, ReplicaError, RunningFlag};
 use crate::wire::message::MAGIC_BLANK;
+use rmq_lite_text::CodedText;
 
 /// Bytes of the log that may wait for a majority; beyond them puts are refused.
 const UNCOMMITTED_BYTES_MAX: i64 = 256 << 20;
@@ -91,11 +93,11 @@ impl Quorum {
     /// Lets a put append behind `written`, and returns what it has to wait for. The caller holds the put lock.
     pub(super) fn admit(&self, topic: &str, written: i64) -> Result<ConfirmationWait, PutError> {
         let why = match &*self.term() {
-            None => "this broker is not the leader of its group",
-            Some(term) if term.is_ending => "this broker hands the lead of its group to another one",
-            Some(term) if term.closed.contains_key(topic) => "the topic is being deleted",
+            None => reason::NOT_LEADER.as_str(),
+            Some(term) if term.is_ending => reason::HANDING_OVER.as_str(),
+            Some(term) if term.closed.contains_key(topic) => reason::TOPIC_DELETION.as_str(),
             Some(_) if written - self.committed() > UNCOMMITTED_BYTES_MAX => {
-                "too many messages wait for a majority of the group"
+                reason::TOO_MANY_UNCOMMITTED.as_str()
             }
             // A put is acknowledged whole, so it is enough that the mark passes its beginning.
             Some(term) => {
@@ -130,8 +132,13 @@ impl MessageStore {
 
     /// Returns why the disk is of no use now, in words for a person.
     pub fn disk_trouble(&self) -> Option<String> {
+        self.disk_failure().map(String::from)
+    }
+
+    /// As [`Self::disk_trouble`], with a code.
+    pub(crate) fn disk_failure(&self) -> Option<CodedText> {
         let flags = [RunningFlag::Poisoned, RunningFlag::QueueError, RunningFlag::DiskFull];
-        flags.into_iter().any(|flag| self.is_refused(flag)).then(|| self.refusal_reason())?
+        flags.into_iter().any(|flag| self.is_refused(flag)).then(|| self.refusal())?
     }
 
     /// Accepts puts: the member leads, and all of its log is committed.

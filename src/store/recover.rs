@@ -47,7 +47,7 @@ use super::flush::{Flushed, Threads};
 use super::index_file::Index;
 use super::mapped_file::Appender;
 use super::mapped_queue::MappedQueue;
-use super::progress::{RecoveryListener, RecoveryProgress};
+use super::progress::{self, RecoveryListener, RecoveryProgress};
 use super::put_gate::PutGate;
 use super::queue_inventory::{self, QueueName};
 use super::queues::Queues;
@@ -117,7 +117,7 @@ pub(crate) fn open(
     let Beginning { from, reached, by_hint } = beginning;
     // How much of the last file is used is not known yet.
     let ends = found.appenders.last().map_or(from, |last| last.file().offset() + last.file().len() as i64);
-    let progress = RecoveryProgress::new(&clock, listener, "checking messages", from, ends);
+    let progress = RecoveryProgress::new(&clock, listener, &progress::CHECKING, from, ends);
     let mut walked = found.walk(from, options.check_crc_on_recover, progress);
     let bounds = bounds.map(|of| of(walked.end));
     if let Some(LogBounds { end, .. }) = bounds {
@@ -136,16 +136,10 @@ pub(crate) fn open(
     let flushed = flush(&*disk, &options, &log, &checkpoint, last_exit, from)?;
     let dispatched = reached.min(walked.end);
     if !missing.is_empty() {
-        let progress = RecoveryProgress::new(
-            &clock,
-            listener,
-            "building queues whose files are gone",
-            log_min,
-            dispatched,
-        );
+        let progress = RecoveryProgress::new(&clock, listener, &progress::REBUILDING, log_min, dispatched);
         queue_inventory::rebuild(&options, &log, &queues, &missing, &deleted, dispatched, progress)?;
     }
-    let what = "building consume queues and index";
+    let what = &*progress::DISPATCHING;
     if dispatched < from && last_exit == LastExit::Clean {
         // A power cut could tear what is entered now, and a start after a clean stop would not look for that.
         super::abort_file::mark_rebuilding(&*disk, &options.abort_file)?;

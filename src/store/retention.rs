@@ -15,6 +15,7 @@ use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
 
 use super::{Error, MessageStore, RunningFlag, StoreOptions};
+use rmq_lite_text::coded;
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -116,9 +117,10 @@ impl MessageStore {
         let volumes = [(log, &options.commit_log_dir), (queues, &options.consume_queue_dir)];
         if let Some((_, dir)) = volumes.iter().find(|(space, _)| space.read_only) {
             return self.refuse(RunningFlag::DiskFull, || {
-                format!(
-                    "the volume of {} is read-only; messages are taken again when it is not",
-                    dir.display()
+                coded!(
+                    "volume-read-only",
+                    "the volume of {directory} is read-only; messages are taken again when it is not",
+                    directory = dir.display().to_string()
                 )
             });
         }
@@ -127,12 +129,14 @@ impl MessageStore {
             .find(|(space, _)| space.total_bytes > 0 && space.free_bytes < options.disk_full_free_bytes);
         match full {
             Some((space, dir)) => self.refuse(RunningFlag::DiskFull, || {
-                format!(
-                    "the volume of {} has {} MiB left of {} MiB; messages are taken again from {} MiB on",
-                    dir.display(),
-                    space.free_bytes >> 20,
-                    space.total_bytes >> 20,
-                    options.disk_full_free_bytes >> 20
+                coded!(
+                    "volume-full",
+                    "the volume of {directory} has {free_mib} MiB left of {total_mib} MiB; messages are taken again from \
+                     {needed_mib} MiB on",
+                    directory = dir.display().to_string(),
+                    free_mib = space.free_bytes >> 20,
+                    total_mib = space.total_bytes >> 20,
+                    needed_mib = options.disk_full_free_bytes >> 20
                 )
             }),
             None => self.accept(RunningFlag::DiskFull),

@@ -55,6 +55,12 @@ impl Problem {
     }
 }
 
+impl From<Problem> for CodedText {
+    fn from(problem: Problem) -> Self {
+        problem.detail
+    }
+}
+
 /// A mistake in a request's body.
 impl From<rmq_lite_text::document::Error> for Problem {
     fn from(mistake: rmq_lite_text::document::Error) -> Self {

@@ -29,6 +29,7 @@ use crate::broker::persist::PersistError;
 use crate::broker::refusal::illegal;
 use crate::broker::{Broker, fit, name};
 use crate::clock::Alarm;
+use crate::remoting::CodedRefusal;
 use crate::remoting::Refusal;
 use crate::store::{Arrival, MessageStore, NewMessage, QueueOffset, ReadLimits};
 use crate::wire::body::data_version::DataVersion;
@@ -36,6 +37,7 @@ use crate::wire::body::offset::DelayOffsetSerializeWrapper;
 use crate::wire::code::response;
 use crate::wire::fields::shorten;
 use crate::wire::message::{MessageRecord, property_name};
+use rmq_lite_text::coded;
 
 #[cfg(test)]
 mod tests;
@@ -46,7 +48,7 @@ const BATCH_MAX: usize = 128;
 /// Redirects a message with a delay level to the schedule topic; a level above the highest counts as the highest.
 ///
 /// Refuses a level that is no number. Level 0 and below mean no delay.
-pub(in crate::broker) fn redirect(broker: &Broker, message: &mut InnerMessage) -> Result<(), Refusal> {
+pub(in crate::broker) fn redirect(broker: &Broker, message: &mut InnerMessage) -> Result<(), CodedRefusal> {
     let Some(text) = message.property(property_name::DELAY) else { return Ok(()) };
     let asked = level(text)?;
     if asked <= 0 {
@@ -65,10 +67,14 @@ pub(in crate::broker) fn has_level(message: &InnerMessage) -> bool {
     message.property(property_name::DELAY).and_then(|text| level(text).ok()).is_some_and(|level| level > 0)
 }
 
-fn level(text: &str) -> Result<i32, Refusal> {
+fn level(text: &str) -> Result<i32, CodedRefusal> {
     text.parse().map_err(|_| {
         let shown = shorten(text);
-        illegal(&format!("property DELAY is \"{shown}\", and a delay level is a whole number from 1"))
+        illegal(&coded!(
+            "delay-level-invalid",
+            "property DELAY is \"{shown}\", and a delay level is a whole number from 1",
+            shown
+        ))
     })
 }
 

@@ -37,6 +37,7 @@ use crate::broker::{Broker, fit};
 use crate::clock::Alarm;
 use crate::config::keys::BrokerKeys;
 use crate::os::FileExt as _;
+use crate::remoting::CodedRefusal;
 use crate::remoting::Refusal;
 use crate::store::timer::{TimerCheckpoint, TimerFiles, TimerProgress, WaitingTimer};
 use crate::store::{Arrival, MessageStore, NewMessage, QueueOffset, ReadLimits};
@@ -48,6 +49,7 @@ use crate::wire::message::property_name::{
     TIMER_DEL_UNIQKEY, TIMER_DELAY_MS, TIMER_DELAY_SEC, TIMER_DELIVER_MS, TIMER_OUT_MS,
 };
 use crate::wire::message::{MessageRecord, java_string_hash, property_name};
+use rmq_lite_text::coded;
 use waiting::{Before, Timer, Waiting};
 
 #[cfg(test)]
@@ -62,7 +64,7 @@ const BATCH_MAX: usize = 128;
 ///
 /// Refuses times that are not numbers or are further away than `timerMaxDelaySec`, a cancelling message that comes too
 /// late, and every timer if `timerWheelEnable` is off. If there is a delay level too, the level counts.
-pub(in crate::broker) fn redirect(broker: &Broker, message: &mut InnerMessage) -> Result<(), Refusal> {
+pub(in crate::broker) fn redirect(broker: &Broker, message: &mut InnerMessage) -> Result<(), CodedRefusal> {
     let names = [TIMER_DELAY_SEC, TIMER_DELAY_MS, TIMER_DELIVER_MS];
     if schedule::has_level(message) {
         for name in names {
@@ -77,11 +79,17 @@ pub(in crate::broker) fn redirect(broker: &Broker, message: &mut InnerMessage) -
     let wish = names.into_iter().find_map(|name| Some((name, message.property(name)?)));
     let Some((name, text)) = wish else { return Ok(()) };
     if !broker.timers.enabled {
-        let remark = "accurate timer message is not enabled, timerWheelEnable is false";
-        return Err(Refusal::new(response::SYSTEM_ERROR, remark));
+        let remark =
+            coded!("timers-disabled", "accurate timer message is not enabled, timerWheelEnable is false");
+        return Err(CodedRefusal::new(response::SYSTEM_ERROR, remark));
     }
     let number: i64 = text.parse().map_err(|_| {
-        illegal(&format!("property {name} is \"{}\", which is no whole number", shorten(text)))
+        illegal(&coded!(
+            "timer-property-invalid",
+            "property {name} is \"{value}\", which is no whole number",
+            name,
+            value = shorten(text)
+        ))
     })?;
     let now_ms = broker.clock.now_ms();
     let deliver_ms = match name {
@@ -92,12 +100,16 @@ pub(in crate::broker) fn redirect(broker: &Broker, message: &mut InnerMessage) -
     let max_ms = i64::from(broker.keys().timer_max_delay_sec) * 1_000;
     let late = deliver_ms <= now_ms;
     if deliver_ms.saturating_sub(now_ms) > max_ms || late && message.property(TIMER_DEL_UNIQKEY).is_some() {
-        let remark = format!(
-            "timer message illegal, the delay time should not be bigger than the max delay {max_ms}ms; or if set \
-             del msg, the delay time should be bigger than the current time. Here: {name} is {number}, the time is \
-             {now_ms}"
+        let remark = coded!(
+            "timer-delay-illegal",
+            "timer message illegal, the delay time should not be bigger than the max delay {max_ms}ms; or if set del \
+             msg, the delay time should be bigger than the current time. Here: {name} is {number}, the time is {now_ms}",
+            max_ms,
+            name,
+            number,
+            now_ms
         );
-        return Err(Refusal::new(response::MESSAGE_ILLEGAL, remark));
+        return Err(CodedRefusal::new(response::MESSAGE_ILLEGAL, remark));
     }
     if !late {
         // The reference rounds down to the slot before the time. With slots of one millisecond that is one less.
@@ -513,9 +525,9 @@ fn put(broker: &Broker, record: &MessageRecord<'_>, now_ms: i64) -> Result<(), R
     });
     match put {
         Err(refusal) if refusal.code == response::MESSAGE_ILLEGAL => {
-            tracing::error!(physical_offset, remark = refusal.remark, "a timer is passed over");
+            tracing::error!(physical_offset, remark = refusal.remark.as_str(), "a timer is passed over");
             Ok(())
         }
-        put => put.map(drop),
+        put => Ok(put.map(drop)?),
     }
 }

@@ -65,7 +65,7 @@ fn serve(
     let stores = STORING.contains(&code);
     if broker.is_slave() {
         if lane == Lane::Write || stores || FOR_THE_LEADER.contains(&code) {
-            return Outcome::Now(Err(broker.not_leader()));
+            return Outcome::Now(Err(broker.not_leader().into()));
         }
         if code == request::SET_MESSAGE_REQUEST_MODE {
             // Tools tell every broker of a cluster, and stop at the first refusal.
@@ -74,7 +74,7 @@ fn serve(
     } else if (lane == Lane::Read || matches!(code, request::QUERY_CONSUMER_OFFSET | request::LOCK_BATCH_MQ))
         && broker.has_lost_lease()
     {
-        return Outcome::Now(Err(broker.not_leader()));
+        return Outcome::Now(Err(broker.not_leader().into()));
     }
     if !stores {
         return handler(broker, command, peer);

@@ -21,6 +21,7 @@ use crate::clock::Clock;
 use crate::wire::body::data_version::DataVersion;
 use crate::wire::body::group::{SimpleSubscriptionData, SubscriptionGroupConfig, SubscriptionGroupWrapper};
 use crate::wire::fields::shown;
+use rmq_lite_text::{CodedText, coded};
 
 /// Most groups of one broker; beyond it none is created.
 pub const GROUPS_MAX: usize = 100_000;
@@ -127,11 +128,11 @@ impl SubscriptionGroupTable {
     }
 
     /// Refuses a new group whose retries and dead letters would share their queues with those of another one.
-    pub(crate) fn check_case(&self, group: &str) -> Result<(), String> {
+    pub(crate) fn check_case(&self, group: &str) -> Result<(), CodedText> {
         self.check_case_locked(&self.state.lock(), group)
     }
 
-    fn check_case_locked(&self, state: &State, group: &str) -> Result<(), String> {
+    fn check_case_locked(&self, state: &State, group: &str) -> Result<(), CodedText> {
         let groups = self.groups.pin();
         let spellings = state.spellings.as_ref().filter(|_| !groups.contains_key(group));
         let other =
@@ -182,7 +183,7 @@ impl SubscriptionGroupTable {
         }
         if let Err(problem) = self.check_case_locked(&state, group) {
             drop(state);
-            self.complain(group, &problem);
+            self.complain(group, problem.as_str());
             return None;
         }
         let config = Arc::new(SubscriptionGroupConfig::new(group));
@@ -241,6 +242,11 @@ impl SubscriptionGroupTable {
 
     /// As [`SubscriptionGroupTable::update`] for several groups: all of them or none.
     pub fn update_all(&self, wanted: Vec<SubscriptionGroupConfig>) -> Result<(), String> {
+        self.apply(wanted).map_err(String::from)
+    }
+
+    /// As [`SubscriptionGroupTable::update_all`], with a coded error.
+    pub(crate) fn apply(&self, wanted: Vec<SubscriptionGroupConfig>) -> Result<(), CodedText> {
         for wanted in &wanted {
             check(wanted)?;
         }
@@ -253,7 +259,7 @@ impl SubscriptionGroupTable {
         }
         let fresh = fresh.into_iter().filter(|group| !groups.contains_key(*group)).count();
         if fresh != 0 && groups.len() + fresh > GROUPS_MAX {
-            return Err(format!("there are {GROUPS_MAX} groups already"));
+            return Err(coded!("too-many-groups", "there are {max} groups already", max = GROUPS_MAX));
         }
         let mut changed = false;
         for mut config in wanted {
@@ -377,11 +383,15 @@ impl State {
 }
 
 /// Refuses an invalid configuration with the text for the remark.
-fn check(config: &SubscriptionGroupConfig) -> Result<(), String> {
-    name::validate_group(&config.group_name)?;
+fn check(config: &SubscriptionGroupConfig) -> Result<(), CodedText> {
+    name::check_group(&config.group_name)?;
     if let Some(key) = config.attributes.keys().next() {
         // The reference knows no attribute of groups yet.
-        return Err(format!("unsupported key: {}", key.trim_start_matches(['+', '-'])));
+        return Err(coded!(
+            "group-attribute-unknown",
+            "unsupported key: {name}",
+            name = key.trim_start_matches(['+', '-'])
+        ));
     }
     let delays = config.group_retry_policy.customized_retry_policy.as_ref().map_or(0, |it| it.next.len());
     let subscriptions = config.subscription_data_set.as_deref().unwrap_or_default();
@@ -389,14 +399,19 @@ fn check(config: &SubscriptionGroupConfig) -> Result<(), String> {
     let bytes = delays * size_of::<i64>()
         + subscriptions.iter().map(|it| text(it) + size_of::<SimpleSubscriptionData>()).sum::<usize>();
     if bytes > GROUP_CONFIG_BYTES_MAX {
-        return Err(format!(
-            "groupRetryPolicy and subscriptionDataSet take {bytes} bytes, at most {GROUP_CONFIG_BYTES_MAX} are allowed"
+        return Err(coded!(
+            "group-config-too-large",
+            "groupRetryPolicy and subscriptionDataSet take {bytes} bytes, at most {max} are allowed",
+            bytes,
+            max = GROUP_CONFIG_BYTES_MAX
         ));
     }
     if !(0..=QUEUES_MAX).contains(&config.retry_queue_nums) {
-        return Err(format!(
-            "retryQueueNums must be between 0 and {QUEUES_MAX}, not {}",
-            config.retry_queue_nums
+        return Err(coded!(
+            "retry-queue-count-out-of-range",
+            "retryQueueNums must be between 0 and {max}, not {count}",
+            max = QUEUES_MAX,
+            count = config.retry_queue_nums
         ));
     }
     Ok(())

@@ -18,6 +18,7 @@ use crate::broker::event::{Event, NOBODY, Names, What};
 use crate::broker::name::{INNER_PRODUCERS, is_sending_forbidden};
 use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::message::{MessageRecord, sys_flag};
+use rmq_lite_text::{CodedText, coded};
 
 /// What the log tells.
 const IN_THE_LOG: [&str; 8] = ["stored", "delayed", "half", "checked", "given up", "failed", "retry", "dead"];
@@ -58,12 +59,26 @@ impl Interest {
     /// Makes the interest in one topic, one group, or some kinds of events, with commas between them; the error is one line
     /// for a person.
     pub fn new(topic: Option<String>, group: Option<String>, kinds: Option<&str>) -> Result<Self, String> {
+        Self::parse(topic, group, kinds).map_err(String::from)
+    }
+
+    /// As [`Interest::new`], with a coded error.
+    pub(crate) fn parse(
+        topic: Option<String>,
+        group: Option<String>,
+        kinds: Option<&str>,
+    ) -> Result<Self, CodedText> {
         let kinds: Vec<String> =
             kinds.map_or_else(Vec::new, |kinds| kinds.split(',').map(str::to_owned).collect());
         let is_known = |kind: &str| IN_THE_LOG.contains(&kind) || IN_EVENTS.contains(&kind);
         if let Some(kind) = kinds.iter().find(|kind| !is_known(kind)) {
             let all = [&IN_THE_LOG[..], &IN_EVENTS[..]].concat().join(", ");
-            return Err(format!("nothing is called \"{kind}\"; there are {all}"));
+            return Err(coded!(
+                "event-kind-unknown",
+                "nothing is called \"{kind}\"; there are {all}",
+                kind,
+                all
+            ));
         }
         Ok(Self { topic, group, kinds })
     }

@@ -6,6 +6,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,7 @@ use crate::broker::pop::retries::{self, Retry};
 use crate::broker::{Broker, transaction};
 use crate::store::{PhysicalOffset, QueueEntry, QueueOffset};
 use crate::wire::message::{MessageRecord, property_name};
+use rmq_lite_text::{CodedText, coded};
 
 mod counts;
 
@@ -147,12 +149,23 @@ pub enum Waiting {
 impl Waiting {
     /// Returns what is wanted, in words.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Delayed => "no delayed message",
-            Self::Retry => "no retry",
-            Self::Check => "no undecided transaction",
-            Self::Any => "neither a delayed message nor a retry nor an undecided transaction",
-        }
+        self.none_pending().as_str()
+    }
+
+    /// As [`Waiting::name`], with a code.
+    pub(crate) fn none_pending(self) -> &'static CodedText {
+        static TEXTS: LazyLock<[CodedText; 4]> = LazyLock::new(|| {
+            [
+                coded!("no-delayed-message", "no delayed message"),
+                coded!("no-retry", "no retry"),
+                coded!("no-half-message", "no undecided transaction"),
+                coded!(
+                    "no-pending-message",
+                    "neither a delayed message nor a retry nor an undecided transaction"
+                ),
+            ]
+        });
+        &TEXTS[self as usize]
     }
 }
 

@@ -8,6 +8,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::os;
+use rmq_lite_text::{CodedText, coded};
 
 /// Says whether the volume of `dir` ignores the case of file names; `false` if no file can be created there.
 pub(crate) fn is_ignored_in(dir: &Path) -> bool {
@@ -29,7 +30,10 @@ pub(crate) fn other_spelling_in(dir: &Path, name: &str) -> Option<String> {
 }
 
 /// Returns the error for the first two of these names that differ only in case; `kind` is "topic" or "group".
-pub(crate) fn check_distinct<'a>(kind: &str, names: impl IntoIterator<Item = &'a str>) -> Result<(), String> {
+pub(crate) fn check_distinct<'a>(
+    kind: &str,
+    names: impl IntoIterator<Item = &'a str>,
+) -> Result<(), CodedText> {
     let mut spellings = Spellings::default();
     for name in names {
         if let Some(other) = spellings.other(name, |_| true) {
@@ -41,10 +45,15 @@ pub(crate) fn check_distinct<'a>(kind: &str, names: impl IntoIterator<Item = &'a
 }
 
 /// Returns the error for a name that differs from `existing` only in case.
-pub(crate) fn conflict(kind: &str, name: &str, existing: &str) -> String {
-    format!(
+pub(crate) fn conflict(kind: &str, name: &str, existing: &str) -> CodedText {
+    coded!(
+        "name-differs-only-in-case",
         "{kind} \"{name}\" differs from {kind} \"{existing}\" only in case, and the store's volume ignores case; use \
-         \"{existing}\" or another name"
+         \"{existing}\" or another name",
+        kind =
+            if kind == "topic" { coded!("name-of-topic", "topic") } else { coded!("name-of-group", "group") },
+        name,
+        existing
     )
 }
 

@@ -22,6 +22,7 @@ use crate::wire::code::response;
 use crate::wire::command::Reply;
 use crate::wire::fields::{NoHeader, shorten};
 use crate::wire::header::pop::{AckMessageRequestHeader, ChangeInvisibleTimeRequestHeader};
+use rmq_lite_text::CodedText;
 
 /// Check points in one batch.
 const ACKS_MAX: usize = 10_000;
@@ -104,7 +105,7 @@ fn batch_ack(broker: &Broker, one: &BatchAck, client: SocketAddr) -> Result<(), 
     };
     let receipt = receipt.check(broker.pop.log.queue_nums())?;
     if broker.topics.get(&topic).is_none() {
-        return Err(topic_not_exist(&topic));
+        return Err(topic_not_exist(&topic).into());
     }
     let min = broker.store.min_offset_in_queue(&topic, one.queue_id).0;
     let max = broker.store.max_offset_in_queue(&topic, one.queue_id).0;
@@ -177,7 +178,7 @@ fn ack_in_order(
 ) -> Result<bool, Refusal> {
     let Place { topic, group, queue_id } = place;
     // An orderly acknowledgement commits an offset; unlike every other one it is not in the log.
-    broker.saving.check(&[OFFSETS_FILE]).map_err(not_saved)?;
+    broker.saving.check(&[OFFSETS_FILE]).map_err(|why| not_saved(CodedText::of_error(why)))?;
     let lock = broker.pop.lock(place);
     let old = broker.offsets.query(group, topic, queue_id).map_or(-1, |offset| offset.0);
     if offset < old {

@@ -380,7 +380,8 @@ fn put(
     message.set_property(property_name::TAGS, tag);
     message.set_property(property_name::UNIQ_KEY, unique_key);
     message.set_property(property_name::TIMER_DELIVER_MS, &deliver_ms.to_string());
-    broker.put_inner(message).map(|_| ())
+    broker.put_inner(message)?;
+    Ok(())
 }
 
 /// Follows one queue of the log and revives what is due; ends with the broker.

@@ -15,12 +15,13 @@ use crate::broker::inner::InnerMessage;
 use crate::broker::name::{self, TOOLS_CONSUMER_GROUP, normal_topic, retry_topics};
 use crate::broker::refusal::topic_not_exist;
 use crate::broker::topic::queue_ids;
-use crate::remoting::Refusal;
+use crate::remoting::CodedRefusal;
 use crate::store::{PhysicalOffset, QueueOffset, ReadLimits};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::response;
 use crate::wire::message::{MessageRecord, property_name, sys_flag};
 use rmq_lite_protocol::dead_letter::properties_of_resent;
+use rmq_lite_text::{CodedText, coded};
 
 /// Most dead letters that are read at a time.
 const BATCH_MAX: usize = 32;
@@ -33,7 +34,7 @@ pub(crate) struct Resent {
     /// Letters that are still open.
     pub(crate) open: i64,
     /// Why it stopped early, if it did.
-    pub(crate) stopped: Option<Refusal>,
+    pub(crate) stopped: Option<CodedRefusal>,
 }
 
 impl Broker {
@@ -114,7 +115,7 @@ impl Broker {
         group: &str,
         max: usize,
         alone: bool,
-    ) -> Result<Option<Resent>, Refusal> {
+    ) -> Result<Option<Resent>, CodedRefusal> {
         let topic = name::dlq_topic(group);
         let Some(config) = self.topics.get(&topic) else { return Ok(None) };
         let retries = self.place_of_resent(group, alone)?;
@@ -136,10 +137,12 @@ impl Broker {
             if at > mark {
                 // Flush first: after a power cut the mark must not be past dead letters whose resent copies are lost.
                 if let Err(cause) = self.store.flush_all() {
-                    let remark = format!(
-                        "the letters were sent again, but are not on the disk, and stay open: {cause}"
+                    let remark = coded!(
+                        "resend-not-flushed-still-open",
+                        "the letters were sent again, but are not on the disk, and stay open: {cause}",
+                        cause = CodedText::from(cause)
                     );
-                    resent.stopped = Some(Refusal::new(response::SYSTEM_ERROR, remark));
+                    resent.stopped = Some(CodedRefusal::new(response::SYSTEM_ERROR, remark));
                     at = mark;
                 } else {
                     self.offsets.commit(TOOLS_CONSUMER_GROUP, &topic, queue_id, QueueOffset(at));
@@ -158,7 +161,7 @@ impl Broker {
         group: &str,
         letters: impl Iterator<Item = PhysicalOffset>,
         alone: bool,
-    ) -> Result<Option<Resent>, Refusal> {
+    ) -> Result<Option<Resent>, CodedRefusal> {
         if self.topics.get(&name::dlq_topic(group)).is_none() {
             return Ok(None);
         }
@@ -176,15 +179,19 @@ impl Broker {
             resent.count += 1;
         }
         if let Err(cause) = self.store.flush_all() {
-            let remark = format!("the letters were sent again, but are not on the disk: {cause}");
-            resent.stopped = Some(Refusal::new(response::SYSTEM_ERROR, remark));
+            let remark = coded!(
+                "resend-not-flushed",
+                "the letters were sent again, but are not on the disk: {cause}",
+                cause = CodedText::from(cause)
+            );
+            resent.stopped = Some(CodedRefusal::new(response::SYSTEM_ERROR, remark));
         }
         tracing::info!(group, count = resent.count, "single dead letters were sent again");
         Ok(Some(resent))
     }
 
     /// Returns the retry topic of a group if its letters go to it `alone`; refuses when none can be sent.
-    fn place_of_resent(&self, group: &str, alone: bool) -> Result<Option<Arc<TopicConfig>>, Refusal> {
+    fn place_of_resent(&self, group: &str, alone: bool) -> Result<Option<Arc<TopicConfig>>, CodedRefusal> {
         self.takes_messages()?;
         if !alone {
             return Ok(None);
@@ -198,9 +205,9 @@ impl Broker {
         record: &MessageRecord<'_>,
         group: &str,
         retries: Option<&TopicConfig>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CodedRefusal> {
         let message = InnerMessage::of_record(bytes, record)
-            .map_err(|cause| Refusal::new(response::SYSTEM_ERROR, cause.to_string()))?;
+            .map_err(|cause| CodedRefusal::new(response::SYSTEM_ERROR, CodedText::of_error(cause)))?;
         match retries {
             Some(retries) => self.resend_to_group(message, group, retries),
             None => self.resend(message, record.queue_offset),
@@ -218,7 +225,7 @@ impl Broker {
         max: usize,
         count: &mut usize,
         retries: Option<&TopicConfig>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CodedRefusal> {
         let group = topic.strip_prefix(name::DLQ_PREFIX).unwrap_or(topic);
         let limits = ReadLimits::messages(BATCH_MAX.min(max - *count));
         let found = self.store.read(topic, queue_id, QueueOffset(*at), &limits, &|_| true, None);
@@ -241,17 +248,25 @@ impl Broker {
         Ok(())
     }
 
-    fn resend(&self, mut message: InnerMessage, queue_offset: i64) -> Result<(), Refusal> {
+    fn resend(&self, mut message: InnerMessage, queue_offset: i64) -> Result<(), CodedRefusal> {
         let Some(origin) = message.property(property_name::RETRY_TOPIC).map(str::to_owned) else {
             let dlq = &message.topic;
-            let remark = format!(
-                "letter {queue_offset} of {dlq} does not say where it came from; rmq-lite dlq resend --to names a topic"
+            let remark = coded!(
+                "dead-letter-without-origin",
+                "letter {queue_offset} of {dlq} does not say where it came from; rmq-lite dlq resend --to names a topic",
+                queue_offset,
+                dlq
             );
-            return Err(Refusal::new(response::MESSAGE_ILLEGAL, remark));
+            return Err(CodedRefusal::new(response::MESSAGE_ILLEGAL, remark));
         };
         if name::is_sending_forbidden(&origin) {
-            let remark = format!("letter {queue_offset} came from topic[{origin}], to which nobody may send");
-            return Err(Refusal::new(response::NO_PERMISSION, remark));
+            let remark = coded!(
+                "dead-letter-origin-forbidden",
+                "letter {queue_offset} came from topic[{origin}], to which nobody may send",
+                queue_offset,
+                origin
+            );
+            return Err(CodedRefusal::new(response::NO_PERMISSION, remark));
         }
         let known = self.topics.get(&origin).or_else(|| self.topics.create_in_send("TBW102", &origin, 4));
         let config = known.ok_or_else(|| topic_not_exist(&origin))?;
@@ -267,7 +282,7 @@ impl Broker {
         mut message: InnerMessage,
         group: &str,
         retries: &TopicConfig,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CodedRefusal> {
         let origin = message.property(property_name::RETRY_TOPIC);
         let origin = origin.map(|origin| normal_topic(origin, group).to_owned());
         let popped = origin.as_deref().filter(|_| !self.reads_its_retry_topic(group)).and_then(|origin| {
@@ -295,7 +310,7 @@ impl Broker {
         }
     }
 
-    fn put_anew(&self, mut message: InnerMessage, config: &TopicConfig) -> Result<(), Refusal> {
+    fn put_anew(&self, mut message: InnerMessage, config: &TopicConfig) -> Result<(), CodedRefusal> {
         message.topic.clone_from(&config.topic_name);
         message.queue_id = fastrand::i32(0..config.write_queue_nums.max(1));
         message.sys_flag &= !sys_flag::TRANSACTION_ROLLBACK;

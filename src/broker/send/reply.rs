@@ -38,7 +38,7 @@ pub(crate) fn send_reply_message(broker: &Arc<Broker>, call: Call<SendMessageReq
 
 fn checked(broker: &Arc<Broker>, call: &Call<SendMessageRequestHeader>) -> Result<i32, Refusal> {
     let config = topic_of_send(broker, call, &broker.keys())?;
-    queue_of_send(broker, call, &config)
+    Ok(queue_of_send(broker, call, &config)?)
 }
 
 async fn pass_on(broker: &Broker, call: &Call<SendMessageRequestHeader>, queue_id: i32) -> Reply {

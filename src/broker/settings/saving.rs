@@ -18,6 +18,7 @@ use crate::broker::refusal::not_saved;
 use crate::raft::Member;
 use crate::remoting::Outcome;
 use crate::wire::command::Reply;
+use rmq_lite_text::{CodedText, coded};
 
 /// Longest time that a change stays unwritten if no request waits for it.
 const SOON: Duration = Duration::from_millis(500);
@@ -88,6 +89,15 @@ impl Saving {
         &self,
         files: &'static [&'static str],
     ) -> impl Future<Output = Result<(), String>> + Send + 'static + use<> {
+        let saved = self.flush(files);
+        async { saved.await.map_err(String::from) }
+    }
+
+    /// As [`Saving::now`], with a coded error.
+    pub(crate) fn flush(
+        &self,
+        files: &'static [&'static str],
+    ) -> impl Future<Output = Result<(), CodedText>> + Send + 'static + use<> {
         let mut state = self.shared.state.lock();
         state.asked += 1;
         let asked = state.asked;
@@ -96,10 +106,15 @@ impl Saving {
         let committed = self.member.as_ref().map(|member| member.committed());
         async move {
             if let Some(committed) = committed {
-                committed.await?;
+                committed.await.map_err(|_| {
+                    coded!("change-not-confirmed", "no majority of the group has confirmed it")
+                })?;
             }
             let round = last.wait_for(|round| round.served >= asked).await;
-            round.map_or_else(|_| Err("the broker has ended".to_owned()), |round| round.check(files))
+            round.map_or_else(
+                |_| Err(coded!("broker-ended", "the broker has ended")),
+                |round| round.check(files).map_err(CodedText::of_error),
+            )
         }
     }
 
@@ -146,8 +161,8 @@ impl Broker {
         files: &'static [&'static str],
         reply: Reply,
     ) -> Outcome {
-        let saved = self.saving.now(files);
-        Outcome::later(async move { saved.await.map(|()| reply).map_err(not_saved) })
+        let saved = self.saving.flush(files);
+        Outcome::later(async move { saved.await.map(|()| reply).map_err(|why| not_saved(why).into()) })
     }
 }
 

@@ -19,6 +19,7 @@ use crate::broker::topic::queue_ids;
 use crate::store::{self, Leftovers, NewMessage, PutError, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::{MessageRecord, property_name};
+use rmq_lite_text::{CodedText, coded};
 
 /// A reset, restore or seed.
 pub(crate) struct Replacement {
@@ -86,7 +87,8 @@ impl Broker {
     /// Fails if the store would refuse a message of the snapshot. Changes nothing.
     pub(crate) fn check_restorable(&self, snapshot: &Snapshot, kept: &[Kept]) -> Result<(), PutError> {
         if self.topics.ignores_case() {
-            self.check_spellings(snapshot, kept).map_err(|reason| PutError::NotWriteable { reason })?;
+            self.check_spellings(snapshot, kept)
+                .map_err(|reason| PutError::NotWriteable { reason: reason.into() })?;
         }
         if snapshot.records.is_empty() {
             return Ok(());
@@ -97,7 +99,7 @@ impl Broker {
     }
 
     /// Fails if two topics or two groups would differ only in case after the restore.
-    fn check_spellings(&self, snapshot: &Snapshot, kept: &[Kept]) -> Result<(), String> {
+    fn check_spellings(&self, snapshot: &Snapshot, kept: &[Kept]) -> Result<(), CodedText> {
         let (mut topics, mut groups, in_use) = (self.topics.all(), self.groups.all(), self.topics_in_use());
         topics.retain(|config| {
             kept.contains(&Kept::Topics)
@@ -175,8 +177,10 @@ impl Broker {
         };
         let leftovers = change().inspect_err(|cause| {
             if replacement.is_durable {
-                self.store.set_unfinished_restore(Some(format!(
-                    "a reset or restore failed ({cause}); repeat it, or restart the server to complete it"
+                self.store.set_unfinished_restore(Some(coded!(
+                    "restore-unfinished",
+                    "a reset or restore failed ({cause}); repeat it, or restart the server to complete it",
+                    cause = CodedText::of_error(cause)
                 )));
             }
         })?;

@@ -4,6 +4,7 @@
 //! broker does not support is refused, not accepted without effect. Attributes from a master or from a file have no
 //! signs and are not checked here.
 
+use rmq_lite_text::{CodedText, coded};
 use std::collections::BTreeMap;
 
 /// Attributes by name.
@@ -65,34 +66,49 @@ pub fn parse_changes(text: &str) -> Result<Attributes, String> {
 }
 
 /// Applies changes, whose keys have a sign, to the attributes of a topic; `None` for a topic to be created.
-pub fn alter(current: Option<&Attributes>, changes: &Attributes) -> Result<Attributes, String> {
+pub fn alter(current: Option<&Attributes>, changes: &Attributes) -> Result<Attributes, CodedText> {
     let mut result = current.cloned().unwrap_or_default();
     let mut seen = Vec::new();
     for (key, value) in changes {
-        let (sign, name) = key.split_at_checked(1).ok_or("kv string format wrong.")?;
+        let (sign, name) = key.split_at_checked(1).unwrap_or_default();
         if name.is_empty() || name.contains(['+', '-']) {
-            return Err("kv string format wrong.".to_owned());
+            return Err(coded!("topic-attribute-malformed", "kv string format wrong."));
         }
         if seen.contains(&name) {
-            return Err(format!("alter duplication key. key: {name}"));
+            return Err(coded!("topic-attribute-repeated", "alter duplication key. key: {name}", name));
         }
         seen.push(name);
         let known = KNOWN.iter().find(|known| known.name == name);
         match (current, sign) {
             (None, "+") => {}
             (None, _) => {
-                return Err(format!("only add attribute is supported while creating topic. key: {name}"));
+                return Err(coded!(
+                    "topic-attribute-removed-at-creation",
+                    "only add attribute is supported while creating topic. key: {name}",
+                    name
+                ));
             }
             (Some(current), "-") if !current.contains_key(name) => {
-                return Err(format!("attempt to delete a nonexistent key: {name}"));
+                return Err(coded!(
+                    "topic-attribute-not-found",
+                    "attempt to delete a nonexistent key: {name}",
+                    name
+                ));
             }
             (Some(_), "+" | "-") if known.is_some_and(|known| !known.changeable) => {
-                return Err(format!("attempt to update an unchangeable attribute. key: {name}"));
+                return Err(coded!(
+                    "topic-attribute-unchangeable",
+                    "attempt to update an unchangeable attribute. key: {name}",
+                    name
+                ));
             }
             (Some(_), "+" | "-") => {}
-            (Some(_), _) => return Err(format!("wrong format key: {name}")),
+            (Some(_), _) => {
+                return Err(coded!("topic-attribute-sign-missing", "wrong format key: {name}", name));
+            }
         }
-        let known = known.ok_or_else(|| format!("unsupported key: {name}"))?;
+        let known =
+            known.ok_or_else(|| coded!("topic-attribute-unknown", "unsupported key: {name}", name))?;
         if sign == "-" {
             result.remove(name);
         } else {
@@ -103,17 +119,32 @@ pub fn alter(current: Option<&Attributes>, changes: &Attributes) -> Result<Attri
     Ok(result)
 }
 
-fn verify(attribute: &Attribute, value: &str) -> Result<(), String> {
+fn verify(attribute: &Attribute, value: &str) -> Result<(), CodedText> {
     for (name, unserved, why) in UNSERVED {
         if attribute.name == name && value == unserved {
-            return Err(format!("{name}={value} is not supported: {why}"));
+            return Err(coded!(
+                "topic-attribute-value-unsupported",
+                "{name}={value} is not supported: {why}",
+                name,
+                value,
+                why
+            ));
         }
     }
     match attribute.values {
         Values::OneOf(values) if values.contains(&value) => Ok(()),
-        Values::OneOf(values) => Err(format!("value is not in set: [{}]", values.join(", "))),
+        Values::OneOf(values) => Err(coded!(
+            "topic-attribute-value-unknown",
+            "value is not in set: [{values}]",
+            values = values.join(", ")
+        )),
         Values::NumberFrom(min) if value.parse::<i64>().is_ok_and(|number| number >= min) => Ok(()),
-        Values::NumberFrom(min) => Err(format!("value is not in range({min}, {})", i64::MAX)),
+        Values::NumberFrom(min) => Err(coded!(
+            "topic-attribute-value-out-of-range",
+            "value is not in range({min}, {max})",
+            min,
+            max = i64::MAX.to_string()
+        )),
     }
 }
 
@@ -200,9 +231,12 @@ mod tests {
                 "attempt to update an unchangeable attribute. key: queue.type",
             ),
         ] {
-            assert_eq!(alter(current, &attributes(&[(key, value)])).unwrap_err(), problem);
+            assert_eq!(alter(current, &attributes(&[(key, value)])).unwrap_err().as_str(), problem);
         }
         let both = attributes(&[("+message.type", "FIFO"), ("-message.type", "")]);
-        assert_eq!(alter(Some(&fifo), &both).unwrap_err(), "alter duplication key. key: message.type");
+        assert_eq!(
+            alter(Some(&fifo), &both).unwrap_err().as_str(),
+            "alter duplication key. key: message.type"
+        );
     }
 }

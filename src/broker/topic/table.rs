@@ -26,6 +26,7 @@ use crate::store::QueueSlot;
 use crate::wire::body::data_version::DataVersion;
 use crate::wire::body::topic::{TopicConfig, TopicConfigSerializeWrapper, perm};
 use crate::wire::fastjson::Printed;
+use rmq_lite_text::{CodedText, coded};
 
 mod caseless;
 
@@ -409,6 +410,11 @@ impl TopicTable {
 
     /// As [`TopicTable::update`] for several topics: all of them or none.
     pub fn update_all(&self, wanted: Vec<TopicConfig>) -> Result<bool, String> {
+        self.apply(wanted).map_err(String::from)
+    }
+
+    /// As [`TopicTable::update_all`], with a coded error.
+    pub(crate) fn apply(&self, wanted: Vec<TopicConfig>) -> Result<bool, CodedText> {
         let mut state = self.state.lock();
         let mut changed = Vec::new();
         if state.caseless.is_some() {
@@ -419,7 +425,7 @@ impl TopicTable {
             self.check_case_locked(&state, &wanted.topic_name)?;
             let current = self.get(&wanted.topic_name);
             if current.is_none() && self.topics.len() + changed.len() >= TOPICS_MAX {
-                return Err(format!("there are {TOPICS_MAX} topics already"));
+                return Err(coded!("too-many-topics", "there are {max} topics already", max = TOPICS_MAX));
             }
             let provisional = state.provisional.contains_key(&wanted.topic_name);
             let known = current.as_ref().filter(|_| !provisional);
@@ -713,17 +719,27 @@ impl TopicTable {
 }
 
 /// Refuses an invalid configuration with the text for the remark.
-fn check(config: &TopicConfig) -> Result<(), String> {
-    name::validate_topic(&config.topic_name)?;
+fn check(config: &TopicConfig) -> Result<(), CodedText> {
+    name::check_topic(&config.topic_name)?;
     for (what, nums) in
         [("readQueueNums", config.read_queue_nums), ("writeQueueNums", config.write_queue_nums)]
     {
         if !(0..=QUEUES_MAX).contains(&nums) {
-            return Err(format!("{what} must be between 0 and {QUEUES_MAX}, not {nums}"));
+            return Err(coded!(
+                "queue-count-out-of-range",
+                "{what} must be between 0 and {max}, not {nums}",
+                what,
+                max = QUEUES_MAX,
+                nums
+            ));
         }
     }
     if config.perm & !perm::ALL != 0 {
-        return Err(format!("perm must be made of 1, 2, 4 and 8, not {}", config.perm));
+        return Err(coded!(
+            "permission-invalid",
+            "perm must be made of 1, 2, 4 and 8, not {perm}",
+            perm = config.perm
+        ));
     }
     Ok(())
 }

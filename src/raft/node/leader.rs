@@ -15,6 +15,7 @@ use tokio::sync::oneshot;
 
 use super::{ELECTION_TICKS, LEASE_TICKS, Node};
 use crate::config::dledger::PeerAddress;
+use crate::raft::change_error::ChangeError;
 use crate::raft::state::{MemberChange, Payload, Peer, RowChange, row_of};
 use crate::raft::{Error, MEMBERS_MAX, Tables};
 
@@ -318,32 +319,28 @@ impl Node {
         able.max_by_key(|id| (self.is_preferred(*id), self.matched(*id), std::cmp::Reverse(*id)))
     }
 
-    fn id_of(&self, name: &str) -> Result<u64, String> {
+    fn id_of(&self, name: &str) -> Result<u64, ChangeError> {
         let members = &self.log().state().members;
         members.iter().find(|(_, peer)| peer.name == name).map(|(id, _)| *id).ok_or_else(|| {
-            let names: Vec<&str> = members.values().map(|peer| &*peer.name).collect();
-            format!("the group has no member {name:.40}; it has {}", names.join(", "))
+            let members = members.values().map(|peer| peer.name.clone()).collect();
+            ChangeError::UnknownMember { name: name.to_owned(), members }
         })
     }
 
-    fn check_leading(&self) -> Result<(), String> {
+    fn check_leading(&self) -> Result<(), ChangeError> {
         let leads = self.may_serve() == Some(self.raw.raft.term) && self.raw.raft.state == StateRole::Leader;
-        if leads {
-            Ok(())
-        } else {
-            Err(format!("{} is not the leader now", self.context.options.group.own.name))
-        }
+        if leads { Ok(()) } else { Err(ChangeError::NotLeader(self.context.options.group.own.name.clone())) }
     }
 
-    /// Begins to hand the lead to this member, or to the one that is furthest. Errors here and below are for a person.
-    pub(in crate::raft) fn hand_over(&mut self, to: Option<&str>) -> Result<(), String> {
+    /// Begins to hand the lead to this member, or to the one that is furthest.
+    pub(in crate::raft) fn hand_over(&mut self, to: Option<&str>) -> Result<(), ChangeError> {
         self.check_leading()?;
         let to = match to {
-            None => self.successor().ok_or("no other member is there that could take over")?,
+            None => self.successor().ok_or(ChangeError::NoSuccessor)?,
             Some(name) => match self.id_of(name)? {
-                id if id == self.raw.raft.id => return Err(format!("{name} is the leader already")),
+                id if id == self.raw.raft.id => return Err(ChangeError::AlreadyLeader(name.to_owned())),
                 id if self.can_take_over(id) => id,
-                _ => return Err(format!("{name} does not answer, or has not caught up yet")),
+                _ => return Err(ChangeError::Lagging(name.to_owned())),
             },
         };
         if let Some(leading) = &mut self.leading {
@@ -359,39 +356,40 @@ impl Node {
     pub(in crate::raft) fn add(
         &mut self,
         PeerAddress { id, name, address }: PeerAddress,
-    ) -> Result<(), String> {
+    ) -> Result<(), ChangeError> {
         let members = &self.log().state().members;
         if let Some(known) = members.get(&id) {
-            return Err(format!("{} is a member already, at {}", known.name, known.address));
+            return Err(ChangeError::AlreadyMember {
+                name: known.name.clone(),
+                address: known.address.clone(),
+            });
         }
         if members.len() >= MEMBERS_MAX {
-            return Err(format!("a group has at most {MEMBERS_MAX} members"));
+            return Err(ChangeError::TooManyMembers);
         }
         self.change_member(id, Some(Peer { name, address, is_voter: false }))
     }
 
     /// Proposes that a member goes, unless the rest would have no majority.
-    pub(in crate::raft) fn remove(&mut self, name: &str) -> Result<(), String> {
+    pub(in crate::raft) fn remove(&mut self, name: &str) -> Result<(), ChangeError> {
         self.check_leading()?;
         let (gone, own) = (self.id_of(name)?, self.raw.raft.id);
         if gone == own {
-            return Err(format!(
-                "{name} is the leader; first let another member lead: rmq-lite raft transfer"
-            ));
+            return Err(ChangeError::RemovesLeader(name.to_owned()));
         }
         let rest = self.log().state().members.iter().filter(|(id, peer)| peer.is_voter && **id != gone);
         if 2 * rest.clone().filter(|(id, _)| **id == own || self.hears(**id)).count() <= rest.count() {
-            return Err(format!("without {name} no majority would answer; first remove those that are away"));
+            return Err(ChangeError::LosesMajority(name.to_owned()));
         }
         self.change_member(gone, None)
     }
 
-    fn change_member(&mut self, id: u64, peer: Option<Peer>) -> Result<(), String> {
+    fn change_member(&mut self, id: u64, peer: Option<Peer>) -> Result<(), ChangeError> {
         self.check_leading()?;
         if self.raw.raft.has_pending_conf() {
-            return Err("another change of the members is under way".to_owned());
+            return Err(ChangeError::InProgress);
         }
         let payload = Payload { member: Some(MemberChange { id, peer }), ..Payload::default() };
-        self.propose(&payload).map_err(|cause| cause.to_string())
+        self.propose(&payload).map_err(|cause| ChangeError::NotProposed(cause.to_string()))
     }
 }

@@ -191,7 +191,7 @@ fn peers_that_do_not_fit() {
         (&own, Hello { members: vec![2], ..other.clone() }, "the same list everywhere"),
         (&founded, Hello { identity: 6, ..other.clone() }, "different groups of one name"),
     ] {
-        assert!(link::check(own, &other, Some(2)).unwrap_err().contains(said), "{said}");
+        assert!(link::check(own, &other, Some(2)).unwrap_err().as_str().contains(said), "{said}");
     }
 }
 

@@ -55,7 +55,10 @@ async fn finish_once(clock: &Clock, broker: &Arc<Broker>) -> Result<(), String> 
 }
 
 fn refusal(broker: &Broker) -> Option<String> {
-    broker.unready_reason().or_else(|| broker.is_slave().then(|| "the broker is not a master".to_owned()))
+    broker
+        .unready_reason()
+        .map(String::from)
+        .or_else(|| broker.is_slave().then(|| "the broker is not a master".to_owned()))
 }
 
 fn reason(broker: &Broker) -> String {

@@ -64,7 +64,7 @@ impl SavedClock {
 
     /// Sets the skew, and lets the clock run at the machine's pace.
     pub(super) async fn set_skew(&self, skew_ms: i64) -> Result<(), PersistError> {
-        clock::check_skew_ms(skew_ms).map_err(PersistError::Refused)?;
+        clock::check_skew_ms(skew_ms).map_err(|cause| PersistError::Refused(cause.into()))?;
         let mut saved_ms = self.saved_ms.lock().await;
         self.write(&mut saved_ms, skew_ms).await?;
         self.clock.return_to(skew_ms);
@@ -92,7 +92,8 @@ impl SavedClock {
     /// Saves the skew that the clock will have after an advance by `span`.
     pub(super) async fn prepare_advance(&self, span: Duration) -> Result<(), PersistError> {
         let span_ms = i64::try_from(span.as_millis()).unwrap_or(i64::MAX);
-        clock::check_skew_ms(self.clock.skew_ms().saturating_add(span_ms)).map_err(PersistError::Refused)?;
+        clock::check_skew_ms(self.clock.skew_ms().saturating_add(span_ms))
+            .map_err(|cause| PersistError::Refused(cause.into()))?;
         self.advance_end_ms.store(self.clock.travelled_ms() + span_ms, Ordering::Relaxed);
         self.save().await.inspect_err(|_| self.advance_end_ms.store(0, Ordering::Relaxed))
     }

@@ -58,7 +58,7 @@ async fn resend(
         resent.ok_or_else(|| Problem::not_found(format!("the group {group} has no dead letters")))?;
     let unsaved =
         saved.await.err().map(|why| format!("the letters may count as open after a restart: {why}"));
-    let problem = resent.stopped.map(|refusal| refusal.remark).or(unsaved);
+    let problem = resent.stopped.map(|refusal| refusal.remark.into()).or(unsaved);
     Ok(Json(ResendOutcome { group, resent: resent.count, open: resent.open, next, problem }))
 }
 

@@ -122,6 +122,7 @@ impl Node {
                 Some(former) if former.1.is_null() => former.1 = value,
                 Some(_) if value.is_null() => {}
                 Some((name, former)) => {
+                    let name = *name;
                     return Err(Error::new(
                         *line,
                         coded!(

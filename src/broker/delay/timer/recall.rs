@@ -110,7 +110,8 @@ fn cancel(broker: &Broker, by: &Peer, topic: &str, key: &str, deliver_ms: i64) -
     message.set_property(TIMER_DEL_UNIQKEY, &format!("{topic}+{key}"));
     message.set_property(UNIQ_KEY, key);
     message.set_property(TIMER_DELIVER_MS, &deliver_ms.to_string());
-    broker.put_inner(message).map(drop)
+    broker.put_inner(message)?;
+    Ok(())
 }
 
 /// Ends the wait of a message that named its own time: it is never delivered, or with `deliver` now. `None` when no such message

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use super::{State, TopicTable};
 use crate::broker::name::case::{self, Spellings};
+use rmq_lite_text::CodedText;
 
 impl TopicTable {
     /// From now on refuses a topic that differs only in case from another one, or from a directory in `queue_dir`.
@@ -21,11 +22,11 @@ impl TopicTable {
     }
 
     /// Refuses a new topic that would share its queues with another one.
-    pub(crate) fn check_case(&self, topic: &str) -> Result<(), String> {
+    pub(crate) fn check_case(&self, topic: &str) -> Result<(), CodedText> {
         self.check_case_locked(&self.state.lock(), topic)
     }
 
-    pub(super) fn check_case_locked(&self, state: &State, topic: &str) -> Result<(), String> {
+    pub(super) fn check_case_locked(&self, state: &State, topic: &str) -> Result<(), CodedText> {
         let Some((queue_dir, spellings)) = state.caseless.as_ref().filter(|_| !self.contains(topic)) else {
             return Ok(());
         };

@@ -95,9 +95,9 @@ impl<'a> Parser<'a> {
         placed
     }
 
-    fn expect(&mut self, token: Token<'_>, missing: &str) -> Result<(), SqlError> {
+    fn expect(&mut self, token: Token<'_>, missing: fn() -> CodedText) -> Result<(), SqlError> {
         let placed = self.take();
-        if placed.token == token { Ok(()) } else { Err(self.error(placed.at, missing)) }
+        if placed.token == token { Ok(()) } else { Err(self.error(placed.at, missing())) }
     }
 
     /// Reads operators down to the precedence `least`.

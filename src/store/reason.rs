@@ -1,0 +1,38 @@
+//! Fixed reasons for rejecting a put. [`super::PutError`] carries only their English text; [`with_code`] returns the code too.
+
+use std::sync::LazyLock;
+
+use rmq_lite_text::{CodedText, coded};
+
+pub(crate) static NOT_LEADER: LazyLock<CodedText> =
+    LazyLock::new(|| coded!("not-leader", "this broker is not the leader of its group"));
+pub(crate) static HANDING_OVER: LazyLock<CodedText> =
+    LazyLock::new(|| coded!("leader-handing-over", "this broker hands the lead of its group to another one"));
+pub(crate) static TOPIC_DELETION: LazyLock<CodedText> =
+    LazyLock::new(|| coded!("topic-being-deleted", "the topic is being deleted"));
+pub(crate) static TOO_MANY_UNCOMMITTED: LazyLock<CodedText> = LazyLock::new(|| {
+    coded!("too-many-uncommitted-messages", "too many messages wait for a majority of the group")
+});
+pub(crate) static SLAVE: LazyLock<CodedText> =
+    LazyLock::new(|| coded!("store-of-slave", "this broker is a slave"));
+pub(crate) static DISK_FULL_FAULT: LazyLock<CodedText> =
+    LazyLock::new(|| coded!("disk-full-fault", "a fault was ordered, by which the disk counts as full"));
+pub(crate) static FIELD_TOO_LARGE: LazyLock<CodedText> =
+    LazyLock::new(|| coded!("record-field-too-large", "a field that no record can hold"));
+
+/// Returns the reason above that has this text; any other text is wrapped as it is.
+pub(crate) fn with_code(text: &str) -> CodedText {
+    let all = [
+        &*NOT_LEADER,
+        &*HANDING_OVER,
+        &*TOPIC_DELETION,
+        &*TOO_MANY_UNCOMMITTED,
+        &*SLAVE,
+        &*DISK_FULL_FAULT,
+        &*FIELD_TOO_LARGE,
+    ];
+    all.into_iter()
+        .find(|reason| reason.as_str() == text)
+        .cloned()
+        .unwrap_or_else(|| CodedText::of_error(text))
+}
