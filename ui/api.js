@@ -1,6 +1,6 @@
 // The part of /api/v1 that this page uses. Shapes as in /api/v1/openapi.json.
 
-import {say, sayRefusal} from './words.js';
+import {say, sayCoded} from './words.js';
 
 /** @typedef {{version: string, now_ms: number, skew_ms: number, scale: number, namesrv: string | null,
  *   cluster?: string}} ServerState `cluster`: the NameServers of a cluster elsewhere, of which less is known */
@@ -106,7 +106,7 @@ async function request(path, how) {
   const answer = await fetch(`/api/v1/${path}`, how).catch((cause) => { throw new DOMException(say`The server does not answer`, cause.name); });
   if (answer.ok) return answer;
   const problem = await answer.json().catch(() => ({}));
-  throw new Refusal(answer.status, problem.detail ? sayRefusal(problem.detail) : say`the server answers ${answer.status}`);
+  throw new Refusal(answer.status, problem.detail ? sayCoded(problem) : say`the server answers ${answer.status}`);
 }
 
 /** @template T @param {string} path @returns {Promise<T>} */

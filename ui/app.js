@@ -17,7 +17,7 @@ import {to, useRoute} from './route.js';
 import {TailPage} from './tail.js';
 import {TopicPage} from './topics.js';
 import {WaitingPage} from './waiting.js';
-import {language, say, sayRefusal, translate} from './words.js';
+import {language, say, sayCoded, translate} from './words.js';
 
 /** @typedef {import('./api.js').Overview} Overview */
 /** @typedef {import('./live.js').Live} Live */
@@ -95,7 +95,7 @@ function App() {
         <kbd aria-hidden="true">/</kbd></label></nav>
     <main class=${error ? 'stale' : ''}>
       ${error && html`<p class="banner bad" role="alert">${say`${error}. The figures are old; trying again …`}</p>`}
-      ${overview.broker?.refusal && html`<p class="banner bad" role="alert">${say`Messages are refused: ${sayRefusal(overview.broker.refusal)}`}</p>`}
+      ${overview.broker?.refusal_text && html`<p class="banner bad" role="alert">${say`Messages are refused: ${sayCoded(overview.broker.refusal_text)}`}</p>`}
       ${address && connecting && !isFirst && html`<${Connect} address=${address} first=${false} />`}
       <${Page} route=${route} live=${live} address=${address} />
     </main>

@@ -3,9 +3,9 @@
 import * as api from './api.js';
 import {useFresh} from './live.js';
 import {Badge, Folded, html} from './parts.js';
-import {say, sayFinding} from './words.js';
+import {say, sayCoded} from './words.js';
 
-/** @typedef {import('./api.js').Finding} Finding */
+/** @typedef {import('./api.js').CodedFinding} Finding */
 
 /** Findings that are shown before one asks for the others. */
 const SHOWN = 5;
@@ -13,8 +13,7 @@ const SHOWN = 5;
 /** @param {{about?: string}} props `about` names the topic or group that is meant, if not all are */
 export function Doctor({about}) {
   const {value} = useFresh(api.doctor, null, '', 'findings');
-  // A subject is such as "group billing, topic orders".
-  const isMeant = (/** @type {Finding} */ {subject}) => !about || subject.split(', ').some((part) => part.endsWith(` ${about}`));
+  const isMeant = (/** @type {Finding} */ {subject_text: {params}}) => !about || params.group === about || params.topic === about;
   const findings = (value?.findings ?? []).filter(isMeant);
   if (findings.length === 0) return null;
   const notes = findings.filter(({severity}) => severity === 'note');
@@ -39,6 +38,6 @@ function Findings({findings}) {
   return html`<table class="cards"><thead class="offscreen"><tr><th scope="col">${say`How bad`}</th><th scope="col">${say`What`}</th></tr></thead>
     <tbody>${findings.map((one) => html`<tr key=${`${one.id} ${one.subject}`}>
       <td class="what"><${Badge} tone=${one.severity === 'error' ? 'bad' : one.severity === 'warning' ? 'warn' : ''}>${severity[one.severity]}<//></td>
-      <td class="finding">${sayFinding(one.detail)}<span class="under">${withCode(sayFinding(one.remedy))}</span></td>
+      <td class="finding">${sayCoded(one)}<span class="under">${withCode(sayCoded(one.remedy_text))}</span></td>
     </tr>`)}</tbody></table>`;
 }

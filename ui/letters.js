@@ -8,7 +8,7 @@ import {List} from './list.js';
 import {useFresh} from './live.js';
 import {Dialog, html, Nothing, Panel, Problem, Sure, useAction} from './parts.js';
 import {to} from './route.js';
-import {say, sayRefusal} from './words.js';
+import {say, sayCoded} from './words.js';
 
 /** @typedef {import('./api.js').DeadLetters} DeadLetters */
 /** @typedef {import('./live.js').Live} Live */
@@ -40,9 +40,9 @@ const BATCH = 500;
  */
 async function resend(group, alone, like, most, tell) {
   for (let sent = 0; sent < most;) {
-    const {resent, next, problem} = await api.resend(group, alone, like, Math.min(BATCH, most - sent));
+    const {resent, next, problem_text} = await api.resend(group, alone, like, Math.min(BATCH, most - sent));
     tell(sent += resent);
-    if (problem) throw new Error(sayRefusal(problem));
+    if (problem_text) throw new Error(sayCoded(problem_text));
     if (like ? !next : resent === 0) return;
     if (next) like = {...like, after: next};
   }

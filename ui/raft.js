@@ -3,7 +3,7 @@
 import * as api from './api.js';
 import {bytes, count} from './format.js';
 import {Badge, html, Panel, Problem, useAction} from './parts.js';
-import {say, sayRefusal} from './words.js';
+import {say, sayCoded} from './words.js';
 
 /** @param {api.RaftGroup} props */
 export function Raft({group, term, leader, elections, members}) {
@@ -26,7 +26,7 @@ export function Raft({group, term, leader, elections, members}) {
         <td class="number">${figure(lag_bytes, bytes)}</td></tr>`)}</tbody></table>
     <div class="inside">
       <p role="status">${leader ? say`${leader} leads in term ${term}.` : say`Nobody leads: that takes a majority.`} ${say`Elections so far: ${elections}.`}</p>
-      ${members.map(({id, trouble}) => trouble && html`<p key=${id}>${id}: ${sayRefusal(trouble)}</p>`)}
+      ${members.map(({id, trouble_text}) => trouble_text && html`<p key=${id}>${id}: ${sayCoded(trouble_text)}</p>`)}
       <p class="choices">${leader && button(say`Stop the leader`, {stop: 'leader'})}
         ${members.map(({id, role}) => (role === 'away' ? button(say`Start ${id}`, {start: id}) : id !== leader && button(say`Stop ${id}`, {stop: id})))}</p>
       <${Problem} problem=${problem} /></div><//>`;

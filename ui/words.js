@@ -1,7 +1,10 @@
 // What the console says, in the reader's language. English stands where it is said; `chinese.js` has the other.
 
 import {chinese} from './chinese.js';
-import {causes, findings, refusals} from './chinese-server.js';
+import {admin} from './chinese-admin.js';
+import {api} from './chinese-api.js';
+import {broker} from './chinese-broker.js';
+import {doctor} from './chinese-doctor.js';
 import {translator} from './sentences.js';
 
 const CHOICE = 'language';
@@ -11,11 +14,8 @@ export const language = (localStorage.getItem(CHOICE) ?? navigator.language).sta
 
 document.documentElement.lang = language === 'zh' ? 'zh-CN' : 'en';
 
-/** Says a refusal of the server, which comes in English. */
-export const sayRefusal = translator(language === 'zh' ? {...refusals, ...causes} : {});
-
-/** Says a finding of the doctor or its remedy, which come in English. */
-export const sayFinding = translator(language === 'zh' ? findings : {});
+/** Translates an error, a finding or another sentence of the server. */
+export const sayCoded = translator(language === 'zh' ? {...admin, ...api, ...broker, ...doctor} : {});
 
 /** Chooses the other language, and loads the page again. */
 export function translate() {

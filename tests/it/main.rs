@@ -11,6 +11,7 @@ mod dledger;
 mod dlq;
 mod durability;
 mod environment;
+mod error_codes;
 mod events;
 mod exercises;
 mod faults;

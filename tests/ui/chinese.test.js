@@ -1,73 +1,55 @@
-// What the server says is Chinese on a Chinese page: the catalog against the server's code, and both in a browser.
+// The server's sentences are Chinese on a Chinese page: the catalogs against the list of codes, and both in a browser.
 
 import assert from 'node:assert/strict';
-import {readdirSync, readFileSync} from 'node:fs';
+import {readFileSync} from 'node:fs';
 import {test} from 'node:test';
-import {causes, findings, refusals} from '../../ui/chinese-server.js';
-import {forms, translator} from '../../ui/sentences.js';
+import {admin} from '../../ui/chinese-admin.js';
+import {api} from '../../ui/chinese-api.js';
+import {broker} from '../../ui/chinese-broker.js';
+import {doctor} from '../../ui/chinese-doctor.js';
+import {translator} from '../../ui/sentences.js';
 import {begin, change, client, complaints, end, open, outside, panel, press, stop, told, visit} from './kit.js';
-import {isProse, written} from './written.js';
 
-const SOURCES = new URL('../../src/', import.meta.url);
-/** Files in which every sentence needs a translation, by how their paths begin. */
-const REFUSING = ['web', 'cli/console/', 'cli/cluster.rs', 'broker/filter/sql', 'broker/message/pending.rs', 'broker/retry/dead_letter.rs',
-  'broker/role.rs', 'raft/link.rs', 'store/quorum.rs', 'store/retention.rs'];
-const FINDING = ['broker/doctor', 'broker/outstanding.rs'];
-/** Those among them that only programs and the terminal use. */
-const UNUSED = ['web/api/conditions.rs', 'web/api/conditions/checks.rs', 'web/api/conditions/diagnosis.rs', 'web/api/idle.rs',
-  'web/api/snapshots.rs', 'cli/console/args.rs'];
-/** Texts in them that the page does not show by themselves. */
-const UNSHOWN = [
-  /^(text\/|attachment;|default-src |Bearer )/, // headers
-  /speaks (TLS )?to the console/, // for the log
-  /^((producer )?group|topic|port|address|client) \{0\}(, topic \{1\})?$/, // subjects of findings
-  /^(consumer group|group with dead letters|what the client is asked for)$/, // nouns in other sentences
-  /^( at line | column |1 column 0|\{0\}: \{1\} at line \{2\} column 0|invalid (number)?|expected `.`|trailing \w+)$/, // to recognize
-  /^(control character|key must be a string|number out of range|recursion limit exceeded)$/, // the JSON parser's errors
-];
+/** Codes that only programs and the terminal see. */
+const UNSHOWN = [/^(await|expect|idle|snapshot|seed)-/];
 
-const files = readdirSync(SOURCES, {recursive: true}).filter((path) => path.endsWith('.rs') && !path.includes('tests'));
-const textsOf = (paths) => new Set(paths.flatMap((path) => written(readFileSync(new URL(path, SOURCES), 'utf8'))));
+const catalogs = [admin, api, broker, doctor];
+const chinese = Object.assign({}, ...catalogs);
+/** The English templates by code; tests/it/error_codes.rs keeps the page up to date. */
+const english = new Map([...readFileSync(new URL('../../docs/reference/error-codes.md', import.meta.url), 'utf8')
+  .matchAll(/^\| `([a-z0-9-]+)` \| (.*) \|\r?$/gm)].map(([, code, template]) => [code, template]));
 
-test('every sentence of the server has a translation, and every translation a sentence', () => {
-  const all = textsOf(files);
-  for (const [catalog, places] of [[refusals, REFUSING], [findings, FINDING]]) {
-    for (const place of places) assert.ok(files.some((path) => path.startsWith(place)), `${place} has moved`);
-    const texts = textsOf(files.filter((path) => places.some((place) => path.startsWith(place)) && !UNUSED.includes(path)));
-    assert.deepEqual({
-      missing: [...texts].filter((text) => isProse(text) && !catalog[text] && !UNSHOWN.some((kind) => kind.test(text))),
-      stale: Object.keys(catalog).filter((text) => !all.has(text)),
-    }, {missing: [], stale: []});
-  }
+test('every code has one translation, and every translation a code', () => {
+  assert.ok(english.size > 300, `only ${english.size} codes were found`);
+  const translated = catalogs.flatMap(Object.keys);
+  assert.deepEqual({
+    missing: [...english.keys()].filter((code) => !Object.hasOwn(chinese, code) && !UNSHOWN.some((kind) => kind.test(code))),
+    stale: translated.filter((code) => !english.has(code)),
+    repeated: translated.filter((code, at) => translated.indexOf(code) !== at),
+  }, {missing: [], stale: [], repeated: []});
 });
 
-test('every translation has all values of its sentence, and no other one hides it', () => {
-  const slots = (text) => [...text.matchAll(/\{\+?(\d)\}/g)].map(([, at]) => at).sort();
-  for (const catalog of [{...refusals, ...causes}, findings]) {
-    const translate = translator(catalog);
-    for (const [english, chinese] of forms(catalog)) {
-      assert.deepEqual(slots(chinese), slots(english), english);
-      const fill = (text) => text.replace(/\{\+?(\d)\}/g, (_, at) => (english.includes(`}{${at}}`) ? '' : `v${at}`));
-      assert.equal(translate(fill(english)), fill(chinese));
-    }
-  }
+test('every translation has the parameters of its code', () => {
+  const parameters = (template) => [...new Set(template.match(/\{\w+\}/g))].sort().join();
+  const differing = [...english].filter(([code, template]) => code in chinese && parameters(chinese[code]) !== parameters(template));
+  assert.deepEqual(differing, []);
 });
 
-test('sentences within sentences are translated; names and unknown texts are not', () => {
-  const [refusal, finding] = [{...refusals, ...causes}, findings].map(translator);
-  for (const [translate, english, chinese = english] of [
-    [finding, 'g has not finished 6 messages, 1 with its consumers, 2 failed before, 3 to be retried later, and has no consumer now',
-      'g 当前没有消费者，尚未处理完 6 条消息，1 条已投递给消费者，2 条曾消费失败，3 条等待重试'],
-    [finding, 'a client of queue has had message 7 in queues 0, 1, 2 and 5 more of wait for 61 s; 1 message waits there',
-      '某个客户端（queue）持有 wait 的队列 0，1，2，另有 5 个 中位点 7 的消息已 61 秒；有 1 条消息在等待'],
-    [finding, 'g has failed 4 times so far to consume message K of T, last with a and b; 2 messages failed 3 times or more',
-      'g 消费 T 的消息 K 已失败 4 次，最近失败的客户端是 a 和 b；共有 2 条消息至少失败了 3 次'],
-    [refusal, 'no NameServer answers; name one with -n: cannot connect to h:1: Connection refused (os error 111)',
-      '没有 NameServer 响应；请用 -n 指定: 无法连接 h:1: 连接被拒绝（系统错误 111）'],
-    [refusal, 'there is no topic no retry', '没有主题 no retry'],
-    [refusal, 'there is no message $& {0}', '没有消息 $& {0}'],
-    [refusal, 'failed to fill: this and that'], [refusal, ''], [refusal, ': '.repeat(100_000)],
-  ]) assert.equal(translate(english), chinese);
+test('sentences within sentences are translated; values and unknown codes are not', () => {
+  const translate = translator(chinese);
+  const coded = (code, params = {}, detail = 'English') => ({code, params, detail});
+  const pending = coded('pending-messages', {
+    messages: coded('count-messages', {count: 6}), in_flight: coded('pending-in-flight', {count: 0}), retrying: null, delayed: null,
+  });
+  const atLine = (cause) => coded('error-at-line', {line: 1, cause});
+  for (const [sentence, expected] of [
+    [coded('unfinished-messages', {group: 'g', pending}), 'g 当前没有消费者，尚未处理完 6 条消息，0 条已投递给消费者'],
+    [coded('queue-of-topic', {topic: '$& {queue_id} no-retry', queue_id: 1}), '$& {queue_id} no-retry 的队列 1'],
+    [atLine(coded('of-a-later-release')), '第 1 行：English'],
+    [coded('constructor'), 'English'],
+    [{detail: 'from a proxy'}, 'from a proxy'],
+    [Array.from({length: 100_000}).reduce(atLine, pending), `${'第 1 行：'.repeat(17)}English`],
+  ]) assert.equal(translate(sentence), expected);
 });
 
 test('the language that is chosen on the page counts for findings and refusals', async (t) => {
@@ -84,7 +66,7 @@ test('the language that is chosen on the page counts for findings and refusals',
   await press(page, '中文');
   await page.getByText('billing 各成员的订阅不一致：orders@1 订阅 orders 和 parcels@1 订阅 parcels').waitFor();
   await page.getByText('请让同组成员订阅相同的主题').waitFor();
-  for (const [hash, refusal] of [['#/groups/nobody', '没有消费组 nobody'], ['#/messages?sql=(a>1', 'SQL92：表达式无效。括号未闭合：第 5 个字符，位于末尾']]) {
+  for (const [hash, refusal] of [['#/groups/nobody', '没有消费者组 nobody'], ['#/messages?sql=(a>1', 'SQL92：表达式无效。括号未闭合：第 5 个字符，位于末尾']]) {
     await visit(page, hash);
     await page.getByText(refusal, {exact: true}).waitFor();
   }

@@ -1,0 +1,4 @@
+// The codes of the HTTP API, in Chinese.
+
+/** @type {Record<string, string>} */
+export const api = {};
