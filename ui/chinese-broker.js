@@ -280,4 +280,10 @@ export const broker = {
   'no-half-message': '没有未决事务',
   'no-pending-message': '没有延时消息、重试消息或未决事务',
   'event-kind-unknown': '没有名为“{kind}”的事件；可用的有 {all}',
+
+  // Calls to consumers
+  'consumer-offline': '{group} 的消费者 {client_id} 不在线',
+  'consumer-too-old': '消费者 {client_id} 的版本 {version} 过低，请升级到 V3_1_8_SNAPSHOT',
+  'consumer-timed-out': '{group} 的消费者 {client_id} 未在 {seconds} 秒内响应',
+  'consumer-unreachable': '调用 {group} 的消费者 {client_id} 失败：无法连接对端',
 };

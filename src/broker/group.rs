@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::refusal::needed;
 use super::topic::{refuse_on_slave, validate_topic};
 use super::{Broker, GROUPS_FILE, OFFSETS_FILE};
-use crate::remoting::{Answer, Call, Outcome, Refusal};
+use crate::remoting::{Answer, Call, CodedOutcome, CodedRefusal, Outcome, Refusal};
 use crate::wire::body::group::{GroupForbidden, SubscriptionGroupConfig, SubscriptionGroupList};
 use crate::wire::code::response;
 use crate::wire::command::Reply;
@@ -28,7 +28,10 @@ pub use super::name::validate_group;
 pub use table::{GROUPS_MAX, SubscriptionGroupTable};
 
 /// UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200).
-pub(super) fn update_and_create_subscription_group(broker: &Arc<Broker>, call: Call<NoHeader>) -> Outcome {
+pub(super) fn update_and_create_subscription_group(
+    broker: &Arc<Broker>,
+    call: Call<NoHeader>,
+) -> CodedOutcome {
     let wanted = body::decode::<SubscriptionGroupConfig>("a subscription group", &call.body);
     change(broker, wanted.map(|wanted| vec![wanted]).map_err(Refusal::from))
 }
@@ -37,7 +40,7 @@ pub(super) fn update_and_create_subscription_group(broker: &Arc<Broker>, call: C
 pub(super) fn update_and_create_subscription_group_list(
     broker: &Arc<Broker>,
     call: Call<NoHeader>,
-) -> Outcome {
+) -> CodedOutcome {
     let wanted = || {
         let list: SubscriptionGroupList = body::decode("a list of subscription groups", &call.body)?;
         needed("groupConfigList", !list.group_config_list.is_empty())?;
@@ -46,13 +49,13 @@ pub(super) fn update_and_create_subscription_group_list(
     change(broker, wanted())
 }
 
-fn change(broker: &Arc<Broker>, wanted: Result<Vec<SubscriptionGroupConfig>, Refusal>) -> Outcome {
-    let changed = refuse_on_slave(broker).map_err(Refusal::from).and(wanted).and_then(|wanted| {
-        broker.groups.update_all(wanted).map_err(|remark| Refusal::new(response::INVALID_PARAMETER, remark))
+fn change(broker: &Arc<Broker>, wanted: Result<Vec<SubscriptionGroupConfig>, Refusal>) -> CodedOutcome {
+    let changed = refuse_on_slave(broker).and(wanted.map_err(CodedRefusal::from)).and_then(|wanted| {
+        broker.groups.apply(wanted).map_err(|remark| CodedRefusal::new(response::INVALID_PARAMETER, remark))
     });
     match changed {
-        Ok(()) => broker.answer_when_saved(&[GROUPS_FILE], Reply::success()),
-        Err(refusal) => Outcome::Now(Err(refusal)),
+        Ok(()) => broker.reply_when_saved(&[GROUPS_FILE], Reply::success()),
+        Err(refusal) => CodedOutcome::Now(Err(refusal)),
     }
 }
 
@@ -84,9 +87,9 @@ pub(super) fn get_subscription_group_config(
 pub(crate) fn delete_subscription_group(
     broker: &Arc<Broker>,
     call: Call<DeleteSubscriptionGroupRequestHeader>,
-) -> Outcome {
+) -> CodedOutcome {
     if broker.is_slave() {
-        return Outcome::Now(Ok(Reply::success()));
+        return CodedOutcome::Now(Ok(Reply::success()));
     }
     let group = &call.header.group_name;
     broker.groups.delete(group);
@@ -98,7 +101,7 @@ pub(crate) fn delete_subscription_group(
         broker.events.forget_group(group);
         broker.pop.log.forget_group(group);
     }
-    broker.answer_when_saved(&[GROUPS_FILE, OFFSETS_FILE], Reply::success())
+    broker.reply_when_saved(&[GROUPS_FILE, OFFSETS_FILE], Reply::success())
 }
 
 /// UPDATE_AND_GET_GROUP_FORBIDDEN (353): whether a group may read a topic, after a change if the request asks for one.

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use super::refusal::{needed, not_saved, topic_not_exist};
 use super::{Broker, OFFSETS_FILE, TOPICS_FILE, name};
-use crate::remoting::{Answer, Call, CodedRefusal, Outcome, Refusal};
+use crate::remoting::{Answer, Call, CodedOutcome, CodedRefusal, Refusal};
 use crate::store::QueueOffset;
 use crate::wire::body::mapping::TopicConfigAndQueueMapping;
 use crate::wire::body::message_queue::MessageQueue;
@@ -64,7 +64,10 @@ pub fn queue_ids(config: &TopicConfig) -> Range<i32> {
 const REGISTRATION_WAIT: Duration = Duration::from_secs(2);
 
 /// UPDATE_AND_CREATE_TOPIC (17).
-pub(crate) fn update_and_create_topic(broker: &Arc<Broker>, call: Call<CreateTopicRequestHeader>) -> Outcome {
+pub(crate) fn update_and_create_topic(
+    broker: &Arc<Broker>,
+    call: Call<CreateTopicRequestHeader>,
+) -> CodedOutcome {
     let CreateTopicRequestHeader {
         topic,
         read_queue_nums,
@@ -103,7 +106,7 @@ pub(crate) fn update_and_create_topic(broker: &Arc<Broker>, call: Call<CreateTop
 /// UPDATE_AND_CREATE_TOPIC_LIST (18): all of them or none.
 ///
 /// The reference stops at the first topic that is already as it should be.
-pub(super) fn update_and_create_topic_list(broker: &Arc<Broker>, call: Call<NoHeader>) -> Outcome {
+pub(super) fn update_and_create_topic_list(broker: &Arc<Broker>, call: Call<NoHeader>) -> CodedOutcome {
     let wanted = || -> Result<_, Refusal> {
         let list: CreateTopicListRequestBody = body::decode("a list of topics", &call.body)?;
         needed("topicConfigList", !list.topic_config_list.is_empty())?;
@@ -115,7 +118,7 @@ pub(super) fn update_and_create_topic_list(broker: &Arc<Broker>, call: Call<NoHe
     change(broker, wanted().map_err(CodedRefusal::from))
 }
 
-fn change(broker: &Arc<Broker>, wanted: Result<Vec<TopicConfig>, CodedRefusal>) -> Outcome {
+fn change(broker: &Arc<Broker>, wanted: Result<Vec<TopicConfig>, CodedRefusal>) -> CodedOutcome {
     let mixed = |wanted: &Vec<TopicConfig>| {
         let mixed =
             |topic: &TopicConfig| topic.attributes.get("+message.type").is_some_and(|kind| kind == "MIXED");
@@ -130,8 +133,8 @@ fn change(broker: &Arc<Broker>, wanted: Result<Vec<TopicConfig>, CodedRefusal>) 
     };
     match changed {
         Ok(true) => settled(broker),
-        Ok(false) => Outcome::Now(Ok(Reply::success())),
-        Err(refusal) => Outcome::Now(Err(refusal.into())),
+        Ok(false) => CodedOutcome::Now(Ok(Reply::success())),
+        Err(refusal) => CodedOutcome::Now(Err(refusal)),
     }
 }
 
@@ -175,28 +178,31 @@ fn failed(remark: CodedText) -> CodedRefusal {
 }
 
 /// Answers once the change is on the disk and a NameServer knows it; refuses with the reason if it cannot be saved.
-fn settled(broker: &Arc<Broker>) -> Outcome {
+fn settled(broker: &Arc<Broker>) -> CodedOutcome {
     // Deleting a topic also deletes its offsets.
     let (topics, offsets) =
         (broker.topics_saving.flush(&[TOPICS_FILE]), broker.saving.flush(&[OFFSETS_FILE]));
     let broker = broker.clone();
-    Outcome::later(async move {
+    CodedOutcome::later(async move {
         let (topics, offsets) = futures_util::future::join(topics, offsets).await;
         broker.registration.settled(REGISTRATION_WAIT).await;
-        topics.and(offsets).map(|()| Reply::success()).map_err(|why| not_saved(why).into())
+        topics.and(offsets).map(|()| Reply::success()).map_err(not_saved)
     })
 }
 
 /// DELETE_TOPIC_IN_BROKER (215): with the topic's queues, offsets, figures and the retries of popped messages. A slave
 /// answers with success and deletes nothing, because tools ask all brokers of a cluster and stop at the first refusal.
-pub(crate) fn delete_topic_in_broker(broker: &Arc<Broker>, call: Call<DeleteTopicRequestHeader>) -> Outcome {
+pub(crate) fn delete_topic_in_broker(
+    broker: &Arc<Broker>,
+    call: Call<DeleteTopicRequestHeader>,
+) -> CodedOutcome {
     let topic: &str = &call.header.topic;
     if broker.is_slave() {
-        return Outcome::Now(Ok(Reply::success()));
+        return CodedOutcome::Now(Ok(Reply::success()));
     }
     match delete(broker, topic) {
         Ok(()) => settled(broker),
-        Err(refusal) => Outcome::Now(Err(refusal.into())),
+        Err(refusal) => CodedOutcome::Now(Err(refusal)),
     }
 }
 

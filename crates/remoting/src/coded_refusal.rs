@@ -1,9 +1,12 @@
 //! [`CodedRefusal`]: a refusal whose remark has a stable code, for requests that also arrive through the HTTP API.
 
+use std::pin::Pin;
+
 use rmq_lite_protocol::wire::code::response;
+use rmq_lite_protocol::wire::command::Reply;
 use rmq_lite_text::{CodedText, coded};
 
-use super::Refusal;
+use super::{Outcome, Refusal};
 
 /// A [`Refusal`] with a coded remark. Converts into a plain one for remoting clients, which get the English text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,5 +48,37 @@ impl From<Refusal> for CodedRefusal {
             _ => coded!("response-other", "{remark}", remark),
         };
         Self { code, remark }
+    }
+}
+
+/// An [`Outcome`] whose refusal is coded.
+pub enum CodedOutcome {
+    /// The response is ready.
+    Now(Result<Reply, CodedRefusal>),
+    /// The response is ready when this future is.
+    Later(Pin<Box<dyn Future<Output = Result<Reply, CodedRefusal>> + Send>>),
+}
+
+impl CodedOutcome {
+    /// Responds when `future` is ready.
+    pub fn later(future: impl Future<Output = Result<Reply, CodedRefusal>> + Send + 'static) -> Self {
+        Self::Later(Box::pin(future))
+    }
+
+    /// Waits for the response.
+    pub async fn answer(self) -> Result<Reply, CodedRefusal> {
+        match self {
+            Self::Now(answer) => answer,
+            Self::Later(answer) => answer.await,
+        }
+    }
+}
+
+impl From<CodedOutcome> for Outcome {
+    fn from(outcome: CodedOutcome) -> Self {
+        match outcome {
+            CodedOutcome::Now(answer) => Self::Now(answer.map_err(Refusal::from)),
+            CodedOutcome::Later(answer) => Self::later(async { Ok(answer.await?) }),
+        }
     }
 }

@@ -31,7 +31,7 @@ pub mod tls;
 pub mod treatment;
 
 #[doc(hidden)]
-pub use coded_refusal::CodedRefusal;
+pub use coded_refusal::{CodedOutcome, CodedRefusal};
 pub use foreign::Purpose;
 pub use peer::Peer;
 #[doc(hidden)]

@@ -13,6 +13,7 @@ use crate::broker::Broker;
 use crate::broker::refusal::needed;
 use crate::remoting::peer::CallError;
 use crate::remoting::{Answer, Call, Outcome, Refusal};
+use crate::remoting::{CodedOutcome, CodedRefusal};
 use crate::store::PhysicalOffset;
 use crate::wire::body::connection::{
     Connection, ConsumerConnection, ProducerConnection, ProducerInfo, ProducerTableInfo,
@@ -30,6 +31,7 @@ use crate::wire::header::client::{
 use crate::wire::header::group::QuerySubscriptionByConsumerRequestHeader;
 use crate::wire::header::offset::GetConsumerStatusRequestHeader;
 use crate::wire::message::parse_offset_message_id;
+use rmq_lite_text::coded;
 
 /// How long a client may take to answer an administrator's request.
 const CALL_LIMIT: Duration = Duration::from_secs(10);
@@ -123,7 +125,7 @@ pub(crate) fn query_subscription_by_consumer(
 pub(crate) fn get_consumer_running_info(
     broker: &Arc<Broker>,
     call: Call<GetConsumerRunningInfoRequestHeader>,
-) -> Outcome {
+) -> CodedOutcome {
     let request = Request::new(request::GET_CONSUMER_RUNNING_INFO, &call.header);
     ask_consumer(broker, &call.header.consumer_group, &call.header.client_id, request)
 }
@@ -132,14 +134,14 @@ pub(crate) fn get_consumer_running_info(
 pub(crate) fn consume_message_directly(
     broker: &Arc<Broker>,
     call: Call<ConsumeMessageDirectlyResultRequestHeader>,
-) -> Outcome {
+) -> CodedOutcome {
     let mut header = call.header;
     let (id, client_id) = (header.msg_id.as_deref(), header.client_id.as_deref());
     let named = needed("clientId", client_id.is_some_and(|client_id| !client_id.is_empty()))
         .and_then(|()| needed("msgId", id.is_some_and(|id| !id.is_empty())));
     let record = match named.and_then(|()| stored_message(broker, id.unwrap_or_default())) {
         Ok(record) => record,
-        Err(refusal) => return Outcome::Now(Err(refusal)),
+        Err(refusal) => return CodedOutcome::Now(Err(refusal.into())),
     };
     header.broker_name = Some(broker.name().into());
     if let Some(config) = header.topic.as_deref().and_then(|topic| broker.topics.get(topic)) {
@@ -164,21 +166,28 @@ fn stored_message(broker: &Broker, id: &str) -> Result<bytes::Bytes, Refusal> {
 }
 
 /// Passes a request on to one member of a group and its answer back (`AdminBrokerProcessor.callConsumer`).
-fn ask_consumer(broker: &Broker, group: &str, client_id: &str, request: Request) -> Outcome {
-    let refuse = |code, remark| Outcome::Now(Err(Refusal::new(code, remark)));
+fn ask_consumer(broker: &Broker, group: &str, client_id: &str, request: Request) -> CodedOutcome {
+    let refuse = |code, remark| CodedOutcome::Now(Err(CodedRefusal::new(code, remark)));
     let (group, client_id) = (shorten(group).to_owned(), client_id.to_owned());
     let Some(member) = broker.consumers.member(&group, &client_id) else {
-        let remark = format!("The Consumer <{group}> <{}> not online", shorten(&client_id));
+        let remark = coded!(
+            "consumer-offline",
+            "The Consumer <{group}> <{client_id}> not online",
+            group,
+            client_id = shorten(&client_id)
+        );
         return refuse(response::SYSTEM_ERROR, remark);
     };
     if member.version < VERSION_WITH_RUNNING_INFO {
-        let remark = format!(
-            "The Consumer <{client_id}> Version <{}> too low to finish, please upgrade it to V3_1_8_SNAPSHOT",
-            member.version
+        let remark = coded!(
+            "consumer-too-old",
+            "The Consumer <{client_id}> Version <{version}> too low to finish, please upgrade it to V3_1_8_SNAPSHOT",
+            client_id,
+            version = member.version
         );
         return refuse(response::SYSTEM_ERROR, remark);
     }
-    Outcome::later(async move {
+    CodedOutcome::later(async move {
         match member.peer.call(request, CALL_LIMIT).await {
             Ok(answer) => {
                 let mut reply = Reply::with_code(answer.code).body(answer.body);
@@ -187,13 +196,23 @@ fn ask_consumer(broker: &Broker, group: &str, client_id: &str, request: Request)
             }
             Err(CallError::TimedOut) => {
                 let seconds = CALL_LIMIT.as_secs();
-                let remark =
-                    format!("consumer <{group}> <{client_id}> Timeout: no answer within {seconds} seconds");
-                Err(Refusal::new(response::CONSUME_MSG_TIMEOUT, remark))
+                let remark = coded!(
+                    "consumer-timed-out",
+                    "consumer <{group}> <{client_id}> Timeout: no answer within {seconds} seconds",
+                    group,
+                    client_id,
+                    seconds
+                );
+                Err(CodedRefusal::new(response::CONSUME_MSG_TIMEOUT, remark))
             }
-            Err(cause) => {
-                let remark = format!("invoke consumer <{group}> <{client_id}> Exception: {cause}");
-                Err(Refusal::new(response::SYSTEM_ERROR, remark))
+            Err(CallError::Unreachable) => {
+                let remark = coded!(
+                    "consumer-unreachable",
+                    "invoke consumer <{group}> <{client_id}> Exception: the peer cannot be reached",
+                    group,
+                    client_id
+                );
+                Err(CodedRefusal::new(response::SYSTEM_ERROR, remark))
             }
         }
     })

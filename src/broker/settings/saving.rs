@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use crate::broker::Broker;
 use crate::broker::refusal::not_saved;
 use crate::raft::Member;
-use crate::remoting::Outcome;
+use crate::remoting::{CodedOutcome, Outcome};
 use crate::wire::command::Reply;
 use rmq_lite_text::{CodedText, coded};
 
@@ -161,8 +161,17 @@ impl Broker {
         files: &'static [&'static str],
         reply: Reply,
     ) -> Outcome {
+        self.reply_when_saved(files, reply).into()
+    }
+
+    /// As [`Broker::answer_when_saved`], with a coded refusal.
+    pub(in crate::broker) fn reply_when_saved(
+        &self,
+        files: &'static [&'static str],
+        reply: Reply,
+    ) -> CodedOutcome {
         let saved = self.saving.flush(files);
-        Outcome::later(async move { saved.await.map(|()| reply).map_err(|why| not_saved(why).into()) })
+        CodedOutcome::later(async move { saved.await.map(|()| reply).map_err(not_saved) })
     }
 }
 

@@ -17,7 +17,7 @@ use crate::broker::Broker;
 use crate::broker::client::Member;
 use crate::broker::client::connections::{consume_message_directly, get_consumer_running_info};
 use crate::broker::name::INNER_PRODUCERS;
-use crate::remoting::{Outcome, Refusal};
+use crate::remoting::{CodedOutcome, CodedRefusal};
 use crate::web::read;
 use crate::wire::body::running::{CMResult, ConsumeMessageDirectlyResult, ConsumerRunningInfo};
 use crate::wire::code::{request, response};
@@ -144,8 +144,8 @@ async fn disconnect(State(shown): Shared, InPath(names): InPath<(String, String)
 }
 
 /// Waits for what a client answers.
-async fn told<T: DeserializeOwned>(asked: Outcome) -> Result<T, Problem> {
-    let refusal = |refusal: Refusal| Problem::new(StatusCode::CONFLICT, refusal.remark);
+async fn told<T: DeserializeOwned>(asked: CodedOutcome) -> Result<T, Problem> {
+    let refusal = |refusal: CodedRefusal| Problem::new(StatusCode::CONFLICT, refusal.remark);
     let reply = asked.answer().await.map_err(refusal)?;
     let refused = |why: &str| Problem::new(StatusCode::BAD_GATEWAY, format!("the client answers {why}"));
     if reply.code != response::SUCCESS {
