@@ -63,6 +63,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use arc_swap::{ArcSwap, ArcSwapOption};
 
 pub use clear::{Leftovers, clear_like};
+pub use deleted::{Deletion, DeletionKind};
 pub use disk::{Disk, FileSystem, replace};
 pub(crate) use disk::{file_name, list_offsets};
 pub use dispatch::SCHEDULE_TOPIC;
@@ -70,7 +71,7 @@ pub use error::{Error, PutError};
 pub use options::{FlushDiskType, StoreOptions};
 pub use progress::{RecoveryLine, RecoveryListener};
 pub use put::QueueSlot;
-pub use quorum::{Deletion, DeletionKind, FindBounds, LogBounds};
+pub use quorum::{FindBounds, LogBounds};
 pub use read::RecordFilter;
 pub use receipt::Receipt;
 pub use replica::ReplicaError;

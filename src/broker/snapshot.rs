@@ -17,6 +17,7 @@ use super::name::{
     AUTO_CREATE_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC, TOOLS_CONSUMER_GROUP, TRANS_CHECK_MAX_TIME_TOPIC,
     TRANS_HALF_TOPIC, is_sending_forbidden, is_system_group,
 };
+use super::reset::Kept;
 use super::topic::queue_ids;
 use crate::store::{self, PhysicalOffset, PutError, QueueOffset};
 use crate::wire::body::group::SubscriptionGroupConfig;
@@ -28,7 +29,6 @@ mod journal;
 mod replacement;
 mod unacknowledged;
 
-pub(crate) use replacement::Replacement;
 pub(crate) use unacknowledged::{PopLedger, Unacknowledged};
 
 /// Most snapshots of one broker.
@@ -86,6 +86,27 @@ impl Snapshot {
     /// Returns its messages in the order of the log.
     pub(crate) fn decoded(&self) -> impl Iterator<Item = MessageRecord<'_>> {
         self.records.iter().filter_map(|bytes| MessageRecord::decode(bytes).ok())
+    }
+}
+
+/// A reset, restore or seed.
+pub(crate) struct Replacement {
+    /// The configuration that stays.
+    pub(crate) kept: Vec<Kept>,
+    /// The new state; `None` for an empty broker.
+    pub(crate) snapshot: Option<Arc<Snapshot>>,
+    /// How far the clock is ahead afterwards, unless it stays; the server moves it.
+    pub(crate) skew_ms: Option<i64>,
+    /// Topics whose queue offsets continue, because consumers read them.
+    pub(crate) topics_in_use: HashSet<String>,
+    /// Whether the data outlive the process. If not, nothing waits for the disk.
+    pub(crate) is_durable: bool,
+}
+
+impl Replacement {
+    /// Describes a durable replacement that leaves the clock alone.
+    pub(crate) fn new(snapshot: Option<Arc<Snapshot>>, kept: Vec<Kept>) -> Self {
+        Self { kept, snapshot, skew_ms: None, topics_in_use: HashSet::new(), is_durable: true }
     }
 }
 

@@ -39,12 +39,12 @@ mod table;
 mod tests;
 
 use crate::remoting::CodedRefusal;
+use by_id::RecentOutcomes;
 pub(crate) use by_id::{DecisionError, TransactionOutcome, decide, undecided};
-use by_id::{RecentOutcomes, TransactionKey};
 use resend::ResendSchedule;
 use rmq_lite_text::coded;
-use table::HalfTable;
 pub(super) use table::{Half, Question};
+use table::{HalfTable, TransactionKey};
 
 /// The consumer group under which the progress of both queues is kept (`CID_SYS_RMQ_TRANS`).
 const GROUP: &str = "CID_RMQ_SYS_TRANS";

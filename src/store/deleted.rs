@@ -13,13 +13,33 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use super::disk::{FileSystem, replace};
-use super::{Deletion, DeletionKind, Error, StoreOptions};
+use super::{Error, StoreOptions};
 
 const FORMAT: &str = "rmq-lite deleted topics 1";
 /// Stands for every topic; no topic can have this name.
 const ALL: &str = "*";
 /// Stands behind the byte of a topic that was emptied.
 const EMPTIED: &str = " emptied";
+
+/// The deletion of a topic's messages.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Deletion {
+    /// Whose messages.
+    pub topic: String,
+    /// Those before this byte of the log.
+    pub before: i64,
+    /// What becomes of its queues.
+    pub kind: DeletionKind,
+}
+
+/// How much of a topic is deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeletionKind {
+    /// Its messages and its queues.
+    Topic,
+    /// Only its messages: the queues stay and go on with their next offset.
+    Messages,
+}
 
 /// Topics with the byte at which the log ended when they were deleted.
 #[derive(Debug, Default)]

@@ -210,6 +210,27 @@ pub(crate) struct NamedFile {
     pub(crate) bytes: u64,
 }
 
+impl Error {
+    /// Makes the error for a log or queue file whose length is not the configured one. It names the value of `key` that
+    /// suits the `files` of the directory, if there is one.
+    pub(crate) fn wrong_size(
+        path: PathBuf,
+        actual: u64,
+        expected: u64,
+        key: &'static str,
+        files: &[NamedFile],
+    ) -> Self {
+        let suits = |file: &NamedFile| file.bytes == actual && (file.offset as u64).is_multiple_of(actual);
+        let remedy = if files.iter().all(suits) {
+            format!("set {key}={actual}, with which the store was made")
+        } else {
+            "the files beside it have other lengths, so it is damaged: `rmq-lite store check` says more"
+                .to_owned()
+        };
+        Self::WrongSize { path, actual, expected, key, remedy }
+    }
+}
+
 /// Returns the name of the file that begins at `offset`.
 pub(crate) fn file_name(offset: i64) -> String {
     format!("{offset:020}")

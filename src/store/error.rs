@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-use super::disk::NamedFile;
 use super::reason;
 use rmq_lite_text::{CodedText, coded};
 
@@ -92,25 +91,6 @@ impl Error {
     pub(crate) fn is_failed_flush(&self) -> bool {
         // macOS and Windows open files to flush them; a file that could not be opened has lost nothing.
         matches!(self, Self::Io { action: "flush", source, .. } if !crate::os::is_out_of_descriptors(source))
-    }
-
-    /// Makes the error for a log or queue file whose length is not the configured one. It names the value of `key` that
-    /// suits the `files` of the directory, if there is one.
-    pub(crate) fn wrong_size(
-        path: PathBuf,
-        actual: u64,
-        expected: u64,
-        key: &'static str,
-        files: &[NamedFile],
-    ) -> Self {
-        let suits = |file: &NamedFile| file.bytes == actual && (file.offset as u64).is_multiple_of(actual);
-        let remedy = if files.iter().all(suits) {
-            format!("set {key}={actual}, with which the store was made")
-        } else {
-            "the files beside it have other lengths, so it is damaged: `rmq-lite store check` says more"
-                .to_owned()
-        };
-        Self::WrongSize { path, actual, expected, key, remedy }
     }
 
     /// Returns a function that adds the action and the file to an operating system error.

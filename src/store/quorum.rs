@@ -11,6 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
 use super::commit_log::Tail;
+use super::deleted::{Deletion, DeletionKind};
 use super::reason;
 use super::receipt::ConfirmationWait;
 use super::{Error, MessageStore, PutError, ReplicaError, RunningFlag};
@@ -31,26 +32,6 @@ pub struct LogBounds {
 
 /// Returns the bounds of a log whose last whole record ends at the given offset.
 pub type FindBounds<'a> = &'a dyn Fn(i64) -> LogBounds;
-
-/// The deletion of a topic's messages.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Deletion {
-    /// Whose messages.
-    pub topic: String,
-    /// Those before this byte of the log.
-    pub before: i64,
-    /// What becomes of its queues.
-    pub kind: DeletionKind,
-}
-
-/// How much of a topic is deleted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DeletionKind {
-    /// Its messages and its queues.
-    Topic,
-    /// Only its messages: the queues stay and go on with their next offset.
-    Messages,
-}
 
 /// What only the store of a member has. Its lock is taken after the put lock.
 #[derive(Debug)]

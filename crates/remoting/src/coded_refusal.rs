@@ -6,7 +6,7 @@ use rmq_lite_protocol::wire::code::response;
 use rmq_lite_protocol::wire::command::Reply;
 use rmq_lite_text::{CodedText, coded};
 
-use super::{Outcome, Refusal};
+use super::answer::{Outcome, Refusal};
 
 /// A [`Refusal`] with a coded remark. Converts into a plain one for remoting clients, which get the English text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

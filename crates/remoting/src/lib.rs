@@ -17,6 +17,7 @@ use rmq_lite_system::clock::Clock;
 use rmq_lite_system::descriptors::Place;
 use rmq_lite_system::lifecycle::Lifecycle;
 
+mod answer;
 pub mod budget;
 pub mod client;
 mod coded_refusal;

@@ -7,8 +7,6 @@
 //! before its handler runs. A handler that reads a large body does not hold up the other connections of its thread.
 //! While faults are ordered the role says first what is to go wrong ([`super::treatment`]).
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
@@ -16,84 +14,16 @@ use bytes::Bytes;
 use bytestring::ByteString;
 use tokio::sync::Semaphore;
 
+pub use super::answer::{Answer, Outcome, Refusal};
 use super::budget::FrameBudget;
 use super::foreign::Purpose;
 use super::peer::Peer;
-use super::treatment::Treatment;
-use rmq_lite_protocol::wire::DecodeError;
+use super::treatment::{Ending, Treatment};
 use rmq_lite_protocol::wire::code::{LanguageCode, VERSION, request, response};
-use rmq_lite_protocol::wire::command::{Command, Reply};
+use rmq_lite_protocol::wire::command::Command;
 use rmq_lite_protocol::wire::fields::Header;
 use rmq_lite_system::faults::Faults;
 use rmq_lite_system::lifecycle::blocking;
-
-/// What a handler returns: the reply, or why there is none.
-pub type Answer = Result<Reply, Refusal>;
-
-/// A request that is refused: the only kind of error a client ever sees.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
-    /// Response code.
-    pub code: i32,
-    /// Text for people, in the wording that real clients match on.
-    pub remark: String,
-}
-
-impl Refusal {
-    /// Makes a refusal.
-    pub fn new(code: i32, remark: impl ToString) -> Self {
-        Self { code, remark: remark.to_string() }
-    }
-}
-
-impl From<DecodeError> for Refusal {
-    fn from(cause: DecodeError) -> Self {
-        Self::new(response::SYSTEM_ERROR, cause)
-    }
-}
-
-/// How a request goes on after its handler has run.
-pub enum Outcome {
-    /// It is answered now.
-    Now(Answer),
-    /// It is answered when this future is ready; the future is dropped if the connection ends first.
-    Later(Pin<Box<dyn Future<Output = Answer> + Send>>),
-}
-
-impl Outcome {
-    /// Answers when `future` is ready.
-    pub fn later(future: impl Future<Output = Answer> + Send + 'static) -> Self {
-        Self::Later(Box::pin(future))
-    }
-
-    /// Returns the answer when it is there.
-    pub async fn answer(self) -> Answer {
-        match self {
-            Self::Now(answer) => answer,
-            Self::Later(answer) => answer.await,
-        }
-    }
-
-    /// Delays the answer until `first` has finished.
-    pub fn after(self, first: impl Future<Output = ()> + Send + 'static) -> Self {
-        match self {
-            Self::Now(answer) => Self::later(async move {
-                first.await;
-                answer
-            }),
-            Self::Later(answer) => Self::later(async move {
-                first.await;
-                answer.await
-            }),
-        }
-    }
-}
-
-impl From<Answer> for Outcome {
-    fn from(answer: Answer) -> Self {
-        Self::Now(answer)
-    }
-}
 
 /// One request, its header decoded.
 pub struct Call<H> {
@@ -391,6 +321,32 @@ impl<S: Send + Sync + 'static> Routes<S> {
             }
             now @ Outcome::Now(_) => now,
         }
+    }
+}
+
+impl<S: Service> Routes<S> {
+    /// Serves a request while faults are ordered; also returns what follows.
+    #[cold]
+    pub(super) fn serve_badly(
+        &self,
+        state: &Arc<S>,
+        command: Command,
+        peer: &Arc<Peer>,
+    ) -> (Outcome, Ending) {
+        let Treatment { instead, repeats, delay, ending } = state.treatment(&command, peer);
+        let mut outcome = if let Some(answer) = instead {
+            Outcome::Now(answer)
+        } else {
+            for _ in 0..repeats {
+                // Whoever repeats a request has given up waiting for the former answer.
+                drop(self.serve(state, command.clone(), peer));
+            }
+            self.serve(state, command, peer)
+        };
+        if !delay.is_zero() {
+            outcome = outcome.after(tokio::time::sleep(delay));
+        }
+        (outcome, ending)
     }
 }
 

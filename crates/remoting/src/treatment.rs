@@ -1,13 +1,10 @@
 //! How a request is served that an ordered fault strikes: the role says what goes wrong, the connection does it. The gRPC
 //! endpoint does the same to its calls.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use super::peer::Peer;
-use super::routes::{Answer, Outcome, Routes, Service};
+use super::answer::Answer;
 use rmq_lite_protocol::wire::code::response;
-use rmq_lite_protocol::wire::command::Command;
 use rmq_lite_system::faults::Mishap;
 
 /// What is done to one request; by default nothing.
@@ -63,30 +60,4 @@ pub enum Ending {
     Silence,
     /// The connection is closed, without an answer.
     Close,
-}
-
-impl<S: Service> Routes<S> {
-    /// Serves a request while faults are ordered; also returns what follows.
-    #[cold]
-    pub(super) fn serve_badly(
-        &self,
-        state: &Arc<S>,
-        command: Command,
-        peer: &Arc<Peer>,
-    ) -> (Outcome, Ending) {
-        let Treatment { instead, repeats, delay, ending } = state.treatment(&command, peer);
-        let mut outcome = if let Some(answer) = instead {
-            Outcome::Now(answer)
-        } else {
-            for _ in 0..repeats {
-                // Whoever repeats a request has given up waiting for the former answer.
-                drop(self.serve(state, command.clone(), peer));
-            }
-            self.serve(state, command, peer)
-        };
-        if !delay.is_zero() {
-            outcome = outcome.after(tokio::time::sleep(delay));
-        }
-        (outcome, ending)
-    }
 }

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::{RestoreError, Snapshot, journal};
+use super::{Replacement, RestoreError, Snapshot, journal};
 use crate::broker::Broker;
 use crate::broker::name::{case, is_system_group};
 use crate::broker::pop::revive::{Key, revive};
@@ -20,27 +20,6 @@ use crate::store::{self, Leftovers, NewMessage, PutError, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::{MessageRecord, property_name};
 use rmq_lite_text::{CodedText, coded};
-
-/// A reset, restore or seed.
-pub(crate) struct Replacement {
-    /// The configuration that stays.
-    pub(crate) kept: Vec<Kept>,
-    /// The new state; `None` for an empty broker.
-    pub(crate) snapshot: Option<Arc<Snapshot>>,
-    /// How far the clock is ahead afterwards, unless it stays; the server moves it.
-    pub(crate) skew_ms: Option<i64>,
-    /// Topics whose queue offsets continue, because consumers read them.
-    pub(crate) topics_in_use: HashSet<String>,
-    /// Whether the data outlive the process. If not, nothing waits for the disk.
-    pub(crate) is_durable: bool,
-}
-
-impl Replacement {
-    /// Describes a durable replacement that leaves the clock alone.
-    pub(crate) fn new(snapshot: Option<Arc<Snapshot>>, kept: Vec<Kept>) -> Self {
-        Self { kept, snapshot, skew_ms: None, topics_in_use: HashSet::new(), is_durable: true }
-    }
-}
 
 /// Translates the queue offsets of a snapshot into those that its messages get now.
 struct Renumbering<'a> {

@@ -5,10 +5,9 @@
 //! index.
 
 use std::collections::{HashMap, VecDeque};
-use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
-use std::sync::LazyLock;
 
+use super::table::TransactionKey;
 use super::{SAME_KEY_MAX, State, Stored, end_locked, load, read_half};
 use crate::broker::Broker;
 use crate::broker::name::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC};
@@ -19,17 +18,6 @@ use crate::wire::message::property_name::{PGROUP, REAL_TOPIC};
 
 /// Outcomes that are kept in memory; each takes about 50 bytes.
 const OUTCOMES_MAX: usize = 100_000;
-
-/// A hash of a transaction's topic and id, which may be 32 KB long. Clients cannot predict it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(super) struct TransactionKey(u64);
-
-impl TransactionKey {
-    pub(super) fn new(topic: Option<&str>, id: &str) -> Self {
-        static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-        Self(HASHER.hash_one((topic, id)))
-    }
-}
 
 /// How a transaction ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,9 +5,19 @@
 //! is no undecided half message, and no record of a decision that is still needed.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
-use std::sync::Arc;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::{Arc, LazyLock};
 
-use super::TransactionKey;
+/// A hash of a transaction's topic and id, which may be 32 KB long. Clients cannot predict it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(super) struct TransactionKey(pub(super) u64);
+
+impl TransactionKey {
+    pub(super) fn new(topic: Option<&str>, id: &str) -> Self {
+        static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+        Self(HASHER.hash_one((topic, id)))
+    }
+}
 
 /// One undecided half message: its latest copy.
 #[derive(Clone, Debug, PartialEq, Eq)]

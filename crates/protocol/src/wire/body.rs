@@ -21,6 +21,7 @@ pub mod route;
 pub mod running;
 pub mod stats;
 pub mod topic;
+mod topic_filter;
 
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::topic::TopicFilterType;
+use super::topic_filter::TopicFilterType;
 
 /// What one broker holds of a static topic.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

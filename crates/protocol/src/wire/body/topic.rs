@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::bounded;
 use super::data_version::DataVersion;
 use super::mapping::{TopicQueueMappingDetail, TopicQueueMappingInfo};
+pub use super::topic_filter::TopicFilterType;
 use crate::wire::{DecodeError, fastjson};
 
 /// Bits of [`TopicConfig::perm`] (`PermName`).
@@ -25,30 +26,6 @@ pub mod perm {
     pub const READ: i32 = 4;
     /// Every bit that has a meaning.
     pub const ALL: i32 = 15;
-}
-
-/// Whether a message may have several tags.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-pub enum TopicFilterType {
-    #[default]
-    SingleTag,
-    MultiTag,
-}
-
-impl TopicFilterType {
-    /// Returns the Java name.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::SingleTag => "SINGLE_TAG",
-            Self::MultiTag => "MULTI_TAG",
-        }
-    }
-
-    /// Finds the type of a Java name.
-    pub fn from_name(name: &str) -> Option<Self> {
-        [Self::SingleTag, Self::MultiTag].into_iter().find(|known| known.name() == name)
-    }
 }
 
 /// Maximum number of topics in a table of one broker.
