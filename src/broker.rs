@@ -33,6 +33,7 @@ use crate::wire::body::topic::TopicConfig;
 use crate::wire::command::Command;
 use rmq_lite_text::suggest::edit_distance_within;
 
+mod cleanup;
 pub mod client;
 mod consume_stats;
 pub(crate) mod delay;
@@ -73,7 +74,6 @@ pub(crate) mod tests;
 pub mod topic;
 pub(crate) mod transaction;
 pub mod unanswered;
-mod upkeep;
 
 use client::order_lock::QueueLocks;
 use client::{Consumers, Producers};

@@ -1,14 +1,14 @@
 //! The broker's request table: one line per code, with its lane and its handler. Mirrors
 //! `BrokerController.registerProcessor`.
 
-use super::client::{connections, order_lock};
+use super::client::{connections, handlers, order_lock};
 use super::delay::timer;
 use super::message::query;
 use super::send::reply;
 use super::slave::metadata;
 use super::{
-    Broker, client, consume_stats, group, offset, pop, pull, retry, runtime, send, settings, topic,
-    transaction, upkeep,
+    Broker, cleanup, consume_stats, group, offset, pop, pull, retry, runtime, send, settings, topic,
+    transaction,
 };
 use crate::remoting::Routes;
 use crate::remoting::routes::Lane;
@@ -46,10 +46,10 @@ pub fn routes() -> Routes<Broker> {
         .on(QUERY_ASSIGNMENT, Lane::Client, pop::assignment::query_assignment)
         .on(SET_MESSAGE_REQUEST_MODE, Lane::Admin, pop::assignment::set_message_request_mode)
         // Clients and their progress.
-        .on(HEART_BEAT, Lane::Client, client::heart_beat)
-        .on(UNREGISTER_CLIENT, Lane::Client, client::unregister_client)
-        .on(CHECK_CLIENT_CONFIG, Lane::Client, client::check_client_config)
-        .on(GET_CONSUMER_LIST_BY_GROUP, Lane::Client, client::get_consumer_list_by_group)
+        .on(HEART_BEAT, Lane::Client, handlers::heart_beat)
+        .on(UNREGISTER_CLIENT, Lane::Client, handlers::unregister_client)
+        .on(CHECK_CLIENT_CONFIG, Lane::Client, handlers::check_client_config)
+        .on(GET_CONSUMER_LIST_BY_GROUP, Lane::Client, handlers::get_consumer_list_by_group)
         .on(QUERY_CONSUMER_OFFSET, Lane::Client, offset::query_consumer_offset)
         .on(UPDATE_CONSUMER_OFFSET, Lane::Client, offset::update_consumer_offset)
         .on(LOCK_BATCH_MQ, Lane::Client, order_lock::lock_batch_mq)
@@ -110,9 +110,9 @@ pub fn routes() -> Routes<Broker> {
         .on(GET_BROKER_RUNTIME_INFO, Lane::Admin, runtime::get_broker_runtime_info)
         .on(VIEW_BROKER_STATS_DATA, Lane::Admin, runtime::view_broker_stats_data)
         .on(GET_BROKER_HA_STATUS, Lane::Admin, runtime::get_broker_ha_status)
-        .on(CLEAN_EXPIRED_CONSUMEQUEUE, Lane::Admin, upkeep::clean_expired_consume_queue)
-        .on(CLEAN_UNUSED_TOPIC, Lane::Admin, upkeep::clean_unused_topic)
-        .on(DELETE_EXPIRED_COMMITLOG, Lane::Admin, upkeep::delete_expired_commit_log)
+        .on(CLEAN_EXPIRED_CONSUMEQUEUE, Lane::Admin, cleanup::clean_expired_consume_queue)
+        .on(CLEAN_UNUSED_TOPIC, Lane::Admin, cleanup::clean_unused_topic)
+        .on(DELETE_EXPIRED_COMMITLOG, Lane::Admin, cleanup::delete_expired_commit_log)
         // Between brokers.
         .on(GET_ALL_DELAY_OFFSET, Lane::Admin, metadata::get_all_delay_offset)
         .on(GET_ALL_MESSAGE_REQUEST_MODE, Lane::Admin, pop::assignment::get_all_message_request_mode)

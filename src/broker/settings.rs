@@ -12,7 +12,6 @@ pub mod saving;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::upkeep::blocking;
 use super::{Broker, persist, store_options};
 use crate::config::keys::{BrokerKeys, Effect, Origin};
 use crate::config::properties;
@@ -93,7 +92,7 @@ pub(super) fn get_broker_config(broker: &Arc<Broker>, _: Call<NoHeader>) -> Answ
 /// UPDATE_BROKER_CONFIG (25): takes a properties text.
 pub(super) fn update_broker_config(broker: &Arc<Broker>, call: Call<NoHeader>) -> Outcome {
     let broker = broker.clone();
-    blocking(move || {
+    Outcome::blocking(move || {
         let _changing = broker.configuring.lock();
         let configured = broker.configured.load();
         let Some(change) = Change::of(&configured.keys, &broker.keys(), &call.body)? else {

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use rmq_lite_protocol::wire::DecodeError;
 use rmq_lite_protocol::wire::code::response;
 use rmq_lite_protocol::wire::command::Reply;
+use rmq_lite_system::lifecycle::spawn_blocking;
 
 /// What a handler returns: the reply, or why there is none.
 pub type Answer = Result<Reply, Refusal>;
@@ -44,6 +45,15 @@ impl Outcome {
     /// Answers when `future` is ready.
     pub fn later(future: impl Future<Output = Answer> + Send + 'static) -> Self {
         Self::Later(Box::pin(future))
+    }
+
+    /// Runs `work` on a thread that may block, and responds with its result.
+    #[doc(hidden)]
+    pub fn blocking(work: impl FnOnce() -> Answer + Send + 'static) -> Self {
+        Self::later(async move {
+            let result = spawn_blocking(work).await;
+            result.unwrap_or_else(|cause| Err(Refusal::new(response::SYSTEM_ERROR, cause)))
+        })
     }
 
     /// Returns the answer when it is there.

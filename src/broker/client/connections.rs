@@ -8,7 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Member;
+use super::member::Member;
 use crate::broker::Broker;
 use crate::broker::refusal::needed;
 use crate::remoting::peer::CallError;

@@ -1,4 +1,4 @@
-//! Cleaning on an administrator's request, and `blocking` for every handler whose work blocks.
+//! Removes unused queues and expired files on an administrator's request.
 //!
 //! Flows in: CLEAN_EXPIRED_CONSUMEQUEUE (306), CLEAN_UNUSED_TOPIC (316), DELETE_EXPIRED_COMMITLOG (329). The work is
 //! done on a thread that may block and answered when it is done. Mirrors these parts of `AdminBrokerProcessor`.
@@ -6,24 +6,14 @@
 use std::sync::Arc;
 
 use super::Broker;
-use crate::lifecycle::spawn_blocking;
-use crate::remoting::{Answer, Call, Outcome, Refusal};
-use crate::wire::code::response;
+use crate::remoting::{Call, Outcome};
 use crate::wire::command::Reply;
 use crate::wire::fields::NoHeader;
-
-/// Answers with what `work` returns, which may block.
-pub(super) fn blocking(work: impl FnOnce() -> Answer + Send + 'static) -> Outcome {
-    Outcome::later(async move {
-        let done = spawn_blocking(work).await;
-        done.unwrap_or_else(|cause| Err(Refusal::new(response::SYSTEM_ERROR, cause)))
-    })
-}
 
 /// CLEAN_EXPIRED_CONSUMEQUEUE (306): removes queues whose messages are all gone.
 pub(super) fn clean_expired_consume_queue(broker: &Arc<Broker>, _: Call<NoHeader>) -> Outcome {
     let broker = broker.clone();
-    blocking(move || {
+    Outcome::blocking(move || {
         let removed = broker.store.clean_expired_consume_queues(&|topic| broker.topics.is_system(topic))?;
         tracing::info!(removed, "consume queues without messages removed");
         Ok(Reply::success())
@@ -33,7 +23,7 @@ pub(super) fn clean_expired_consume_queue(broker: &Arc<Broker>, _: Call<NoHeader
 /// CLEAN_UNUSED_TOPIC (316): removes the queues of topics that do not exist.
 pub(super) fn clean_unused_topic(broker: &Arc<Broker>, _: Call<NoHeader>) -> Outcome {
     let broker = broker.clone();
-    blocking(move || {
+    Outcome::blocking(move || {
         for (topic, _) in broker.store.topics_with_queues() {
             if broker.topics.get(&topic).is_none() && !broker.topics.is_system(&topic) {
                 tracing::info!(%topic, "queues of a topic that does not exist removed");
@@ -47,7 +37,7 @@ pub(super) fn clean_unused_topic(broker: &Arc<Broker>, _: Call<NoHeader>) -> Out
 /// DELETE_EXPIRED_COMMITLOG (329): deletes expired files at once, whatever `deleteWhen` says.
 pub(super) fn delete_expired_commit_log(broker: &Arc<Broker>, _: Call<NoHeader>) -> Outcome {
     let broker = broker.clone();
-    blocking(move || {
+    Outcome::blocking(move || {
         let deleted = broker.store.delete_expired_files_now()?;
         tracing::info!(deleted, "expired commit log files deleted");
         Ok(Reply::success())

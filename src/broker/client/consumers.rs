@@ -1,0 +1,346 @@
+//! The table of online consumer groups: their members and subscriptions. Mirrors `ConsumerManager` and
+//! `ConsumerGroupInfo`.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::Notify;
+use tokio::sync::futures::Notified;
+
+use super::member::{Groups, Member};
+use super::summary::Wish;
+use super::tags::MemberTags;
+use crate::broker::filter::{Filter, FilterError};
+use crate::broker::refusal::{group_without_members, subscription_not_exist};
+use crate::remoting::{Peer, Protocol, Refusal};
+use crate::wire::body::heartbeat::{
+    ConsumeFromWhere, ConsumeType, ConsumerData, MessageModel, SubscriptionData,
+};
+
+/// Members that leave a group within this time have left together, because their process has ended.
+const TOGETHER_MS: i64 = 10_000;
+/// Groups that are remembered after their last member has left.
+const FORMER_MAX: usize = 50;
+/// Most members and subscriptions of a group that is remembered, and bytes of a subscription.
+const FORMER_SIZE_MAX: (usize, usize) = (50, 1_024);
+
+/// One topic that a group subscribes to.
+#[derive(Clone, Debug)]
+pub struct Subscription {
+    /// What the client said.
+    pub data: SubscriptionData,
+    /// Its compiled filter, or why there is none: a heartbeat with a bad expression is taken, a pull is not.
+    pub filter: Result<Arc<Filter>, FilterError>,
+}
+
+/// The online side of one consumer group.
+#[derive(Clone, Debug, Default)]
+pub struct ConsumerGroup {
+    /// Members by the number of their connection.
+    pub members: BTreeMap<u64, Member>,
+    /// Subscriptions by topic, as the latest heartbeat has them.
+    pub subscriptions: HashMap<String, Subscription>,
+    /// Push or pull.
+    pub consume_type: ConsumeType,
+    /// Shared among the members or sent to all.
+    pub message_model: MessageModel,
+    /// Where a new group begins.
+    pub consume_from_where: ConsumeFromWhere,
+    /// The group as it was before its latest members left, and when the first of them did.
+    before: Option<(i64, Arc<ConsumerGroup>)>,
+    /// How many of `members` use the remoting protocol.
+    remoting_members: usize,
+    /// The tags that each of them subscribes to.
+    tags: MemberTags,
+}
+
+/// The members that are left in a group after one has left it.
+pub(super) struct Remaining {
+    pub(super) members: usize,
+    /// Whether another connection of the same client is among them.
+    pub(super) same_client: bool,
+    pub(super) told: Vec<Arc<Peer>>,
+}
+
+impl ConsumerGroup {
+    /// Says whether any member uses the remoting protocol, in constant time.
+    pub(crate) fn has_remoting_members(&self) -> bool {
+        self.remoting_members > 0
+    }
+
+    /// Returns the members to notify of a change of the group, unless each has all queues anyway.
+    fn told(&self) -> Vec<Arc<Peer>> {
+        if self.message_model == MessageModel::Broadcasting || !self.has_remoting_members() {
+            return Vec::new();
+        }
+        // The others ask for messages, not for queues.
+        let by_remoting = self.members.values().filter(|member| member.peer.protocol() == Protocol::Remoting);
+        by_remoting.map(|member| member.peer.clone()).collect()
+    }
+
+    /// Returns a wish as it is to be kept: the one of another member if that wants the same.
+    fn shared(&self, wish: Wish) -> Arc<Wish> {
+        let known = self.members.values().find_map(|member| member.wish.as_ref());
+        known.filter(|known| ***known == wish).cloned().unwrap_or_else(|| Arc::new(wish))
+    }
+
+    /// Keeps a copy of the group for whoever looks back, before a member leaves it. Those that leave together are in one.
+    fn remember(&mut self, now_ms: i64) {
+        if self.before.as_ref().is_some_and(|(at_ms, _)| now_ms - at_ms <= TOGETHER_MS) {
+            return;
+        }
+        self.before = None;
+        let (count_max, bytes_max) = FORMER_SIZE_MAX;
+        if self.members.len() > count_max || self.subscriptions.len() > count_max {
+            return;
+        }
+        let bytes = |it: &Subscription| it.data.sub_string.len() + it.data.expression_type.len();
+        let short = self.subscriptions.iter().filter(|(_, it)| bytes(it) <= bytes_max);
+        let subscriptions = short.map(|(topic, it)| {
+            let data = SubscriptionData {
+                topic: topic.clone(),
+                expression_type: it.data.expression_type.clone(),
+                sub_string: it.data.sub_string.clone(),
+                ..SubscriptionData::default()
+            };
+            (topic.clone(), Subscription { data, filter: it.filter.clone() })
+        });
+        let copy = Self {
+            members: self.members.clone(),
+            subscriptions: subscriptions.collect(),
+            before: None,
+            tags: MemberTags::default(),
+            ..*self
+        };
+        self.before = Some((now_ms, Arc::new(copy)));
+    }
+}
+
+/// Every consumer group that is online.
+#[derive(Default)]
+pub struct Consumers {
+    groups: RwLock<Groups<ConsumerGroup>>,
+    heard: Notify,
+    /// Groups whose last member has left, as they were before, the latest last.
+    former: Mutex<VecDeque<(String, Arc<ConsumerGroup>)>>,
+}
+
+impl Consumers {
+    /// Resolves after the next heartbeat of any group.
+    pub(crate) fn heard(&self) -> Notified<'_> {
+        self.heard.notified()
+    }
+
+    /// Returns a copy of an online group.
+    pub fn group(&self, group: &str) -> Option<ConsumerGroup> {
+        self.groups.read().by_name.get(group).cloned()
+    }
+
+    /// Returns a group as it was before its members left together, if they have done so lately, or else as it is.
+    pub(in crate::broker) fn lately(&self, group: &str, now_ms: i64) -> Option<ConsumerGroup> {
+        if let Some(online) = self.group(group) {
+            let before = online.before.as_ref().filter(|(at_ms, _)| now_ms - at_ms <= TOGETHER_MS);
+            return Some(before.map_or_else(|| online.clone(), |(_, before)| ConsumerGroup::clone(before)));
+        }
+        let former = self.former.lock();
+        former.iter().find(|(name, _)| name == group).map(|(_, former)| ConsumerGroup::clone(former))
+    }
+
+    /// Looks at an online group without a copy. `look` is called under a lock and must take no other.
+    pub(crate) fn with_group<R>(&self, group: &str, look: impl FnOnce(&ConsumerGroup) -> R) -> Option<R> {
+        self.groups.read().by_name.get(group).map(look)
+    }
+
+    /// Returns the names of the online groups.
+    pub fn names(&self) -> Vec<String> {
+        self.groups.read().by_name.keys().cloned().collect()
+    }
+
+    /// Returns the names of the online groups whose members share the messages and take them as they come.
+    pub fn eager(&self) -> Vec<String> {
+        let groups = self.groups.read();
+        let eager = |group: &ConsumerGroup| {
+            group.consume_type != ConsumeType::ConsumeActively
+                && group.message_model == MessageModel::Clustering
+        };
+        groups.by_name.iter().filter(|(_, group)| eager(group)).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Returns the online groups that subscribe to a topic.
+    pub fn groups_of_topic(&self, topic: &str) -> Vec<String> {
+        let groups = self.groups.read();
+        let of_topic = groups.by_name.iter().filter(|(_, group)| group.subscriptions.contains_key(topic));
+        of_topic.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Finds how a group filters a topic; refuses when the group is not online or does not subscribe to it.
+    pub(crate) fn subscription(
+        &self,
+        group: &str,
+        topic: &str,
+    ) -> Result<(Subscription, MessageModel), Refusal> {
+        self.with_subscription(group, topic, |found, message_model| (found.clone(), message_model))
+    }
+
+    /// Does the same without a copy. `look` is called under a lock and must take no other.
+    pub(crate) fn with_subscription<R>(
+        &self,
+        group: &str,
+        topic: &str,
+        look: impl FnOnce(&Subscription, MessageModel) -> R,
+    ) -> Result<R, Refusal> {
+        self.find_subscription(group, topic, |group, found| look(found, group.message_model))
+    }
+
+    /// Does the same for the member at a connection. `look` also gets the tags that this member keeps: empty for all
+    /// messages, `None` if the connection has sent no heartbeat.
+    pub(crate) fn with_member_subscription<R>(
+        &self,
+        group: &str,
+        topic: &str,
+        peer: u64,
+        look: impl FnOnce(&Subscription, MessageModel, Option<&str>) -> R,
+    ) -> Result<R, Refusal> {
+        self.find_subscription(group, topic, |group, found| {
+            look(found, group.message_model, group.tags.of(peer, topic))
+        })
+    }
+
+    fn find_subscription<R>(
+        &self,
+        group: &str,
+        topic: &str,
+        look: impl FnOnce(&ConsumerGroup, &Subscription) -> R,
+    ) -> Result<R, Refusal> {
+        let groups = self.groups.read();
+        let group = groups.by_name.get(group).ok_or_else(group_without_members)?;
+        let found = group.subscriptions.get(topic).ok_or_else(subscription_not_exist)?;
+        Ok(look(group, found))
+    }
+
+    /// Returns how a group filters a topic now, if it is online, subscribes to it and its expression can be read.
+    pub(crate) fn filter(&self, group: &str, topic: &str) -> Option<Arc<Filter>> {
+        let groups = self.groups.read();
+        groups.by_name.get(group)?.subscriptions.get(topic)?.filter.as_ref().ok().cloned()
+    }
+
+    /// Finds the member with this client id, the latest connection first.
+    pub fn member(&self, group: &str, client_id: &str) -> Option<Member> {
+        let groups = self.groups.read();
+        groups
+            .by_name
+            .get(group)?
+            .members
+            .values()
+            .rev()
+            .find(|member| member.client_id == client_id)
+            .cloned()
+    }
+
+    /// Applies one heartbeat; returns whether the member is a new one, whether to notify the members, and the topics whose
+    /// filter has changed.
+    pub(super) fn heartbeat(&self, mut member: Member, data: ConsumerData) -> (bool, bool, Vec<String>) {
+        let wish = Wish::of(&data);
+        let mut groups = self.groups.write();
+        groups.joined(member.peer.id(), &data.group_name);
+        let group = groups.by_name.entry(data.group_name).or_default();
+        member.wish = wish.map(|wish| group.shared(wish));
+        if let Some(known) = group.members.get(&member.peer.id()) {
+            member.since_ms = known.since_ms;
+        }
+        group.consume_type = data.consume_type;
+        group.message_model = data.message_model;
+        group.consume_from_where = data.consume_from_where;
+        let is_remoting = member.peer.protocol() == Protocol::Remoting;
+        if is_remoting {
+            group.tags.set(member.peer.id(), &data.subscription_data_set);
+        }
+        let joined = group.members.insert(member.peer.id(), member).is_none();
+        group.remoting_members += usize::from(joined && is_remoting);
+        let mut changed = joined;
+        let before = std::mem::take(&mut group.subscriptions);
+        let mut altered = Vec::new();
+        for data in data.subscription_data_set {
+            let former = before.get(&data.topic);
+            // Apache tells the members only of new topics; a 4.x client that changes an expression then waits up
+            // to 20 s for its own next look.
+            changed |= former.is_none_or(|former| former.data.sub_string != data.sub_string);
+            let kept = former.filter(|former| former.data.sub_version >= data.sub_version);
+            let subscription = kept.cloned().unwrap_or_else(|| {
+                // The version changes whenever queues are reassigned, the expression hardly ever.
+                let same = former.filter(|former| {
+                    former.data.sub_string == data.sub_string
+                        && former.data.expression_type == data.expression_type
+                });
+                let filter = same.map_or_else(
+                    || Filter::compile(&data.expression_type, &data.sub_string).map(Arc::new),
+                    |former| former.filter.clone(),
+                );
+                if same.is_none() && former.is_some() {
+                    altered.push(data.topic.clone());
+                }
+                Subscription { filter, data: data.clone() }
+            });
+            group.subscriptions.insert(data.topic, subscription);
+        }
+        let changed = changed | before.keys().any(|topic| !group.subscriptions.contains_key(topic));
+        drop(groups);
+        self.heard.notify_waiters();
+        (joined, changed, altered)
+    }
+
+    /// Takes a connection out of one group; returns its client id and who remains.
+    pub(super) fn leave(&self, group: &str, peer: u64, now_ms: i64) -> Option<(String, Remaining)> {
+        let mut groups = self.groups.write();
+        let found = groups.by_name.get_mut(group)?;
+        if found.members.contains_key(&peer) {
+            found.remember(now_ms);
+        }
+        let Member { client_id, peer: connection, .. } = found.members.remove(&peer)?;
+        found.remoting_members -= usize::from(connection.protocol() == Protocol::Remoting);
+        found.tags.remove(peer);
+        let remaining = Remaining {
+            members: found.members.len(),
+            same_client: found.members.values().any(|other| other.client_id == client_id),
+            told: found.told(),
+        };
+        let ended = if remaining.members == 0 { groups.by_name.remove(group) } else { None };
+        groups.left(peer, group);
+        drop(groups);
+        if let Some((_, before)) = ended.and_then(|ended| ended.before) {
+            let mut former = self.former.lock();
+            former.retain(|(name, _)| name != group);
+            former.push_back((group.to_owned(), before));
+            if former.len() > FORMER_MAX {
+                former.pop_front();
+            }
+        }
+        Some((client_id, remaining))
+    }
+
+    /// Returns the members to notify of a change of a group.
+    pub(super) fn told(&self, group: &str) -> Vec<Arc<Peer>> {
+        self.groups.read().by_name.get(group).map(ConsumerGroup::told).unwrap_or_default()
+    }
+
+    /// Returns the client id and the groups of a connection.
+    pub(super) fn client(&self, peer: u64) -> Option<(String, Vec<String>)> {
+        self.groups.read().client(peer, |group| &group.members)
+    }
+
+    pub(super) fn groups_of_peer(&self, peer: u64) -> Vec<String> {
+        self.groups
+            .read()
+            .of_peer
+            .get(&peer)
+            .map(|groups| groups.iter().cloned().collect())
+            .unwrap_or_default()
+    }
+
+    pub(super) fn silent_since(&self, limit_ms: i64) -> Vec<Arc<Peer>> {
+        let groups = self.groups.read();
+        let members = groups.by_name.values().flat_map(|group| group.members.values());
+        members.filter(|member| member.last_update_ms < limit_ms).map(|member| member.peer.clone()).collect()
+    }
+}
