@@ -16,6 +16,6 @@ mod tags;
 
 pub use self::consumers::{ConsumerGroup, Consumers, Subscription};
 pub use self::member::Member;
-pub(crate) use self::membership::heard;
+pub(crate) use self::membership::register;
 pub use self::producers::Producers;
-pub use self::summary::Wish;
+pub use self::summary::SubscriptionSummary as Wish;

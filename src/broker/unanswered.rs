@@ -155,7 +155,7 @@ impl Broker {
     fn open(&self) -> Vec<Open> {
         let popped = self.pop.log.unanswered();
         let mut open = Vec::new();
-        for group in self.consumers.eager() {
+        for group in self.consumers.push_groups() {
             for read in self.topics_read_by(&group) {
                 let topic = &read.config.topic_name;
                 open.extend(queue_ids(&read.config).filter_map(|queue_id| {

@@ -285,7 +285,7 @@ fn register(broker: &Arc<Broker>, client: &Client, settings: &v2::Settings) -> R
         }
         None => {}
     }
-    Ok(members::heard(broker, &client.peer, client.language, VERSION, data)?)
+    Ok(members::register(broker, &client.peer, client.language, VERSION, data)?)
 }
 
 /// Keeps a client's memberships alive.

@@ -8,8 +8,8 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 
-use super::member::{Groups, Member};
-use super::summary::Wish;
+use super::member::{GroupIndex, Member};
+use super::summary::SubscriptionSummary;
 use super::tags::MemberTags;
 use crate::broker::filter::{Filter, FilterError};
 use crate::broker::refusal::{group_without_members, subscription_not_exist};
@@ -28,9 +28,9 @@ const FORMER_SIZE_MAX: (usize, usize) = (50, 1_024);
 /// One topic that a group subscribes to.
 #[derive(Clone, Debug)]
 pub struct Subscription {
-    /// What the client said.
+    /// The subscription as the client sent it.
     pub data: SubscriptionData,
-    /// Its compiled filter, or why there is none: a heartbeat with a bad expression is taken, a pull is not.
+    /// Its compiled filter, or why there is none: a bad expression fails the pull, not the heartbeat.
     pub filter: Result<Arc<Filter>, FilterError>,
 }
 
@@ -45,7 +45,7 @@ pub struct ConsumerGroup {
     pub consume_type: ConsumeType,
     /// Shared among the members or sent to all.
     pub message_model: MessageModel,
-    /// Where a new group begins.
+    /// Where a new group starts to consume.
     pub consume_from_where: ConsumeFromWhere,
     /// The group as it was before its latest members left, and when the first of them did.
     before: Option<(i64, Arc<ConsumerGroup>)>,
@@ -55,12 +55,22 @@ pub struct ConsumerGroup {
     tags: MemberTags,
 }
 
+/// What a heartbeat has changed in a group.
+pub(super) struct HeartbeatEffect {
+    /// Whether the member is new.
+    pub(super) joined: bool,
+    /// Whether members or subscriptions changed, so that the members must rebalance.
+    pub(super) changed: bool,
+    /// Topics whose filter changed.
+    pub(super) refiltered_topics: Vec<String>,
+}
+
 /// The members that are left in a group after one has left it.
 pub(super) struct Remaining {
     pub(super) members: usize,
     /// Whether another connection of the same client is among them.
     pub(super) same_client: bool,
-    pub(super) told: Vec<Arc<Peer>>,
+    pub(super) peers_to_notify: Vec<Arc<Peer>>,
 }
 
 impl ConsumerGroup {
@@ -69,23 +79,23 @@ impl ConsumerGroup {
         self.remoting_members > 0
     }
 
-    /// Returns the members to notify of a change of the group, unless each has all queues anyway.
-    fn told(&self) -> Vec<Arc<Peer>> {
+    /// Returns the members that must rebalance when the group changes.
+    fn peers_to_notify(&self) -> Vec<Arc<Peer>> {
         if self.message_model == MessageModel::Broadcasting || !self.has_remoting_members() {
             return Vec::new();
         }
-        // The others ask for messages, not for queues.
+        // gRPC clients pop, so they have no queues to rebalance.
         let by_remoting = self.members.values().filter(|member| member.peer.protocol() == Protocol::Remoting);
         by_remoting.map(|member| member.peer.clone()).collect()
     }
 
-    /// Returns a wish as it is to be kept: the one of another member if that wants the same.
-    fn shared(&self, wish: Wish) -> Arc<Wish> {
+    /// Returns the summary to store, shared with another member's if they are equal.
+    fn shared(&self, summary: SubscriptionSummary) -> Arc<SubscriptionSummary> {
         let known = self.members.values().find_map(|member| member.wish.as_ref());
-        known.filter(|known| ***known == wish).cloned().unwrap_or_else(|| Arc::new(wish))
+        known.filter(|known| ***known == summary).cloned().unwrap_or_else(|| Arc::new(summary))
     }
 
-    /// Keeps a copy of the group for whoever looks back, before a member leaves it. Those that leave together are in one.
+    /// Copies the group for [`Consumers::lately`] before a member leaves. Members that leave together share one copy.
     fn remember(&mut self, now_ms: i64) {
         if self.before.as_ref().is_some_and(|(at_ms, _)| now_ms - at_ms <= TOGETHER_MS) {
             return;
@@ -120,8 +130,8 @@ impl ConsumerGroup {
 /// Every consumer group that is online.
 #[derive(Default)]
 pub struct Consumers {
-    groups: RwLock<Groups<ConsumerGroup>>,
-    heard: Notify,
+    groups: RwLock<GroupIndex<ConsumerGroup>>,
+    heartbeats: Notify,
     /// Groups whose last member has left, as they were before, the latest last.
     former: Mutex<VecDeque<(String, Arc<ConsumerGroup>)>>,
 }
@@ -129,7 +139,7 @@ pub struct Consumers {
 impl Consumers {
     /// Resolves after the next heartbeat of any group.
     pub(crate) fn heard(&self) -> Notified<'_> {
-        self.heard.notified()
+        self.heartbeats.notified()
     }
 
     /// Returns a copy of an online group.
@@ -147,9 +157,9 @@ impl Consumers {
         former.iter().find(|(name, _)| name == group).map(|(_, former)| ConsumerGroup::clone(former))
     }
 
-    /// Looks at an online group without a copy. `look` is called under a lock and must take no other.
-    pub(crate) fn with_group<R>(&self, group: &str, look: impl FnOnce(&ConsumerGroup) -> R) -> Option<R> {
-        self.groups.read().by_name.get(group).map(look)
+    /// Reads an online group without copying it. `read` is called under a lock and must take no other.
+    pub(crate) fn with_group<R>(&self, group: &str, read: impl FnOnce(&ConsumerGroup) -> R) -> Option<R> {
+        self.groups.read().by_name.get(group).map(read)
     }
 
     /// Returns the names of the online groups.
@@ -157,14 +167,19 @@ impl Consumers {
         self.groups.read().by_name.keys().cloned().collect()
     }
 
-    /// Returns the names of the online groups whose members share the messages and take them as they come.
+    /// Returns the names of the online groups of push consumers in clustering mode.
     pub fn eager(&self) -> Vec<String> {
+        self.push_groups()
+    }
+
+    /// Is [`Self::eager`] under the name that the crate uses.
+    pub(crate) fn push_groups(&self) -> Vec<String> {
         let groups = self.groups.read();
-        let eager = |group: &ConsumerGroup| {
+        let is_push = |group: &ConsumerGroup| {
             group.consume_type != ConsumeType::ConsumeActively
                 && group.message_model == MessageModel::Clustering
         };
-        groups.by_name.iter().filter(|(_, group)| eager(group)).map(|(name, _)| name.clone()).collect()
+        groups.by_name.iter().filter(|(_, group)| is_push(group)).map(|(name, _)| name.clone()).collect()
     }
 
     /// Returns the online groups that subscribe to a topic.
@@ -180,30 +195,32 @@ impl Consumers {
         group: &str,
         topic: &str,
     ) -> Result<(Subscription, MessageModel), Refusal> {
-        self.with_subscription(group, topic, |found, message_model| (found.clone(), message_model))
+        self.with_subscription(group, topic, |subscription, message_model| {
+            (subscription.clone(), message_model)
+        })
     }
 
-    /// Does the same without a copy. `look` is called under a lock and must take no other.
+    /// Does the same without a copy. `read` is called under a lock and must take no other.
     pub(crate) fn with_subscription<R>(
         &self,
         group: &str,
         topic: &str,
-        look: impl FnOnce(&Subscription, MessageModel) -> R,
+        read: impl FnOnce(&Subscription, MessageModel) -> R,
     ) -> Result<R, Refusal> {
-        self.find_subscription(group, topic, |group, found| look(found, group.message_model))
+        self.find_subscription(group, topic, |group, subscription| read(subscription, group.message_model))
     }
 
-    /// Does the same for the member at a connection. `look` also gets the tags that this member keeps: empty for all
+    /// Does the same for the member at a connection. `read` also gets the tags that this member keeps: empty for all
     /// messages, `None` if the connection has sent no heartbeat.
     pub(crate) fn with_member_subscription<R>(
         &self,
         group: &str,
         topic: &str,
         peer: u64,
-        look: impl FnOnce(&Subscription, MessageModel, Option<&str>) -> R,
+        read: impl FnOnce(&Subscription, MessageModel, Option<&str>) -> R,
     ) -> Result<R, Refusal> {
-        self.find_subscription(group, topic, |group, found| {
-            look(found, group.message_model, group.tags.of(peer, topic))
+        self.find_subscription(group, topic, |group, subscription| {
+            read(subscription, group.message_model, group.tags.of(peer, topic))
         })
     }
 
@@ -211,12 +228,12 @@ impl Consumers {
         &self,
         group: &str,
         topic: &str,
-        look: impl FnOnce(&ConsumerGroup, &Subscription) -> R,
+        read: impl FnOnce(&ConsumerGroup, &Subscription) -> R,
     ) -> Result<R, Refusal> {
         let groups = self.groups.read();
         let group = groups.by_name.get(group).ok_or_else(group_without_members)?;
-        let found = group.subscriptions.get(topic).ok_or_else(subscription_not_exist)?;
-        Ok(look(group, found))
+        let subscription = group.subscriptions.get(topic).ok_or_else(subscription_not_exist)?;
+        Ok(read(group, subscription))
     }
 
     /// Returns how a group filters a topic now, if it is online, subscribes to it and its expression can be read.
@@ -238,14 +255,13 @@ impl Consumers {
             .cloned()
     }
 
-    /// Applies one heartbeat; returns whether the member is a new one, whether to notify the members, and the topics whose
-    /// filter has changed.
-    pub(super) fn heartbeat(&self, mut member: Member, data: ConsumerData) -> (bool, bool, Vec<String>) {
-        let wish = Wish::of(&data);
+    /// Applies one heartbeat.
+    pub(super) fn heartbeat(&self, mut member: Member, data: ConsumerData) -> HeartbeatEffect {
+        let summary = SubscriptionSummary::of(&data);
         let mut groups = self.groups.write();
         groups.joined(member.peer.id(), &data.group_name);
         let group = groups.by_name.entry(data.group_name).or_default();
-        member.wish = wish.map(|wish| group.shared(wish));
+        member.wish = summary.map(|summary| group.shared(summary));
         if let Some(known) = group.members.get(&member.peer.id()) {
             member.since_ms = known.since_ms;
         }
@@ -260,14 +276,14 @@ impl Consumers {
         group.remoting_members += usize::from(joined && is_remoting);
         let mut changed = joined;
         let before = std::mem::take(&mut group.subscriptions);
-        let mut altered = Vec::new();
+        let mut refiltered_topics = Vec::new();
         for data in data.subscription_data_set {
             let former = before.get(&data.topic);
-            // Apache tells the members only of new topics; a 4.x client that changes an expression then waits up
-            // to 20 s for its own next look.
+            // Apache notifies the members only of new topics; a 4.x client that changes an expression then waits up
+            // to 20 s for its next rebalance.
             changed |= former.is_none_or(|former| former.data.sub_string != data.sub_string);
-            let kept = former.filter(|former| former.data.sub_version >= data.sub_version);
-            let subscription = kept.cloned().unwrap_or_else(|| {
+            let current = former.filter(|former| former.data.sub_version >= data.sub_version);
+            let subscription = current.cloned().unwrap_or_else(|| {
                 // The version changes whenever queues are reassigned, the expression hardly ever.
                 let same = former.filter(|former| {
                     former.data.sub_string == data.sub_string
@@ -278,7 +294,7 @@ impl Consumers {
                     |former| former.filter.clone(),
                 );
                 if same.is_none() && former.is_some() {
-                    altered.push(data.topic.clone());
+                    refiltered_topics.push(data.topic.clone());
                 }
                 Subscription { filter, data: data.clone() }
             });
@@ -286,24 +302,24 @@ impl Consumers {
         }
         let changed = changed | before.keys().any(|topic| !group.subscriptions.contains_key(topic));
         drop(groups);
-        self.heard.notify_waiters();
-        (joined, changed, altered)
+        self.heartbeats.notify_waiters();
+        HeartbeatEffect { joined, changed, refiltered_topics }
     }
 
-    /// Takes a connection out of one group; returns its client id and who remains.
+    /// Removes a connection from one group; returns its client id and the remaining members.
     pub(super) fn leave(&self, group: &str, peer: u64, now_ms: i64) -> Option<(String, Remaining)> {
         let mut groups = self.groups.write();
-        let found = groups.by_name.get_mut(group)?;
-        if found.members.contains_key(&peer) {
-            found.remember(now_ms);
+        let online = groups.by_name.get_mut(group)?;
+        if online.members.contains_key(&peer) {
+            online.remember(now_ms);
         }
-        let Member { client_id, peer: connection, .. } = found.members.remove(&peer)?;
-        found.remoting_members -= usize::from(connection.protocol() == Protocol::Remoting);
-        found.tags.remove(peer);
+        let Member { client_id, peer: connection, .. } = online.members.remove(&peer)?;
+        online.remoting_members -= usize::from(connection.protocol() == Protocol::Remoting);
+        online.tags.remove(peer);
         let remaining = Remaining {
-            members: found.members.len(),
-            same_client: found.members.values().any(|other| other.client_id == client_id),
-            told: found.told(),
+            members: online.members.len(),
+            same_client: online.members.values().any(|other| other.client_id == client_id),
+            peers_to_notify: online.peers_to_notify(),
         };
         let ended = if remaining.members == 0 { groups.by_name.remove(group) } else { None };
         groups.left(peer, group);
@@ -320,8 +336,8 @@ impl Consumers {
     }
 
     /// Returns the members to notify of a change of a group.
-    pub(super) fn told(&self, group: &str) -> Vec<Arc<Peer>> {
-        self.groups.read().by_name.get(group).map(ConsumerGroup::told).unwrap_or_default()
+    pub(super) fn peers_to_notify(&self, group: &str) -> Vec<Arc<Peer>> {
+        self.groups.read().by_name.get(group).map(ConsumerGroup::peers_to_notify).unwrap_or_default()
     }
 
     /// Returns the client id and the groups of a connection.

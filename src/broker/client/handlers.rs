@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::membership::{heard, leave};
+use super::membership::{leave, register};
 use crate::broker::Broker;
 use crate::broker::filter::is_tag;
 use crate::broker::refusal::{client_body, filter_not_supported, subscription_parse_failed};
@@ -16,15 +16,15 @@ use crate::wire::fastjson;
 use crate::wire::fields::{NoHeader, shown};
 use crate::wire::header::client::{GetConsumerListByGroupRequestHeader, UnregisterClientRequestHeader};
 
-/// HEART_BEAT (34): keeps the caller's groups and subscriptions.
+/// HEART_BEAT (34): records the caller's groups and subscriptions.
 pub(in crate::broker) fn heart_beat(broker: &Arc<Broker>, call: Call<NoHeader>) -> Answer {
     let data: HeartbeatData = client_body("a heartbeat", &call.body)?;
-    heard(broker, &call.peer, call.language, call.version, data)?;
+    register(broker, &call.peer, call.language, call.version, data)?;
     // Version 2 of the heartbeat would have us remember subscriptions by hash; clients stay with version 1.
     Ok(Reply::success().field("IS_SUPPORT_HEART_BEAT_V2", false).field("IS_SUB_CHANGE", true))
 }
 
-/// UNREGISTER_CLIENT (35): takes the caller's connection out of its groups.
+/// UNREGISTER_CLIENT (35): removes the caller's connection from its groups.
 pub(in crate::broker) fn unregister_client(
     broker: &Arc<Broker>,
     call: Call<UnregisterClientRequestHeader>,
@@ -43,7 +43,7 @@ pub(in crate::broker) fn get_consumer_list_by_group(
     let ids: Vec<String> = broker
         .consumers
         .group(group)
-        .map(|found| found.members.into_values().map(|member| member.client_id).collect())
+        .map(|online| online.members.into_values().map(|member| member.client_id).collect())
         .unwrap_or_default();
     if ids.is_empty() {
         return Err(Refusal::new(

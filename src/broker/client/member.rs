@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
-use super::summary::Wish;
+use super::summary::SubscriptionSummary;
 use crate::remoting::Peer;
 use crate::wire::code::LanguageCode;
 
@@ -12,34 +12,34 @@ use crate::wire::code::LanguageCode;
 pub struct Member {
     /// The connection.
     pub peer: Arc<Peer>,
-    /// The client's own name.
+    /// The id that the client chose.
     pub client_id: String,
     /// Its language.
     pub language: LanguageCode,
     /// Its version, an ordinal of `MQVersion`.
     pub version: i32,
-    /// When it was last heard of, milliseconds.
+    /// Time of its last heartbeat, milliseconds.
     pub last_update_ms: i64,
-    /// When it was first heard of, milliseconds.
+    /// Time of its first heartbeat, milliseconds.
     pub since_ms: i64,
-    /// What a consumer subscribes to; others of its group may say something else.
-    pub wish: Option<Arc<Wish>>,
+    /// A consumer's own subscriptions, which may differ from those of other members.
+    pub wish: Option<Arc<SubscriptionSummary>>,
 }
 
 /// Groups by name, and the groups of each connection, so that the end of a connection need not search them all.
-pub(super) struct Groups<G> {
+pub(super) struct GroupIndex<G> {
     pub(super) by_name: HashMap<String, G>,
     pub(super) of_peer: HashMap<u64, HashSet<String>>,
 }
 
-impl<G> Default for Groups<G> {
+impl<G> Default for GroupIndex<G> {
     fn default() -> Self {
         Self { by_name: HashMap::new(), of_peer: HashMap::new() }
     }
 }
 
-impl<G> Groups<G> {
-    /// Returns the name of the client at the other end of a connection, and its groups.
+impl<G> GroupIndex<G> {
+    /// Returns the client id and the groups of a connection.
     pub(super) fn client(
         &self,
         peer: u64,

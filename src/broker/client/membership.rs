@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use super::consumers::HeartbeatEffect;
 use super::member::Member;
 use crate::broker::Broker;
 use crate::broker::refusal::needed_name;
@@ -22,9 +23,9 @@ const HEARTBEAT_SUBSCRIPTIONS_MAX: usize = 20_000;
 /// Silence after which a client's connection counts as dead (`channelExpiredTimeout`).
 const PRODUCER_EXPIRED_MS: i64 = 120_000;
 
-/// Keeps a client's groups and subscriptions. The caller must not tell the broker that the peer is gone before this has
-/// returned.
-pub(crate) fn heard(
+/// Records a client's groups and subscriptions. The caller must not report the peer as disconnected before this
+/// returns.
+pub(crate) fn register(
     broker: &Arc<Broker>,
     peer: &Arc<Peer>,
     language: LanguageCode,
@@ -49,9 +50,9 @@ pub(crate) fn heard(
         }
         consumer_heartbeat(broker, &member, consumer);
     }
-    // As on Apache: a broker without transactions never asks its producers anything, and only then need it not know them.
-    let known = keys.enable_register_producer || !keys.reject_transaction_message;
-    for producer in data.producer_data_set.into_iter().filter(|_| known) {
+    // As on Apache, producers may stay unregistered only if the broker makes no transaction checks.
+    let registers_producers = keys.enable_register_producer || !keys.reject_transaction_message;
+    for producer in data.producer_data_set.into_iter().filter(|_| registers_producers) {
         if broker.producers.join(&producer.group_name, member.clone()) {
             tracing::debug!(group = producer.group_name, client = member.client_id, "a producer has come");
             let (now_ms, client) = (broker.clock.now_ms(), peer.address());
@@ -101,7 +102,8 @@ fn consumer_heartbeat(broker: &Arc<Broker>, member: &Member, data: ConsumerData)
         broker.saving.soon();
     }
     let topics: Vec<String> = data.subscription_data_set.iter().map(|it| it.topic.clone()).collect();
-    let (joined, changed, altered) = broker.consumers.heartbeat(member.clone(), data);
+    let HeartbeatEffect { joined, changed, refiltered_topics } =
+        broker.consumers.heartbeat(member.clone(), data);
     if joined {
         broker.events.member(now_ms, &group, true, false, member.peer.address());
     }
@@ -115,16 +117,16 @@ fn consumer_heartbeat(broker: &Arc<Broker>, member: &Member, data: ConsumerData)
     }
     // A client that stops subscribing to a topic does not unlock its queues; their next owner would wait for a minute.
     broker.locks.release_others(&group, &member.client_id, &topics);
-    for topic in altered {
+    for topic in refiltered_topics {
         // A pull that is held with the former expression would skip messages that the new one matches.
         broker.hold.wake_topic(&topic);
     }
     if changed && config.notify_consumer_ids_changed_enable {
-        notify_members(&group, &broker.consumers.told(&group));
+        notify_members(&group, &broker.consumers.peers_to_notify(&group));
     }
 }
 
-/// Tells the members of a group that its membership or subscriptions changed (NOTIFY_CONSUMER_IDS_CHANGED, 40).
+/// Notifies the members of a group that its membership or subscriptions changed (NOTIFY_CONSUMER_IDS_CHANGED, 40).
 fn notify_members(group: &str, members: &[Arc<Peer>]) {
     let header = NotifyConsumerIdsChangedRequestHeader { consumer_group: group.into() };
     let request = Request::new(request::NOTIFY_CONSUMER_IDS_CHANGED, &header);
@@ -133,7 +135,7 @@ fn notify_members(group: &str, members: &[Arc<Peer>]) {
     }
 }
 
-/// Takes a client out of a producer group, a consumer group, or both.
+/// Removes a client from a producer group, a consumer group, or both.
 pub(super) fn leave(
     broker: &Broker,
     peer: &Arc<Peer>,
@@ -152,7 +154,7 @@ pub(super) fn leave(
 }
 
 impl Broker {
-    /// Returns the name of the client at the other end of a connection, and its groups, once it has sent a heartbeat.
+    /// Returns the client id and the groups of a connection, once it has sent a heartbeat.
     pub(in crate::broker) fn client_of(&self, peer: &Peer) -> Option<(String, Vec<String>)> {
         let consumer = self.consumers.client(peer.id());
         let producer = self.producers.client(peer.id());
@@ -162,7 +164,7 @@ impl Broker {
         }
     }
 
-    /// Takes an ended connection off every table.
+    /// Removes a closed connection from every table.
     pub(in crate::broker) fn client_gone(&self, peer: &Arc<Peer>) {
         for group in self.producers.disconnected(peer.id()) {
             self.events.member(self.clock.now_ms(), &group, false, true, peer.address());
@@ -185,28 +187,27 @@ impl Broker {
             // queues.
             self.locks.release_client(group, &client);
         }
-        let tell = self.groups.get(group).is_none_or(|config| config.notify_consumer_ids_changed_enable);
-        if tell {
-            notify_members(group, &remaining.told);
+        let notifies = self.groups.get(group).is_none_or(|config| config.notify_consumer_ids_changed_enable);
+        if notifies {
+            notify_members(group, &remaining.peers_to_notify);
         }
     }
 
-    /// Notifies the members of a group, which then check at once which queues they have and how they get messages;
-    /// returns how many there are.
-    pub(crate) fn tell_all(&self, group: &str) -> usize {
-        let told = self.consumers.told(group);
-        notify_members(group, &told);
-        told.len()
+    /// Makes the members of a group rebalance and query their request mode; returns how many were notified.
+    pub(crate) fn notify_consumers(&self, group: &str) -> usize {
+        let peers = self.consumers.peers_to_notify(group);
+        notify_members(group, &peers);
+        peers.len()
     }
 
-    /// Notifies the other members of a group, which then check at once which queues they can have.
-    pub(in crate::broker) fn tell_others(&self, group: &str, but: &Arc<Peer>) {
-        let mut told = self.consumers.told(group);
-        told.retain(|peer| peer != but);
-        notify_members(group, &told);
+    /// Makes the other members of a group rebalance.
+    pub(in crate::broker) fn notify_other_consumers(&self, group: &str, except: &Arc<Peer>) {
+        let mut peers = self.consumers.peers_to_notify(group);
+        peers.retain(|peer| peer != except);
+        notify_members(group, &peers);
     }
 
-    /// Closes connections of clients that have not been heard of for too long.
+    /// Closes connections of clients whose last heartbeat is too old.
     pub(in crate::broker) fn close_silent_clients(&self) {
         let now_ms = self.clock.liveness_ms();
         let mut silent = self.consumers.silent_since(now_ms - self.keys().channel_expired_timeout);

@@ -196,7 +196,7 @@ pub(crate) fn unlock_batch_mq(broker: &Arc<Broker>, call: Call<NoHeader>) -> Ans
     needed("mqSet", asked.mq_set.is_some())?;
     broker.locks.unlock(&asked.consumer_group, &asked.client_id, &asked.mq_set.unwrap_or_default());
     // Otherwise a 4.9 client that was refused a lock tries again only at its next rebalance, up to 20 s later.
-    broker.tell_others(&asked.consumer_group, &call.peer);
+    broker.notify_other_consumers(&asked.consumer_group, &call.peer);
     Ok(Reply::success())
 }
 

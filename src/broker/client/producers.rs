@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 
-use super::member::{Groups, Member};
+use super::member::{GroupIndex, Member};
 use crate::remoting::Peer;
 
-impl Groups<BTreeMap<u64, Member>> {
-    /// Takes a connection out of a group, and the group with its last member; says whether it was in there.
+impl GroupIndex<BTreeMap<u64, Member>> {
+    /// Removes a connection from a group, and the group with its last member; says whether it was a member.
     fn take(&mut self, group: &str, peer: u64) -> bool {
         let Some(members) = self.by_name.get_mut(group) else { return false };
         let was_in = members.remove(&peer).is_some();
@@ -23,11 +23,11 @@ impl Groups<BTreeMap<u64, Member>> {
 /// Every producer group that is online.
 #[derive(Default)]
 pub struct Producers {
-    groups: RwLock<Groups<BTreeMap<u64, Member>>>,
+    groups: RwLock<GroupIndex<BTreeMap<u64, Member>>>,
 }
 
 impl Producers {
-    /// Keeps a member; says whether it is a new one.
+    /// Adds or updates a member; says whether it is new.
     pub(super) fn join(&self, group: &str, member: Member) -> bool {
         let mut groups = self.groups.write();
         groups.joined(member.peer.id(), group);
@@ -38,14 +38,14 @@ impl Producers {
         true
     }
 
-    /// Takes a connection out of one group; says whether it was in there.
+    /// Removes a connection from one group; says whether it was a member.
     pub(super) fn leave(&self, group: &str, peer: u64) -> bool {
         let mut groups = self.groups.write();
         groups.left(peer, group);
         groups.take(group, peer)
     }
 
-    /// Takes a connection out of all groups; returns those that it was in.
+    /// Removes a connection from all groups; returns those that it was in.
     pub(super) fn disconnected(&self, peer: u64) -> HashSet<String> {
         let mut groups = self.groups.write();
         let mut left = groups.of_peer.remove(&peer).unwrap_or_default();

@@ -1,7 +1,7 @@
-//! What one member of a consumer group subscribes to, kept so that members can be compared.
+//! A summary of one group member's subscriptions, kept so that members can be compared.
 //!
 //! The group itself has only one set of subscriptions, that of the latest heartbeat. Members that agree share one
-//! [`Wish`], so a large group keeps few. Apache has no counterpart, and never notices that members differ.
+//! [`SubscriptionSummary`], so a large group keeps few. Apache has no counterpart, and never notices that members differ.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -14,18 +14,18 @@ use crate::wire::fields::shorten;
 /// Length from which on no further subscription is added to the text, in bytes.
 const TEXT_BYTES: usize = 160;
 
-/// What a member wants of its group.
+/// The message model and the subscriptions in a member's heartbeat.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Wish {
+pub struct SubscriptionSummary {
     /// Whether the messages are shared among the members or sent to all.
     pub message_model: MessageModel,
-    /// Differs when any subscription does, also one that has no place in the text.
+    /// Differs when any subscription does, including one that the text omits.
     pub hash: u64,
     /// Topics with their expressions, such as `orders (paid), refunds`; the first of them if they are many.
     pub subscriptions: String,
 }
 
-impl Wish {
+impl SubscriptionSummary {
     /// Reads it from a heartbeat; `None` for a member without subscriptions, which chooses its queues itself.
     pub(super) fn of(data: &ConsumerData) -> Option<Self> {
         // Whether a member reads the group's retries depends on the kind of the client.
@@ -65,13 +65,13 @@ fn expression(data: &SubscriptionData) -> String {
 mod tests {
     use super::*;
 
-    fn wish(subscriptions: &[(&str, &str)]) -> Option<Wish> {
+    fn summary(subscriptions: &[(&str, &str)]) -> Option<SubscriptionSummary> {
         let of = |(topic, text): &(&str, &str)| SubscriptionData {
             topic: (*topic).to_owned(),
             sub_string: (*text).to_owned(),
             ..SubscriptionData::default()
         };
-        Wish::of(&ConsumerData {
+        SubscriptionSummary::of(&ConsumerData {
             subscription_data_set: subscriptions.iter().map(of).collect(),
             ..ConsumerData::default()
         })
@@ -79,17 +79,17 @@ mod tests {
 
     /// The order and the spelling of subscriptions do not count, their content does, also where the text ends before it.
     #[test]
-    fn what_is_the_same() {
-        let one = wish(&[("orders", "paid||shipped"), ("%RETRY%g", "*"), ("refunds", "*")]).unwrap();
+    fn only_the_content_of_subscriptions_counts() {
+        let one = summary(&[("orders", "paid||shipped"), ("%RETRY%g", "*"), ("refunds", "*")]).unwrap();
         assert_eq!(one.subscriptions, "orders (paid || shipped), refunds");
-        assert_eq!(one, wish(&[("refunds", ""), ("orders", " shipped || paid ")]).unwrap());
-        assert_ne!(one, wish(&[("refunds", ""), ("orders", "paid")]).unwrap());
-        assert_eq!(wish(&[("%RETRY%g", "*")]), None);
+        assert_eq!(one, summary(&[("refunds", ""), ("orders", " shipped || paid ")]).unwrap());
+        assert_ne!(one, summary(&[("refunds", ""), ("orders", "paid")]).unwrap());
+        assert_eq!(summary(&[("%RETRY%g", "*")]), None);
         let many = |last: &str| {
             let topics: Vec<String> = (0..100).map(|at| format!("a-long-name-of-a-topic-{at:03}")).collect();
             let all: Vec<(&str, &str)> =
                 topics.iter().map(|topic| (&**topic, "*")).chain([(last, "*")]).collect();
-            wish(&all).unwrap()
+            summary(&all).unwrap()
         };
         let (one, other) = (many("x"), many("y"));
         assert!(one.subscriptions == other.subscriptions && one.subscriptions.len() < 2 * TEXT_BYTES);

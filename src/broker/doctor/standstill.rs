@@ -59,7 +59,7 @@ impl Broker {
     pub(super) fn note_standstill(&self) {
         let (since_ms, popped) = (self.clock.liveness_ms(), self.pop.log.unanswered());
         let mut now = HashMap::new();
-        for group in self.consumers.eager() {
+        for group in self.consumers.push_groups() {
             for read in self.topics_read_by(&group) {
                 for queue_id in queue_ids(&read.config) {
                     let topic = read.config.topic_name.clone();

@@ -257,7 +257,7 @@ async fn what_apache_refuses() {
     let producers = vec![ProducerData { group_name: "T".to_owned() }];
     let data =
         HeartbeatData { client_id: "p".to_owned(), producer_data_set: producers, ..HeartbeatData::default() };
-    client::heard(&kit.broker, &peer, LanguageCode::Java, VERSION, data).unwrap();
+    client::register(&kit.broker, &peer, LanguageCode::Java, VERSION, data).unwrap();
     kit.put_strange("T", "__SHARDINGKEY\u{1}a\u{2}", |_| ());
     assert!(kit.told("topic-needs-type").is_empty(), "a remoting client sent it");
     kit.put_strange("T", "__SHARDINGKEY\u{1}a\u{2}", |message| message.born_host = address);

@@ -88,7 +88,7 @@ mod tests {
                 consumer_data_set: vec![ConsumerData { group_name: group.to_owned(), ..Default::default() }],
                 ..HeartbeatData::default()
             };
-            client::heard(&kit.broker, &peer, LanguageCode::Java, VERSION, data).unwrap();
+            client::register(&kit.broker, &peer, LanguageCode::Java, VERSION, data).unwrap();
             assert!(peer.is_inside() && kit.broker.consumers.member(group, "c").is_some());
             assert_eq!(kit.broker.has_popping_member(group), pops, "{group}");
         }

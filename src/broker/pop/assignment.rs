@@ -149,7 +149,7 @@ fn set(broker: &Arc<Broker>, call: &Call<NoHeader>) -> Result<(), Refusal> {
     broker.pop.modes.set(set);
     // A held pop would take a message that its client no longer waits for.
     broker.hold.wake_topic(&topic);
-    broker.tell_all(&group);
+    broker.notify_consumers(&group);
     Ok(())
 }
 

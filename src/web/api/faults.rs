@@ -90,7 +90,7 @@ async fn order(State(shown): Shared, body: Bytes) -> Found<Value> {
     broker.faults().check_limits(&fault).map_err(Problem::bad_request)?;
     let rebalanced = fault.only.group.clone().filter(|_| fault.point == FaultPoint::Rebalance);
     if let Some(group) = &rebalanced
-        && broker.tell_all(group) == 0
+        && broker.notify_consumers(group) == 0
     {
         let text = format!("the group {group} has no member now that shares its queues with others");
         return Err(Problem::not_found(text));
