@@ -9,10 +9,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::check_invisible;
+use super::log_record::Key;
 use super::order::{Next, Place};
 use super::points::Met;
 use super::receipt::{ORDERLY, ReceiptHandle, TopicKind};
-use super::revive::{Key, acknowledge, check_point};
+use super::revive::{acknowledge, check_point};
 use crate::broker::refusal::{client_body, needed, not_saved, topic_not_exist};
 use crate::broker::{Broker, OFFSETS_FILE};
 use crate::remoting::{Answer, Call, Refusal};

@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use smallvec::SmallVec;
 
-use super::revive::Key;
+use super::log_record::Key;
 
 /// Pause while the timers have not brought everything that is due.
 const TIMERS_BEHIND_MS: i64 = 10;
@@ -153,6 +153,13 @@ impl Points {
         point.acked |= 1 << at;
         if point.acked & point.all() == point.all() {
             self.complete(key);
+        }
+    }
+
+    /// Marks several messages as acknowledged.
+    pub(super) fn ack_all(&mut self, key: &Key, offsets: &[i64]) {
+        for offset in offsets {
+            self.ack(key, *offset);
         }
     }
 

@@ -11,10 +11,11 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::ack::{ack, change_invisible_time};
+use super::log_record::Key;
 use super::order::Place;
 use super::points::Met;
 use super::receipt::{ORDERLY, ReceiptHandle};
-use super::revive::{Key, revive};
+use super::revive::revive;
 use crate::broker::{Broker, name};
 use crate::remoting::Refusal;
 use crate::store::QueueOffset;

@@ -17,9 +17,8 @@ use std::sync::atomic::{AtomicI32, AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 
-use super::order::Place;
+use super::log_record::{ACK_TAG, BATCH_ACK_TAG, CHECK_POINT_TAG, Key, LogRecord};
 use super::points::{Met, Points};
-use super::receipt::ReceiptHandle;
 use crate::broker::inner::InnerMessage;
 use crate::broker::{Broker, name, retry};
 use crate::clock::{Alarm, NEVER_MS};
@@ -41,29 +40,6 @@ const LOG_SLACK_MS: i64 = 2_000;
 const AGAIN_MS: i64 = 10_000;
 /// Records of the log, or due check points, that are handled before others may run.
 const BATCH_MAX: usize = 512;
-
-/// Identity of a check point.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct Key {
-    pub(crate) topic: Arc<str>,
-    pub(crate) group: Arc<str>,
-    pub(crate) queue_id: i32,
-    pub(crate) start_offset: i64,
-    pub(crate) pop_time_ms: i64,
-}
-
-impl Key {
-    /// Returns the identity of the check point that a receipt belongs to.
-    pub(super) fn new(place: Place<'_>, receipt: &ReceiptHandle) -> Self {
-        Self {
-            topic: place.topic.into(),
-            group: place.group.into(),
-            queue_id: place.queue_id,
-            start_offset: receipt.start_offset,
-            pop_time_ms: receipt.pop_time_ms,
-        }
-    }
-}
 
 /// The messages of one queue that a group has popped and not acknowledged, whose time is not over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,8 +96,6 @@ struct Queue {
     /// Something came into the log, or is due earlier than all else.
     alarm: Alarm,
 }
-
-impl Queue {}
 
 impl ReviveLog {
     /// Makes the tables of a cluster's log with this many queues.
@@ -279,7 +253,14 @@ pub(super) fn check_point(
     drop(points);
     let unique_key = unique_key(key, key.start_offset, &point.broker_name, "ck");
     let body = fastjson::to_string(&point);
-    let put = put(broker, revive_queue_id, "ck", body, &unique_key, revive_time_ms - CHECK_POINT_AHEAD_MS);
+    let put = put(
+        broker,
+        revive_queue_id,
+        CHECK_POINT_TAG,
+        body,
+        &unique_key,
+        revive_time_ms - CHECK_POINT_AHEAD_MS,
+    );
     if put.is_err() {
         queue.points.lock().remove(key);
     }
@@ -311,8 +292,8 @@ pub(super) fn acknowledge(
         return Ok(open);
     }
     let (tag, ack_offset, ack_offset_list) = match open[..] {
-        [offset] => ("ack", offset, Vec::new()),
-        _ => ("bAck", -1, open.clone()),
+        [offset] => (ACK_TAG, offset, Vec::new()),
+        _ => (BATCH_ACK_TAG, -1, open.clone()),
     };
     let ack = AckMsg {
         ack_offset,
@@ -326,10 +307,7 @@ pub(super) fn acknowledge(
     };
     let unique_key = unique_key(key, ack_offset, &ack.broker_name, "ack");
     put(broker, revive_queue_id, tag, fastjson::to_string(&ack), &unique_key, revive_time_ms)?;
-    let mut points = queue.points.lock();
-    for offset in &open {
-        points.ack(key, *offset);
-    }
+    queue.points.lock().ack_all(key, &open);
     Ok(open)
 }
 
@@ -427,17 +405,18 @@ fn follow(broker: &Broker, queue: &Queue, queue_id: i32, read: &mut i64) -> bool
     let mut points = queue.points.lock();
     for bytes in &found.records {
         for record in MessageRecord::decode_all(bytes).flatten() {
-            let taken = match record.property(property_name::TAGS) {
-                Some("ck") => log_check_point(&mut points, &record, now_ms),
-                Some("ack" | "bAck") => log_ack(&mut points, &record),
-                _ => None,
-            };
-            if taken.is_none() {
-                tracing::warn!(
+            match LogRecord::decode(&record) {
+                Some(LogRecord::CheckPoint { key, offsets, visible_ms }) => {
+                    if is_valid(&offsets) {
+                        points.log(key, &offsets, restored_due_ms(visible_ms, now_ms), record.queue_offset);
+                    }
+                }
+                Some(LogRecord::Ack { key, offsets }) => points.ack_all(&key, &offsets),
+                None => tracing::warn!(
                     queue_id,
                     offset = record.queue_offset,
                     "the revive log has a record that is no check point"
-                );
+                ),
             }
         }
     }
@@ -447,46 +426,13 @@ fn follow(broker: &Broker, queue: &Queue, queue_id: i32, read: &mut i64) -> bool
     *read > before
 }
 
-fn log_check_point(points: &mut Points, record: &MessageRecord<'_>, now_ms: i64) -> Option<()> {
-    let (key, offsets, due_ms) = read_check_point(record, now_ms)?;
-    if is_valid(&offsets) {
-        points.log(key, &offsets, due_ms, record.queue_offset);
-    }
-    Some(())
-}
-
 fn is_valid(offsets: &[i64]) -> bool {
     (1..=64).contains(&offsets.len())
 }
 
-/// Returns a check point's key, its messages, and when they are revived if it is from before the start.
-fn read_check_point(record: &MessageRecord<'_>, now_ms: i64) -> Option<(Key, Vec<i64>, i64)> {
-    let point: PopCheckPoint = fastjson::from_slice(record.body).ok()?;
-    let offsets = point.offsets();
-    let key = Key {
-        topic: point.topic.as_str().into(),
-        group: point.c_id.as_str().into(),
-        queue_id: point.queue_id,
-        start_offset: point.start_offset,
-        pop_time_ms: point.pop_time,
-    };
-    let over_ms = point.pop_time.saturating_add(point.invisible_time).max(now_ms);
-    Some((key, offsets, over_ms.saturating_add(LOG_SLACK_MS)))
-}
-
-fn log_ack(points: &mut Points, record: &MessageRecord<'_>) -> Option<()> {
-    let ack: AckMsg = fastjson::from_slice(record.body).ok()?;
-    let key = Key {
-        topic: ack.topic.into(),
-        group: ack.consumer_group.into(),
-        queue_id: ack.queue_id,
-        start_offset: ack.start_offset,
-        pop_time_ms: ack.pop_time,
-    };
-    for offset in ack.ack_offset_list.into_iter().chain([ack.ack_offset]) {
-        points.ack(&key, offset);
-    }
-    Some(())
+/// Returns when the messages of a check point from before the start are revived.
+fn restored_due_ms(visible_ms: i64, now_ms: i64) -> i64 {
+    visible_ms.max(now_ms).saturating_add(LOG_SLACK_MS)
 }
 
 /// Revives what is due now; says whether there may be more.

@@ -7,10 +7,8 @@ use std::collections::{BTreeMap, HashMap};
 
 use serde::{Deserialize, Serialize};
 
-use crate::broker::pop::revive::Key;
-use crate::wire::body::pop::{AckMsg, PopCheckPoint};
-use crate::wire::fastjson;
-use crate::wire::message::{MessageRecord, property_name};
+use crate::broker::pop::log_record::{Key, LogRecord};
+use crate::wire::message::MessageRecord;
 
 /// The messages of one queue that a group has received and not acknowledged, although its offset has passed them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,19 +37,21 @@ impl PopLedger {
 
     /// Adds a record of the revive log, or the timer message that will become one.
     pub(crate) fn add(&mut self, record: &MessageRecord<'_>) {
-        if let Some((key, offsets)) = check_point(record) {
-            self.popped.entry(key).or_insert(offsets);
-        } else if let Some((key, offsets)) = acknowledgement(record) {
-            match self.popped.get_mut(&key) {
+        match LogRecord::decode(record) {
+            Some(LogRecord::CheckPoint { key, offsets, .. }) => {
+                self.popped.entry(key).or_insert(offsets);
+            }
+            Some(LogRecord::Ack { key, offsets }) => match self.popped.get_mut(&key) {
                 Some(open) => open.retain(|offset| !offsets.contains(offset)),
                 None => self.acked.entry(key).or_default().extend(offsets),
-            }
+            },
+            None => {}
         }
     }
 
     /// Drops the check point in this record, whose messages were all acknowledged or retried.
     pub(crate) fn settle(&mut self, record: &MessageRecord<'_>) {
-        if let Some((key, _)) = check_point(record) {
+        if let Some(LogRecord::CheckPoint { key, .. }) = LogRecord::decode(record) {
             self.popped.remove(&key);
         }
     }
@@ -74,32 +74,4 @@ impl PopLedger {
         });
         queues.collect()
     }
-}
-
-fn check_point(record: &MessageRecord<'_>) -> Option<(Key, Vec<i64>)> {
-    record.property(property_name::TAGS).filter(|tag| *tag == "ck")?;
-    let point: PopCheckPoint = fastjson::from_slice(record.body).ok()?;
-    let offsets = point.offsets();
-    let key = Key {
-        topic: point.topic.into(),
-        group: point.c_id.into(),
-        queue_id: point.queue_id,
-        start_offset: point.start_offset,
-        pop_time_ms: point.pop_time,
-    };
-    Some((key, offsets))
-}
-
-fn acknowledgement(record: &MessageRecord<'_>) -> Option<(Key, Vec<i64>)> {
-    record.property(property_name::TAGS).filter(|tag| matches!(*tag, "ack" | "bAck"))?;
-    let ack: AckMsg = fastjson::from_slice(record.body).ok()?;
-    let key = Key {
-        topic: ack.topic.into(),
-        group: ack.consumer_group.into(),
-        queue_id: ack.queue_id,
-        start_offset: ack.start_offset,
-        pop_time_ms: ack.pop_time,
-    };
-    let offsets = if ack.ack_offset_list.is_empty() { vec![ack.ack_offset] } else { ack.ack_offset_list };
-    Some((key, offsets))
 }

@@ -7,9 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
-use super::{Points, ReviveLog, is_valid, log_ack, read_check_point};
+use super::{Points, ReviveLog, is_valid, restored_due_ms};
 use crate::broker::Broker;
 use crate::broker::name::TIMER_TOPIC;
+use crate::broker::pop::log_record::{CHECK_POINT_TAG, LogRecord};
 use crate::lifecycle::blocking;
 use crate::store::QueueOffset;
 use crate::wire::message::{MessageRecord, property_name};
@@ -61,12 +62,13 @@ impl ReviveLog {
         let mut acks = Vec::new();
         for offset in waiting {
             self.with_timer(broker, offset, |points, record| {
-                if record.property(property_name::TAGS) != Some("ck") {
+                if record.property(property_name::TAGS) != Some(CHECK_POINT_TAG) {
                     acks.push(offset);
-                } else if let Some((key, offsets, due_ms)) = read_check_point(record, now_ms)
+                } else if let Some(LogRecord::CheckPoint { key, offsets, visible_ms }) =
+                    LogRecord::decode(record)
                     && is_valid(&offsets)
                 {
-                    points.add_earlier(&key, &offsets, due_ms);
+                    points.add_earlier(&key, &offsets, restored_due_ms(visible_ms, now_ms));
                 }
             });
         }
@@ -74,8 +76,8 @@ impl ReviveLog {
         let stored_since = end..broker.store.max_offset_in_queue(TIMER_TOPIC, 0).0;
         for offset in acks.into_iter().chain(stored_since) {
             self.with_timer(broker, offset, |points, record| {
-                if matches!(record.property(property_name::TAGS), Some("ack" | "bAck")) {
-                    log_ack(points, record);
+                if let Some(LogRecord::Ack { key, offsets }) = LogRecord::decode(record) {
+                    points.ack_all(&key, &offsets);
                 }
             });
         }
