@@ -6,6 +6,7 @@
 //! [`crate::namesrv::Neighbour`]: through it a NameServer in the same process asks for a topic that does not exist yet,
 //! and for the address at which a client reaches the broker. Mirrors `BrokerController`.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -515,6 +516,11 @@ impl Broker {
     /// Waits at most `limit` until a NameServer knows every change so far; returns whether one does.
     pub async fn registration_settled(&self, limit: Duration) -> bool {
         self.registration.settled(limit).await
+    }
+
+    /// Returns the counters of every topic that has had traffic since the start.
+    pub(crate) fn traffic_by_topic(&self) -> BTreeMap<Arc<str>, Arc<stats::TopicStats>> {
+        self.stats.topics()
     }
 
     /// Returns the number of held pulls.

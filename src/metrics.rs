@@ -62,20 +62,15 @@ fn broker_gauges(sheet: &mut Sheet<'_>, broker: &Broker, routes: &[Arc<Routes<Br
     sheet.gauge("rocketmq_processor_watermark", "Requests that wait, by lane", None, processors);
     let permission = i64::from(broker.keys().broker_permission);
     sheet.gauge("rocketmq_broker_permission", "Broker permission: 4 read, 2 write", None, one(permission));
-    sheet.gauge("rocketmq_topic_number", "Topics", None, one(broker.topics.all().len() as i64));
-    sheet.gauge(
-        "rocketmq_consumer_group_number",
-        "Consumer groups",
-        None,
-        one(broker.groups.all().len() as i64),
-    );
+    sheet.gauge("rocketmq_topic_number", "Topics", None, one(broker.topic_count() as i64));
+    sheet.gauge("rocketmq_consumer_group_number", "Consumer groups", None, one(broker.group_count() as i64));
 }
 
 fn traffic(sheet: &mut Sheet<'_>, broker: &Broker) {
     let (mut messages_in, mut bytes_in, mut messages_out, mut bytes_out) = (vec![], vec![], vec![], vec![]);
     let mut dead = vec![];
-    for (topic, stats) in broker.stats.topics() {
-        let system = broker.topics.is_system(&topic);
+    for (topic, stats) in broker.traffic_by_topic() {
+        let system = broker.is_system_topic(&topic);
         let (messages, bytes) = stats.stored();
         if messages > 0 {
             let labels = vec![("topic", topic.to_string()), ("is_system", system.to_string())];
@@ -110,12 +105,11 @@ fn traffic(sheet: &mut Sheet<'_>, broker: &Broker) {
 
 fn connections(sheet: &mut Sheet<'_>, broker: &Broker) {
     let mut producers: BTreeMap<Labels, i64> = BTreeMap::new();
-    for member in broker.producers.all().iter().flat_map(|(_, members)| members) {
+    for member in broker.online_producer_groups().iter().flat_map(|(_, members)| members) {
         *producers.entry(client(member.language, member.version)).or_default() += 1;
     }
     let mut consumers: BTreeMap<Labels, i64> = BTreeMap::new();
-    for group in broker.consumers.names() {
-        let Some(online) = broker.consumers.group(&group) else { continue };
+    for (group, online) in broker.online_consumer_groups() {
         let mode = match online.consume_type {
             ConsumeType::ConsumeActively => "pull",
             ConsumeType::ConsumePassively => "push",
@@ -147,7 +141,7 @@ fn lag(sheet: &mut Sheet<'_>, broker: &Broker) {
     // out.
     let mut rows: BTreeMap<Labels, [i64; 5]> = BTreeMap::new();
     for lag in broker.lags() {
-        let system = broker.topics.is_system(&lag.topic) || name::is_system_group(&lag.group);
+        let system = broker.is_system_topic(&lag.topic) || name::is_system_group(&lag.group);
         // As in Apache's metrics, retries of popped messages count for their original topic, marked as retries. Apache
         // leaves out the retries of groups that pull; here they count for their retry topic.
         let topic = normal_topic(&lag.topic, &lag.group).to_owned();
@@ -249,7 +243,7 @@ fn storage(sheet: &mut Sheet<'_>, broker: &Broker) {
 
 /// Replication, for which Apache has no metrics.
 fn replication(sheet: &mut Sheet<'_>, broker: &Broker) {
-    let slaves = broker.ha.slaves();
+    let slaves = broker.connected_slaves();
     let of = |look: fn(&SlaveView) -> i64| {
         let row = |slave: &SlaveView| {
             let labels = [("slave", slave.address.to_string()), ("in_sync", slave.in_sync.to_string())];
@@ -267,7 +261,7 @@ fn replication(sheet: &mut Sheet<'_>, broker: &Broker) {
     let sent = slaves.iter().map(|slave| slave.bytes_per_second as i64).sum();
     let help = "Log sent to slaves in the last second";
     sheet.gauge("rocketmq_ha_sent_per_second", help, Some(Unit::Bytes), one(sent));
-    let paused = i64::from(broker.ha.throttling().paused);
+    let paused = i64::from(broker.is_replication_paused());
     sheet.gauge("rocketmq_ha_paused", "Whether replication is held back by order", None, one(paused));
     if let Some(member) = broker.member() {
         group(sheet, &member.status());

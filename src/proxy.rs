@@ -27,9 +27,10 @@ mod checks;
 mod clients;
 mod codec;
 mod expansion;
+mod handle;
+mod in_flight;
 mod intercept;
 mod message;
-mod order;
 mod port;
 mod receipt;
 mod receive;
@@ -41,12 +42,13 @@ mod status;
 mod telemetry;
 #[cfg(test)]
 mod tests;
+mod time;
 mod unfinished;
 mod unsent;
 
+pub use handle::Handle;
 pub use intercept::REQUESTS;
 pub use port::serve;
-pub use receipt::Handle;
 
 /// The messages and the service, made from `proto/` when this program is built.
 #[allow(missing_docs, clippy::all, clippy::pedantic, reason = "this code is generated")]

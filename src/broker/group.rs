@@ -27,6 +27,18 @@ mod tests;
 pub use super::name::validate_group;
 pub use table::{GROUPS_MAX, SubscriptionGroupTable};
 
+impl Broker {
+    /// Returns a group's configuration, or the default one if the group does not exist.
+    pub(crate) fn group_config_or_default(&self, group: &str) -> Arc<SubscriptionGroupConfig> {
+        self.groups.get(group).unwrap_or_default()
+    }
+
+    /// Returns the number of configured groups, system groups included.
+    pub(crate) fn group_count(&self) -> usize {
+        self.groups.all().len()
+    }
+}
+
 /// UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200).
 pub(super) fn update_and_create_subscription_group(
     broker: &Arc<Broker>,

@@ -21,7 +21,7 @@ use smallvec::SmallVec;
 use self::assignment::RequestModes;
 use self::log_record::Key;
 use self::order::{OrderTable, Place};
-use self::receipt::{ORDERLY, ReceiptHandle, TopicKind};
+use self::receipt::{ORDERLY, PopHandle, ReceiptHandle, TopicKind};
 use self::retries::Retries;
 use self::revive::{ReviveLog, check_point};
 use super::event::QueueRead;
@@ -34,7 +34,7 @@ use super::topic::perm;
 use super::{Broker, name};
 use crate::clock::NEVER_MS;
 use crate::remoting::{Call, Outcome, Refusal};
-use crate::store::{GetMessageStatus, QueueOffset, ReadLimits, ReadOutcome, RecordFilter};
+use crate::store::{GetMessageStatus, PhysicalOffset, QueueOffset, ReadLimits, ReadOutcome, RecordFilter};
 use crate::wire::body::group::SubscriptionGroupConfig;
 use crate::wire::body::pop::MessageRequestMode;
 use crate::wire::body::topic::TopicConfig;
@@ -43,9 +43,11 @@ use crate::wire::fields::detached;
 use crate::wire::header::pop::PopMessageRequestHeader;
 use crate::wire::message::{MessageRecord, property_name};
 
-pub(crate) mod ack;
+pub(super) mod ack;
 mod answer;
 pub(super) mod assignment;
+mod fifo;
+mod handle;
 pub(super) mod log_record;
 pub(crate) mod order;
 pub(super) mod peek;
@@ -96,11 +98,6 @@ impl Pop {
             locks: [const { Mutex::new(()) }; LOCKS],
             hasher: RandomState::new(),
         })
-    }
-
-    /// Returns the number of queues of the revive log.
-    pub(crate) fn revive_queue_nums(&self) -> i32 {
-        self.log.queue_nums()
     }
 
     /// Locks all queues: nothing is popped while these live.
@@ -169,11 +166,8 @@ pub(crate) struct PoppedMessage {
     /// The record as it is stored.
     pub(crate) record: Bytes,
     /// Where the record is in the commit log.
-    pub(crate) physical_offset: i64,
-    pub(crate) receipt: ReceiptHandle,
-    pub(crate) kind: TopicKind,
-    pub(crate) queue_id: i32,
-    pub(crate) queue_offset: i64,
+    pub(crate) physical_offset: PhysicalOffset,
+    pub(crate) handle: PopHandle,
     /// How often an orderly group has got it by now, this time included; a retry counts that itself.
     pub(crate) deliveries: Option<i32>,
 }
@@ -308,11 +302,13 @@ impl Taken {
             };
             PoppedMessage {
                 record: bytes,
-                physical_offset: record.physical_offset,
-                receipt: self.receipt,
-                kind: self.kind,
-                queue_id: self.queue_id,
-                queue_offset: record.queue_offset,
+                physical_offset: PhysicalOffset(record.physical_offset),
+                handle: PopHandle {
+                    receipt: self.receipt,
+                    kind: self.kind,
+                    queue_id: self.queue_id,
+                    queue_offset: QueueOffset(record.queue_offset),
+                },
                 deliveries: self.counts.as_ref().map(|counts| before(counts) + 1),
             }
         })

@@ -11,6 +11,7 @@ use tokio::sync::Notify;
 use super::Broker;
 use super::refusal::{no_majority, rejected};
 use super::slave::Slave;
+use crate::ha::master::SlaveView;
 use crate::raft::Member;
 use crate::remoting::CodedRefusal;
 use crate::wire::code::response;
@@ -44,6 +45,16 @@ impl Role {
 }
 
 impl Broker {
+    /// Returns the slaves that are connected to this broker.
+    pub(crate) fn connected_slaves(&self) -> Vec<SlaveView> {
+        self.ha.slaves()
+    }
+
+    /// Says whether a user has paused replication to the slaves.
+    pub(crate) fn is_replication_paused(&self) -> bool {
+        self.ha.throttling().paused
+    }
+
     /// Says whether messages, topics and groups are the master's, copied.
     #[inline]
     pub(crate) fn is_slave(&self) -> bool {

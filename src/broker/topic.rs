@@ -42,6 +42,34 @@ pub use attributes::{Attributes, parse_changes};
 pub use table::{Change, QUEUES_MAX, TOPICS_MAX, Topic, TopicOptions, TopicTable};
 
 impl Broker {
+    /// Returns a topic that clients can use: an existing one, or one that a route request has made provisional.
+    pub(crate) fn routable_topic(&self, topic: &str) -> Option<Arc<TopicConfig>> {
+        self.topics.get(topic)
+    }
+
+    /// Creates a topic for its first gRPC message, unless topics are strict or automatic creation is off.
+    pub(crate) fn create_topic_for_send(&self, topic: &str, queue_nums: i32) -> Option<Arc<TopicConfig>> {
+        if self.strict_topics {
+            return None;
+        }
+        self.topics.create_in_send(name::AUTO_CREATE_TOPIC, topic, queue_nums)
+    }
+
+    /// Says why a topic cannot be created, if its name differs only in case from that of another.
+    pub(crate) fn topic_case_conflict(&self, topic: &str) -> Option<impl ToString + use<>> {
+        self.topics.check_case(topic).err()
+    }
+
+    /// Says whether a topic is one of the broker's own.
+    pub(crate) fn is_system_topic(&self, topic: &str) -> bool {
+        self.topics.is_system(topic)
+    }
+
+    /// Returns the number of topics, system topics included.
+    pub(crate) fn topic_count(&self) -> usize {
+        self.topics.all().len()
+    }
+
     /// Makes the tables refuse names that differ only in case, if the volume of the queues ignores case.
     pub(super) fn detect_caseless_volume(&self) {
         let queue_dir = self.keys().consume_queue_dir();

@@ -429,11 +429,11 @@ mod tests {
             let seed = read(text.as_bytes(), 1 << 20, &levels, START_MS).unwrap().0;
             kit.broker.restore(&seed).unwrap().delete();
             let (begin, end) = kit.broker.queue_bounds("orders", 0);
-            let at = kit.broker.offsets.query("billing", "orders", 0).unwrap().0;
+            let at = kit.committed_offset("billing", "orders", 0).unwrap().0;
             assert_eq!((end - begin, at - begin), (2, 1), "round {round}");
             kit.timers_read().await;
             assert_eq!((kit.broker.half_messages(9).total, kit.broker.delayed_messages(9).total), (1, 1));
-            assert_eq!(kit.broker.groups.get("billing").unwrap().retry_max_times, 3);
+            assert_eq!(kit.broker.group_config_or_default("billing").retry_max_times, 3);
             text = printed();
             let lines = text.lines().map(str::to_owned).filter(|line| line.contains("\"text\""));
             let bodies = lines.map(|line| line.split("\"text\"").nth(1).unwrap().to_owned());

@@ -2,9 +2,9 @@
 //! `SendMessageActivity`, in their order and words.
 
 use super::status::Failure;
+use super::time;
 use super::v2::{self, Code, FilterType, MessageType};
 use crate::broker::Broker;
-use crate::broker::filter::tag::asks_for;
 use crate::broker::name::{self, GROUP_BYTES_MAX, SYSTEM_GROUP_PREFIX, TOPIC_BYTES_MAX};
 use crate::wire::body::topic::TopicConfig;
 
@@ -95,7 +95,7 @@ pub(super) fn topic<'a>(broker: &Broker, topic: Option<&'a v2::Resource>) -> Res
             )
         });
     }
-    if broker.topics.is_system(topic) {
+    if broker.is_system_topic(topic) {
         return illegal("cannot access system topic".to_owned());
     }
     Ok(topic)
@@ -130,12 +130,6 @@ pub(super) fn expression(expression: Option<&v2::FilterExpression>) -> (&'static
         Some(tags) if !tags.expression.trim().is_empty() => ("TAG", &tags.expression),
         _ => ("TAG", "*"),
     }
-}
-
-/// Says whether a tag expression asks for a message with this tag. An expression in SQL asks for all.
-pub(super) fn has_tag(expression: Option<&v2::FilterExpression>, tag: Option<&str>) -> bool {
-    let (kind, text) = self::expression(expression);
-    kind != "TAG" || asks_for(text, tag)
 }
 
 /// Returns the types of messages that a topic takes: those of its attribute `message.type`. A topic without it takes
@@ -265,7 +259,7 @@ pub(super) fn message(
     }
     if let Some(at) = &properties.delivery_timestamp {
         let max_ms = i64::from(broker.keys().timer_max_delay_sec) * 1_000;
-        if super::message::millis(at).saturating_sub(broker.clock().now_ms()) > max_ms {
+        if time::millis(at).saturating_sub(broker.clock().now_ms()) > max_ms {
             let text = format!("the max delay time of message is too large, max is {max_ms}");
             return refuse(Code::IllegalDeliveryTime, &text);
         }

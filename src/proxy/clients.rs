@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::caller::Caller;
 use super::expansion::{Charge, ELEMENT_BYTES};
-use super::renewal::Kept;
+use super::in_flight::InFlight;
 use super::status::{Failure, done};
 use super::v2::{self, ClientType, Code, telemetry_command as command};
 use super::{Proxy, checks, message};
@@ -62,7 +62,7 @@ pub(super) struct Client {
     heard_ms: AtomicI64,
     state: Mutex<State>,
     /// The messages that are kept invisible while it works on them.
-    pub(super) kept: Kept,
+    pub(super) in_flight: InFlight,
     /// Notified when a command has left the queue of its telemetry stream, or that stream has changed.
     pub(super) command_taken: Notify,
     /// Cancelled, under the lock of `state`, when it leaves.
@@ -177,7 +177,7 @@ impl Proxy {
             peer,
             heard_ms: AtomicI64::new(now_ms),
             state: Mutex::default(),
-            kept: Kept::default(),
+            in_flight: InFlight::default(),
             command_taken: Notify::new(),
             gone: CancellationToken::new(),
         });
@@ -208,7 +208,7 @@ impl Proxy {
         client.peer.close();
         if let Ok(broker) = self.broker() {
             broker.disconnected(&client.peer);
-            client.kept.give_back(&broker, client, None);
+            client.in_flight.give_back(&broker, &client.peer, None);
         }
         tracing::debug!(client = client.id, "a gRPC client is gone");
     }

@@ -6,23 +6,13 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use digest::Digest as _;
 use md5::Md5;
-use prost_types::Timestamp;
 
 use super::checks;
 use super::status::Failure;
+use super::time::timestamp;
 use super::v2::{self, Code, DigestType, Encoding, MessageType};
 use crate::broker::name::DLQ_PREFIX;
 use crate::wire::message::{MessageRecord, for_each_property, sys_flag, upper_hex};
-
-/// Returns a point in time in milliseconds since 1970.
-pub(super) fn millis(at: &Timestamp) -> i64 {
-    at.seconds.saturating_mul(1_000).saturating_add(i64::from(at.nanos) / 1_000_000)
-}
-
-/// Makes a point in time of milliseconds since 1970.
-pub(super) fn timestamp(ms: i64) -> Timestamp {
-    Timestamp { seconds: ms.div_euclid(1_000), nanos: (ms.rem_euclid(1_000) * 1_000_000) as i32 }
-}
 
 /// Makes a client's message of a record; `topic` is the one that the client knows, if the record is a retry. `None` when
 /// the record cannot be read.

@@ -1,7 +1,6 @@
 //! ReceiveMessage: a pop of any queue of a topic, answered as soon as there is a message. Mirrors
 //! `ReceiveMessageActivity`, `ReceiveMessageResponseStreamWriter` and `PopMessageResultFilterImpl`.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,25 +11,19 @@ use tonic::Status;
 
 use super::caller::Caller;
 use super::clients::{self, Client};
-use super::receipt::{self, Handle};
+use super::handle::Handle;
+use super::in_flight::RENEWED_MS;
 use super::status::{Failure, done, status};
 use super::v2::{self, Code, receive_message_response::Content};
-use super::{Proxy, checks, message, order, route};
-use crate::broker::Broker;
-use crate::broker::pop::{self, PoppedMessage};
-use crate::remoting::Protocol;
-use crate::wire::body::message_queue::average_share;
-use crate::wire::body::topic::TopicConfig;
+use super::{Proxy, checks, message, route, telemetry, time};
+use crate::broker::pop;
 use crate::wire::code::request::POP_MESSAGE;
 use crate::wire::header::pop::PopMessageRequestHeader;
-use crate::wire::message::{MessageRecord, property_name};
 
 /// Most messages of one answer.
 const BATCH_MAX: i32 = 32;
 /// Bounds of the time that a client may keep a message to itself, milliseconds.
 const INVISIBLE_MS: (i64, i64) = (10_000, 12 * 3_600_000);
-/// For how long a message is invisible whose client is watched, until it is renewed.
-pub(super) const RENEWED_MS: i64 = 60_000;
 /// Longest wait for a message.
 const POLL_MAX: Duration = Duration::from_secs(120);
 /// Longest wait for a client that does not say how long it wants to wait.
@@ -63,7 +56,7 @@ pub(super) async fn receive_message(
         Ok(messages) => (done(), messages),
         Err(failure) => (status(failure), Vec::new()),
     };
-    let now: Timestamp = message::timestamp(proxy.clock.unskewed_ms());
+    let now: Timestamp = time::timestamp(proxy.clock.unskewed_ms());
     let contents = status
         .map(Content::Status)
         .into_iter()
@@ -122,9 +115,9 @@ impl Drop for Unread {
         let Self { proxy, client, group, topic, handles } = self;
         let Ok(broker) = proxy.broker() else { return };
         for handle in handles {
-            let given_back = client
-                .kept
-                .finish(group, handle, |handle| receipt::change(&broker, client, group, topic, handle, 0));
+            let given_back = client.in_flight.finish(group, handle, |handle| {
+                handle.set_invisible_time(&broker, &client.peer, group, topic, 0)
+            });
             if let Err(failure) = given_back {
                 let problem = failure.message;
                 tracing::debug!(topic, group, problem, "an unread message comes again later");
@@ -162,7 +155,7 @@ async fn receive(
         attempt_id: request.attempt_id.as_deref().map(Into::into),
     };
     if let Some(attempt) = request.attempt_id.as_deref().filter(|_| request.auto_renew) {
-        client.kept.give_back(&broker, &client, Some(attempt));
+        client.in_flight.give_back(&broker, &client.peer, Some(attempt));
     }
     let poll_until_ms = proxy.clock.unskewed_ms() + poll.as_millis() as i64;
     loop {
@@ -173,7 +166,7 @@ async fn receive(
         let mut call = client.call(POP_MESSAGE, header.clone());
         // A pop that begins again waits only for the rest of the time.
         call.header.poll_time = (poll_until_ms - proxy.clock.unskewed_ms()).max(0);
-        if order::is_orderly(&broker, group, &config) {
+        if broker.delivers_in_order(group, &config) {
             call.header.order = true;
             if request.auto_renew {
                 // Clients choose once, at their start, whether they consume in order. One that does not know of the order
@@ -181,20 +174,19 @@ async fn receive(
                 call.header.max_msg_nums = 1;
             }
         }
-        let queues = own_queues(&broker, group, &config);
+        let queues = broker.queues_of_grpc_members(group, &config);
         let popped = tokio::select! {
             biased;
             // A pop that waits has taken nothing, and begins again with the order.
             () = order_began, if !call.header.order => continue,
             () = client.gone.cancelled() => {
-                // It may have been woken for a message that others can have now.
-                broker.hold.wake_pop(topic, group);
+                broker.pop_cancelled(group, topic);
                 return Err(clients::terminated_client());
             }
             popped = pop::pop(&broker, &call, queues) => popped?,
         };
         if popped.met_fifo {
-            proxy.message_group_comes(&broker, topic);
+            telemetry::announce_order(proxy, &broker, topic);
         }
         let unread = unread.insert(Unread {
             proxy: proxy.clone(),
@@ -210,17 +202,21 @@ async fn receive(
         let (mut deliveries, shared_topic) = (Vec::with_capacity(popped.messages.len()), Arc::from(topic));
         for popped in popped.messages {
             let handle = Handle::of(&popped);
-            match discard(&broker, &client, group, topic, request, &popped).await {
+            match broker.discard_undeliverable(&call, &popped).await {
                 Ok(false) => {}
                 Ok(true) => continue,
-                Err(Failure { message: problem, .. }) => {
+                Err(refusal) => {
+                    let problem = refusal.remark;
                     tracing::warn!(topic, group, problem, "an undeliverable message cannot be removed yet");
                     may_have_more = false;
                     continue;
                 }
             }
-            if request.auto_renew {
-                proxy.renewals.keep(&client, group, topic, request.attempt_id.as_deref(), handle);
+            if request.auto_renew
+                && let Some(due_ms) =
+                    client.in_flight.add(group, topic, request.attempt_id.as_deref(), handle)
+            {
+                proxy.renewals.schedule(due_ms);
             }
             deliveries.push(Delivery {
                 record: popped.record,
@@ -239,56 +235,12 @@ async fn receive(
     }
 }
 
-/// Removes a popped message that the client must not get; says whether it was one.
-async fn discard(
-    broker: &Arc<Broker>,
-    client: &Client,
-    group: &str,
-    topic: &str,
-    request: &v2::ReceiveMessageRequest,
-    popped: &PoppedMessage,
-) -> Result<bool, Failure> {
-    let tag = MessageRecord::decode(&popped.record).ok().and_then(|it| it.property(property_name::TAGS));
-    // The broker compares hash codes of tags, and leaves it to the client to compare the tags themselves.
-    if !checks::has_tag(request.filter_expression.as_ref(), tag) {
-        return receipt::ack(broker, client, group, topic, &Handle::of(popped)).map(|()| true);
-    }
-    let retries_max = || broker.groups.get(group).map_or(16, |config| config.retry_max_times);
-    if popped.deliveries.is_some_and(|deliveries| deliveries - 1 > retries_max()) {
-        // Nobody else takes it out of the way of those behind it.
-        return receipt::make_dead(broker, client, group, topic, &Handle::of(popped)).await.map(|()| true);
-    }
-    Ok(false)
-}
-
-/// Returns the queues that are for gRPC clients, in a group that has members of the remoting protocol, too: those share the
-/// queues among all members by themselves, and read their own without asking (`AllocateMessageQueueAveragely`). `None`: all.
-fn own_queues(broker: &Broker, group: &str, config: &TopicConfig) -> Option<Vec<i32>> {
-    // By client, whether it comes by gRPC.
-    let members: BTreeMap<String, bool> = broker.consumers.with_group(group, |group| {
-        let all = || {
-            group.members.values().map(|member| (&member.client_id, member.peer.protocol() == Protocol::Grpc))
-        };
-        group.has_remoting_members().then(|| all().map(|(id, is_own)| (id.clone(), is_own)).collect())
-    })??;
-    // Members that pop own no queue.
-    if broker.is_set_to_pop(&config.topic_name, group) {
-        return None;
-    }
-    let queues = config.read_queue_nums.max(0) as usize;
-    let own = members.values().enumerate().filter(|(_, is_own)| **is_own);
-    let own = own.flat_map(|(at, _)| average_share(at, members.len(), queues));
-    let mut own: Vec<i32> = own.map(|queue_id| queue_id as i32).collect();
-    own.sort_unstable();
-    Some(own)
-}
-
 fn invisible_ms(request: &v2::ReceiveMessageRequest) -> Result<i64, Failure> {
     if request.auto_renew {
         return Ok(RENEWED_MS);
     }
     let (min, max) = INVISIBLE_MS;
-    let asked = request.invisible_duration.as_ref().map_or(0, receipt::duration_ms);
+    let asked = request.invisible_duration.as_ref().map_or(0, time::duration_ms);
     if asked < min {
         let text = format!("the invisibleTime is too small. min is {min}");
         return Err(Failure::new(Code::IllegalInvisibleTime, text));
@@ -308,7 +260,7 @@ fn poll_time(
     request: &v2::ReceiveMessageRequest,
 ) -> Result<Duration, Failure> {
     let duration =
-        |time: &prost_types::Duration| Duration::from_millis(receipt::duration_ms(time).max(0) as u64);
+        |span: &prost_types::Duration| Duration::from_millis(time::duration_ms(span).max(0) as u64);
     let asked = request.long_polling_timeout.as_ref().map(duration);
     let Some(deadline) = caller.deadline else { return Ok(asked.unwrap_or(POLL_USUAL).min(POLL_MAX)) };
     let left = deadline.checked_sub(ANSWER_TIME).ok_or_else(|| {

@@ -11,7 +11,7 @@ use prost::Message as _;
 use super::caller::Caller;
 use super::status::Failure;
 use super::v2::{self, AddressScheme, Code, Permission};
-use super::{Proxy, checks, order};
+use super::{Proxy, checks};
 use crate::broker::Broker;
 use crate::broker::topic::perm;
 use crate::escape::shell_word;
@@ -75,7 +75,7 @@ pub(super) fn query_assignment(
     if config.perm & perm::READ == 0 || config.read_queue_nums <= 0 {
         return Err(Failure::new(Code::Forbidden, "no readable queue"));
     }
-    let is_orderly = order::is_orderly(&broker, group, &config);
+    let is_orderly = broker.delivers_in_order(group, &config);
     let queues = if is_orderly { 0..config.read_queue_nums } else { ANY_QUEUE..0 };
     let at = proxy.own_address(&broker, caller, request.endpoints.as_ref());
     check_size(request.topic.as_ref(), &at, queues.len())?;
@@ -121,12 +121,12 @@ pub(super) fn find_topic(
     caller: &Caller,
     topic: &str,
 ) -> Result<Arc<TopicConfig>, Failure> {
-    if let Some(known) = broker.topics.get(topic) {
+    if let Some(known) = broker.routable_topic(topic) {
         return Ok(known);
     }
     let client = proxy.client(caller)?;
     if broker.first_sight(topic, &client.peer).is_some()
-        && let Some(made) = broker.topics.get(topic)
+        && let Some(made) = broker.routable_topic(topic)
     {
         return Ok(made);
     }
@@ -135,7 +135,7 @@ pub(super) fn find_topic(
 
 /// Refuses a topic that nobody has made, and says how to make it.
 pub(super) fn unknown_topic(broker: &Broker, topic: &str) -> Failure {
-    if let Err(problem) = broker.topics.check_case(topic) {
+    if let Some(problem) = broker.topic_case_conflict(topic) {
         return Failure::new(Code::IllegalTopic, problem);
     }
     let message = format!(

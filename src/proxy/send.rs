@@ -14,9 +14,9 @@ use super::caller::Caller;
 use super::clients::Client;
 use super::expansion::{Charge, InflateError};
 use super::schema::{MESSAGES_MAX, SEND_BYTES_MAX};
-use super::status::{Failure, done, status};
+use super::status::{Failure, combined, done, status};
 use super::v2::{self, Code, Encoding, MessageType, TransactionResolution, TransactionSource};
-use super::{Proxy, checks, message, route};
+use super::{Proxy, checks, message, route, telemetry, time};
 use crate::broker::delay::timer::recall;
 use crate::broker::name::AUTO_CREATE_TOPIC;
 use crate::broker::transaction::{self, DecisionError, TransactionOutcome};
@@ -49,7 +49,7 @@ pub(super) async fn send_message(
     }
     let client = proxy.client(caller)?;
     let mut calls = Vec::with_capacity(request.messages.len());
-    let mut config = broker.topics.get(&topic);
+    let mut config = broker.routable_topic(&topic);
     let mut inflated = InflatedBodies::default();
     for message in request.messages {
         if message.topic.as_ref().is_none_or(|other| other.name != topic) {
@@ -65,7 +65,7 @@ pub(super) async fn send_message(
         checks::type_matches(&broker, config, checks::message_type(&properties))?;
         let body = inflated.stored_body(proxy, &message, properties.body_encoding()).await?;
         if properties.message_group.is_some() {
-            proxy.message_group_comes(&broker, &topic);
+            telemetry::announce_order(proxy, &broker, &topic);
         }
         calls.push((call_of(&client, config, &message, &properties, body), properties));
     }
@@ -73,7 +73,10 @@ pub(super) async fn send_message(
         entry(send::send(&broker, call).await.map_err(Failure::from), &properties.message_id)
     });
     let entries = join_all(sent).await;
-    Ok(v2::SendMessageResponse { status: common(entries.iter().map(|entry| entry.status.as_ref())), entries })
+    Ok(v2::SendMessageResponse {
+        status: combined(entries.iter().map(|entry| entry.status.as_ref())),
+        entries,
+    })
 }
 
 /// The gzip bodies that one request has inflated so far.
@@ -123,12 +126,7 @@ impl InflatedBodies {
 
 /// Creates a topic for its first message.
 fn new_topic(broker: &Broker, topic: &str) -> Result<Arc<TopicConfig>, Failure> {
-    let made = if broker.has_strict_topics() {
-        None
-    } else {
-        broker.topics.create_in_send(AUTO_CREATE_TOPIC, topic, NEW_TOPIC_QUEUES)
-    };
-    made.ok_or_else(|| route::unknown_topic(broker, topic))
+    broker.create_topic_for_send(topic, NEW_TOPIC_QUEUES).ok_or_else(|| route::unknown_topic(broker, topic))
 }
 
 type SendCall = crate::remoting::Call<SendMessageRequestHeader>;
@@ -154,7 +152,7 @@ fn call_of(
         default_topic_queue_nums: NEW_TOPIC_QUEUES,
         queue_id,
         sys_flag: compressed | if is_half { sys_flag::TRANSACTION_PREPARED } else { 0 },
-        born_timestamp: properties.born_timestamp.as_ref().map_or(0, message::millis),
+        born_timestamp: properties.born_timestamp.as_ref().map_or(0, time::millis),
         flag: 0,
         properties: Some(properties_text(config, message, properties).into()),
         reconsume_times: Some(0),
@@ -186,7 +184,7 @@ fn properties_text(config: &TopicConfig, message: &v2::Message, system: &v2::Sys
         }
     }
     if let Some(at) = &system.delivery_timestamp {
-        add("TIMER_DELIVER_MS", &message::millis(at));
+        add("TIMER_DELIVER_MS", &time::millis(at));
     }
     if let Some(group) = &system.message_group {
         add("__SHARDINGKEY", group);
@@ -226,20 +224,6 @@ fn entry(sent: Result<send::Sent, Failure>, message_id: &str) -> v2::SendResultE
         },
         Err(failure) => v2::SendResultEntry { status: status(failure), ..v2::SendResultEntry::default() },
     }
-}
-
-/// Returns the status that all entries have, with its name, by which some look for it, or says that they differ.
-pub(super) fn common<'a>(mut entries: impl Iterator<Item = Option<&'a v2::Status>>) -> Option<v2::Status> {
-    let first = entries.next().flatten()?;
-    if entries.flatten().all(|other| other.code == first.code) {
-        let (code, message) = (first.code(), &first.message);
-        return if code == Code::Ok {
-            done()
-        } else {
-            status(Failure::new(code, format!("{}: {message}", code.as_str_name())))
-        };
-    }
-    status(Failure::new(Code::MultipleResults, "MULTIPLE_RESULTS"))
 }
 
 /// Maps a number to one of `buckets`, so that few move when there are more of them (Guava's `Hashing.consistentHash`, with

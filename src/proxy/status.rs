@@ -52,6 +52,20 @@ pub(super) fn done() -> Option<v2::Status> {
     Some(v2::Status { code: Code::Ok.into(), message: "OK".to_owned() })
 }
 
+/// Returns the status that all entries have, with its name, by which some look for it, or says that they differ.
+pub(super) fn combined<'a>(mut entries: impl Iterator<Item = Option<&'a v2::Status>>) -> Option<v2::Status> {
+    let first = entries.next().flatten()?;
+    if entries.flatten().all(|other| other.code == first.code) {
+        let (code, message) = (first.code(), &first.message);
+        return if code == Code::Ok {
+            done()
+        } else {
+            status(Failure::new(code, format!("{}: {message}", code.as_str_name())))
+        };
+    }
+    status(Failure::new(Code::MultipleResults, "MULTIPLE_RESULTS"))
+}
+
 /// Refuses a call that 5.3.3 does not have either, in its words.
 pub(super) fn unimplemented(method: &str) -> tonic::Status {
     tonic::Status::unimplemented(format!(

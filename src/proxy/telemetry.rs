@@ -16,7 +16,7 @@ use super::status::{Failure, status};
 use super::v2::{
     self, ClientType, Code, retry_policy::Strategy, settings::PubSub, telemetry_command::Command,
 };
-use super::{Proxy, checks, order};
+use super::{Proxy, checks};
 use crate::broker::Broker;
 use crate::config::keys::Timings;
 use crate::wire::body::group::{GroupRetryPolicyType, SubscriptionGroupConfig};
@@ -173,17 +173,14 @@ fn answered(broker: &Broker, mut settings: v2::Settings) -> v2::Settings {
         }
         Some(PubSub::Subscription(subscription)) => {
             let name = subscription.group.as_ref().map(|group| group.name.clone()).unwrap_or_default();
-            let group = broker.groups.get(&name);
-            let topics = subscription.subscriptions.iter().filter_map(|entry| entry.topic.as_ref());
-            let mut configs = topics.filter_map(|topic| broker.topics.get(&topic.name));
-            let fifo = group.as_ref().is_some_and(|group| group.consume_message_orderly)
-                || configs.any(|config| order::is_orderly(broker, &name, &config));
-            subscription.fifo = Some(fifo);
+            let topics =
+                subscription.subscriptions.iter().filter_map(|entry| Some(&*entry.topic.as_ref()?.name));
+            subscription.fifo = Some(broker.consumes_in_order(&name, topics));
             subscription.receive_batch_size = Some(RECEIVE_BATCH);
             let long_polling =
                 if broker.keys().timings() == Timings::Fast { LONG_POLLING.1 } else { LONG_POLLING.0 };
             subscription.long_polling_timeout = Some(span(long_polling));
-            let group = group.as_deref().cloned().unwrap_or_default();
+            let group = broker.group_config_or_default(&name);
             settings.backoff_policy = Some(v2::RetryPolicy {
                 max_attempts: group.retry_max_times.saturating_add(1),
                 strategy: Some(strategy(&group)),
@@ -217,8 +214,13 @@ fn span(time: Duration) -> Span {
     Span { seconds: time.as_secs() as i64, nanos: time.subsec_nanos() as i32 }
 }
 
-/// Tells the consumers of a topic that it has got its first message group, so that they consume in order from now on.
-pub(super) fn order_begins(proxy: &Proxy, broker: &Broker, topic: &str) {
+/// Reports a message with a message group. If it is the topic's first, waiting receives restart as ordered ones, and the
+/// topic's consumers get new settings.
+pub(super) fn announce_order(proxy: &Proxy, broker: &Broker, topic: &str) {
+    if !broker.mark_topic_ordered(topic) {
+        return;
+    }
+    proxy.order_began.notify_waiters();
     for client in proxy.clients.all() {
         let Some(settings) = client.settings() else { continue };
         if let Some(PubSub::Subscription(subscription)) = &settings.pub_sub

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::consumers::HeartbeatEffect;
+use super::consumers::{ConsumerGroup, HeartbeatEffect};
 use super::member::Member;
 use crate::broker::Broker;
 use crate::broker::refusal::needed_name;
@@ -154,6 +154,17 @@ pub(super) fn leave(
 }
 
 impl Broker {
+    /// Returns every online consumer group with its name.
+    pub(crate) fn online_consumer_groups(&self) -> Vec<(String, ConsumerGroup)> {
+        let with_group = |name: String| self.consumers.group(&name).map(|group| (name, group));
+        self.consumers.names().into_iter().filter_map(with_group).collect()
+    }
+
+    /// Returns every online producer group with its members.
+    pub(crate) fn online_producer_groups(&self) -> Vec<(String, Vec<Member>)> {
+        self.producers.all()
+    }
+
     /// Returns the client id and the groups of a connection, once it has sent a heartbeat.
     pub(in crate::broker) fn client_of(&self, peer: &Peer) -> Option<(String, Vec<String>)> {
         let consumer = self.consumers.client(peer.id());

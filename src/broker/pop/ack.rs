@@ -39,7 +39,7 @@ pub(crate) fn ack_message(broker: &Arc<Broker>, call: Call<AckMessageRequestHead
 }
 
 /// Acknowledges one message, whose place was checked.
-pub(crate) fn ack_one(
+pub(super) fn ack_one(
     broker: &Broker,
     place: Place<'_>,
     receipt: &ReceiptHandle,
@@ -117,7 +117,7 @@ fn batch_ack(broker: &Broker, one: &BatchAck, client: SocketAddr) -> Result<(), 
 }
 
 /// Refuses a message that is not there.
-pub(crate) fn check_place(
+pub(super) fn check_place(
     broker: &Broker,
     place: Place<'_>,
     offset: i64,
@@ -226,7 +226,7 @@ pub(crate) fn change_message_invisible_time(
 
 /// Result of a change of the time at which a message is offered again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Changed {
+pub(super) enum Changed {
     /// The new receipt; the old one is done with.
     To(ReceiptHandle),
     /// An orderly group no longer holds the message by this receipt, which is as it was.
@@ -234,7 +234,7 @@ pub(crate) enum Changed {
 }
 
 /// Offers a message, whose place was checked, again after `invisible_ms`.
-pub(crate) fn change_invisible_time(
+pub(super) fn change_invisible_time(
     broker: &Broker,
     place: Place<'_>,
     receipt: &ReceiptHandle,

@@ -6,8 +6,7 @@
 //! it is asked each time, where the reference remembers its answer for half a minute. Mirrors `QueryAssignmentProcessor`,
 //! `MessageRequestModeManager`, `TopicRouteInfoManager` and the two strategies that the reference knows.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -19,7 +18,7 @@ use crate::broker::refusal::{client_body, needed};
 use crate::broker::topic::perm;
 use crate::broker::{Broker, GROUPS_FILE, REQUEST_MODES_FILE};
 use crate::config::keys;
-use crate::remoting::{Answer, Call, Outcome, Refusal};
+use crate::remoting::{Answer, Call, Outcome, Protocol, Refusal};
 use crate::wire::body::heartbeat::MessageModel;
 use crate::wire::body::message_queue::{MessageQueue, average_share};
 use crate::wire::body::pop::{
@@ -27,6 +26,7 @@ use crate::wire::body::pop::{
     QueryAssignmentRequestBody, QueryAssignmentResponseBody, SetMessageRequestModeRequestBody,
 };
 use crate::wire::body::route::QueueData;
+use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::response;
 use crate::wire::command::Reply;
 use crate::wire::fastjson;
@@ -192,6 +192,27 @@ impl Broker {
     /// Says whether an administrator has set that a group pops the messages of a topic.
     pub(crate) fn is_set_to_pop(&self, topic: &str, group: &str) -> bool {
         self.pop.modes.explicit(topic, group) == Some(MessageRequestMode::Pop)
+    }
+
+    /// Returns the queues of a topic that a group's gRPC members may pop from, ascending; `None` for all.
+    ///
+    /// Remoting members that pull divide the queues among all members (`AllocateMessageQueueAveragely`) and read their
+    /// share without asking. The gRPC members together get the other shares.
+    pub(crate) fn queues_of_grpc_members(&self, group: &str, topic: &TopicConfig) -> Option<Vec<i32>> {
+        let protocols: BTreeMap<String, Protocol> = self.consumers.with_group(group, |group| {
+            let members = group.members.values().map(|it| (it.client_id.clone(), it.peer.protocol()));
+            group.has_remoting_members().then(|| members.collect())
+        })??;
+        // Members that pop own no queue.
+        if self.is_set_to_pop(&topic.topic_name, group) {
+            return None;
+        }
+        let queue_nums = topic.read_queue_nums.max(0) as usize;
+        let grpc = protocols.values().enumerate().filter(|(_, protocol)| **protocol == Protocol::Grpc);
+        let shares = grpc.flat_map(|(index, _)| average_share(index, protocols.len(), queue_nums));
+        let mut queues: Vec<i32> = shares.map(|queue_id| queue_id as i32).collect();
+        queues.sort_unstable();
+        Some(queues)
     }
 
     /// Returns how remoting clients of a group ask for the messages of a topic: as was set, or by default.

@@ -8,6 +8,7 @@ use std::fmt::{self, Write as _};
 
 use crate::broker::name::{RETRY_PREFIX, retry_topics};
 use crate::remoting::Refusal;
+use crate::store::QueueOffset;
 use crate::wire::code::response;
 use crate::wire::fields::shorten;
 
@@ -165,6 +166,16 @@ pub(super) fn add_item(
 ) {
     let separator = if list.is_empty() { "" } else { ";" };
     write!(list, "{separator}{kind} {queue} {value}").expect("a string takes every text");
+}
+
+/// A popped message: its receipt and its position.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PopHandle {
+    pub(crate) receipt: ReceiptHandle,
+    /// Whether it is in the popped topic or in a retry topic.
+    pub(crate) kind: TopicKind,
+    pub(crate) queue_id: i32,
+    pub(crate) queue_offset: QueueOffset,
 }
 
 #[cfg(test)]

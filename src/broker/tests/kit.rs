@@ -19,6 +19,7 @@ use crate::lifecycle::Lifecycle;
 use crate::os::FileExt as _;
 use crate::remoting::Listener;
 use crate::store::{Disk, FileSystem, MessageStore, NewMessage, QueueOffset};
+use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::request;
 use crate::wire::command::{Command, FRAME_BYTES_MAX, Reply, Request, frame_length};
 use crate::wire::fields::{FieldList, FieldText};
@@ -139,6 +140,21 @@ impl Kit {
             Listener::serve(socket, routes, broker.clone(), clock.clone(), Duration::from_secs(120), &life)
                 .unwrap();
         Self { broker, clock, config_file, faults, listener, life, settings, folder }
+    }
+
+    /// Creates or changes a topic.
+    pub(crate) fn update_topic(&self, config: TopicConfig) {
+        self.broker.topics.update(config).unwrap();
+    }
+
+    /// Returns a group's committed offset in a queue.
+    pub(crate) fn committed_offset(&self, group: &str, topic: &str, queue_id: i32) -> Option<QueueOffset> {
+        self.broker.offsets.query(group, topic, queue_id)
+    }
+
+    /// Says whether a client is a member of a consumer group.
+    pub(crate) fn is_member(&self, group: &str, client_id: &str) -> bool {
+        self.broker.consumers.member(group, client_id).is_some()
     }
 
     /// Returns the path of one of the broker's configuration files.

@@ -143,6 +143,26 @@ async fn receipt_handles() {
     assert!(endpoint.bodies("T").await.is_empty());
 }
 
+/// An ordered message that has used up its group's retries becomes a dead letter, and the next one is delivered.
+#[tokio::test]
+async fn an_ordered_message_gets_the_retries_of_its_group() {
+    let endpoint = Endpoint::start(&[]).await;
+    let group = r#"{"groupName":"g","retryMaxTimes":2}"#;
+    let mut admin = endpoint.kit.client().await;
+    assert_eq!(admin.call(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, &[], group).await.code, 0);
+    endpoint.sent(["a", "b"].map(|body| in_group(message("T", body, body), "group")).into()).await;
+    let one = |request: &mut v2::ReceiveMessageRequest| request.batch_size = 1;
+    let dead_letters = || endpoint.kit.broker.store().max_offset_in_queue("%DLQ%g", 0).0;
+    for attempt in 1..=3 {
+        let (_, received) = endpoint.receive("c", "T", one).await;
+        assert_eq!((texts(&received), dead_letters()), (vec!["a".to_owned()], 0));
+        assert_eq!(received[0].system_properties.as_ref().unwrap().delivery_attempt, Some(attempt));
+        endpoint.kit.clock.travel(Duration::from_secs(3_600));
+    }
+    assert_eq!(texts(&endpoint.receive("c", "T", one).await.1), ["b"]);
+    assert_eq!(dead_letters(), 1);
+}
+
 /// Message groups are consumed in order by a group that nobody has configured: while one message of a queue is out, no other
 /// comes.
 #[tokio::test]
@@ -159,10 +179,10 @@ async fn in_order() {
     }
     let endpoint = endpoint.restart().await;
     endpoint.sent(vec![message("T", "d", "d"), message("T", "e", "e")]).await;
-    let config = endpoint.kit.broker.topics.get("T").unwrap();
-    let is_orderly = |config| order::is_orderly(&endpoint.kit.broker, "g", config);
+    let config = endpoint.kit.broker.routable_topic("T").unwrap();
+    let is_orderly = |config| endpoint.kit.broker.delivers_in_order("g", config);
     assert!(is_orderly(&config), "also after a start");
-    endpoint.kit.broker.topics.update(TopicConfig { perm: 4, ..TopicConfig::clone(&config) }).unwrap();
+    endpoint.kit.update_topic(TopicConfig { perm: 4, ..TopicConfig::clone(&config) });
     assert!(is_orderly(&config), "also after a change");
     let mut client = endpoint.kit.client().await;
     client.call(request::DELETE_TOPIC_IN_BROKER, &[("topic", "T")], "").await;

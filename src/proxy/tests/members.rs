@@ -33,7 +33,7 @@ async fn kept_while_the_client_lives() {
     endpoint.sent(vec![message("T", "1", "long"), message("T", "2", "lost")]).await;
     let client = client(&endpoint);
     telemetry::take_settings(&endpoint.proxy, &client, subscribing("g", "T")).unwrap();
-    assert!(endpoint.kit.broker.consumers.member("g", "c").is_some());
+    assert!(endpoint.kit.is_member("g", "c"));
     let renewing = |request: &mut v2::ReceiveMessageRequest| request.auto_renew = true;
     let (_, got) = endpoint.receive("c", "T", renewing).await;
     assert_eq!(got.len(), 2);
@@ -45,7 +45,7 @@ async fn kept_while_the_client_lives() {
     let long = got.iter().find(|message| message.body == "long").unwrap();
     assert_eq!(endpoint.ack("T", &handle(long)).await, (Code::Ok, "OK".to_owned()));
     assert_eq!(endpoint.leave("c").await.0, Code::Ok);
-    assert!(endpoint.kit.broker.consumers.member("g", "c").is_none());
+    assert!(!endpoint.kit.is_member("g", "c"));
     assert_eq!(texts(&endpoint.receive("other", "T", waiting).await.1), ["lost"]);
     let beat = v2::HeartbeatRequest { group: resource("g"), client_type: 0 };
     let unknown = endpoint.proxy.heartbeat(call("c", beat)).await.unwrap().into_inner();

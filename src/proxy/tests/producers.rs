@@ -208,7 +208,7 @@ async fn topics_and_their_types() {
         attributes: [("+message.type".to_owned(), "FIFO".to_owned())].into(),
         ..TopicConfig::new("Fifo", 2, 6)
     };
-    endpoint.kit.broker.topics.update(config).unwrap();
+    endpoint.kit.update_topic(config);
     let queues = endpoint.route("Fifo").await.unwrap();
     assert_eq!((queues.len(), &queues[0].accept_message_types), (2, &vec![i32::from(MessageType::Fifo)]));
     let (code, text) = said(endpoint.send(vec![message("Fifo", "ID", "x")]).await.status);

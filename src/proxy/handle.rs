@@ -1,0 +1,130 @@
+//! The receipt handle of a gRPC message: its text, and the operations that take one.
+//!
+//! A handle is the receipt of the pop and, as a ninth item, the message's offset in the commit log. A handle that is
+//! malformed or no longer valid is rejected as INVALID_RECEIPT_HANDLE, because clients retry forever on any other code.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use super::status::Failure;
+use super::v2::Code;
+use crate::broker::Broker;
+use crate::broker::pop::PoppedMessage;
+use crate::broker::pop::receipt::{PopHandle, ReceiptHandle, TopicKind};
+use crate::remoting::{Peer, Refusal};
+use crate::store::{PhysicalOffset, QueueOffset};
+use crate::wire::code::response;
+
+/// Items of a receipt without the offset in the commit log.
+const RECEIPT_ITEMS: usize = 8;
+/// Longest handle that is looked at; a broker's name is part of it.
+const HANDLE_BYTES_MAX: usize = 1_024;
+
+/// A receipt handle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Handle {
+    pub(super) pop: PopHandle,
+    /// Where the message is in the commit log, if the handle says so.
+    pub(super) physical_offset: Option<PhysicalOffset>,
+}
+
+impl Handle {
+    /// Returns the handle of a message that was just popped.
+    pub(super) fn of(popped: &PoppedMessage) -> Self {
+        Self { pop: popped.handle, physical_offset: Some(popped.physical_offset) }
+    }
+
+    /// Reads a handle of 8, 9 or 10 items, as Apache's proxies of all versions write them. Rejects one that names another
+    /// broker, or a revive queue from `revive_queue_nums` on.
+    pub fn parse(text: &str, broker_name: &str, revive_queue_nums: i32) -> Result<Self, Failure> {
+        let broken = |problem: &str| {
+            let text = format!("receipt handle {problem}");
+            Failure::new(Code::InvalidReceiptHandle, text)
+        };
+        if text.len() > HANDLE_BYTES_MAX {
+            return Err(broken("is too long"));
+        }
+        let items: Vec<&str> = text.split(' ').collect();
+        if !(RECEIPT_ITEMS..=RECEIPT_ITEMS + 2).contains(&items.len()) {
+            return Err(broken(&format!("has {} items, not 9", items.len())));
+        }
+        let number = |at: usize| {
+            items[at].parse::<i64>().map_err(|_| broken(&format!("has no number as item {}", at + 1)))
+        };
+        Ok(Self {
+            pop: PopHandle {
+                receipt: ReceiptHandle::of_items(&items, broker_name, revive_queue_nums).map_err(invalid)?,
+                kind: TopicKind::parse(items[4]).ok_or_else(|| broken("has an unknown kind of topic"))?,
+                queue_id: i32::try_from(number(6)?).map_err(|_| broken("has an illegal queue"))?,
+                queue_offset: QueueOffset(number(7)?),
+            },
+            // Apache's local mode puts a zero before it after a change of the time.
+            physical_offset: items
+                .get(RECEIPT_ITEMS..)
+                .and_then(|rest| rest.last()?.parse().ok())
+                .map(PhysicalOffset),
+        })
+    }
+
+    /// Writes the handle of a message of the broker of this name.
+    pub fn text(&self, broker_name: &str) -> String {
+        let PopHandle { receipt, kind, queue_id, queue_offset } = self.pop;
+        let mut text = receipt.text(kind, broker_name, queue_id, queue_offset.0);
+        if let Some(PhysicalOffset(physical_offset)) = self.physical_offset {
+            write!(text, " {physical_offset}").expect("a string takes every text");
+        }
+        text
+    }
+
+    /// Reads the handle that a client of this broker brings.
+    pub(super) fn of_client(broker: &Broker, text: &str) -> Result<Self, Failure> {
+        Self::parse(text, &broker.keys().broker_name, broker.revive_queue_nums())
+    }
+
+    /// Acknowledges the message.
+    pub(super) fn ack(&self, broker: &Broker, peer: &Peer, group: &str, topic: &str) -> Result<(), Failure> {
+        broker.ack_popped(group, topic, &self.pop, peer.address()).map_err(invalid)
+    }
+
+    /// Makes the message visible after `invisible_ms`, and returns its new handle.
+    pub(super) fn set_invisible_time(
+        &self,
+        broker: &Broker,
+        peer: &Peer,
+        group: &str,
+        topic: &str,
+        invisible_ms: i64,
+    ) -> Result<Self, Failure> {
+        let changed = broker.set_invisible_time(group, topic, &self.pop, invisible_ms, peer.address());
+        let Some(receipt) = changed.map_err(invalid)? else {
+            let text = "the group no longer holds the message by this receipt handle";
+            return Err(Failure::new(Code::InvalidReceiptHandle, text));
+        };
+        Ok(Self { pop: PopHandle { receipt, ..self.pop }, ..*self })
+    }
+
+    /// Copies the message to the group's dead-letter queue, and acknowledges it.
+    pub(super) async fn forward_to_dlq(
+        &self,
+        broker: &Arc<Broker>,
+        peer: &Arc<Peer>,
+        group: &str,
+        topic: &str,
+    ) -> Result<(), Failure> {
+        let Some(offset) = self.physical_offset else {
+            return Err(Failure::new(Code::InvalidReceiptHandle, "commit log offset is empty"));
+        };
+        broker.copy_to_dlq(group, topic, offset, peer).await?;
+        self.ack(broker, peer, group, topic)
+    }
+}
+
+/// Translates a refusal. If the message is not where the handle says, a retry cannot help.
+fn invalid(refusal: Refusal) -> Failure {
+    match refusal.code {
+        response::MESSAGE_ILLEGAL | response::NO_MESSAGE | response::TOPIC_NOT_EXIST => {
+            Failure::new(Code::InvalidReceiptHandle, refusal.remark)
+        }
+        _ => refusal.into(),
+    }
+}
