@@ -193,13 +193,13 @@ impl DelayedRetries {
     fn waiting(&self, broker: &Broker) -> HashMap<Arc<str>, i64> {
         let mut known = self.known.lock();
         // `waiting` leaves out levels in which nothing waits; an empty range clears them here.
-        let mut ranges: BTreeMap<i32, (i64, i64)> =
-            known.levels.keys().map(|level| (*level, (i64::MAX, i64::MAX))).collect();
+        let mut ranges: BTreeMap<i32, _> =
+            known.levels.keys().map(|level| (*level, i64::MAX..i64::MAX)).collect();
         let skipped = broker.schedule.snapshot().skipped_table;
         let waiting = broker.schedule.waiting(&broker.store).into_iter();
-        ranges.extend(waiting.map(|(level, from, end)| (level, (from, end))));
-        for (level, (from, end)) in ranges {
-            known.follow(&broker.store, level, from, end);
+        ranges.extend(waiting.map(|backlog| (backlog.level, backlog.offsets())));
+        for (level, offsets) in ranges {
+            known.follow(&broker.store, level, offsets.start, offsets.end);
             skipped.get(&level).into_iter().flatten().for_each(|offset| known.forget(level, *offset));
         }
         known.groups.iter().filter(|(_, count)| *count > 0).cloned().collect()

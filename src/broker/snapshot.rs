@@ -220,9 +220,9 @@ impl Broker {
             let (min, max) = self.queue_bounds(revive_topic, queue_id);
             ranges.push((revive_topic.to_owned(), queue_id, from.clamp(min.min(max), max)..max));
         }
-        for (level, from, until) in self.schedule.waiting_after(&still.delays, &self.store) {
-            let waiting = (from..until).filter(|offset| !still.delays.is_skipped(level, *offset));
-            add_runs(&mut ranges, SCHEDULE_TOPIC, level - 1, waiting);
+        for backlog in self.schedule.waiting_after(&still.delays, &self.store) {
+            let waiting = backlog.offsets().filter(|offset| !still.delays.is_skipped(backlog.level, *offset));
+            add_runs(&mut ranges, SCHEDULE_TOPIC, backlog.level - 1, waiting);
         }
         add_runs(&mut ranges, TIMER_TOPIC, 0, still.timers.all_waiting(&self.store));
         let modes = self.pop.modes.snapshot().message_request_mode_map;

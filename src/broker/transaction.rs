@@ -14,13 +14,14 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 
+use super::delay::DuePosition;
 use super::inner::InnerMessage;
 use super::name::{CLIENT_NAME_BYTES_MAX, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC};
 use super::refusal::put_refused;
 use super::{Broker, fit};
 use crate::clock::Alarm;
 use crate::remoting::{Answer, Call, Peer, Refusal};
-use crate::store::{MessageStore, PhysicalOffset, PutError, Receipt};
+use crate::store::{MessageStore, PhysicalOffset, PutError, QueueOffset, Receipt};
 use crate::wire::code::response;
 use crate::wire::command::Reply;
 use crate::wire::fields::shorten;
@@ -211,9 +212,13 @@ impl<'a> Stored<'a> {
     }
 }
 
-/// Returns the number of undecided half messages, and the `max` of them that are due first behind a time and a
-/// queue offset, each with its own queue offset.
-pub(super) fn first_due(broker: &Broker, after: (i64, i64), max: usize) -> (usize, Vec<(i64, Half)>) {
+/// Returns the number of undecided half messages, and the `max` of them that are due first after a position, each
+/// with its queue offset.
+pub(super) fn first_due(
+    broker: &Broker,
+    after: DuePosition,
+    max: usize,
+) -> (usize, Vec<(QueueOffset, Half)>) {
     let state = broker.transactions.lock();
     (state.table.len(), state.table.due_after(after).take(max).map(|(at, half)| (at, half.clone())).collect())
 }

@@ -15,6 +15,7 @@
 //! without a task per level that polls ten times a second.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -157,6 +158,23 @@ pub(crate) fn end_wait(
     Ok(Some(()))
 }
 
+/// The messages that wait in one delay level.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LevelBacklog {
+    pub(crate) level: i32,
+    /// The first message that is not delivered.
+    pub(crate) first: QueueOffset,
+    /// The end of the level's queue.
+    pub(crate) end: QueueOffset,
+}
+
+impl LevelBacklog {
+    /// Returns the queue offsets of the messages, skipped ones included.
+    pub(crate) fn offsets(self) -> Range<i64> {
+        self.first.0..self.end.0
+    }
+}
+
 impl Schedule {
     /// Reads the progress from this file, `config/delayOffset.json`, and clamps it to the bounds of the store's queues.
     pub fn load(path: PathBuf, delays_ms: &[u64], store: &MessageStore) -> Result<Self, PersistError> {
@@ -207,28 +225,25 @@ impl Schedule {
         }
     }
 
-    /// Returns each level in which messages wait, with the queue offset of the first one and the queue's end.
-    pub(crate) fn waiting(&self, store: &MessageStore) -> Vec<(i32, i64, i64)> {
+    /// Returns the levels in which messages wait.
+    pub(crate) fn waiting(&self, store: &MessageStore) -> Vec<LevelBacklog> {
         self.waiting_after(&self.lock(), store)
     }
 
     /// Does the same for a thread that has the lock.
-    pub(crate) fn waiting_after(
-        &self,
-        progress: &DelayProgress,
-        store: &MessageStore,
-    ) -> Vec<(i32, i64, i64)> {
+    pub(crate) fn waiting_after(&self, progress: &DelayProgress, store: &MessageStore) -> Vec<LevelBacklog> {
         let waiting = (1..=self.level_max()).map(|level| {
-            let min = store.min_offset_in_queue(SCHEDULE_TOPIC, level - 1).0;
-            let end = store.max_offset_in_queue(SCHEDULE_TOPIC, level - 1).0;
-            (level, progress.offsets.get(&level).copied().unwrap_or(0).max(min), end)
+            let min = store.min_offset_in_queue(SCHEDULE_TOPIC, level - 1);
+            let end = store.max_offset_in_queue(SCHEDULE_TOPIC, level - 1);
+            let first = QueueOffset(progress.offsets.get(&level).copied().unwrap_or(0)).max(min);
+            LevelBacklog { level, first, end }
         });
-        waiting.filter(|(_, from, end)| from < end).collect()
+        waiting.filter(|backlog| backlog.first < backlog.end).collect()
     }
 
     /// Counts the messages that are due at `until_ms` and not delivered.
     pub(crate) fn overdue(&self, store: &MessageStore, until_ms: i64) -> usize {
-        let of_level = |(level, from, end): (i32, i64, i64)| {
+        let of_level = |LevelBacklog { level, first: QueueOffset(from), end: QueueOffset(end) }| {
             let is_due = |offset| {
                 let entry = store.queue_entries(SCHEDULE_TOPIC, level - 1, QueueOffset(offset), 1).pop();
                 entry.is_some_and(|entry| entry.tags_code <= until_ms)

@@ -11,6 +11,8 @@ use std::sync::LazyLock;
 use serde::{Deserialize, Serialize};
 
 use super::timeline::meant_for;
+use crate::broker::delay::DuePosition;
+use crate::broker::delay::schedule::LevelBacklog;
 use crate::broker::name;
 use crate::broker::name::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::broker::pop::retries::{self, Retry};
@@ -36,17 +38,30 @@ pub struct Pending<T> {
     pub next: Option<String>,
 }
 
-/// A place in a list of what waits: the time when it is due, the delay level or 0, and the queue offset.
-type Turn = (i64, i32, i64);
+/// A position in a list of waiting messages, which is sorted by these fields.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ListPosition {
+    due_ms: i64,
+    /// The delay level; 0 for a timer or a half message, or [`POPPED`].
+    level: i32,
+    /// The queue offset, or the number of a popped message.
+    index: i64,
+}
 
-/// Stands for the level in the turn of a popped message, which has its number for the queue offset.
+impl ListPosition {
+    fn without_level(DuePosition { due_ms, queue_offset }: DuePosition) -> Self {
+        Self { due_ms, level: 0, index: queue_offset.0 }
+    }
+}
+
+/// The level in the position of a popped message.
 const POPPED: i32 = -1;
 
 /// Which part of such a list is wanted.
 #[derive(Clone, Debug)]
 pub struct PendingPage {
     max: usize,
-    after: Turn,
+    after: ListPosition,
     topic: Option<String>,
 }
 
@@ -57,11 +72,16 @@ impl PendingPage {
         let Some(after) = after else { return Some(first) };
         let mut parts = after.splitn(3, '_');
         let mut next = || parts.next().unwrap_or_default();
-        Some(Self { after: (next().parse().ok()?, next().parse().ok()?, next().parse().ok()?), ..first })
+        let after = ListPosition {
+            due_ms: next().parse().ok()?,
+            level: next().parse().ok()?,
+            index: next().parse().ok()?,
+        };
+        Some(Self { after, ..first })
     }
 
     fn first(max: usize) -> Self {
-        Self { max, after: (i64::MIN, 0, 0), topic: None }
+        Self { max, after: ListPosition { due_ms: i64::MIN, level: 0, index: 0 }, topic: None }
     }
 
     fn has(&self, message: &PendingMessage) -> bool {
@@ -69,15 +89,15 @@ impl PendingPage {
     }
 
     /// Fills the page from all wanted messages after its start, in order. It is short only at the end of the list.
-    fn fill<T>(&self, total: usize, wanted: impl Iterator<Item = (Turn, T)>) -> Pending<T> {
+    fn fill<T>(&self, total: usize, wanted: impl Iterator<Item = (ListPosition, T)>) -> Pending<T> {
         let (mut messages, mut last) = (Vec::new(), self.after);
-        for (turn, message) in wanted {
+        for (position, message) in wanted {
             if messages.len() == self.max {
-                let (due_ms, level, queue_offset) = last;
-                return Pending { total, messages, next: Some(format!("{due_ms}_{level}_{queue_offset}")) };
+                let ListPosition { due_ms, level, index } = last;
+                return Pending { total, messages, next: Some(format!("{due_ms}_{level}_{index}")) };
             }
             messages.push(message);
-            last = turn;
+            last = position;
         }
         Pending { total, messages, next: None }
     }
@@ -189,11 +209,13 @@ impl Broker {
 
     /// Returns any part of that list.
     pub fn page_of_halves(&self, page: &PendingPage) -> Pending<HalfMessage> {
-        let mut after = (page.after.0, page.after.2);
+        let mut after =
+            DuePosition { due_ms: page.after.due_ms, queue_offset: QueueOffset(page.after.index) };
         let (total, _) = transaction::first_due(self, after, 0);
         let batches = std::iter::from_fn(|| {
             let (_, batch) = transaction::first_due(self, after, HALVES_AT_ONCE.max(page.max));
-            after = batch.last().map(|(queue_offset, half)| (half.due_ms, *queue_offset))?;
+            let (queue_offset, half) = batch.last()?;
+            after = DuePosition { due_ms: half.due_ms, queue_offset: *queue_offset };
             Some(batch)
         });
         let halves = batches.flatten().filter_map(|(queue_offset, half)| {
@@ -205,7 +227,7 @@ impl Broker {
                 checks: half.check_times,
                 parked: half.parked.is_some(),
             };
-            Some(((half.due_ms, 0, queue_offset), message))
+            Some((ListPosition::without_level(DuePosition { due_ms: half.due_ms, queue_offset }), message))
         });
         page.fill(total, halves.filter(|(_, half)| page.has(&half.message)))
     }
@@ -226,8 +248,10 @@ impl Broker {
 
     fn count_in_levels(&self) -> usize {
         let skipped = self.schedule.snapshot().skipped_table;
-        let of_level = |(level, from, end): (i32, i64, i64)| {
-            (end - from) as usize - skipped.get(&level).map_or(0, |skipped| skipped.range(from..end).count())
+        let of_level = |backlog: LevelBacklog| {
+            let skipped =
+                skipped.get(&backlog.level).map_or(0, |skipped| skipped.range(backlog.offsets()).count());
+            (backlog.end.0 - backlog.first.0) as usize - skipped
         };
         self.schedule.waiting(&self.store).into_iter().map(of_level).sum()
     }
@@ -238,36 +262,40 @@ impl Broker {
         self.store.queue_entries(topic, queue_id, QueueOffset(queue_offset), 1).pop()
     }
 
-    /// Returns all delayed messages and retries after a turn, in the order in which they are due. Merges timers, levels
+    /// Returns all delayed messages and retries after a position, in the order in which they are due. Merges timers, levels
     /// and popped messages, and reads a record only when it is asked for.
-    fn delayed_after(&self, after: Turn) -> impl Iterator<Item = (Turn, DelayedMessage)> {
-        let turn_in_level =
-            |level, offset| Some((self.waiting_entry(level, offset)?.tags_code, level, offset));
+    fn delayed_after(&self, after: ListPosition) -> impl Iterator<Item = (ListPosition, DelayedMessage)> {
+        let position_in_level = |level, index| {
+            Some(ListPosition { due_ms: self.waiting_entry(level, index)?.tags_code, level, index })
+        };
         let popped = retries::waiting(self);
-        let timers = self.timers.of_users(self).into_iter().map(|(due_ms, offset)| (due_ms, 0, offset));
-        let turns = timers.chain(popped.keys().map(|&(due_ms, number)| (due_ms, POPPED, number)));
-        let mut turns: BinaryHeap<_> = turns.filter(|turn| *turn > after).map(Reverse).collect();
+        let timers = self.timers.of_users(self).into_iter().map(ListPosition::without_level);
+        let positions =
+            timers.chain(popped.keys().map(|&(due_ms, index)| ListPosition { due_ms, level: POPPED, index }));
+        let mut positions: BinaryHeap<_> =
+            positions.filter(|position| *position > after).map(Reverse).collect();
         let skipped = self.schedule.snapshot().skipped_table;
-        for (level, mut from, mut end) in self.schedule.waiting(&self.store) {
+        for backlog in self.schedule.waiting(&self.store) {
+            let (level, mut from, mut end) = (backlog.level, backlog.first.0, backlog.end.0);
             // A level is in the order of its times.
             while from < end {
                 let middle = from.midpoint(end);
-                if turn_in_level(level, middle).is_some_and(|turn| turn <= after) {
+                if position_in_level(level, middle).is_some_and(|position| position <= after) {
                     from = middle + 1;
                 } else {
                     end = middle;
                 }
             }
-            turns.extend(turn_in_level(level, from).map(Reverse));
+            positions.extend(position_in_level(level, from).map(Reverse));
         }
         let in_order = std::iter::from_fn(move || {
-            let Reverse(turn @ (_, level, offset)) = turns.pop()?;
+            let Reverse(position @ ListPosition { level, index: offset, .. }) = positions.pop()?;
             if level > 0 {
-                turns.extend(turn_in_level(level, offset + 1).map(Reverse));
+                positions.extend(position_in_level(level, offset + 1).map(Reverse));
             }
-            Some(turn)
+            Some(position)
         });
-        in_order.filter_map(move |turn @ (due_ms, level, offset)| {
+        in_order.filter_map(move |position @ ListPosition { due_ms, level, index: offset }| {
             let delayed = if level == POPPED {
                 self.popped_retry(popped.get(&(due_ms, offset))?, due_ms)?
             } else if skipped.get(&level).is_some_and(|skipped| skipped.contains(&offset)) {
@@ -276,7 +304,7 @@ impl Broker {
                 let at = self.waiting_entry(level, offset)?.physical_offset;
                 self.delayed(at, (level > 0).then_some(level), due_ms)?
             };
-            Some((turn, delayed))
+            Some((position, delayed))
         })
     }
 

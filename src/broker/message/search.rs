@@ -4,6 +4,7 @@
 //! remembers the latest with the reason, so that a failed wait can say what came instead. Apache has no counterpart.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use base64::Engine as _;
@@ -330,7 +331,7 @@ impl Search {
             let name = &*config.topic_name;
             for queue_id in queue_ids(config) {
                 let (min, max) = broker.queue_bounds(name, queue_id);
-                let by_offset = |offset| first_from(broker, name, queue_id, (min, max), offset);
+                let by_offset = |offset| first_from(broker, name, queue_id, min..max, offset);
                 let by_time = |time_ms| broker.offset_at(name, queue_id, time_ms).clamp(min, max);
                 let known = self.next.get(&queue_id).copied();
                 let known = known.filter(|next| !topic.is_empty() && (min..=max).contains(next));
@@ -522,13 +523,8 @@ fn topics_meant(broker: &Broker, name: &str) -> Vec<Arc<TopicConfig>> {
 }
 
 /// Returns the first offset of a queue whose message was stored from `since` on.
-fn first_from(
-    broker: &Broker,
-    topic: &str,
-    queue_id: i32,
-    (mut low, mut high): (i64, i64),
-    since: i64,
-) -> i64 {
+fn first_from(broker: &Broker, topic: &str, queue_id: i32, offsets: Range<i64>, since: i64) -> i64 {
+    let (mut low, mut high) = (offsets.start, offsets.end);
     while since > 0 && low < high {
         let middle = low + (high - low) / 2;
         let entry = broker.store.queue_entries(topic, queue_id, QueueOffset(middle), 1);

@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 
 use super::resend::SEND_AGAIN_MS;
+use super::table::RestartOffsets;
 use super::{
     CHECK_IMMUNITY, CHECK_TIMES, GROUP, Half, PREPARED_QUEUE_OFFSET, QUEUE_ID, Question, State, Stored,
     TransactionOutcome, key_of,
@@ -45,8 +46,7 @@ pub(super) const OPS_BEHIND_MAX: usize = 100_000;
 /// Progress that may be saved once the log is on the disk up to `log_end`.
 struct TransactionProgress {
     log_end: PhysicalOffset,
-    half: i64,
-    op: i64,
+    offsets: RestartOffsets,
 }
 
 /// Checks the half messages that are due and saves progress, until the broker stops.
@@ -69,12 +69,12 @@ pub(in super::super) async fn run(broker: Arc<Broker>) {
         let due_ms = {
             let mut state = broker.transactions.lock();
             if candidate.is_none() && std::mem::take(&mut state.progressed) {
-                let (half, op) = state.table.progress();
+                let offsets = state.table.progress();
                 candidate =
-                    Some(TransactionProgress { log_end: broker.store.max_physical_offset(), half, op });
+                    Some(TransactionProgress { log_end: broker.store.max_physical_offset(), offsets });
             }
             let keep_ms = candidate.as_ref().map(|_| broker.clock.now_ms() + KEEP_PROGRESS_MS);
-            let due_ms = state.table.next_due().map(|(due_ms, _)| due_ms);
+            let due_ms = state.table.next_due().map(|next| next.due_ms);
             state.asleep_until_ms = keep_ms.into_iter().chain(due_ms).min().unwrap_or(NEVER_MS);
             due_ms.unwrap_or(NEVER_MS)
         };
@@ -119,7 +119,8 @@ fn move_on(broker: &Broker) -> bool {
 fn look_at_next(broker: &Broker) -> bool {
     let mut state = broker.transactions.lock();
     let now_ms = broker.clock.now_ms();
-    let Some((_, queue_offset)) = state.table.next_due().filter(|(due_ms, _)| *due_ms <= now_ms) else {
+    let due = state.table.next_due().filter(|next| next.due_ms <= now_ms);
+    let Some(QueueOffset(queue_offset)) = due.map(|next| next.queue_offset) else {
         return false;
     };
     if let Err(refusal) = look_at(broker, &mut state, queue_offset, now_ms) {
@@ -372,8 +373,8 @@ impl Broker {
     }
 
     fn keep_progress(&self, progress: &TransactionProgress) {
-        self.offsets.commit(GROUP, TRANS_HALF_TOPIC, QUEUE_ID, QueueOffset(progress.half));
-        self.offsets.commit(GROUP, TRANS_OP_HALF_TOPIC, QUEUE_ID, QueueOffset(progress.op));
+        self.offsets.commit(GROUP, TRANS_HALF_TOPIC, QUEUE_ID, progress.offsets.half);
+        self.offsets.commit(GROUP, TRANS_OP_HALF_TOPIC, QUEUE_ID, progress.offsets.op);
         self.saving.soon();
     }
 }

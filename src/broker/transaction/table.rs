@@ -8,6 +8,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, LazyLock};
 
+use crate::broker::delay::DuePosition;
+use crate::store::QueueOffset;
+
 /// A hash of a transaction's topic and id, which may be 32 KB long. Clients cannot predict it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct TransactionKey(pub(super) u64);
@@ -46,6 +49,15 @@ pub(crate) struct Question {
     pub(crate) peer: u64,
     /// When, by [`crate::clock::Clock::liveness_ms`].
     pub(crate) at_ms: i64,
+}
+
+/// Where a restart may begin to read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct RestartOffsets {
+    /// In the queue of half messages.
+    pub(super) half: QueueOffset,
+    /// In the queue of decisions.
+    pub(super) op: QueueOffset,
 }
 
 /// The table.
@@ -196,15 +208,16 @@ impl HalfTable {
         true
     }
 
-    /// Returns when the next half message is due, and its queue offset.
-    pub(super) fn next_due(&self) -> Option<(i64, i64)> {
-        self.due.first().copied()
+    /// Returns the half message that is due next.
+    pub(super) fn next_due(&self) -> Option<DuePosition> {
+        self.due.first().map(|&(due_ms, offset)| DuePosition { due_ms, queue_offset: QueueOffset(offset) })
     }
 
-    /// Returns the half messages with their queue offsets in the order in which they are due, behind a time and an offset.
-    pub(super) fn due_after(&self, after: (i64, i64)) -> impl Iterator<Item = (i64, &Half)> {
+    /// Returns the half messages after a position, with their queue offsets, in the order in which they are due.
+    pub(super) fn due_after(&self, after: DuePosition) -> impl Iterator<Item = (QueueOffset, &Half)> {
+        let after = (after.due_ms, after.queue_offset.0);
         let later = self.due.range(after..).skip_while(move |due| **due == after);
-        later.filter_map(|(_, queue_offset)| Some((*queue_offset, self.halves.get(queue_offset)?)))
+        later.filter_map(|(_, offset)| Some((QueueOffset(*offset), self.halves.get(offset)?)))
     }
 
     /// Notes a record of decisions; `last_half` is the last half message that it names.
@@ -214,12 +227,13 @@ impl HalfTable {
     }
 
     /// Returns where a restart may begin in the half queue and in the queue of decisions.
-    pub(super) fn progress(&mut self) -> (i64, i64) {
+    pub(super) fn progress(&mut self) -> RestartOffsets {
         let half_offset = self.halves.first_key_value().map_or(self.half_end, |(first, _)| *first);
         while self.ops.front().is_some_and(|(_, last_half)| *last_half < half_offset) {
             self.ops.pop_front();
         }
-        (half_offset, self.ops.front().map_or(self.op_end, |(op_offset, _)| *op_offset))
+        let op_offset = self.ops.front().map_or(self.op_end, |(op_offset, _)| *op_offset);
+        RestartOffsets { half: QueueOffset(half_offset), op: QueueOffset(op_offset) }
     }
 
     /// Returns the first half message if more than `ops_max` records of decisions are kept because of it. The

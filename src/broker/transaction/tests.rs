@@ -7,9 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::check::due_ms;
+use super::table::RestartOffsets;
 use super::{CHECK_TIMES, PREPARED_QUEUE_OFFSET, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC};
 use super::{GROUP, TRANS_OP_HALF_TOPIC};
 use crate::broker::OFFSETS_FILE;
+use crate::broker::delay::DuePosition;
 use crate::broker::inner::InnerMessage;
 use crate::broker::tests::kit::{BODY_LENGTH_AT, Kit, RawClient, refusal};
 use crate::config::keys::{BrokerKeys, Machine, Origin, Timings};
@@ -108,12 +110,20 @@ async fn travel(kit: &Kit, seconds: u64) {
     kit.clock.travel_in_order(Duration::from_secs(seconds)).await;
 }
 
+fn restart_at(half: i64, op: i64) -> RestartOffsets {
+    RestartOffsets { half: QueueOffset(half), op: QueueOffset(op) }
+}
+
+fn due_at(due_ms: i64, offset: i64) -> DuePosition {
+    DuePosition { due_ms, queue_offset: QueueOffset(offset) }
+}
+
 /// Waits until every half message that is due now is checked.
 async fn settled(kit: &Kit) {
     loop {
         let now_ms = kit.clock.now_ms();
         let due = kit.broker.transactions.lock().table.next_due();
-        if due.is_none_or(|(due_ms, _)| due_ms > now_ms) {
+        if due.is_none_or(|next| next.due_ms > now_ms) {
             return;
         }
         tokio::task::yield_now().await;
@@ -563,7 +573,7 @@ fn what_waits_for_one_is_bounded() {
     assert_eq!((table.in_the_way(5), table.in_the_way(4)), (None, Some(0)));
     table.add(6, half(0));
     table.op_written(5, 0);
-    assert_eq!((table.in_the_way(0), table.progress()), (None, (6, 6)));
+    assert_eq!((table.in_the_way(0), table.progress()), (None, restart_at(6, 6)));
 }
 
 /// With many undecided half messages, a few decisions do not make the broker copy all of them.
@@ -618,27 +628,27 @@ fn progress() {
         unsent: false,
         parked: None,
     };
-    assert_eq!(table.progress(), (10, 5));
+    assert_eq!(table.progress(), restart_at(10, 5));
     for offset in 10..13 {
         table.add(offset, half(offset));
     }
-    assert_eq!(table.progress(), (10, 5));
+    assert_eq!(table.progress(), restart_at(10, 5));
     table.remove(11);
     table.op_written(5, 11);
-    assert_eq!(table.progress(), (10, 5));
+    assert_eq!(table.progress(), restart_at(10, 5));
     table.remove(10);
     table.op_written(6, 10);
-    assert_eq!(table.progress(), (12, 7));
+    assert_eq!(table.progress(), restart_at(12, 7));
     assert_eq!(table.add(13, half(12)), Some(12));
     assert_eq!((table.latest(12), table.latest(13)), (Some(13), None));
     table.op_written(7, 12);
-    assert_eq!(table.progress(), (13, 8));
+    assert_eq!(table.progress(), restart_at(13, 8));
     table.park(13, "g", 99);
-    assert_eq!(table.next_due(), Some((99, 13)));
+    assert_eq!(table.next_due(), Some(due_at(99, 13)));
     assert!(table.unpark("g", 3) && !table.unpark("g", 3));
-    assert_eq!(table.next_due(), Some((3, 13)));
+    assert_eq!(table.next_due(), Some(due_at(3, 13)));
     table.remove(13);
-    assert_eq!((table.progress(), table.len(), table.next_due()), ((14, 8), 0, None));
+    assert_eq!((table.progress(), table.len(), table.next_due()), (restart_at(14, 8), 0, None));
 }
 
 /// What the model knows of one transaction.

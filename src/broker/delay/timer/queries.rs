@@ -6,22 +6,26 @@ use std::collections::BTreeMap;
 
 use super::{State, Timers, read_new};
 use crate::broker::Broker;
+use crate::broker::delay::DuePosition;
 use crate::broker::name::{TIMER_TOPIC, is_system_topic};
 use crate::store::QueueOffset;
 use crate::wire::message::{MessageRecord, property_name};
 
 impl Timers {
-    /// Returns due time and queue offset of each timer of a user's message, in no order; cancelled ones too.
-    pub(crate) fn of_users(&self, broker: &Broker) -> Vec<(i64, i64)> {
-        self.up_to_date(broker).waiting.of_users().map(|timer| (timer.due_ms, timer.offset)).collect()
+    /// Returns each timer of a user's message, in no order; cancelled ones too.
+    pub(crate) fn of_users(&self, broker: &Broker) -> Vec<DuePosition> {
+        self.up_to_date(broker)
+            .waiting
+            .of_users()
+            .map(|timer| DuePosition { due_ms: timer.due_ms, queue_offset: QueueOffset(timer.offset) })
+            .collect()
     }
 
     /// Returns the queue offsets of the broker's own timers, and the first offset that is not read yet.
-    pub(crate) fn internal(&self, broker: &Broker) -> (Vec<i64>, i64) {
+    pub(crate) fn internal(&self, broker: &Broker) -> (Vec<QueueOffset>, QueueOffset) {
         let waiting = &self.up_to_date(broker).waiting;
-        let mut offsets = waiting.offsets();
-        offsets.retain(|offset| waiting.is_internal(*offset));
-        (offsets, waiting.next_unread())
+        let offsets = waiting.offsets().into_iter().filter(|offset| waiting.is_internal(*offset));
+        (offsets.map(QueueOffset).collect(), QueueOffset(waiting.next_unread()))
     }
 
     /// Counts users' messages that will be delivered, by the topic that they will be stored in.

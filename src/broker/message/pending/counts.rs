@@ -6,6 +6,7 @@ use std::fmt;
 
 use serde::Serialize;
 
+use crate::broker::delay::DuePosition;
 use crate::broker::message::timeline::meant_for;
 use crate::broker::name::{RETRY_PREFIX, SCHEDULE_TOPIC};
 use crate::broker::{Broker, transaction};
@@ -15,7 +16,7 @@ use crate::wire::message::{MessageRecord, property_name};
 /// Entries of a delay level that are read at a time.
 const ENTRIES_AT_ONCE: usize = 1_024;
 /// Sorts before every half message.
-const BEFORE_ALL: (i64, i64) = (i64::MIN, 0);
+const BEFORE_ALL: DuePosition = DuePosition { due_ms: i64::MIN, queue_offset: QueueOffset(0) };
 
 /// Work that is due and not done.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -74,9 +75,10 @@ impl Broker {
         let is_counted =
             |record: &MessageRecord<'_>| record.property(property_name::REAL_TOPIC).is_some_and(is_meant);
         let mut skipped = self.schedule.snapshot().skipped_table;
-        for (level, from, end) in self.schedule.waiting(&self.store) {
+        for backlog in self.schedule.waiting(&self.store) {
+            let (level, end) = (backlog.level, backlog.end.0);
             let skipped = skipped.remove(&level).unwrap_or_default();
-            for first in (from..end).step_by(ENTRIES_AT_ONCE) {
+            for first in backlog.offsets().step_by(ENTRIES_AT_ONCE) {
                 let entries =
                     self.store.queue_entries(SCHEDULE_TOPIC, level - 1, QueueOffset(first), ENTRIES_AT_ONCE);
                 let waiting = (first..end).zip(entries).filter(|(offset, _)| !skipped.contains(offset));

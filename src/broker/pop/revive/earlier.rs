@@ -73,7 +73,7 @@ impl ReviveLog {
             });
         }
         // An acknowledgement that came during the first pass may have missed its check point.
-        let stored_since = end..broker.store.max_offset_in_queue(TIMER_TOPIC, 0).0;
+        let stored_since = (end.0..broker.store.max_offset_in_queue(TIMER_TOPIC, 0).0).map(QueueOffset);
         for offset in acks.into_iter().chain(stored_since) {
             self.with_timer(broker, offset, |points, record| {
                 if let Some(LogRecord::Ack { key, offsets }) = LogRecord::decode(record) {
@@ -84,8 +84,13 @@ impl ReviveLog {
     }
 
     /// Calls `apply` with a timer of this log and the table of its queue.
-    fn with_timer(&self, broker: &Broker, offset: i64, apply: impl FnOnce(&mut Points, &MessageRecord<'_>)) {
-        if let Some(entry) = broker.store.queue_entries(TIMER_TOPIC, 0, QueueOffset(offset), 1).pop()
+    fn with_timer(
+        &self,
+        broker: &Broker,
+        offset: QueueOffset,
+        apply: impl FnOnce(&mut Points, &MessageRecord<'_>),
+    ) {
+        if let Some(entry) = broker.store.queue_entries(TIMER_TOPIC, 0, offset, 1).pop()
             && let Ok(Some(bytes)) = broker.store.read_record(entry.physical_offset)
             && let Ok(record) = MessageRecord::decode(&bytes)
             && self.is_for(&record)
