@@ -3,7 +3,7 @@
 use rmq_lite::wire::code::{request, response};
 use serde_json::{Value, json};
 
-use crate::kit::{Rig, pull_request, request};
+use crate::kit::{Rig, present, pull_request, request};
 use crate::web::{Lists, change, conforms, get, json, rig};
 
 /// Sends a request that must be answered with this status, and returns the answer.
@@ -309,7 +309,7 @@ async fn lists_in_parts() {
     assert_eq!([&first["matching"], &first["total"]], [3, 4]);
     ask(&rig, "DELETE", "/topics/Orders-3", &json!({}), 200).await;
     let last = json(&rig.server, &format!("{path}&after={}", first["next"].as_str().unwrap())).await;
-    assert_eq!((&last["rows"][0]["name"], &last["next"]), (&json!("orders-1"), &json!(null)));
+    assert_eq!((&last["rows"][0]["name"], present(&last, "next")), (&json!("orders-1"), &json!(null)));
     rig.server.stop().await;
 }
 

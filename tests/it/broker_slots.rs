@@ -88,7 +88,13 @@ async fn a_seed_and_a_slave() {
     std::fs::write(&seed, web::get(&rig.server, "/api/v1/export").await.1).unwrap();
     rig.server.stop().await;
     let server = Server::start(Settings { seed: Some(seed), ..settings(dir.path()) }).await.unwrap();
-    let copied = async { while web::json(&server, "/api/v1/replication").await["slave"]["log_ends"] == 0 {} };
+    let log_end = async |role: &str| {
+        let state = web::json(&server, "/api/v1/replication").await;
+        state[role]["log_ends"].as_i64().unwrap_or_else(|| panic!("the {role} has no log end: {state}"))
+    };
+    let seeded_end = log_end("master").await;
+    assert!(seeded_end > 0, "the master has the message");
+    let copied = async { while log_end("slave").await < seeded_end {} };
     tokio::time::timeout(LIMIT, copied).await.expect("the slave gets the message");
     server.stop().await;
 }

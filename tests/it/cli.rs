@@ -27,7 +27,7 @@ use rmq_lite::wire::fastjson;
 use serde_json::Value;
 
 use crate::environment::{self, BASH, SHELL, program_in_shell, with_slashes};
-use crate::kit::{LIMIT, left_out, request};
+use crate::kit::{LIMIT, left_out, present, request};
 
 /// The environment variables that every server provides for its clients.
 const ENVIRONMENT: [&str; 5] =
@@ -209,7 +209,7 @@ async fn a_server_is_found_while_it_runs() {
         serde_json::from_str(&std::fs::read_to_string(home.path("ports.json")).unwrap()).unwrap();
     assert_eq!(file, server.said);
     assert_eq!(
-        (&file["slave"], &file["env"]["ROCKETMQ_ENDPOINTS"], &file["ephemeral"]),
+        (present(&file, "slave"), present(&file["env"], "ROCKETMQ_ENDPOINTS"), &file["ephemeral"]),
         (&Value::Null, &file["grpc"], &Value::Bool(false))
     );
     assert_eq!(file["pid"], server.child.id());
@@ -491,8 +491,8 @@ async fn where_it_listens() {
     let home = Home::new();
     let server =
         home.start(&["--ephemeral", "--headless", "--bind", "127.0.0.3", "--advertise", "broker.example:77"]);
-    assert_eq!((&server.said["web"], &server.said["ephemeral"]), (&Value::Null, &Value::Bool(true)));
-    assert!(server.said["env"]["RMQ_LITE_WEB"].is_null());
+    assert_eq!((present(&server.said, "web"), &server.said["ephemeral"]), (&Value::Null, &Value::Bool(true)));
+    assert!(present(&server.said, "env").get("RMQ_LITE_WEB").is_none());
     let (namesrv, dir) = (server.text("namesrv").to_owned(), PathBuf::from(server.text("data_dir")));
     assert!(namesrv.starts_with("127.0.0.3:") && dir.starts_with(home.0.path()) && dir.exists());
     assert_eq!(route(&namesrv, "TBW102").await.broker_datas[0].broker_addrs[&0], "broker.example:77");
@@ -530,7 +530,7 @@ async fn configuration_from_everywhere() {
     command.env("RMQ_LITE_fileReservedTime", "22").env("RMQ_LITE_brokerClusterName", "of-the-environment");
     command.env("RMQ_LITE_NAME", "named").env("RMQ_LITE_HEADLESS", "true");
     let server = Started::of(command);
-    assert_eq!((server.text("name"), &server.said["web"]), ("named", &Value::Null));
+    assert_eq!((server.text("name"), present(&server.said, "web")), ("named", &Value::Null));
     let keys = broker_config(server.text("broker")).await;
     for (key, value) in [
         ("brokerName", "from-file"),
@@ -1033,7 +1033,7 @@ async fn roles_by_the_names_of_scripts() {
         "--set",
         "kvConfigPath=kv/other.json",
     ]));
-    assert!(one.said["broker"].is_null() && one.said["web"].is_null());
+    assert!(present(&one.said, "broker").is_null() && present(&one.said, "web").is_null());
     let config = ask(one.text("namesrv"), request::GET_NAMESRV_CONFIG, &[]).await;
     let config = properties(std::str::from_utf8(&config.body).unwrap());
     assert_eq!((&*config["orderMessageEnable"], &*config["kvConfigPath"]), ("true", "kv/one.json"));

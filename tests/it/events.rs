@@ -7,7 +7,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
 use crate::dlq::make_letters;
-use crate::kit::{LIMIT, pull_request, request};
+use crate::kit::{LIMIT, present, pull_request, request};
 use crate::web::{Lists, commit, conforms, connect, get, join, json, post, rig};
 
 /// A client of `/events`.
@@ -290,7 +290,7 @@ async fn what_waits_has_pages() {
     ] {
         rig.send(topic, 0, "body", &format!("{wait}\u{2}KEYS\u{1}{key}\u{2}")).await;
     }
-    while json(&rig.server, "/api/v1/delayed").await["total"] != 4 {
+    while present(&json(&rig.server, "/api/v1/delayed").await, "total") != 4 {
         tokio::task::yield_now().await;
     }
     for (path, wanted) in [

@@ -12,7 +12,7 @@ use tokio::process::{Child, Command};
 use crate::cli::Home;
 use crate::dlq::make_letters;
 use crate::grpc_limits::client::message;
-use crate::kit::{Rig, request};
+use crate::kit::{Rig, present, request};
 use crate::terminal::shell;
 use crate::verdicts::{get, grpc, post_ok, send_many, settings};
 use crate::web;
@@ -202,7 +202,11 @@ fn figures_that_a_broker_cannot_report_are_unknown() {
     home.says("rmq-lite replication stop master");
     // Every broker has this group.
     let shown: Value = serde_json::from_str(&home.says("rmq-lite group show TOOLS_CONSUMER --json")).unwrap();
-    assert_eq!([&shown["outstanding"], &shown["in_flight"], &shown["delayed"]], [&Value::Null; 3], "{shown}");
+    assert_eq!(
+        ["outstanding", "in_flight", "delayed"].map(|key| present(&shown, key)),
+        [&Value::Null; 3],
+        "{shown}"
+    );
     assert!(home.says("rmq-lite group show TOOLS_CONSUMER").contains("pending       unknown"));
     let printed = home.refuses("rmq-lite group delete TOOLS_CONSUMER");
     assert!(printed.contains("in flight or waiting for a retry is unknown"), "{printed}");

@@ -16,6 +16,14 @@ use rmq_lite::wire::fields::{FieldList, FieldText};
 /// Limit of one call; reached only when something is broken.
 pub const LIMIT: Duration = Duration::from_secs(20);
 
+/// Returns the value of a key that must exist. `object[key]` is null for a missing key, so a comparison with null, or with
+/// the same key elsewhere, would pass after a rename.
+#[track_caller]
+pub fn present<'a>(object: &'a serde_json::Value, key: &str) -> &'a serde_json::Value {
+    let Some(value) = object.get(key) else { panic!("there is no key {key} in {object}") };
+    value
+}
+
 /// Reports what a test skips, also when the output of passing tests is captured; with STRICT=1 that is a failure.
 pub fn left_out(reason: &str) {
     assert!(std::env::var_os("STRICT").is_none_or(|strict| strict != "1"), "{reason}");

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::cli::Home;
 use crate::environment;
-use crate::kit::{LIMIT, Rig};
+use crate::kit::{LIMIT, Rig, present};
 use crate::web;
 
 /// Runs a line as a shell does, without a terminal.
@@ -259,7 +259,7 @@ async fn clients_and_brokers() {
     assert!(has(&text(&rig, "cluster list").await, &[cluster, "1", "0"]));
     let brokers = json(&rig, &format!("cluster show {cluster}")).await;
     assert_eq!(brokers[0]["address"], rig.server.endpoints().broker.as_deref().unwrap());
-    assert_eq!(json(&rig, "broker list").await[0]["name"], brokers[0]["name"]);
+    assert_eq!(json(&rig, "broker list").await[0]["name"], *present(&brokers[0], "name"));
     assert!(text(&rig, "broker list").await.contains("messages in today"));
     let name = brokers[0]["name"].as_str().unwrap();
     assert!(json(&rig, &format!("broker show {name}")).await["putTps"].is_string());

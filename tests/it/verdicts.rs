@@ -7,7 +7,7 @@ use rmq_lite::server::Server;
 use serde_json::{Value, json};
 
 use crate::grpc_limits::client::{Grpc, message};
-use crate::kit::Rig;
+use crate::kit::{Rig, present};
 use crate::web;
 
 mod clock;
@@ -103,7 +103,10 @@ async fn next_message_is_found_behind_many_others() {
     send_many(&rig, "other", 10_100, |_| "TIMER_DELAY_SEC\u{1}5\u{2}".to_owned()).await;
     send_many(&rig, "rare", 1, |_| "TIMER_DELAY_SEC\u{1}1800\u{2}".to_owned()).await;
     let page = get(&rig, "delayed?topic=rare").await;
-    assert_eq!((&page["messages"][0]["due_ms"], &page["next"]), (&json!(start_ms + 1_800_000), &Value::Null));
+    assert_eq!(
+        (&page["messages"][0]["due_ms"], present(&page, "next")),
+        (&json!(start_ms + 1_800_000), &Value::Null)
+    );
     web::join(&rig, "g", "other").await;
     send_many(&rig, "%RETRY%g", 1, |_| "DELAY\u{1}3\u{2}".to_owned()).await;
     let broker = rig.server.broker().unwrap();

@@ -149,6 +149,16 @@ fn request(code: i32) -> Request {
     Request::new(code, &NoHeader)
 }
 
+/// Reads and decodes the next frame.
+async fn read_command(stream: &mut TcpStream) -> Command {
+    let length = tokio::time::timeout(LIMIT, stream.read_u32()).await.expect("a frame is missing").unwrap();
+    let mut frame = BytesMut::new();
+    frame.put_u32(length);
+    frame.resize(4 + length as usize, 0);
+    stream.read_exact(&mut frame[4..]).await.unwrap();
+    Command::decode(frame).unwrap()
+}
+
 const IDLE: Duration = Duration::from_secs(120);
 const LIMIT: Duration = Duration::from_secs(10);
 
@@ -183,7 +193,7 @@ async fn many_in_flight() {
     }
 }
 
-/// Small requests with large answers, all sent before the first answer is read, are all answered.
+/// Small requests with large answers, all sent before the first answer is read, are all answered in order.
 #[tokio::test]
 async fn answers_beyond_the_bound_are_not_forgotten() {
     let rig = Rig::start().await;
@@ -191,13 +201,11 @@ async fn answers_beyond_the_bound_are_not_forgotten() {
     let mut frames = BytesMut::new();
     (0..64).for_each(|opaque| request(5).encode(opaque, false, &mut frames));
     stream.write_all(&frames).await.unwrap();
-    let mut answered = 0;
-    while answered < 64 {
-        let length =
-            tokio::time::timeout(LIMIT, stream.read_u32()).await.expect("an answer is missing").unwrap();
-        let mut answer = vec![0; length as usize];
-        stream.read_exact(&mut answer).await.unwrap();
-        answered += 1;
+    let body = vec![5; 1 << 20];
+    for opaque in 0..64 {
+        let answer = read_command(&mut stream).await;
+        assert_eq!((answer.is_response(), answer.opaque, answer.code), (true, opaque, 0));
+        assert!(answer.body == body, "answer {opaque} has another body, of {} bytes", answer.body.len());
     }
 }
 
@@ -283,12 +291,7 @@ async fn broken_bytes() {
         slow.write_u8(*byte).await.unwrap();
         slow.flush().await.unwrap();
     }
-    let length = slow.read_u32().await.unwrap();
-    let mut answer = BytesMut::new();
-    answer.put_u32(length);
-    answer.resize(4 + length as usize, 0);
-    slow.read_exact(&mut answer[4..]).await.unwrap();
-    assert_eq!(&Command::decode(answer).unwrap().body[..], b"byte by byte");
+    assert_eq!(&read_command(&mut slow).await.body[..], b"byte by byte");
     assert_eq!(client.call(request(1), LIMIT).await.unwrap().code, 0);
 }
 
@@ -399,8 +402,8 @@ async fn unfinished_frames() {
     for (stream, answers) in [(&mut streams[0], 2), (&mut third, 1)] {
         stream.write_all(&frame[most..]).await.unwrap();
         for _ in 0..answers {
-            let length = stream.read_u32().await.unwrap();
-            stream.read_exact(&mut vec![0; length as usize]).await.unwrap();
+            let answer = read_command(stream).await;
+            assert_eq!((answer.is_response(), answer.code), (true, 0));
         }
     }
     let lines: Vec<_> = log.lines().into_iter().filter(|line| line.contains("closed: ")).collect();
@@ -529,14 +532,10 @@ async fn one_peer_cannot_take_every_place() {
     let mut frames = BytesMut::new();
     (0..20_001).for_each(|opaque| request(2).encode(opaque, false, &mut frames));
     greedy.write_all(&frames).await.unwrap();
-    let length = tokio::time::timeout(LIMIT, greedy.read_u32()).await.expect("a refusal").unwrap();
-    let mut refusal = vec![0; length as usize];
-    greedy.read_exact(&mut refusal).await.unwrap();
-    let refusal = String::from_utf8_lossy(&refusal);
-    assert!(
-        refusal.contains("20000 requests of this connection wait") && refusal.contains(":20000,"),
-        "{refusal}"
-    );
+    let refusal = read_command(&mut greedy).await;
+    let remark = refusal.remark.unwrap();
+    assert_eq!(refusal.opaque, 20_000);
+    assert!(remark.contains("20000 requests of this connection wait"), "{remark}");
     let client = rig.client().await;
     let (waited, ()) = tokio::join!(client.call(request(2), LIMIT), async {
         client.call(request(1), LIMIT).await.unwrap();
@@ -570,12 +569,13 @@ async fn an_outbox_nobody_empties() {
             tokio::task::yield_now().await;
         }
         assert!(!peer.oneway(asked.clone()), "still full");
-        for _ in 0..taken {
-            let length = tokio::time::timeout(LIMIT, deaf.read_u32()).await.expect("a request").unwrap();
-            deaf.read_exact(&mut vec![0; length as usize]).await.unwrap();
+        for opaque in 1..=taken {
+            let received = read_command(&mut deaf).await;
+            assert_eq!((received.is_oneway(), received.opaque, received.code), (true, opaque, 1));
+            assert!(received.body == asked.body, "request {opaque} has another body");
         }
         assert!(peer.oneway(asked), "there is room again");
-        assert_eq!(deaf.read_u32().await.unwrap() as usize / body_bytes, 1);
+        assert_eq!(read_command(&mut deaf).await.body.len(), body_bytes);
     }
 }
 

@@ -8,6 +8,7 @@ use tokio::io::AsyncBufReadExt as _;
 
 use super::{example, get, post, post_as, post_to, stored, utf16};
 use crate::cli::Home;
+use crate::kit::present;
 use crate::web::rig;
 
 const LINES: &str = r#"{"topic": "T", "body": "book", "tag": "1.10", "keys": ["007"]}
@@ -185,7 +186,7 @@ async fn listed_messages_are_valid_input() {
     let mut printed = original.clone();
     printed["groups"] = json!([{"group": "billing", "state": "consumed"}]);
     post(&rig, "/seed", printed.to_string()).await;
-    assert_eq!(stored(&rig, "T", 1).await[0]["body"], original["body"]);
+    assert_eq!(present(&stored(&rig, "T", 1).await[0], "body"), &original["body"]);
     rig.server.stop().await;
 }
 

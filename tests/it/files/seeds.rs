@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{example, get, post, stored};
-use crate::kit::Rig;
+use crate::kit::{Rig, present};
 use crate::web::{self, rig};
 
 async fn export(rig: &Rig) -> String {
@@ -35,7 +35,7 @@ async fn the_documented_seed_loads() {
     assert_eq!(line_with(&export, r#""topicName":"orders""#)["config"]["writeQueueNums"], 1);
     assert_eq!(line_with(&export, r#""topicName":"steps""#)["config"]["attributes"]["message.type"], "FIFO");
     assert_eq!(line_with(&export, r#""groupName":"billing""#)["config"]["retryMaxTimes"], 3);
-    assert_eq!(line_with(&export, r#""group":"billing""#)["offset"], orders[1]["queue_offset"]);
+    assert_eq!(line_with(&export, r#""group":"billing""#)["offset"], *present(&orders[1], "queue_offset"));
     assert_eq!(line_with(&export, "undecided")["half"], true);
     let seeded_ms = line_with(&export, "pay now")["deliverMs"].as_i64().unwrap() - 30 * 60_000;
     assert!((before_ms..=after_ms).contains(&seeded_ms), "{before_ms} {seeded_ms} {after_ms}");
@@ -43,7 +43,7 @@ async fn the_documented_seed_loads() {
     // A message that is sent later joins the seeded one of its group.
     post(&rig, "/messages", "{topic: steps, body: shipped, sharding_key: order-42}").await;
     let steps = stored(&rig, "steps", 2).await;
-    assert_eq!(steps[0]["queue_id"], steps[1]["queue_id"]);
+    assert_eq!(present(&steps[0], "queue_id"), &steps[1]["queue_id"]);
     post(&rig, "/clock", r#"{"advance": "31m"}"#).await;
     assert_eq!(stored(&rig, "reminders", 1).await[0]["body"], "pay now");
     rig.server.stop().await;
