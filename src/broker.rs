@@ -147,7 +147,7 @@ pub struct BrokerOptions {
 /// The locks of its parts are leaves: no part calls another one while it holds its own lock. `docs/design.md` lists the
 /// exceptions.
 pub struct Broker {
-    pub(crate) clock: Clock,
+    clock: Clock,
     pub(crate) faults: Faults,
     pub(crate) store: Arc<MessageStore>,
     pub(crate) topics: TopicTable,
@@ -155,24 +155,24 @@ pub struct Broker {
     pub(crate) offsets: ConsumerOffsets,
     delayed_retries: outstanding::DelayedRetries,
     pub(crate) consumers: Consumers,
-    pub(crate) consumer_filters: ConsumerFilters,
+    consumer_filters: ConsumerFilters,
     pub(crate) filter_cache: FilterCache,
     pub(crate) producers: Producers,
     pub(crate) hold: Arc<PullHold>,
     pub(crate) locks: QueueLocks,
     pub(crate) pop: Arc<Pop>,
-    pub(crate) schedule: Arc<Schedule>,
-    pub(crate) timers: Arc<Timers>,
+    schedule: Arc<Schedule>,
+    timers: Arc<Timers>,
     transactions: Transactions,
-    pub(crate) due: unanswered::Due,
+    due: unanswered::Due,
     pub(crate) stats: Stats,
     pub(crate) events: Arc<event::Events>,
     doctor: doctor::Records,
     requests: requests::Requests,
     pub(crate) snapshots: snapshot::Snapshots,
-    pub(crate) registration: Arc<Registration>,
+    registration: Arc<Registration>,
     /// Writes only `topics.json`, because senders wait for that file.
-    pub(crate) topics_saving: Saving,
+    topics_saving: Saving,
     /// Writes all other configuration files.
     pub(crate) saving: Saving,
     /// Held while those are written: by their thread, or by a reset.
@@ -184,7 +184,7 @@ pub struct Broker {
     /// Sends the log to slaves; a slave may have slaves of its own.
     pub(crate) ha: Arc<Master>,
     role: Role,
-    pub(crate) config_file: PathBuf,
+    config_file: PathBuf,
     next_start: NextStart,
     /// The configuration as administrators have set it; [`Broker::keys`] returns the one in force.
     configured: ArcSwap<settings::Configured>,

@@ -120,7 +120,7 @@ impl Services {
             Err(Rejection::Failure(failure)) => return Ok(intercept::failed(failure)),
         };
         let intercepted =
-            self.proxy.broker().ok().filter(|it| !it.faults.none_ordered() || it.has_listeners());
+            self.proxy.broker().ok().filter(|it| !it.faults().none_ordered() || it.has_listeners());
         match intercepted {
             // In a box, or every call would have room for it.
             Some(broker) => {
