@@ -29,14 +29,14 @@ use crate::{raft, store};
 
 mod broker_slot;
 mod brokers;
+mod clock_advance;
 pub(crate) mod http;
-mod journey;
 mod ports;
 mod seed_file;
 
 use broker_slot::{Running, Shared};
 use brokers::{BrokerSlots, build_brokers};
-use journey::Traveller;
+use clock_advance::Traveller;
 use ports::{Sockets, console_address, dialable, local, second};
 pub(crate) use seed_file::SEED_WARNINGS;
 use seed_file::SeedFile;

@@ -490,15 +490,20 @@ pub enum ReplicationCommand {
     /// Stop a broker; its ports and data are kept
     Stop {
         /// master or slave; of a Raft group leader, or n0, n1 …
-        #[arg(value_parser = super::replication::which)]
+        #[arg(value_parser = broker_name)]
         which: String,
     },
     /// Start a broker again
     Start {
         /// master or slave; of a Raft group n0, n1 …
-        #[arg(value_parser = super::replication::which)]
+        #[arg(value_parser = broker_name)]
         which: String,
     },
+}
+
+/// Checks the name of a broker of the process.
+fn broker_name(name: &str) -> Result<String, String> {
+    crate::web::Which::try_from(name.to_owned()).map(|which| which.to_string())
 }
 
 /// Returns what other machines may change by a console with these flags.

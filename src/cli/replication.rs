@@ -28,11 +28,6 @@ pub(super) async fn replication(args: ReplicationArgs) -> anyhow::Result<ExitCod
     Ok(ExitCode::SUCCESS)
 }
 
-/// Checks the name of a broker of the process.
-pub(super) fn which(name: &str) -> Result<String, String> {
-    crate::web::Which::try_from(name.to_owned()).map(|which| which.to_string())
-}
-
 fn text(state: &Value) -> String {
     if state["raft"].is_object() {
         return super::raft::text(&state["raft"]);

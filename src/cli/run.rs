@@ -1,8 +1,9 @@
 //! `run`: starts a server, runs a command against it, and reports what the server saw if the command fails.
 //!
 //! While the command runs, test libraries lease servers and report failed tests over a [`control`] port. [`pool`] has
-//! the servers, [`failures`] the failed tests and [`evidence`] the directory of `--keep-on-fail`, whose store
-//! [`small_store`] keeps small. [`stderr`], [`github`] and [`junit`] each write one output format, and escape users' text for it.
+//! the servers, [`failures`] collects the [`report`] of failed tests, and [`evidence`] is the directory of
+//! `--keep-on-fail`, whose store [`small_store`] keeps small. [`stderr`], [`github`] and [`junit`] each
+//! write one output format, and escape users' text for it.
 
 use std::fs;
 use std::path::Path;
@@ -26,6 +27,7 @@ mod failures;
 mod github;
 mod junit;
 mod pool;
+mod report;
 mod seed;
 mod small_store;
 mod stderr;
@@ -81,7 +83,7 @@ async fn try_run(
     let has_failed = ended.as_ref().is_ok_and(|status| !status.success());
     let broker = running.server.broker().filter(|_| has_failed);
     let at_the_end = broker.as_ref().map(|broker| broker.findings_at_the_end()).unwrap_or_default();
-    let report = if has_failed { failures.into_report(&at_the_end) } else { failures::Report::default() };
+    let report = if has_failed { failures.into_report(&at_the_end) } else { report::Report::default() };
     stderr::findings(&report);
     stderr::if_error(github::report(&report));
     if let (Some(file), Ok(status)) = (&args.junit, &ended) {

@@ -10,7 +10,7 @@ use futures_util::future::{BoxFuture, select_all};
 use tokio::sync::{oneshot, watch};
 
 use super::broker_slot::{BrokerSlot, Shared};
-use super::journey::Traveller;
+use super::clock_advance::Traveller;
 use super::ports::{BrokerSockets, dialable, local};
 use super::seed_file::SeedFile;
 use super::{REGISTER_LIMIT, StartError};

@@ -2,16 +2,23 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
 use axum::http::header::{ALLOW, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH};
 use axum::http::{HeaderMap, Request, StatusCode};
+use futures_util::future::BoxFuture;
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 use serde_json::Value;
 
 use super::guard::Names;
 use super::*;
+use crate::broker::Broker;
+use crate::broker::reset::Kept;
+use crate::broker::snapshot::Snapshot;
+use crate::clock::Clock;
+use crate::remoting::Routes;
 
 const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const EVERY: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);

@@ -7,44 +7,17 @@ use std::sync::Arc;
 use anyhow::Context as _;
 
 use super::evidence::Evidence;
+use super::report::{FailedTest, Report, TESTS_MAX};
 use super::stderr;
 use crate::broker::Broker;
 use crate::broker::doctor::Finding;
 use crate::lifecycle::spawn_blocking;
 use crate::testing::evidence::write_state;
 
-/// Most failed tests that are recorded; further ones are only counted.
-pub(super) const TESTS_MAX: usize = 1_000;
 /// Most characters that are kept of a test's name.
 const NAME_CHARS_MAX: usize = 1_000;
 /// Most findings of one test in the report. Its evidence has all of them.
 const FINDINGS_PER_TEST_MAX: usize = 20;
-
-/// Everything that `run` reports after a failed command.
-#[derive(Default)]
-pub(super) struct Report {
-    pub(super) tests: Vec<FailedTest>,
-    /// Failed tests beyond [`TESTS_MAX`].
-    pub(super) tests_left_out: usize,
-    /// Findings of `run`'s own server at the end that no failed test has.
-    pub(super) at_the_end: Vec<Finding>,
-}
-
-pub(super) struct FailedTest {
-    pub(super) name: String,
-    pub(super) findings: Vec<Finding>,
-    /// Its evidence, with `--keep-on-fail`.
-    pub(super) directory: Option<PathBuf>,
-}
-
-impl Report {
-    /// Returns every finding, with the name of its test if it has one.
-    pub(super) fn findings(&self) -> impl Iterator<Item = (Option<&str>, &Finding)> {
-        let of_tests =
-            self.tests.iter().flat_map(|test| test.findings.iter().map(|found| (Some(&*test.name), found)));
-        of_tests.chain(self.at_the_end.iter().map(|found| (None, found)))
-    }
-}
 
 /// Collects the report while the command runs.
 pub(super) struct Failures<'a> {
@@ -103,23 +76,5 @@ impl<'a> Failures<'a> {
         });
         report.tests.push(FailedTest { name, findings: Vec::new(), directory: directory.clone() });
         Some((report.tests.len() - 1, directory))
-    }
-}
-
-#[cfg(test)]
-impl Report {
-    /// Returns a report with one finding of one failed test.
-    pub(super) fn example(test: &str, detail: &str) -> Self {
-        let finding = Finding {
-            id: "misspelt-topic",
-            severity: crate::broker::doctor::Severity::Error,
-            subject: "topic <a>".to_owned(),
-            detail: detail.to_owned(),
-            remedy: "look".to_owned(),
-            docs: "page".to_owned(),
-            evidence: serde_json::Value::Null,
-        };
-        let test = FailedTest { name: test.to_owned(), findings: vec![finding], directory: None };
-        Self { tests: vec![test], ..Self::default() }
     }
 }

@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 
 use anyhow::Context as _;
 
-use super::failures::Report;
+use super::report::Report;
 use super::stderr::SHOWN_MAX;
 use crate::broker::doctor::{Finding, Severity};
 use crate::escape;

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::process::ExitStatus;
 
-use super::failures::Report;
+use super::report::Report;
 use crate::escape;
 
 /// Returns the whole XML document.

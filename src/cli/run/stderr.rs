@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::path::Path;
 
-use super::failures::{Report, TESTS_MAX};
+use super::report::{Report, TESTS_MAX};
 use crate::escape;
 
 /// Most findings, and most directories of failed tests, that are printed.

@@ -1,0 +1,52 @@
+//! The failed tests and the doctor's findings of one `run`, from which every output format is written.
+
+use std::path::PathBuf;
+
+use crate::broker::doctor::Finding;
+
+/// Most failed tests that are recorded; further ones are only counted.
+pub(super) const TESTS_MAX: usize = 1_000;
+
+/// Everything that `run` reports after a failed command.
+#[derive(Default)]
+pub(super) struct Report {
+    pub(super) tests: Vec<FailedTest>,
+    /// Failed tests beyond [`TESTS_MAX`].
+    pub(super) tests_left_out: usize,
+    /// Findings of `run`'s own server at the end that no failed test has.
+    pub(super) at_the_end: Vec<Finding>,
+}
+
+pub(super) struct FailedTest {
+    pub(super) name: String,
+    pub(super) findings: Vec<Finding>,
+    /// Its evidence, with `--keep-on-fail`.
+    pub(super) directory: Option<PathBuf>,
+}
+
+impl Report {
+    /// Returns every finding, with the name of its test if it has one.
+    pub(super) fn findings(&self) -> impl Iterator<Item = (Option<&str>, &Finding)> {
+        let of_tests =
+            self.tests.iter().flat_map(|test| test.findings.iter().map(|found| (Some(&*test.name), found)));
+        of_tests.chain(self.at_the_end.iter().map(|found| (None, found)))
+    }
+}
+
+#[cfg(test)]
+impl Report {
+    /// Returns a report with one finding of one failed test.
+    pub(super) fn example(test: &str, detail: &str) -> Self {
+        let finding = Finding {
+            id: "misspelt-topic",
+            severity: crate::broker::doctor::Severity::Error,
+            subject: "topic <a>".to_owned(),
+            detail: detail.to_owned(),
+            remedy: "look".to_owned(),
+            docs: "page".to_owned(),
+            evidence: serde_json::Value::Null,
+        };
+        let test = FailedTest { name: test.to_owned(), findings: vec![finding], directory: None };
+        Self { tests: vec![test], ..Self::default() }
+    }
+}
