@@ -34,10 +34,12 @@ use crate::wire::body::topic::TopicConfig;
 use crate::wire::command::Command;
 use rmq_lite_text::suggest::edit_distance_within;
 
+mod assertions;
 mod cleanup;
 pub mod client;
 mod consume_stats;
 pub(crate) mod delay;
+pub(crate) mod diagnosis;
 pub mod dledger;
 pub mod doctor;
 pub mod event;
@@ -45,7 +47,10 @@ mod faulty;
 pub mod filter;
 mod fit;
 pub mod group;
+pub(crate) mod held_queues;
+pub(crate) mod idle;
 mod inner;
+pub(crate) mod intervention;
 pub mod lag;
 #[cfg(feature = "cli")]
 mod lessons;
@@ -83,6 +88,7 @@ use delay::timer::Timers;
 use filter::FilterCache;
 use filter::data::ConsumerFilters;
 use group::SubscriptionGroupTable;
+pub(crate) use message::pending::counts::{Overdue, Scheduled};
 pub use message::pending::{DelayedMessage, HalfMessage, Pending, PendingPage, Waiting};
 #[allow(deprecated)]
 pub use moved::{address, hold, order_lock, saving, timeline};

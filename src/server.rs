@@ -12,7 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
+use rmq_lite_text::{CodedText, coded};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 
@@ -197,13 +198,13 @@ impl Drop for Temporary {
 
 /// What a start is doing at the moment.
 struct StartProgress {
-    text: ArcSwap<String>,
+    latest: ArcSwapOption<store::RecoveryLine>,
     listener: Box<dyn Fn(&store::RecoveryLine) + Send + Sync>,
 }
 
 impl StartProgress {
     fn tell(&self, line: &store::RecoveryLine) {
-        self.text.store(Arc::new(line.to_string()));
+        self.latest.store(Some(Arc::new(*line)));
         (self.listener)(line);
     }
 }
@@ -221,7 +222,8 @@ impl Server {
         settings: Settings,
         listener: impl Fn(&store::RecoveryLine) + Send + Sync + 'static,
     ) -> Result<Self, StartError> {
-        let progress = Arc::new(StartProgress { text: ArcSwap::default(), listener: Box::new(listener) });
+        let progress =
+            Arc::new(StartProgress { latest: ArcSwapOption::empty(), listener: Box::new(listener) });
         let clock = Clock::new();
         let faults = Faults::default();
         let (front, back) = (Lifecycle::new(), Lifecycle::new());
@@ -235,10 +237,10 @@ impl Server {
         let opening = front.child();
         let _ends_with_this = opening.token().drop_guard();
         if let Some(socket) = &sockets.web {
-            let (told, host) =
-                (progress.clone(), settings.advertise.as_ref().map(|advertise| advertise.host.clone()));
-            let told = move || told.text.load().to_string();
-            web::serve_opening(second(socket)?, told, host, &opening);
+            let host = settings.advertise.as_ref().map(|advertise| advertise.host.clone());
+            let progress = progress.clone();
+            let latest = move || progress.latest.load().as_deref().map(store::RecoveryLine::text);
+            web::serve_starting(second(socket)?, latest, host, &opening);
         }
         let own_name_server = sockets.name_server.as_ref().map(local).transpose()?;
         let shared = Shared {
@@ -289,7 +291,7 @@ impl Server {
             Self { endpoints, name_server, slots, clock, faults, front, back, _directory: directory };
         server.slots.complete_interrupted_restore().await?;
         if let Some((seed, path)) = seed.zip(settings.seed.clone()) {
-            let failed = |cause| StartError::Seed { path, cause };
+            let failed = |cause: CodedText| StartError::Seed { path, cause: cause.into() };
             server.slots.restore_now(Arc::new(seed)).await.map_err(failed)?;
         }
         if let Err(cause) = server.serve(&settings, sockets, &opening).await {
@@ -468,6 +470,11 @@ fn next_start(settings: &Settings) -> NextStart {
         let address = SocketAddr::new(next.bind, next.broker_port);
         broker.into_iter().chain(further).try_for_each(|keys| broker::can_start(keys, address))
     })
+}
+
+/// The error of an operation that a stop of the server has interrupted.
+fn server_stopping() -> CodedText {
+    coded!("operation-interrupted", "the server is stopping")
 }
 
 fn seconds(number: i32) -> Duration {

@@ -18,10 +18,13 @@
 //! [`TestServer::ask`] leaves evidence for `--keep-on-fail`.
 
 use anyhow::Context as _;
+use rmq_lite_client::http;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use crate::config::Settings;
-use crate::server::{Server, http};
+use crate::server::Server;
+use crate::web::api::FaultRequest;
 
 pub(crate) mod evidence;
 pub(crate) mod protocol;
@@ -58,16 +61,16 @@ impl TestServer {
     /// Makes a call of the HTTP interface, such as `await` or `reset`; `docs/testing.md` lists them. Panics with the server's
     /// sentence if what is asked for does not hold, or not in time.
     #[track_caller]
-    pub fn ask(&self, call: &str, wish: Value) -> impl Future<Output = Value> {
+    pub fn ask(&self, call: &str, body: Value) -> impl Future<Output = Value> {
         let (web, path) =
             (self.server.endpoints().web.clone().unwrap_or_default(), format!("/api/v1/{call}"));
         let caller = std::panic::Location::caller();
         // The test harness names each thread after its test.
         let test = std::thread::current().name().map_or_else(|| caller.to_string(), str::to_owned);
         async move {
-            let refusal = match http::ask(&web, &path, Some(&wish)).await {
+            let refusal = match http::post(&web, &path, &body).await {
                 Ok(answer) => return answer,
-                Err(refusal) => refusal,
+                Err(cause) => anyhow::Error::from(cause),
             };
             match self.keep_evidence(test).await {
                 Ok(()) => panic!("{refusal:#}, {caller}"),
@@ -89,12 +92,12 @@ impl TestServer {
     }
 }
 
-/// Injects faults, each a request for `POST /api/v1/faults`, and makes every reset inject them again.
-pub(crate) async fn inject_faults(server: &Server, faults: &[Value]) -> anyhow::Result<()> {
+/// Injects faults through the HTTP API, and makes every reset inject them again.
+pub(crate) async fn inject_faults(server: &Server, faults: &[FaultRequest]) -> anyhow::Result<()> {
     for fault in faults {
         let web =
             server.endpoints().web.as_deref().context("--fault needs the HTTP API; remove --headless")?;
-        http::ask(web, "/api/v1/faults", Some(fault)).await?;
+        http::post::<IgnoredAny>(web, "/api/v1/faults", fault).await?;
     }
     server.keep_faults_across_resets();
     Ok(())

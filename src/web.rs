@@ -2,7 +2,7 @@
 //!
 //! Serves `/healthz` (the process answers), `/readyz` (it takes messages; while a store recovers: how far that is),
 //! `/metrics`, [JSON](api) below `/api/v1/`, and the files of the console. [`guard`] keeps pages of other origins away,
-//! [`connection`] bounds what a peer can hold.
+//! [`connection`] bounds what a peer can hold, and [`control`] is how handlers change the process.
 
 use std::sync::Arc;
 
@@ -13,7 +13,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Json, Router, middleware};
 use rmq_lite_admin::Problem;
-use serde_json::json;
+use rmq_lite_text::{CodedText, coded};
+use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
@@ -35,6 +36,7 @@ mod state;
 mod tests;
 
 pub use control::{Brokers, Travelled, Which};
+pub(crate) use control::{Control, Outcome, no_broker};
 use guard::Names;
 use seed_permit::SeedPermits;
 pub use state::Shown;
@@ -50,25 +52,56 @@ pub fn serve_opening(
     advertised: Option<String>,
     life: &Lifecycle,
 ) {
+    let progress = move || Some(doing()).filter(|text| !text.is_empty()).as_deref().map(progress_text);
+    serve_starting(socket, progress, advertised, life);
+}
+
+fn progress_text(text: &str) -> CodedText {
+    coded!("start-progress-text", "{text}", text)
+}
+
+/// Like [`serve_opening`], with a coded progress.
+pub(crate) fn serve_starting(
+    socket: TcpListener,
+    progress: impl Fn() -> Option<CodedText> + Clone + Send + Sync + 'static,
+    advertised: Option<String>,
+    life: &Lifecycle,
+) {
     if let Ok(address) = socket.local_addr() {
-        let router = opening_router(doing, Names { bound: address.ip(), advertised });
+        let router = starting_router(progress, Names { bound: address.ip(), advertised });
         connection::serve(socket, router, Arc::new(|_, _, _| ()), life);
     }
 }
 
-fn opening_router(doing: impl Fn() -> String + Clone + Send + Sync + 'static, names: Names) -> Router {
-    let refuse = async move || {
-        let text = format!("the server is starting; {}", doing());
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, text.trim_end_matches("; "))
+fn starting_router(
+    progress: impl Fn() -> Option<CodedText> + Clone + Send + Sync + 'static,
+    names: Names,
+) -> Router {
+    let reject = async move || {
+        unavailable(match progress() {
+            Some(progress) => coded!("server-recovering", "the server is starting; {progress}", progress),
+            None => coded!("server-starting", "the server is starting"),
+        })
     };
     Router::new()
         .route("/healthz", get(alive))
-        .fallback(refuse)
+        .fallback(reject)
         .layer(middleware::from_fn_with_state(names, guard::guard))
 }
 
-async fn alive() -> Response {
-    Json(json!({"status": "alive"})).into_response()
+/// The response of a probe.
+#[derive(Serialize)]
+struct Health {
+    status: &'static str,
+}
+
+async fn alive() -> Json<Health> {
+    Json(Health { status: "alive" })
+}
+
+/// Creates a 503.
+fn unavailable(text: CodedText) -> Problem {
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, text)
 }
 
 /// Serves the console on `socket` until `life` is cancelled; connections end within 150 ms of that.
@@ -102,7 +135,12 @@ pub(crate) fn serve_page(
     let names = Names { bound: socket.local_addr()?.ip(), advertised };
     let api = api
         .route_layer(middleware::from_fn(api::changes_are_json))
-        .fallback(async || Problem::not_found("a console of a cluster has no such resource"))
+        .fallback(async || {
+            Problem::not_found(coded!(
+                "remote-resource-not-found",
+                "a console of a cluster has no such resource"
+            ))
+        })
         .method_not_allowed_fallback(unknown_method);
     let router = Router::new()
         .route("/healthz", get(alive))
@@ -136,20 +174,22 @@ fn router(shown: Shown, names: Names) -> Router {
 }
 
 async fn unknown_method() -> Problem {
-    Problem::new(StatusCode::METHOD_NOT_ALLOWED, "this resource does not know that method")
+    Problem::new(
+        StatusCode::METHOD_NOT_ALLOWED,
+        coded!("method-not-allowed", "this resource does not know that method"),
+    )
 }
 
 /// Says whether messages are taken; while the server starts [`serve_opening`] answers instead.
-async fn readyz(State(shown): State<Arc<Shown>>) -> Response {
+async fn readyz(State(shown): State<Arc<Shown>>) -> Result<Json<Health>, Problem> {
     let broker = shown.broker();
     if broker.is_none() && shown.brokers.has(Which::Master) {
-        let refusal = "the broker is stopped";
-        return Problem::new(StatusCode::SERVICE_UNAVAILABLE, refusal).into_response();
+        return Err(unavailable(coded!("broker-not-running", "the broker is stopped")));
     }
-    if let Some(refusal) = broker.and_then(|broker| broker.unready_reason()) {
-        return Problem::new(StatusCode::SERVICE_UNAVAILABLE, refusal).into_response();
+    match broker.and_then(|broker| broker.unready_reason()) {
+        Some(reason) => Err(unavailable(reason)),
+        None => Ok(Json(Health { status: "ready" })),
     }
-    Json(json!({"status": "ready"})).into_response()
 }
 
 async fn scrape(
@@ -157,7 +197,10 @@ async fn scrape(
     Extension(permits): Extension<Arc<Semaphore>>,
 ) -> Result<Response, Problem> {
     let Some(broker) = shown.broker() else {
-        return Err(Problem::not_found("no broker runs in this process, and only brokers have metrics"));
+        return Err(Problem::not_found(coded!(
+            "no-broker-metrics",
+            "no broker runs in this process, and only brokers have metrics"
+        )));
     };
     // The permit goes with the work, which continues when the client disconnects.
     let permit = permits.acquire_owned().await;
@@ -173,6 +216,9 @@ async fn scrape(
 async fn read<T: Send + 'static>(look: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
     spawn_blocking(look).await.map_err(|cause| {
         tracing::error!("reading for the console failed: {cause}");
-        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "reading failed; the server's log says more")
+        Problem::new(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            coded!("handler-failed", "reading failed; the server's log says more"),
+        )
     })
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use serde::Serialize;
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value};
 
 use super::Broker;
@@ -118,7 +118,7 @@ impl Kind {
 }
 
 /// How bad a finding is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
@@ -131,11 +131,13 @@ pub enum Severity {
 }
 
 /// Something that is wrong with the use of the server.
-#[derive(Clone, Debug, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct Finding {
-    /// What kind of thing it is.
-    pub id: &'static str,
+    /// The kind of finding, such as `subscriptions-differ`.
+    // With a plain `str`, serde would require input that lives forever.
+    #[serde(deserialize_with = "kind_id")]
+    pub id: &'static std::primitive::str,
     /// How bad it is.
     pub severity: Severity,
     /// Whom it is about, such as `group billing`.
@@ -150,9 +152,15 @@ pub struct Finding {
     pub evidence: Value,
 }
 
+/// Reads the `id` of a finding; a kind that only a newer server has becomes `unknown`.
+fn kind_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<&'static str, D::Error> {
+    let id = String::deserialize(deserializer)?;
+    Ok(KINDS.iter().map(|kind| kind.id).find(|known| *known == id).unwrap_or("unknown"))
+}
+
 /// A finding whose sentences have stable codes.
-#[derive(Clone, Debug, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Finding"))]
 pub(crate) struct CodedFinding {
     #[serde(flatten)]
     pub(crate) finding: Finding,

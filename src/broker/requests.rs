@@ -24,46 +24,49 @@ mod credentials;
 
 /// One line of a recording.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(untagged)]
 pub enum Recorded {
     /// A request.
     Request(RecordedRequest),
-    /// What an earlier one was answered.
+    /// The response to an earlier request.
     Answer(RecordedAnswer),
 }
 
-/// The answer of a request.
+/// The response to a request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RecordedAnswer {
     /// The request's `number`.
     pub answers: i32,
-    /// Address of the client.
+    /// The client's address, `host:port`.
     pub client: String,
-    /// Name of the code, or its number if it has none; `None` for a call by gRPC.
+    /// A name of Apache's `ResponseCode`, or its number; absent for a gRPC call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
-    /// What a refusal says.
+    /// The text of a rejection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remark: Option<String>,
     /// How long the server took, milliseconds.
     pub took_ms: f64,
 }
 
-/// One request.
+/// A client's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RecordedRequest {
     /// When it came, milliseconds since 1970 on the server's clock.
     pub at_ms: i64,
-    /// Address of the client.
+    /// The client's address, `host:port`.
     pub client: String,
-    /// Its name, or its number if it has none; of a call by gRPC that of the method.
+    /// A name of Apache's `RequestCode`, or its number; for a gRPC call the method.
     pub request: String,
-    /// By which its answer is found among those of the same client.
+    /// Identifies the request among the client's; the response repeats it.
     #[serde(default)]
     pub number: i32,
-    /// Whether the client wants no answer.
+    /// Whether the client expects no response.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub oneway: bool,
     /// The header's fields; of a call by gRPC what its metadata says of the client, and its topic and group.

@@ -17,16 +17,16 @@ use super::pop::LOCKS;
 use super::{Broker, transaction};
 use crate::store::{self, Leftovers};
 
-/// What a reset leaves as it is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+/// A part of the server that a reset can keep.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Deserialize, serde::Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ResetPart"))]
 #[serde(rename_all = "lowercase")]
 pub enum Kept {
     /// The configuration of topics.
     Topics,
     /// The configuration of consumer groups.
     Groups,
-    /// Failures that were ordered.
+    /// Injected faults.
     Faults,
     /// The clock.
     Clock,

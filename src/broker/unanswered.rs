@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::Broker;
 use super::lag::InvisibleMessages;
@@ -45,8 +45,8 @@ impl Due {
     }
 }
 
-/// Messages of a topic that a group has not answered.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+/// Messages of a topic that a group has not responded to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Unanswered {
     /// The group.

@@ -6,13 +6,13 @@ use std::io::IsTerminal as _;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use serde_json::{Value, json};
+use rmq_lite_client::http;
 
 use super::args::{ClockArgs, ClockCommand};
 use super::instance;
+use crate::broker::Scheduled;
 use crate::escape;
-use crate::server::http;
+use crate::web::api::clock::{ClockRequest, ClockState};
 
 const PATH: &str = "/api/v1/clock";
 /// After how long an advance first asks what the server waits for, and how often after that.
@@ -21,28 +21,27 @@ const REPORT_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duratio
 /// `rmq-lite clock [advance SPAN | reset]`.
 pub(super) async fn clock(args: ClockArgs) -> anyhow::Result<ExitCode> {
     let web = instance::web(&args.instance)?;
-    let clock = match &args.wish {
-        None => http::ask(&web, PATH, None).await?,
-        Some(ClockCommand::Reset) => http::ask(&web, PATH, Some(&json!({ "reset": true }))).await?,
-        Some(ClockCommand::Advance { span }) if args.no_wait => {
-            http::ask(&web, PATH, Some(&json!({ "advance": span, "wait": false }))).await?
+    let clock: ClockState = match args.wish {
+        None => http::get(&web, PATH).await?,
+        Some(ClockCommand::Reset) => {
+            http::post(&web, PATH, &ClockRequest { reset: Some(true), ..ClockRequest::default() }).await?
         }
         Some(ClockCommand::Advance { span }) => {
-            let request = json!({ "advance": span });
+            let wait = args.no_wait.then_some(false);
+            let request = ClockRequest { advance: Some(span), wait, ..ClockRequest::default() };
             // A program that reads JSON may read both streams as one.
-            let reports = !args.json || std::io::stderr().is_terminal();
+            let reports = !args.no_wait && (!args.json || std::io::stderr().is_terminal());
             tokio::select! {
-                clock = http::ask(&web, PATH, Some(&request)) => clock?,
+                clock = http::post(&web, PATH, &request) => clock?,
                 never = report_waits(&web), if reports => match never {},
             }
         }
     };
     if args.json {
-        println!("{clock}");
+        println!("{}", serde_json::to_string(&clock)?);
         return Ok(ExitCode::SUCCESS);
     }
-    let now_ms = clock["now_ms"].as_i64().context("the answer has no now_ms")?;
-    let skew_ms = clock["skew_ms"].as_i64().unwrap_or_default();
+    let ClockState { now_ms, skew_ms, .. } = clock;
     let now = jiff::Timestamp::from_millisecond(now_ms)?.to_zoned(jiff::tz::TimeZone::system());
     let moved = jiff::SignedDuration::from_millis(skew_ms);
     println!(
@@ -50,7 +49,7 @@ pub(super) async fn clock(args: ClockArgs) -> anyhow::Result<ExitCode> {
         now.strftime("%F %T%.3f %Z"),
         if skew_ms == 0 { String::new() } else { format!(", moved by {moved:#}") }
     );
-    print!("{}{}", happened(&clock), still_scheduled(&clock["scheduled"]));
+    print!("{}{}", happened(&clock), still_scheduled(clock.scheduled.flatten().unwrap_or_default()));
     Ok(ExitCode::SUCCESS)
 }
 
@@ -60,13 +59,12 @@ async fn report_waits(web: &str) -> Infallible {
     tokio::time::sleep(REPORT_PAUSES.0).await;
     loop {
         // The advance itself reports a server that cannot be reached.
-        let clock = http::ask(web, &format!("{PATH}?unanswered=true"), None).await.unwrap_or_default();
-        let groups = clock["unanswered"].as_array().into_iter().flatten().map(|group| {
-            let name = |name: &str| escape::line(group[name].as_str().unwrap_or_default());
-            let whom = format!("group \"{}\" to consume topic \"{}\"", name("group"), name("topic"));
-            (whom, group["messages"].as_u64().unwrap_or_default())
+        let clock: ClockState = http::get(web, &format!("{PATH}?unanswered=true")).await.unwrap_or_default();
+        let groups = clock.unanswered.iter().flatten().map(|unanswered| {
+            let (group, topic) = (escape::line(&unanswered.group), escape::line(&unanswered.topic));
+            (format!("group \"{group}\" to consume topic \"{topic}\""), unanswered.messages as usize)
         });
-        let checks = clock["unanswered_checks"].as_u64().filter(|checks| *checks > 0);
+        let checks = clock.unanswered_checks.filter(|checks| *checks > 0);
         let checks = checks.map(|checks| ("producers to respond to transaction checks".to_owned(), checks));
         for (whom, count) in groups.chain(checks) {
             if reported.insert(whom.clone()) {
@@ -78,16 +76,14 @@ async fn report_waits(web: &str) -> Infallible {
 }
 
 /// Returns a line about the messages that keep their due time after a reset; empty when there are none.
-fn still_scheduled(scheduled: &Value) -> String {
+fn still_scheduled(scheduled: Scheduled) -> String {
     let kinds = [
-        ("delayed", "delayed messages and retries"),
-        ("half_messages", "half messages"),
-        ("unacknowledged", "unacknowledged messages"),
+        (scheduled.delayed, "delayed messages and retries"),
+        (scheduled.half_messages, "half messages"),
+        (scheduled.unacknowledged, "unacknowledged messages"),
     ];
-    let part = |(key, what): (&str, &str)| {
-        scheduled[key].as_u64().filter(|count| *count > 0).map(|count| format!("{what}: {count}"))
-    };
-    let parts: Vec<_> = kinds.into_iter().filter_map(part).collect();
+    let kinds = kinds.into_iter().filter(|(count, _)| *count > 0);
+    let parts: Vec<_> = kinds.map(|(count, kind)| format!("{kind}: {count}")).collect();
     if parts.is_empty() {
         return String::new();
     }
@@ -99,23 +95,22 @@ fn still_scheduled(scheduled: &Value) -> String {
 
 /// Returns what happened while the clock was moved: one line, and one for each thing that clients have not answered.
 /// Empty when the clock was only shown.
-fn happened(clock: &Value) -> String {
-    let Some(stops) = clock["stops"].as_u64() else { return String::new() };
+fn happened(clock: &ClockState) -> String {
+    let Some(stops) = clock.stops else { return String::new() };
     let counted =
         |count: u64, one: &str, more: &str| format!("{count} {}", if count == 1 { one } else { more });
-    let number = |name: &str| clock[name].as_u64().unwrap_or_default();
     let mut lines = vec![format!(
         "{}, {}, {}",
-        counted(stops, "stop", "stops"),
-        counted(number("deliveries"), "delivery", "deliveries"),
-        counted(number("checks"), "check of a transaction", "checks of transactions")
+        counted(stops as u64, "stop", "stops"),
+        counted(clock.deliveries.unwrap_or(0), "delivery", "deliveries"),
+        counted(clock.checks.unwrap_or(0), "check of a transaction", "checks of transactions")
     )];
-    for group in clock["unanswered"].as_array().into_iter().flatten() {
-        let name = |name: &str| escape::line(group[name].as_str().unwrap_or_default());
-        let messages = counted(group["messages"].as_u64().unwrap_or_default(), "message", "messages");
-        lines.push(format!("not answered yet: {messages} of {} by {}", name("topic"), name("group")));
+    for unanswered in clock.unanswered.iter().flatten() {
+        let (group, topic) = (escape::line(&unanswered.group), escape::line(&unanswered.topic));
+        let messages = counted(unanswered.messages as u64, "message", "messages");
+        lines.push(format!("not answered yet: {messages} of {topic} by {group}"));
     }
-    match number("unanswered_checks") {
+    match clock.unanswered_checks.unwrap_or(0) as u64 {
         0 => {}
         checks => lines.push(format!("not answered yet: {}", counted(checks, "check", "checks"))),
     }
@@ -124,16 +119,18 @@ fn happened(clock: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     /// The text lists what happened when the clock was moved; it is empty when the clock was only shown.
     #[test]
-    fn texts() {
-        assert_eq!(happened(&json!({"now_ms": 1, "skew_ms": 2})), "");
-        let clock = json!({"stops": 1, "deliveries": 16, "checks": 0, "unanswered_checks": 1,
+    fn an_advance_lists_its_deliveries_and_missing_responses() {
+        assert_eq!(happened(&ClockState::default()), "");
+        let clock = json!({"now_ms": 1, "skew_ms": 2, "scale": 1.0, "stops": 1, "deliveries": 16, "checks": 0, "unanswered_checks": 1,
             "unanswered": [{"group": "g", "topic": "t", "messages": 2}]});
         let wanted = "1 stop, 16 deliveries, 0 checks of transactions\nnot answered yet: 2 messages of t by g\n\
                       not answered yet: 1 check\n";
-        assert_eq!(happened(&clock), wanted);
+        assert_eq!(happened(&serde_json::from_value(clock).unwrap()), wanted);
     }
 }

@@ -4,13 +4,13 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::admin::{AdminArgs, table};
 use super::instance;
 use crate::broker::dledger::requests::{STEER_GROUP, SteerGroupRequestHeader};
 use crate::config::dledger::PeerAddress;
-use crate::raft::{Role, Status};
+use crate::raft::{GroupStatus, Role, Status};
 use crate::wire::command::Request;
 use rmq_lite_client::Cluster;
 
@@ -81,19 +81,19 @@ pub(super) async fn raft(args: RaftArgs) -> anyhow::Result<ExitCode> {
     let none =
         "no member of such a Raft group of rmq-lite is registered; `rmq-lite start --raft 3` starts one";
     let (_, addresses, mut members) = groups.pop().context(none)?;
-    let mut wish = show.clone();
+    let mut change = show.clone();
     match args.wish.unwrap_or(RaftCommand::Status) {
         RaftCommand::Status => {}
-        RaftCommand::Add { peer } => wish.add = Some(format!("{}-{}", peer.name, peer.address).into()),
-        RaftCommand::Remove { member } => wish.remove = Some(member.into()),
-        RaftCommand::Transfer { member } => wish.transfer = Some(member.as_deref().unwrap_or("*").into()),
+        RaftCommand::Add { peer } => change.add = Some(format!("{}-{}", peer.name, peer.address).into()),
+        RaftCommand::Remove { member } => change.remove = Some(member.into()),
+        RaftCommand::Transfer { member } => change.transfer = Some(member.as_deref().unwrap_or("*").into()),
     }
-    if wish != show {
+    if change != show {
         let best = Status::best(&members).filter(|best| best.role == Role::Leader);
         let leader = members.iter().position(|member| Some(member) == best);
         ask(
             &addresses[leader.context("the group has no leader; a majority of its members must run")?],
-            &wish,
+            &change,
         )
         .await?;
         (_, members) = views(&addresses).await;
@@ -102,13 +102,13 @@ pub(super) async fn raft(args: RaftArgs) -> anyhow::Result<ExitCode> {
     if args.admin.json {
         println!("{}", json!(group));
     } else {
-        print!("{}", text(&json!(group)));
+        print!("{}", text(&group));
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Puts a [`crate::raft::GroupStatus`] into a line and a table.
-pub(super) fn text(group: &Value) -> String {
+/// Formats a group as a line and a table of its members.
+pub(super) fn text(group: &GroupStatus) -> String {
     let columns = [
         ("MEMBER", "id"),
         ("ADDRESS", "address"),
@@ -122,10 +122,10 @@ pub(super) fn text(group: &Value) -> String {
     ];
     format!(
         "{}: {} leads in term {}; elections so far: {}\n{}",
-        group["group"].as_str().unwrap_or_default(),
-        group["leader"].as_str().unwrap_or("nobody"),
-        group["term"],
-        group["elections"],
-        table(super::admin::rows(&group["members"]), &columns, "no members")
+        group.group,
+        group.leader.as_deref().unwrap_or("nobody"),
+        group.term,
+        group.elections,
+        table(super::admin::rows(&json!(group.members)), &columns, "no members")
     )
 }

@@ -72,10 +72,7 @@ pub(super) async fn record(args: RecordArgs) -> anyhow::Result<ExitCode> {
         ended = lines => ended,
         () = interrupted => Ok(()),
     };
-    if ended
-        .as_ref()
-        .is_err_and(|cause: &anyhow::Error| matches!(cause.downcast_ref(), Some(http::Error::Closed)))
-    {
+    if let Some(http::Error::Closed) = ended.as_ref().err().and_then(anyhow::Error::downcast_ref) {
         bail!(
             "{}; {count} requests are in {}, and the last ones may be missing",
             http::Error::Closed,

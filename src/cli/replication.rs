@@ -2,87 +2,98 @@
 
 use std::process::ExitCode;
 
-use serde_json::{Value, json};
+use rmq_lite_client::http;
 
 use super::args::{ReplicationArgs, ReplicationCommand};
 use super::instance;
-use crate::server::http;
+use crate::web::api::replication::{MasterState, Replication, ReplicationRequest, SlaveOfMaster, SlaveState};
+
+const PATH: &str = "/api/v1/replication";
 
 /// `rmq-lite replication [status|pause|resume|lag MS|stop WHICH|start WHICH]`.
 pub(super) async fn replication(args: ReplicationArgs) -> anyhow::Result<ExitCode> {
     let web = instance::web(&args.instance)?;
-    let wish = match args.wish {
+    let empty = ReplicationRequest::default();
+    let request = match args.wish {
         None | Some(ReplicationCommand::Status) => None,
-        Some(ReplicationCommand::Pause) => Some(json!({ "paused": true })),
-        Some(ReplicationCommand::Resume) => Some(json!({ "paused": false, "lag_ms": 0 })),
-        Some(ReplicationCommand::Lag { ms }) => Some(json!({ "lag_ms": ms })),
-        Some(ReplicationCommand::Stop { which }) => Some(json!({ "stop": which })),
-        Some(ReplicationCommand::Start { which }) => Some(json!({ "start": which })),
+        Some(ReplicationCommand::Pause) => Some(ReplicationRequest { paused: Some(true), ..empty }),
+        Some(ReplicationCommand::Resume) => {
+            Some(ReplicationRequest { paused: Some(false), lag_ms: Some(0), ..empty })
+        }
+        Some(ReplicationCommand::Lag { ms }) => Some(ReplicationRequest { lag_ms: Some(ms), ..empty }),
+        Some(ReplicationCommand::Stop { which }) => Some(ReplicationRequest { stop: Some(which), ..empty }),
+        Some(ReplicationCommand::Start { which }) => Some(ReplicationRequest { start: Some(which), ..empty }),
     };
-    let state = http::ask(&web, "/api/v1/replication", wish.as_ref()).await?;
+    let state: Replication = match request {
+        Some(request) => http::post(&web, PATH, &request).await?,
+        None => http::get(&web, PATH).await?,
+    };
     if args.json {
-        println!("{state}");
+        println!("{}", serde_json::to_string(&state)?);
     } else {
         print!("{}", text(&state));
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn text(state: &Value) -> String {
-    if state["raft"].is_object() {
-        return super::raft::text(&state["raft"]);
+fn text(state: &Replication) -> String {
+    if let Some(group) = &state.raft {
+        return super::raft::text(group);
     }
     let mut lines = Vec::new();
     let mut line = |name: &str, value: String| lines.push(format!("{name:<9}{value}\n"));
-    let (master, slave) = (&state["master"], &state["slave"]);
-    if master["running"] == true {
-        let held = match (master["paused"] == true, master["lag_ms"].as_u64().unwrap_or(0)) {
-            (true, _) => ", paused".to_owned(),
-            (false, 0) => String::new(),
-            (false, ms) => format!(", {ms} ms later"),
-        };
-        let role = master["role"].as_str().unwrap_or_default();
-        line("master", format!("{role}, log ends at {}{held}", master["log_ends"]));
-        for slave in master["slaves"].as_array().into_iter().flatten() {
-            let (address, sync) = (slave["address"].as_str().unwrap_or_default(), slave["in_sync"] == true);
-            let sync = if sync { "in sync" } else { "not in sync" };
-            let (bytes, ms) = (&slave["lag_bytes"], &slave["lag_ms"]);
-            line("", format!("{address} {sync}, {bytes} bytes and {ms} ms behind"));
+    match state.master.as_ref().map(|master| &master.state) {
+        Some(Some(MasterState { role, log_ends, paused, lag_ms, slaves, .. })) => {
+            let throttle = match (paused, lag_ms) {
+                (true, _) => ", paused".to_owned(),
+                (false, 0) => String::new(),
+                (false, ms) => format!(", {ms} ms later"),
+            };
+            line("master", format!("{role}, log ends at {log_ends}{throttle}"));
+            for SlaveOfMaster { address, in_sync, lag_bytes, lag_ms, .. } in slaves {
+                let sync = if *in_sync { "in sync" } else { "not in sync" };
+                line("", format!("{address} {sync}, {lag_bytes} bytes and {lag_ms} ms behind"));
+            }
         }
-    } else if !master.is_null() {
-        line("master", "stopped".to_owned());
+        Some(None) => line("master", "stopped".to_owned()),
+        None => {}
     }
-    if slave["running"] == true {
-        let following = match (slave["connected"] == true, slave["master"].as_str()) {
-            (true, Some(master)) => format!("follows {master}"),
-            (false, Some(master)) => format!("does not hear {master}"),
-            (_, None) => "does not know its master yet".to_owned(),
-        };
-        line("slave", format!("log ends at {}, {following}", slave["log_ends"]));
-    } else if !slave.is_null() {
-        line("slave", "stopped".to_owned());
+    match state.slave.as_ref().map(|slave| &slave.state) {
+        Some(Some(SlaveState { log_ends, master, connected, .. })) => {
+            let following = match (connected, master) {
+                (true, Some(master)) => format!("follows {master}"),
+                (false, Some(master)) => format!("does not hear {master}"),
+                (_, None) => "does not know its master yet".to_owned(),
+            };
+            line("slave", format!("log ends at {log_ends}, {following}"));
+        }
+        Some(None) => line("slave", "stopped".to_owned()),
+        None => {}
     }
     lines.concat()
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
-    /// One line for each broker, one for each slave of the master.
     #[test]
-    fn texts() {
+    fn each_broker_and_slave_has_a_line() {
+        let text = |state| text(&serde_json::from_value(state).unwrap());
         let state = json!({
-            "master": {"running": true, "role": "SYNC_MASTER", "log_ends": 90, "paused": true, "lag_ms": 5, "slaves": [
-                {"address": "127.0.0.1:5", "in_sync": true, "lag_bytes": 7, "lag_ms": 3}]},
-            "slave": {"running": true, "log_ends": 83, "master": "127.0.0.1:10912", "connected": true},
+            "master": {"running": true, "role": "SYNC_MASTER", "log_ends": 90, "paused": true, "lag_ms": 5, "wanted": 1,
+                "in_sync": 1, "slaves": [
+                {"address": "127.0.0.1:5", "in_sync": true, "lag_bytes": 7, "lag_ms": 3, "acked": 83, "bytes_per_second": 0}]},
+            "slave": {"running": true, "log_ends": 83, "master": "127.0.0.1:10912", "connected": true, "bytes_per_second": 0},
         });
         assert_eq!(
-            text(&state),
+            text(state),
             "master   SYNC_MASTER, log ends at 90, paused\n         127.0.0.1:5 in sync, 7 bytes and 3 ms behind\n\
              slave    log ends at 83, follows 127.0.0.1:10912\n"
         );
         let state = json!({"master": {"running": false}, "slave": null});
-        assert_eq!(text(&state), "master   stopped\n");
+        assert_eq!(text(state), "master   stopped\n");
     }
 }

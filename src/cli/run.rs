@@ -10,7 +10,6 @@ use std::path::Path;
 use std::process::{ExitCode, ExitStatus};
 
 use anyhow::Context as _;
-use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
 use super::args::RunArgs;
@@ -18,7 +17,7 @@ use super::start::Running;
 use crate::config::Settings;
 use crate::os::Signals;
 use crate::testing::protocol;
-use crate::web::api::read_faults;
+use crate::web::api::{FaultRequest, read_faults};
 
 mod child;
 mod control;
@@ -103,8 +102,8 @@ async fn try_run(
     ended.map(child::exit_code)
 }
 
-/// Reads the file of `--fault`; each value is a request for `POST /api/v1/faults`.
-fn faults_of(file: &Path) -> anyhow::Result<Vec<Value>> {
+/// Reads the file of `--fault`.
+fn faults_of(file: &Path) -> anyhow::Result<Vec<FaultRequest>> {
     let bytes = fs::read(file).with_context(|| fault_context(file))?;
     let warn = |warning| stderr::note(&format!("{}: {warning}", file.display()));
     read_faults(&bytes, warn).with_context(|| fault_context(file))

@@ -86,14 +86,14 @@ pub(super) struct OwnFiles {
 impl OwnFiles {
     /// Writes the files. Fails, with a line for a person, when the data directory cannot be written. Only logs it when
     /// the file under the server's name cannot be written, because the server works without it.
-    pub(super) fn write(endpoints: &Endpoints, settings: &Settings) -> Result<Self, String> {
+    pub(super) fn write(endpoints: &Endpoints, settings: &Settings) -> anyhow::Result<Self> {
         let mut own_files = Self::default();
         let own = ServerFile { endpoints: endpoints.clone(), process_start: own_start() };
         let text = serde_json::to_string(&own).expect("addresses are always JSON") + "\n";
         if settings.role == Role::Everything {
             let file = endpoints.data_dir.join(SERVER_FILE);
-            let told = |cause| format!("cannot write {}: {cause}", file.display());
-            write_whole(&file, &text).map_err(told)?;
+            write_whole(&file, &text)
+                .map_err(|cause| anyhow::anyhow!("cannot write {}: {cause}", file.display()))?;
             own_files.files.push((file, text.clone()));
         }
         let Ok(named) = config::data_dir(Some(&endpoints.name), None) else {

@@ -42,8 +42,9 @@ use crate::wire::message::{self, MessageRecord, property_name};
 /// The version of the file that is written, and the newest that is read.
 pub(crate) const VERSION: u32 = 2;
 
-/// A line of the file.
+/// A line of an export. `docs/files.md` describes each kind.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ExportLine"))]
 #[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
 pub(crate) enum Line {
     #[serde(rename = "rmq-lite-export")]
@@ -56,9 +57,13 @@ pub(crate) enum Line {
         ahead_ms: i64,
     },
     Topic {
+        /// Apache's `TopicConfig`, as in `topics.json`.
+        #[cfg_attr(test, schemars(with = "serde_json::Map<String, serde_json::Value>"))]
         config: TopicConfig,
     },
     Group {
+        /// Apache's `SubscriptionGroupConfig`, as in `subscriptionGroup.json`.
+        #[cfg_attr(test, schemars(with = "serde_json::Map<String, serde_json::Value>"))]
         config: SubscriptionGroupConfig,
     },
     Offset {
@@ -68,7 +73,7 @@ pub(crate) enum Line {
         offset: i64,
     },
     Unacknowledged(Unacknowledged),
-    RequestMode(SetMessageRequestModeRequestBody),
+    RequestMode(#[cfg_attr(test, schemars(with = "RequestModeSchema"))] SetMessageRequestModeRequestBody),
     Forbidden {
         group: String,
         topic: String,
@@ -82,8 +87,22 @@ pub(crate) enum Line {
     },
 }
 
-/// A message in the file.
+/// Whether a group pulls or pops a topic.
+#[cfg(test)]
+#[derive(schemars::JsonSchema)]
+#[schemars(inline, rename_all = "camelCase")]
+#[allow(dead_code)]
+struct RequestModeSchema {
+    consumer_group: String,
+    #[schemars(extend("enum" = ["PULL", "POP"]))]
+    mode: String,
+    pop_share_queue_num: i32,
+    topic: String,
+}
+
+/// A message in an export.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub(crate) struct MessageLine {
     pub(crate) topic: String,

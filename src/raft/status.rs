@@ -4,25 +4,26 @@ use serde::{Deserialize, Serialize};
 
 use super::RaftOptions;
 
-/// What a member is at the moment.
+/// The role of a member of a Raft group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(rename = "RaftRole"))]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// It takes the messages.
+    /// Accepts the messages.
     Leader,
-    /// It copies them, and votes.
+    /// Replicates the messages, and votes.
     #[default]
     Follower,
-    /// It hears no leader, and asks for votes.
+    /// Has no leader, and requests votes.
     Candidate,
-    /// It has to catch up before it can be elected.
+    /// Must catch up before it can be elected.
     Learner,
-    /// It does not belong to the group any more.
+    /// No longer belongs to the group.
     Removed,
-    /// It takes no part, for the reason in [`Status::trouble`].
+    /// Does not take part, for the reason in `trouble`.
     Failed,
-    /// It does not run, or does not answer; only others say so of it.
+    /// Is down or does not respond. Only other members report this role.
     Away,
 }
 
@@ -70,9 +71,9 @@ pub struct PeerStatus {
     pub id: String,
     /// Its port for other members, `host:port`.
     pub address: String,
-    /// Whether it counts for a majority.
+    /// Whether it is a voter.
     pub votes: bool,
-    /// Whether it answers.
+    /// Whether it responds to the leader.
     pub reachable: Option<bool>,
     /// Entries that it has not confirmed.
     pub lag_entries: Option<u64>,
@@ -80,32 +81,36 @@ pub struct PeerStatus {
     pub lag_bytes: Option<i64>,
 }
 
-/// A group, put together from what its members say.
-#[derive(Clone, Debug, Default, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+/// A Raft group, combined from the views of its members.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "RaftGroup"))]
 pub struct GroupStatus {
     /// `dLegerGroup`.
     pub group: String,
     /// The latest term.
     pub term: u64,
-    /// Who leads in it.
+    /// The leader in that term.
     pub leader: Option<String>,
-    /// Leaders so far.
+    /// How many leaders the group has had.
     pub elections: u64,
     /// In the order of their numbers.
     pub members: Vec<MemberStatus>,
 }
 
-/// What the group says of a member, and what that says of itself; the fields are those of [`Status`].
-#[derive(Clone, Debug, Serialize)]
-#[allow(missing_docs)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+/// A member of a Raft group.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "RaftMember"))]
 pub struct MemberStatus {
+    /// The member as the leader sees it.
     #[serde(flatten)]
     pub peer: PeerStatus,
+    /// Its role.
     pub role: Role,
+    /// The index of the last entry that it knows a majority to have.
     pub committed_index: Option<u64>,
+    /// The index of the last entry whose messages can be read on it.
     pub applied_index: Option<u64>,
+    /// Why it does not take part.
     pub trouble: Option<String>,
 }
 

@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use futures_util::future::{BoxFuture, select_all};
+use rmq_lite_text::{CodedText, coded};
 use tokio::sync::{oneshot, watch};
 
 use super::broker_slot::{BrokerSlot, Shared};
 use super::clock_advance::Traveller;
 use super::ports::{BrokerSockets, dialable, local};
 use super::seed_file::SeedFile;
-use super::{REGISTER_LIMIT, StartError};
+use super::{REGISTER_LIMIT, StartError, server_stopping};
 use crate::broker::Broker;
 use crate::broker::reset::Kept;
 use crate::broker::snapshot::{Replacement, Snapshot};
@@ -23,7 +24,7 @@ use crate::namesrv::{FirstSight, Neighbour};
 use crate::raft::Status;
 use crate::remoting::{Peer, Purpose, Routes};
 use crate::store::{self, Leftovers};
-use crate::web::{self, Travelled, Which};
+use crate::web::{self, Control, Outcome, Travelled, Which, no_broker};
 
 /// Time that a slave has to get what its master has, before messages are deleted from both.
 const SLAVE_LIMIT: Duration = Duration::from_secs(3);
@@ -77,17 +78,19 @@ impl BrokerSlots {
     }
 
     /// Refuses what changes one store behind its group's back.
-    fn refuse_in_a_group(&self) -> Result<(), String> {
+    fn refuse_in_a_group(&self) -> Result<(), CodedText> {
         if web::Brokers::members(self).is_empty() {
             return Ok(());
         }
-        Err("a Raft group is neither reset nor restored; delete or empty topics, or start a new one"
-            .to_owned())
+        Err(coded!(
+            "raft-reset-unsupported",
+            "a Raft group is neither reset nor restored; delete or empty topics, or start a new one"
+        ))
     }
 
-    async fn reset_now(&self, kept: Vec<Kept>, to_seed: bool) -> Result<i64, String> {
+    async fn reset_now(&self, kept: Vec<Kept>, to_seed: bool) -> Result<i64, CodedText> {
         self.refuse_in_a_group()?;
-        let _rest = self.traveller.rest().await;
+        let _exclusive = self.traveller.exclusive().await;
         let (keeps_clock, keeps_faults) = (kept.contains(&Kept::Clock), kept.contains(&Kept::Faults));
         let seed = match self.seed_file.clone().filter(|_| to_seed) {
             Some(file) => {
@@ -108,9 +111,9 @@ impl BrokerSlots {
         messages
     }
 
-    pub(super) async fn restore_now(&self, snapshot: Arc<Snapshot>) -> Result<(), String> {
+    pub(super) async fn restore_now(&self, snapshot: Arc<Snapshot>) -> Result<(), CodedText> {
         self.refuse_in_a_group()?;
-        let _rest = self.traveller.rest().await;
+        let _exclusive = self.traveller.exclusive().await;
         let skew_ms = Some(snapshot.skew_ms);
         self.replace(Replacement { skew_ms, ..Replacement::new(Some(snapshot), Vec::new()) }).await.map(drop)
     }
@@ -121,18 +124,21 @@ impl BrokerSlots {
         for leftovers in broker.store().earlier_leftovers() {
             self.delete(leftovers);
         }
-        let failed = |cause: String| {
+        let failed = |cause: CodedText| {
             let remedy = "; delete the file to start with the incomplete state";
             let action = "complete the interrupted reset or restore of";
-            store::Error::io(action, &broker.journal_path())(std::io::Error::other(cause + remedy))
+            store::Error::io(action, &broker.journal_path())(std::io::Error::other(format!(
+                "{cause}{remedy}"
+            )))
         };
-        let interrupted = self.of_master(Broker::interrupted_replacement).await.map_err(failed)?;
+        let interrupted = self.of_master(|broker| broker.interrupted_replacement().map_err(CodedText::from));
+        let interrupted = interrupted.await.map_err(failed)?;
         let Some(replacement) = interrupted else { return Ok(()) };
         let messages = replacement.snapshot.as_deref().map_or(0, Snapshot::messages);
         tracing::warn!(messages, "the server ended during a reset or restore; completing it now");
-        let _rest = self.traveller.rest().await;
+        let _exclusive = self.traveller.exclusive().await;
         if let Some(skew_ms) = replacement.skew_ms {
-            self.traveller.return_to(skew_ms).await.map_err(|cause| failed(cause.to_string()))?;
+            self.traveller.return_to(skew_ms).await.map_err(failed)?;
         }
         self.apply(Arc::new(replacement)).await.map_err(failed)?;
         Ok(())
@@ -140,40 +146,43 @@ impl BrokerSlots {
 
     /// Replaces the state of the master, its slave and the clock; returns how many messages there were. The caller keeps
     /// the clock from moving, which also keeps other replacements away.
-    async fn replace(&self, mut replacement: Replacement) -> Result<i64, String> {
+    async fn replace(&self, mut replacement: Replacement) -> Result<i64, CodedText> {
         replacement.is_durable = self.is_durable;
         let begin = move |broker: &Broker| {
-            let unchanged = |cause: &dyn std::fmt::Display| format!("nothing was changed: {cause}");
             if let Some(snapshot) = &replacement.snapshot {
-                broker.check_restorable(snapshot, &replacement.kept).map_err(|cause| unchanged(&cause))?;
+                broker
+                    .check_restorable(snapshot, &replacement.kept)
+                    .map_err(|cause| unchanged(cause.text()))?;
             }
-            broker.begin_replacement(&mut replacement).map_err(|cause| unchanged(&cause))?;
-            Ok::<_, String>(Arc::new(replacement))
+            broker.begin_replacement(&mut replacement).map_err(|cause| unchanged(cause.into()))?;
+            Ok(Arc::new(replacement))
         };
         let replacement = self.of_master(begin).await?;
         if let Some(skew_ms) = replacement.skew_ms
             && let Err(cause) = self.traveller.return_to(skew_ms).await
         {
-            self.of_master(Broker::cancel_replacement).await?;
-            return Err(format!("nothing was changed: {cause}"));
+            self.of_master(|broker| broker.cancel_replacement().map_err(CodedText::from)).await?;
+            return Err(unchanged(cause));
         }
         self.apply(replacement).await
     }
 
     /// Applies a replacement whose journal is written.
-    async fn apply(&self, replacement: Arc<Replacement>) -> Result<i64, String> {
+    async fn apply(&self, replacement: Arc<Replacement>) -> Result<i64, CodedText> {
         // The same broker throughout: the journal must be removed even if that is stopped meanwhile.
-        let broker =
-            self.broker_of(Which::Master).ok_or("the broker has stopped; its next start completes this")?;
+        let stopped =
+            || coded!("restore-interrupted", "the broker has stopped; its next start completes this");
+        let broker = self.broker_of(Which::Master).ok_or_else(stopped)?;
         let (master, applied) = (broker.clone(), replacement.clone());
-        let (messages, leftovers) = blocking(move || master.apply_replacement(&applied)).await?;
+        let (messages, leftovers) =
+            blocking(move || master.apply_replacement(&applied)).await.map_err(CodedText::of_error)?;
         self.delete(leftovers);
         // A slave that is behind hides the former messages as they arrive.
         let _ = self.slave_has_all().await;
         let slave_cleared = self.clear_slave().await;
         let has_topics = replacement.snapshot.is_some();
         let master = broker.clone();
-        blocking(move || master.end_replacement(&replacement)).await?;
+        blocking(move || master.end_replacement(&replacement)).await.map_err(CodedText::from)?;
         let is_serving =
             self.of(Which::Master).and_then(|slot| slot.running()).is_some_and(|master| master.has_begun());
         if has_topics && is_serving {
@@ -187,23 +196,21 @@ impl BrokerSlots {
     fn to_the_end<T: Send + 'static>(
         &self,
         name: &'static str,
-        work: impl Future<Output = Result<T, String>> + Send + 'static,
-    ) -> BoxFuture<'static, Result<T, String>> {
+        work: impl Future<Output = Result<T, CodedText>> + Send + 'static,
+    ) -> Outcome<'static, T> {
         let (done, over) = oneshot::channel();
         self.life.spawn(name, async move {
             let _ = done.send(work.await);
         });
-        Box::pin(async { over.await.unwrap_or_else(|_| Err("the server stops".to_owned())) })
+        Box::pin(async { over.await.unwrap_or_else(|_| Err(server_stopping())) })
     }
 
     /// Does something with the master on a thread that may block.
-    async fn of_master<T: Send + 'static, E: std::fmt::Display + Send + 'static>(
+    async fn of_master<T: Send + 'static>(
         &self,
-        what: impl FnOnce(&Broker) -> Result<T, E> + Send + 'static,
-    ) -> Result<T, String> {
-        let Some(broker) = self.broker_of(Which::Master) else {
-            return Err("no broker runs in this process".to_owned());
-        };
+        what: impl FnOnce(&Broker) -> Result<T, CodedText> + Send + 'static,
+    ) -> Result<T, CodedText> {
+        let broker = self.broker_of(Which::Master).ok_or_else(no_broker)?;
         blocking(move || what(&broker)).await
     }
 
@@ -213,16 +220,18 @@ impl BrokerSlots {
         });
     }
 
-    async fn empty_now(&self, topic: String) -> Result<i64, String> {
+    async fn empty_now(&self, topic: String) -> Result<i64, CodedText> {
         // What it gets later it would show again.
-        self.slave_has_all().await.map_err(|why| format!("{why}, so nothing was deleted"))?;
+        self.slave_has_all()
+            .await
+            .map_err(|cause| coded!("nothing-deleted", "{cause}, so nothing was deleted", cause))?;
         let emptied = move |broker: &Broker| {
             // Under SYNC_FLUSH a committed transaction or a due delay is acknowledged before it is in its queue.
             if broker.member().is_none() {
-                broker.store().dispatch_all().map_err(|cause| cause.to_string())?;
+                broker.store().dispatch_all().map_err(CodedText::from)?;
             }
             broker
-                .empty_topic(&topic)
+                .delete_messages(&topic)
                 .map(|messages| (messages, broker.committed()))
                 .map_err(|refusal| refusal.remark)
         };
@@ -236,43 +245,107 @@ impl BrokerSlots {
     }
 
     /// Waits until the slave, if there is one, has all that the master has now; the error says why it has not.
-    async fn slave_has_all(&self) -> Result<(), String> {
+    async fn slave_has_all(&self) -> Result<(), CodedText> {
         let (Some(master), Some(slot)) = (self.broker_of(Which::Master), self.of(Which::Slave)) else {
             return Ok(());
         };
-        let slave =
-            slot.running().filter(|slave| slave.has_begun()).ok_or("the slave is stopped")?.broker.clone();
-        let end = master.store.max_physical_offset();
+        let slave = slot.running().filter(|slave| slave.has_begun());
+        let slave = slave.ok_or_else(|| coded!("slave-stopped", "the slave is stopped"))?.broker.clone();
+        let end = master.store().max_physical_offset();
         let come = async {
             loop {
-                let at = slave.store.dispatched_end();
+                let at = slave.store().dispatched_end();
                 if at >= end {
                     return;
                 }
-                slave.store.dispatched_end_moved(at).await;
+                slave.store().dispatched_end_moved(at).await;
             }
         };
         let come = tokio::time::timeout(SLAVE_LIMIT, come).await;
-        come.map_err(|_| "the slave does not have all messages yet".to_owned())
+        come.map_err(|_| coded!("slave-lagging", "the slave does not have all messages yet"))
     }
 
     /// Deletes what was deleted from the master's store, also from the slave's.
-    async fn clear_slave(&self) -> Result<(), String> {
+    async fn clear_slave(&self) -> Result<(), CodedText> {
         let (Some(master), Some(slave)) = (self.broker_of(Which::Master), self.of(Which::Slave)) else {
             return Ok(());
         };
-        let done = slave.clear_like(&master.store.options()).await;
-        done.map_err(|cause| format!("the slave still has the former messages: {cause}"))
+        let done = slave.clear_like(&master.store().options()).await;
+        done.map_err(|cause| {
+            coded!(
+                "slave-not-cleared",
+                "the slave still has the former messages: {cause}",
+                cause = CodedText::of_error(cause)
+            )
+        })
+    }
+
+    async fn start_now(&self, which: Which) -> Result<(), CodedText> {
+        let slot = self.of(which).cloned().ok_or_else(|| which.not_found())?;
+        let (done, over) = oneshot::channel();
+        self.life.spawn("start a broker", async move {
+            let _ = done.send(slot.start().await.map_err(CodedText::of_error));
+        });
+        over.await.unwrap_or_else(|_| {
+            Err(coded!("broker-start-panicked", "the start ended by panic; the log says more"))
+        })
     }
 }
 
 /// Runs `work` on a thread that may block.
-async fn blocking<T: Send + 'static, E: std::fmt::Display + Send + 'static>(
-    work: impl FnOnce() -> Result<T, E> + Send + 'static,
-) -> Result<T, String> {
-    let done = spawn_blocking(work).await;
-    let done = done.unwrap_or_else(|panicked| std::panic::resume_unwind(panicked.into_panic()));
-    done.map_err(|cause| cause.to_string())
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    spawn_blocking(work).await.unwrap_or_else(|panicked| std::panic::resume_unwind(panicked.into_panic()))
+}
+
+fn unchanged(cause: CodedText) -> CodedText {
+    coded!("nothing-changed", "nothing was changed: {cause}", cause)
+}
+
+impl Control for Arc<BrokerSlots> {
+    fn advance_clock(&self, span: Duration, waits_for_clients: bool) -> Outcome<'_, Travelled> {
+        let ((done, over), slots) = (oneshot::channel(), self.clone());
+        let advance = async move {
+            let _ = done
+                .send(slots.traveller.advance(slots.broker_of(Which::Master), span, waits_for_clients).await);
+        };
+        if waits_for_clients {
+            // A stop must not wait for clients.
+            self.life.spawn_until_cancelled("advance the clock", advance);
+        } else {
+            self.life.spawn("advance the clock", advance);
+        }
+        Box::pin(async { over.await.unwrap_or_else(|_| Err(server_stopping())) })
+    }
+
+    fn clear_clock_skew(&self) -> Outcome<'_, ()> {
+        let slots = self.clone();
+        self.to_the_end("reset the clock", async move {
+            slots.traveller.reset(slots.broker_of(Which::Master)).await
+        })
+    }
+
+    fn set_clock_rate(&self, rate: f64) -> Outcome<'_, ()> {
+        Box::pin(self.traveller.set_pace(rate))
+    }
+
+    fn reset_state(&self, kept: Vec<Kept>, loads_seed: bool) -> Outcome<'_, i64> {
+        let slots = self.clone();
+        self.to_the_end("reset", async move { slots.reset_now(kept, loads_seed).await })
+    }
+
+    fn empty_topic(&self, topic: String) -> Outcome<'_, i64> {
+        let slots = self.clone();
+        self.to_the_end("empty a topic", async move { slots.empty_now(topic).await })
+    }
+
+    fn restore_snapshot(&self, snapshot: Arc<Snapshot>) -> Outcome<'_, ()> {
+        let slots = self.clone();
+        self.to_the_end("restore", async move { slots.restore_now(snapshot).await })
+    }
+
+    fn start_broker(&self, which: Which) -> Outcome<'_, ()> {
+        Box::pin(self.start_now(which))
+    }
 }
 
 impl web::Brokers for BrokerSlots {
@@ -308,70 +381,34 @@ impl web::Brokers for BrokerSlots {
         })
     }
 
+    fn coded_control(self: Arc<Self>) -> Option<Box<dyn Control>> {
+        Some(Box::new(self))
+    }
+
+    // The trait requires the following methods. Handlers call `Control` instead.
+
     fn advance(self: Arc<Self>, span: Duration) -> BoxFuture<'static, Result<Travelled, String>> {
-        let (done, over) = oneshot::channel();
-        let slots = self.clone();
-        self.life.spawn_until_cancelled("let time pass", async move {
-            let travelled = slots.traveller.advance(slots.broker_of(Which::Master), span).await;
-            let _ = done.send(travelled.map_err(|cause| cause.to_string()));
-        });
-        Box::pin(async { over.await.unwrap_or_else(|_| Err("the server stops".to_owned())) })
-    }
-
-    fn advance_without_clients(
-        self: Arc<Self>,
-        span: Duration,
-    ) -> BoxFuture<'static, Result<Travelled, String>> {
-        let slots = self.clone();
-        self.to_the_end("advance the clock", async move {
-            let advanced =
-                slots.traveller.advance_waiting(slots.broker_of(Which::Master), span, Duration::ZERO);
-            advanced.await.map_err(|cause| cause.to_string())
-        })
-    }
-
-    fn reset_clock(self: Arc<Self>) -> BoxFuture<'static, Result<(), String>> {
-        let slots = self.clone();
-        self.to_the_end("reset the clock", async move {
-            slots.traveller.reset(slots.broker_of(Which::Master)).await
-        })
+        Box::pin(async move { Ok(self.advance_clock(span, true).await?) })
     }
 
     fn set_pace(&self, rate: f64) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async move { self.traveller.set_pace(rate).await.map_err(|cause| cause.to_string()) })
+        Box::pin(async move { Ok(self.traveller.set_pace(rate).await?) })
     }
 
     fn reset(self: Arc<Self>, kept: Vec<Kept>) -> BoxFuture<'static, Result<i64, String>> {
-        let slots = self.clone();
-        self.to_the_end("reset", async move { slots.reset_now(kept, true).await })
-    }
-
-    fn reset_without_seed(self: Arc<Self>, kept: Vec<Kept>) -> BoxFuture<'static, Result<i64, String>> {
-        let slots = self.clone();
-        self.to_the_end("reset", async move { slots.reset_now(kept, false).await })
+        Box::pin(async move { Ok(self.reset_state(kept, true).await?) })
     }
 
     fn empty(self: Arc<Self>, topic: String) -> BoxFuture<'static, Result<i64, String>> {
-        let slots = self.clone();
-        self.to_the_end("empty a topic", async move { slots.empty_now(topic).await })
+        Box::pin(async move { Ok(self.empty_topic(topic).await?) })
     }
 
     fn restore(self: Arc<Self>, snapshot: Arc<Snapshot>) -> BoxFuture<'static, Result<(), String>> {
-        let slots = self.clone();
-        self.to_the_end("restore", async move { slots.restore_now(snapshot).await })
+        Box::pin(async move { Ok(self.restore_snapshot(snapshot).await?) })
     }
 
     fn start(&self, which: Which) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async move {
-            let Some(slot) = self.of(which).cloned() else {
-                return Err(format!("this server has no {which}"));
-            };
-            let (done, over) = oneshot::channel();
-            self.life.spawn("start a broker", async move {
-                let _ = done.send(slot.start().await.map_err(|cause| cause.to_string()));
-            });
-            over.await.unwrap_or_else(|_| Err("the start ended by panic; the log says more".to_owned()))
-        })
+        Box::pin(async move { Ok(self.start_now(which).await?) })
     }
 }
 

@@ -1,13 +1,14 @@
-//! Lets time pass for a whole server: the clock stops whenever something is due, and waits there for the answers of
-//! clients.
+//! Advances the clock of a whole server. The clock stops whenever something is due, and waits there for clients to respond.
 //!
-//! Messages are stamped and due by the moved clock, so how far it was moved belongs to the data and is kept beside them
-//! in [`FILE`] ([`saved`]). An advance returns when everything due has happened, or fails and says what is left ([`due`]).
+//! Store times and due times come from the advanced clock, so its skew belongs to the data and is saved in [`FILE`]
+//! ([`saved`]). An advance returns when everything due has happened, or fails with the work that is left ([`due`]).
 
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
+
+use rmq_lite_text::{CodedText, coded};
 
 use crate::broker::unanswered::Answers;
 use crate::broker::{Broker, Waiting};
@@ -25,23 +26,14 @@ use saved::SavedClock;
 pub(super) const FILE: &str = "clock.json";
 /// The shortest delay: no answer makes anything due earlier than this, so what is due within it is delivered in one go.
 const SHORTEST_DELAY_MS: i64 = 1_000;
-/// How long one journey waits for the answers of clients in all. After that it goes on without them.
+/// How long one advance waits for clients in total. After that it continues without them.
 const ANSWERS_LIMIT: Duration = Duration::from_secs(40);
-
-/// Why an advance failed.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum AdvanceError {
-    #[error(transparent)]
-    NotSaved(#[from] PersistError),
-    #[error("the clock was advanced, but {0}")]
-    Unfinished(String),
-}
 
 /// Moves the clock of a server.
 pub(super) struct Traveller {
     clock: Clock,
     saved: Arc<SavedClock>,
-    /// One journey at a time.
+    /// Held during an advance, so that only one runs at a time.
     turn: tokio::sync::Mutex<()>,
     /// When the first message that waited in the stopped broker is due.
     stopped_due_ms: AtomicI64,
@@ -61,32 +53,32 @@ impl Traveller {
         self.stopped_due_ms.store(due_ms.ok().flatten().unwrap_or(i64::MAX), Ordering::Relaxed);
     }
 
-    /// Keeps journeys away while the guard lives.
-    pub(super) async fn rest(&self) -> tokio::sync::MutexGuard<'_, ()> {
+    /// Blocks advances while the guard lives.
+    pub(super) async fn exclusive(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.turn.lock().await
     }
 
-    /// Makes the clock be ahead of the machine's by this much, as it was before, and run as usual. Call only while resting.
-    pub(super) async fn return_to(&self, skew_ms: i64) -> Result<(), PersistError> {
-        self.saved.set_skew(skew_ms.max(0)).await
+    /// Sets the skew, and returns to the machine's speed. The caller must hold the guard of [`Self::exclusive`].
+    pub(super) async fn return_to(&self, skew_ms: i64) -> Result<(), CodedText> {
+        self.saved.set_skew(skew_ms.max(0)).await.map_err(CodedText::of_error)
     }
 
     /// Returns the clock to the machine's time and keeps every message. Due times stay, except that a message of a delay
     /// level is delivered now if its time is further away than the level's delay.
-    pub(super) async fn reset(&self, broker: Option<Arc<Broker>>) -> Result<(), String> {
+    pub(super) async fn reset(&self, broker: Option<Arc<Broker>>) -> Result<(), CodedText> {
         let _turn = self.turn.lock().await;
-        self.return_to(0).await.map_err(|cause| cause.to_string())?;
+        self.return_to(0).await?;
         if let Some(broker) = &broker {
             broker.clock_was_set_back();
         }
         let finished = due::finish(&self.clock, broker.as_ref()).await;
-        finished.map_err(|left| format!("the clock was reset, but {left}"))
+        finished.map_err(|cause| coded!("clock-reset-unfinished", "the clock was reset, but {cause}", cause))
     }
 
     /// Lets the time run so many times as fast as the machine's. After a restart it runs as usual.
-    pub(super) async fn set_pace(&self, rate: f64) -> Result<(), PersistError> {
+    pub(super) async fn set_pace(&self, rate: f64) -> Result<(), CodedText> {
         let _turn = self.turn.lock().await;
-        self.saved.set_pace(rate).await
+        self.saved.set_pace(rate).await.map_err(CodedText::of_error)
     }
 
     /// Saves the exact time of a clock that is frozen or scaled, so that the next start continues from it.
@@ -98,63 +90,58 @@ impl Traveller {
         }
     }
 
-    /// Lets `span` pass. The clock waits for the answers to what the broker delivers before it passes the time at which
-    /// an answer could make something else due.
+    /// Advances the clock by `span`. With `waits_for_clients`, the clock waits for the responses to deliveries before it passes
+    /// a time at which a response could make something else due.
     pub(super) async fn advance(
         &self,
         broker: Option<Arc<Broker>>,
         span: Duration,
-    ) -> Result<Travelled, AdvanceError> {
-        self.advance_waiting(broker, span, ANSWERS_LIMIT).await
-    }
-
-    /// Does the same, and waits for clients for at most `clients_limit` in all.
-    pub(super) async fn advance_waiting(
-        &self,
-        broker: Option<Arc<Broker>>,
-        span: Duration,
-        clients_limit: Duration,
-    ) -> Result<Travelled, AdvanceError> {
+        waits_for_clients: bool,
+    ) -> Result<Travelled, CodedText> {
+        let clients_limit = if waits_for_clients { ANSWERS_LIMIT } else { Duration::ZERO };
         let _turn = self.turn.lock().await;
-        self.saved.prepare_advance(span).await?;
+        self.saved.prepare_advance(span).await.map_err(CodedText::of_error)?;
         let done = || broker.as_deref().map(Broker::done_when_due).unwrap_or_default();
         let (before, began_ns) = (done(), self.clock.elapsed_ns());
         let mut answers = broker.clone().map(Answers::of);
         // Just after a start the broker does not know yet when its timers are due.
         let mut is_stuck = due::finish(&self.clock, broker.as_ref()).await.is_err();
-        let mut journey = self.clock.journey(span);
-        // Time of the first delivery or check that is not answered yet; those from before the journey count, too.
-        let mut asked_ms = Some(self.clock.now_ms());
+        let mut advance = self.clock.journey(span);
+        // Time of the first delivery or check that is not answered yet; those from before the advance count, too.
+        let mut unanswered_ms = Some(self.clock.now_ms());
         while !is_stuck {
-            let next_ms = journey.next_ms();
+            let next_ms = advance.next_ms();
             let left = clients_limit.saturating_sub(Duration::from_nanos(self.clock.elapsed_ns() - began_ns));
-            let is_last = |asked_ms| next_ms.is_none_or(|next_ms| next_ms >= asked_ms + SHORTEST_DELAY_MS);
+            let is_last =
+                |unanswered_ms| next_ms.is_none_or(|next_ms| next_ms >= unanswered_ms + SHORTEST_DELAY_MS);
             if let Some(answers) =
-                answers.as_mut().filter(|_| !left.is_zero() && asked_ms.is_some_and(is_last))
+                answers.as_mut().filter(|_| !left.is_zero() && unanswered_ms.is_some_and(is_last))
             {
                 let _ = tokio::time::timeout(left, answers.come()).await;
                 // An answer may have made something due before the next stop.
-                asked_ms = None;
+                unanswered_ms = None;
                 continue;
             }
             if next_ms.is_none() {
                 break;
             }
-            let (before, unfinished) = (done(), journey.unfinished());
-            journey.go_on().await;
-            if journey.unfinished() > unfinished {
+            let (before, unfinished) = (done(), advance.unfinished());
+            advance.go_on().await;
+            if advance.unfinished() > unfinished {
                 // Much is due at this time, or the broker cannot store it.
                 is_stuck = due::finish(&self.clock, broker.as_ref()).await.is_err();
             }
             if done() != before {
-                asked_ms = asked_ms.or_else(|| Some(self.clock.now_ms()));
+                unanswered_ms = unanswered_ms.or_else(|| Some(self.clock.now_ms()));
             }
         }
-        let stops = journey.end();
-        due::finish(&self.clock, broker.as_ref()).await.map_err(AdvanceError::Unfinished)?;
+        let stops = advance.end();
+        due::finish(&self.clock, broker.as_ref()).await.map_err(unfinished)?;
         if broker.is_none() && self.stopped_due_ms.load(Ordering::Relaxed) <= self.clock.now_ms() {
-            let left = "the broker is stopped; it delivers the messages that are due when it starts";
-            return Err(AdvanceError::Unfinished(left.to_owned()));
+            return Err(unfinished(coded!(
+                "due-while-broker-stopped",
+                "the broker is stopped; it delivers the messages that are due when it starts"
+            )));
         }
         let after = done();
         let (unanswered, unanswered_checks) = broker.as_deref().map(Broker::unanswered).unwrap_or_default();
@@ -166,6 +153,10 @@ impl Traveller {
             unanswered_checks,
         })
     }
+}
+
+fn unfinished(cause: CodedText) -> CodedText {
+    coded!("clock-advance-unfinished", "the clock was advanced, but {cause}", cause)
 }
 
 #[cfg(test)]
@@ -181,7 +172,7 @@ mod tests {
             assert_eq!(client.send_message("T", 0, "later", delay).await.code, 0);
         }
         let traveller = Traveller::new(kit.clock.clone(), None).unwrap();
-        let advance = |span| traveller.advance(Some(kit.broker.clone()), span);
+        let advance = |span| traveller.advance(Some(kit.broker.clone()), span, true);
         kit.broker.store().forbid_puts(Some("closed for this test"));
         let failure = advance(Duration::from_hours(1)).await.unwrap_err().to_string();
         assert!(failure.contains("delayed messages and retries: 2"), "{failure}");

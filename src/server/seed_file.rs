@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use rmq_lite_text::{CodedText, coded};
+
 use super::StartError;
 use crate::broker::Broker;
 use crate::broker::snapshot::Snapshot;
@@ -44,11 +46,14 @@ impl SeedFile {
     }
 
     /// Parses the file for a reset, after which the clock is as the file says or, with `keeps_clock`, as it is now.
-    pub(super) fn parse(&self, broker: &Broker, keeps_clock: bool) -> Result<Snapshot, String> {
+    pub(super) fn parse(&self, broker: &Broker, keeps_clock: bool) -> Result<Snapshot, CodedText> {
         let (options, clock) = (broker.store().options(), broker.clock());
         let now_ms = if keeps_clock { clock.now_ms() - self.skew_ms } else { clock.unskewed_ms() };
         seed::read(&self.bytes, options.max_message_bytes, &options.message_delay_level_ms, now_ms)
             .map(|(snapshot, _)| snapshot)
-            .map_err(|cause| format!("cannot return to the seed file {}: {cause:#}", self.path.display()))
+            .map_err(|cause| {
+                let (path, cause) = (self.path.display().to_string(), format!("{cause:#}"));
+                coded!("seed-reload-failed", "cannot return to the seed file {path}: {cause}", path, cause)
+            })
     }
 }

@@ -40,8 +40,7 @@ fn write_findings(findings: &[Finding], mut file: impl Write) -> io::Result<()> 
 
 /// Writes the messages of the application's topics, each with its timeline.
 fn write_messages(broker: &Broker, mut file: impl Write) -> io::Result<()> {
-    for config in broker.topics.all().iter().filter(|config| !broker.topics.is_system(&config.topic_name)) {
-        let topic = &config.topic_name;
+    for topic in broker.application_topic_names() {
         let wanted = Wanted { topic: topic.clone(), ..Wanted::default() };
         let mut search = Search::new(wanted, MessageState::Stored, None, 0);
         search.look(broker);

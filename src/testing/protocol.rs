@@ -10,11 +10,11 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, bail};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 
 use crate::server::Endpoints;
+use crate::web::api::FaultRequest;
 
 /// Only `run` sets this environment variable, so an address from `rmq-lite env` never leads to a reset.
 pub(crate) const VARIABLE: &str = "RMQ_LITE_RUN";
@@ -52,7 +52,7 @@ pub(crate) struct Response {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) seed: Option<PathBuf>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) faults: Vec<Value>,
+    pub(crate) faults: Vec<FaultRequest>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) directory: Option<PathBuf>,
 }

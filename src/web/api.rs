@@ -13,7 +13,6 @@ use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::middleware;
-use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::{Json, Router};
 use serde::Serialize;
@@ -21,17 +20,18 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use self::lists::{PartQuery, Rates, Row};
-use super::{Shown, read, unknown_method};
+use super::{Shown, no_broker, read, unknown_method};
 use crate::broker::{Broker, topic};
 use crate::remoting::{Call, Peer};
 use crate::wire::code::LanguageCode;
 use rmq_lite_admin::Problem;
+use rmq_lite_text::coded;
 
 pub(crate) mod changes;
-mod clock;
+pub(crate) mod clock;
 mod conditions;
 mod dead_letters;
-mod doctor;
+pub(crate) mod doctor;
 mod events;
 pub(crate) mod extract;
 mod faults;
@@ -43,10 +43,10 @@ mod locks;
 mod members;
 mod messages;
 mod overview;
-mod replication;
+pub(crate) mod replication;
 mod request_body;
 mod requests;
-mod reset;
+pub(crate) mod reset;
 pub(crate) mod resource;
 mod snapshots;
 mod stored_messages;
@@ -56,7 +56,7 @@ mod waiting;
 
 // For the console of a cluster, which takes the same requests.
 pub(crate) use dead_letters::DeadLetters;
-pub(crate) use faults::read_faults;
+pub(crate) use faults::{FaultRequest, read_faults};
 pub(crate) use groups::{Group, GroupTopic};
 pub(crate) use messages::read_messages;
 pub(crate) use overview::OverviewQuery;
@@ -103,7 +103,10 @@ pub(super) fn router() -> Router<Arc<Shown>> {
     let all = all().into_router(|route| route.route_layer(middleware::from_fn(changes_are_json)));
     all.route("/openapi.json", get(async || ([(CONTENT_TYPE, "application/json")], OPENAPI)))
         .fallback(async || {
-            Problem::not_found("there is no such resource; /api/v1/openapi.json lists them").into_response()
+            Problem::not_found(coded!(
+                "resource-not-found",
+                "there is no such resource; /api/v1/openapi.json lists them"
+            ))
         })
         .method_not_allowed_fallback(unknown_method)
         .layer(middleware::from_fn_with_state(changes::Writes::default(), changes::count_writes))
@@ -152,7 +155,12 @@ pub(crate) fn in_path<T>(name: Result<Path<T>, PathRejection>) -> Result<T, Prob
 pub(crate) fn time_ms(name: &str, text: &str) -> Result<i64, Problem> {
     let time = text.parse::<jiff::Timestamp>().map(|time| time.as_millisecond().max(0));
     time.map_err(|_| {
-        Problem::bad_request(format!("{name} is {text}, not a time such as 2027-01-01T00:00:00Z"))
+        Problem::bad_request(coded!(
+            "invalid-time-parameter",
+            "{name} is {text}, not a time such as 2027-01-01T00:00:00Z",
+            name,
+            text
+        ))
     })
 }
 
@@ -166,8 +174,22 @@ pub(crate) fn asked<T: DeserializeOwned>(request: Result<Json<T>, JsonRejection>
     request.map(|Json(request)| request).map_err(|cause| request_body::json_problem::<T>(&cause))
 }
 
+/// Adds the fields of `evidence` to a problem. The operation declares their type with `Resource::rejects`.
+fn with_evidence(problem: Problem, evidence: &impl Serialize) -> Problem {
+    let Ok(serde_json::Value::Object(members)) = serde_json::to_value(evidence) else { return problem };
+    members.into_iter().fold(problem, |problem, (name, value)| problem.with(&name, value))
+}
+
+/// The result of a deletion.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct Removed {
+    /// How many were deleted.
+    removed: usize,
+}
+
 fn running_broker(shown: &Shown) -> Result<Arc<Broker>, Problem> {
-    shown.broker().ok_or_else(|| Problem::not_found("no broker runs in this process"))
+    shown.broker().ok_or_else(|| Problem::not_found(no_broker()))
 }
 
 /// Returns the broker for a change; refuses it on a slave, whose next copy from the master would undo it.

@@ -11,6 +11,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 
 use rmq_lite_admin::Problem;
+use rmq_lite_text::coded;
 
 #[cfg(not(ui_from_disk))]
 fn content(path: &str) -> Option<Cow<'static, [u8]>> {
@@ -36,7 +37,8 @@ pub(super) const SHELL_STYLE_SHA256: &str = "5hdJYz3m5fhKM6ma6gPyXa+yOV1Hx4L6Nqw
 /// Answers a request for a file of the console; `/` is `index.html`.
 pub(super) async fn file(request: Request) -> Response {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
-        return Problem::new(StatusCode::METHOD_NOT_ALLOWED, "files can only be read").into_response();
+        let text = coded!("file-read-only", "files can only be read");
+        return Problem::new(StatusCode::METHOD_NOT_ALLOWED, text).into_response();
     }
     let path = match request.uri().path().trim_start_matches('/') {
         "" => "index.html",
@@ -44,8 +46,12 @@ pub(super) async fn file(request: Request) -> Response {
     };
     match (content(path), content_type(path)) {
         (Some(content), Some(kind)) => answer(content, kind, request.headers()),
-        _ => Problem::not_found(format!("there is no /{path}; the console is at /, the API at /api/v1/"))
-            .into_response(),
+        _ => Problem::not_found(coded!(
+            "file-not-found",
+            "there is no /{path}; the console is at /, the API at /api/v1/",
+            path
+        ))
+        .into_response(),
     }
 }
 

@@ -38,6 +38,7 @@ use crate::lifecycle::Lifecycle;
 use crate::remoting::Purpose;
 use crate::remoting::tls::{HANDSHAKE, wants_only_http2};
 use rmq_lite_admin::Problem;
+use rmq_lite_text::{CodedText, coded};
 
 /// Open connections at a time; for a further one another is closed.
 const CONNECTIONS_MAX: usize = 256;
@@ -204,7 +205,7 @@ impl Drop for Place {
 pub(super) async fn whole(request: Request, next: Next) -> Response {
     let place = request.extensions().get::<Arc<Place>>().cloned();
     let (head, body) = request.into_parts();
-    let refuse = |status, detail: String| Problem::new(status, detail).into_response();
+    let refuse = |status, detail: CodedText| Problem::new(status, detail).into_response();
     if let Err(problem) = check_head(&head) {
         return problem.into_response();
     }
@@ -213,13 +214,21 @@ pub(super) async fn whole(request: Request, next: Next) -> Response {
         Ok(Ok(body)) => body,
         Ok(Err(problem)) => return problem.into_response(),
         Err(_) => {
-            let detail = format!("the body did not arrive within {} seconds", BODY_LIMIT.as_secs());
+            let detail = coded!(
+                "request-body-timeout",
+                "the body did not arrive within {seconds} seconds",
+                seconds = BODY_LIMIT.as_secs()
+            );
             return refuse(StatusCode::REQUEST_TIMEOUT, detail);
         }
     };
     let work = if PROBES.contains(&head.uri.path()) { Work::Probe } else { Work::Other };
     if place.as_ref().is_some_and(|place| !place.set(work)) {
-        let detail = format!("the console works on {AT_WORK_MAX} requests already; try again later");
+        let detail = coded!(
+            "too-many-http-requests",
+            "the console works on {max} requests already; try again later",
+            max = AT_WORK_MAX
+        );
         return refuse(StatusCode::SERVICE_UNAVAILABLE, detail);
     }
     let answer = next.run(Request::from_parts(head, Body::from(body))).await;
@@ -234,9 +243,13 @@ fn check_head(head: &Parts) -> Result<(), Problem> {
     let header_bytes: usize =
         head.headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum();
     let detail = if target_bytes + header_bytes > HEAD_BYTES_MAX {
-        format!("the URL and the headers of a request may have at most {HEAD_BYTES_MAX} bytes together")
+        coded!(
+            "request-head-too-large",
+            "the URL and the headers of a request may have at most {max} bytes together",
+            max = HEAD_BYTES_MAX
+        )
     } else if head.headers.len() > HEADERS_MAX {
-        format!("a request may have at most {HEADERS_MAX} headers")
+        coded!("too-many-headers", "a request may have at most {max} headers", max = HEADERS_MAX)
     } else {
         return Ok(());
     };
@@ -247,11 +260,17 @@ fn check_head(head: &Parts) -> Result<(), Problem> {
 async fn read_body(head: &Parts, body: Body, bytes_max: usize) -> Result<Bytes, Problem> {
     let too_long = || {
         let detail = if bytes_max == SEED_BYTES_MAX {
-            format!(
-                "a seed file may have at most {bytes_max} bytes over HTTP; `rmq-lite start --seed FILE` has no limit"
+            coded!(
+                "seed-too-large",
+                "a seed file may have at most {max} bytes over HTTP; `rmq-lite start --seed FILE` has no limit",
+                max = bytes_max
             )
         } else {
-            format!("the body of this request may have at most {bytes_max} bytes")
+            coded!(
+                "request-body-too-large",
+                "the body of this request may have at most {max} bytes",
+                max = bytes_max
+            )
         };
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, detail)
     };
@@ -268,7 +287,11 @@ async fn read_body(head: &Parts, body: Body, bytes_max: usize) -> Result<Bytes, 
                 Some(Ok(part)) if bytes.len() + part.len() <= bytes_max => bytes.extend_from_slice(&part),
                 Some(Ok(_)) => break,
                 Some(Err(_)) => {
-                    return Err(Problem::bad_request("the body of the request is incomplete or malformed"));
+                    let text = coded!(
+                        "request-body-incomplete",
+                        "the body of the request is incomplete or malformed"
+                    );
+                    return Err(Problem::bad_request(text));
                 }
             }
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use rmq_lite_text::{CodedText, coded};
 use serde::{Deserialize, Serialize};
 
 use crate::broker::Broker;
@@ -14,7 +15,6 @@ use crate::remoting::Routes;
 
 /// A broker of the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(try_from = "String")]
 pub enum Which {
     /// The broker, which is a master unless its configuration says otherwise; of a Raft group the leader.
@@ -25,18 +25,36 @@ pub enum Which {
     Member(usize),
 }
 
+impl Which {
+    /// Parses `master`, `leader`, `slave`, or a member's name such as `n0`.
+    pub(crate) fn parse(name: &str) -> Result<Self, CodedText> {
+        match (name, name.strip_prefix('n').and_then(|number| number.parse().ok())) {
+            ("master" | "leader", _) => Ok(Self::Master),
+            ("slave", _) => Ok(Self::Slave),
+            (_, Some(number)) => Ok(Self::Member(number)),
+            _ => Err(coded!(
+                "invalid-process-broker-name",
+                "there is no broker `{name}`: say master or slave, in a Raft group leader or n0, n1 …",
+                name = format!("{name:.40}")
+            )),
+        }
+    }
+
+    /// Returns the error for a broker that this process does not have.
+    pub(crate) fn not_found(self) -> CodedText {
+        coded!(
+            "process-broker-not-found",
+            "no {name} belongs to this process; start has --slave and --raft",
+            name = self.to_string()
+        )
+    }
+}
+
 impl TryFrom<String> for Which {
     type Error = String;
 
     fn try_from(name: String) -> Result<Self, String> {
-        match (&*name, name.strip_prefix('n').and_then(|number| number.parse().ok())) {
-            ("master" | "leader", _) => Ok(Self::Master),
-            ("slave", _) => Ok(Self::Slave),
-            (_, Some(number)) => Ok(Self::Member(number)),
-            _ => Err(format!(
-                "there is no broker `{name:.40}`: say master or slave, in a Raft group leader or n0, n1 …"
-            )),
-        }
+        Ok(Self::parse(&name)?)
     }
 }
 
@@ -50,22 +68,21 @@ impl std::fmt::Display for Which {
     }
 }
 
-/// The brokers of the process, which may be stopped and started.
+/// The brokers of the process, which can be stopped and started. Each error is one line for a person.
 pub trait Brokers: Send + Sync {
-    /// Says whether there is such a broker at all, running or not.
+    /// Returns whether the process has this broker, running or not.
     fn has(&self, which: Which) -> bool;
     /// Returns the broker, if it runs.
     fn running(&self, which: Which) -> Option<Arc<Broker>>;
-    /// Returns what each broker that is in a Raft group says of it.
+    /// Returns the Raft status of each broker that is in a group.
     fn members(&self) -> Vec<tokio::sync::watch::Receiver<crate::raft::Status>> {
         Vec::new()
     }
-    /// Returns the request tables of the master, for the numbers of requests that wait.
+    /// Returns the master's request tables, which count the waiting requests.
     fn routes(&self) -> Vec<Arc<Routes<Broker>>>;
-    /// Stops a broker in order; resolves when it has ended.
+    /// Stops a broker gracefully; resolves when it has stopped.
     fn stop(&self, which: Which) -> BoxFuture<'_, ()>;
-    /// Lets time pass for the whole server, and resolves once everything due by then has happened; the error is one
-    /// line for a person.
+    /// Advances the server's clock; resolves when everything due by then has happened.
     fn advance(self: Arc<Self>, span: Duration) -> BoxFuture<'static, Result<Travelled, String>>;
     /// Like [`Brokers::advance`], but does not wait for consumers and producers to respond.
     fn advance_without_clients(
@@ -74,40 +91,101 @@ pub trait Brokers: Send + Sync {
     ) -> BoxFuture<'static, Result<Travelled, String>> {
         self.advance(span)
     }
-    /// Returns the clock to the machine's time, and keeps all messages; the error is one line for a person.
+    /// Returns the clock to the machine's time, and keeps all messages.
     fn reset_clock(self: Arc<Self>) -> BoxFuture<'static, Result<(), String>> {
         Box::pin(async { Err("this server cannot reset its clock".to_owned()) })
     }
-    /// Lets the time of the whole server run `rate` times as fast as the machine's; the error is one line for a person.
+    /// Makes the server's clock run `rate` times as fast as the machine's.
     fn set_pace(&self, rate: f64) -> BoxFuture<'_, Result<(), String>>;
-    /// Makes the server as good as new, except for what is `kept`, while its clients stay connected; returns how many messages
-    /// there were. The error is one line for a person.
+    /// Resets the server except for `kept`, while clients stay connected. Returns how many messages it had.
     fn reset(self: Arc<Self>, kept: Vec<Kept>) -> BoxFuture<'static, Result<i64, String>>;
-    /// Resets the server like [`Brokers::reset`], which returns to the seed file of the start, but leaves it empty.
+    /// Like [`Brokers::reset`], but leaves the server empty instead of loading its seed file again.
     fn reset_without_seed(self: Arc<Self>, kept: Vec<Kept>) -> BoxFuture<'static, Result<i64, String>> {
         self.reset(kept)
     }
-    /// Deletes the messages of a topic, while its clients stay connected; returns how many there were. The error is one line for
-    /// a person.
+    /// Deletes a topic's messages, while clients stay connected. Returns how many it had.
     fn empty(self: Arc<Self>, topic: String) -> BoxFuture<'static, Result<i64, String>>;
-    /// Brings back what the server held, while its clients stay connected; the error is one line for a person.
+    /// Restores a snapshot, while clients stay connected.
     fn restore(self: Arc<Self>, snapshot: Arc<Snapshot>) -> BoxFuture<'static, Result<(), String>>;
-    /// Starts a broker that was stopped, on its ports and data; the error is one line for a person.
+    /// Starts a stopped broker, on its ports and data.
     fn start(&self, which: Which) -> BoxFuture<'_, Result<(), String>>;
+    /// Lets this crate's server report its errors with their codes.
+    #[doc(hidden)]
+    fn coded_control(self: Arc<Self>) -> Option<Box<dyn Control>> {
+        None
+    }
 }
 
-/// What happened while time was made to pass.
+/// The result of an operation of [`Control`].
+pub(crate) type Outcome<'a, T> = BoxFuture<'a, Result<T, CodedText>>;
+
+/// The fallible operations of [`Brokers`], with coded errors. Handlers call these. The crate does not export this trait.
+pub trait Control: Send + Sync {
+    fn advance_clock(&self, span: Duration, waits_for_clients: bool) -> Outcome<'_, Travelled>;
+    fn clear_clock_skew(&self) -> Outcome<'_, ()>;
+    fn set_clock_rate(&self, rate: f64) -> Outcome<'_, ()>;
+    fn reset_state(&self, kept: Vec<Kept>, loads_seed: bool) -> Outcome<'_, i64>;
+    fn empty_topic(&self, topic: String) -> Outcome<'_, i64>;
+    fn restore_snapshot(&self, snapshot: Arc<Snapshot>) -> Outcome<'_, ()>;
+    fn start_broker(&self, which: Which) -> Outcome<'_, ()>;
+}
+
+/// Adapts another crate's implementation. All its errors get the same code.
+impl Control for Arc<dyn Brokers> {
+    fn advance_clock(&self, span: Duration, waits_for_clients: bool) -> Outcome<'_, Travelled> {
+        let brokers = self.clone();
+        with_code(if waits_for_clients {
+            brokers.advance(span)
+        } else {
+            brokers.advance_without_clients(span)
+        })
+    }
+
+    fn clear_clock_skew(&self) -> Outcome<'_, ()> {
+        with_code(self.clone().reset_clock())
+    }
+
+    fn set_clock_rate(&self, rate: f64) -> Outcome<'_, ()> {
+        with_code(self.set_pace(rate))
+    }
+
+    fn reset_state(&self, kept: Vec<Kept>, loads_seed: bool) -> Outcome<'_, i64> {
+        with_code(if loads_seed { self.clone().reset(kept) } else { self.clone().reset_without_seed(kept) })
+    }
+
+    fn empty_topic(&self, topic: String) -> Outcome<'_, i64> {
+        with_code(self.clone().empty(topic))
+    }
+
+    fn restore_snapshot(&self, snapshot: Arc<Snapshot>) -> Outcome<'_, ()> {
+        with_code(self.clone().restore(snapshot))
+    }
+
+    fn start_broker(&self, which: Which) -> Outcome<'_, ()> {
+        with_code(self.start(which))
+    }
+}
+
+fn with_code<T: 'static>(work: BoxFuture<'_, Result<T, String>>) -> Outcome<'_, T> {
+    Box::pin(async { work.await.map_err(|cause| coded!("process-control-failed", "{cause}", cause)) })
+}
+
+/// The error of an operation that needs a broker, in a process without a running one.
+pub(crate) fn no_broker() -> CodedText {
+    coded!("no-broker-running", "no broker runs in this process")
+}
+
+/// What happened during an advance of the clock.
 #[derive(Clone, Debug, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Travelled {
-    /// At how many times the clock stopped because something was due.
+    /// How often the clock stopped because something was due.
     pub stops: usize,
-    /// Messages that were delivered then, for the first time or again.
+    /// Messages that were delivered, for the first time or again.
     pub deliveries: u64,
-    /// Producers that were asked about their half messages.
+    /// Transaction checks that were sent to producers.
     pub checks: u64,
-    /// Messages that consumers have or can get and have not answered.
+    /// Messages that consumers have or can get, and have not responded to.
     pub unanswered: Vec<Unanswered>,
-    /// Half messages about which a producer was asked and has not answered.
+    /// Transaction checks that producers have not responded to.
     pub unanswered_checks: usize,
 }

@@ -21,6 +21,7 @@ use super::assets::{IMPORT_MAP_SHA256, SHELL_STYLE_SHA256};
 use super::connection::Remote;
 use crate::config::WebChanges;
 use rmq_lite_admin::Problem;
+use rmq_lite_text::coded;
 
 /// Answered under any name: they say only "alive" and "ready", and probes choose their own Host.
 const UNDER_ANY_NAME: [&str; 2] = ["/healthz", "/readyz"];
@@ -90,18 +91,18 @@ fn check(names: &Names, request: &Request) -> Result<(), Problem> {
     let headers = request.headers();
     let host = own_host(names, request)?;
     if headers.contains_key(ORIGIN) && !is_own_origin(headers, &host) {
-        let detail = "this request comes from a page of another origin";
+        let detail = coded!("foreign-origin", "this request comes from a page of another origin");
         return Err(Problem::new(StatusCode::FORBIDDEN, detail));
     }
     let word = |name: &str| headers.get(name).map_or("", |value| value.to_str().unwrap_or("?"));
     let foreign = !matches!(word("sec-fetch-site"), "" | "same-origin" | "none");
     if foreign && word("sec-fetch-mode") != "navigate" {
-        let detail = "this request comes from a page of another site";
+        let detail = coded!("foreign-site", "this request comes from a page of another site");
         return Err(Problem::new(StatusCode::FORBIDDEN, detail));
     }
     let changes = !request.method().is_safe();
     if changes && foreign {
-        let detail = "a page of another site may not change anything here";
+        let detail = coded!("foreign-site-change", "a page of another site may not change anything here");
         return Err(Problem::new(StatusCode::FORBIDDEN, detail));
     }
     Ok(())
@@ -109,16 +110,22 @@ fn check(names: &Names, request: &Request) -> Result<(), Problem> {
 
 /// Returns the request's host and port, if it has exactly one and the host is ours.
 fn own_host(names: &Names, request: &Request) -> Result<Authority, Problem> {
-    let unclear = || Problem::new(StatusCode::BAD_REQUEST, "the request needs one Host header");
+    let unclear = || {
+        Problem::new(
+            StatusCode::BAD_REQUEST,
+            coded!("invalid-host-header", "the request needs one Host header"),
+        )
+    };
     let mut hosts = request.headers().get_all(HOST).iter();
     let (Some(host), None) = (hosts.next(), hosts.next()) else { return Err(unclear()) };
     let host = host.to_str().ok().and_then(|text| text.parse::<Authority>().ok()).ok_or_else(unclear)?;
     // An absolute request target overrides the header, so its host must be ours as well.
     for authority in request.uri().authority().into_iter().chain([&host]) {
         if !names.are_ours(authority.host()) {
-            let detail = format!(
-                "this server does not answer as {}; use localhost or its IP address, or name it with --advertise",
-                authority.host()
+            let detail = coded!(
+                "unknown-host",
+                "this server does not answer as {host}; use localhost or its IP address, or name it with --advertise",
+                host = authority.host()
             );
             return Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, detail));
         }
@@ -171,12 +178,17 @@ pub(super) fn refusal(
         WebChanges::Allowed => None,
         WebChanges::WithToken(token) if said.is_some_and(|said| are_equal(said, token.as_bytes())) => None,
         WebChanges::WithToken(_) => {
-            let detail =
-                "changes from other machines need the server's --web-token, as `Authorization: Bearer TOKEN`";
+            let detail = coded!(
+                "token-required",
+                "changes from other machines need the server's --web-token, as `Authorization: Bearer TOKEN`"
+            );
             Some(Problem::new(StatusCode::UNAUTHORIZED, detail))
         }
         WebChanges::Refused => {
-            let detail = "this server is read-only for other machines; start it with --web-token to allow changes from them";
+            let detail = coded!(
+                "server-read-only",
+                "this server is read-only for other machines; start it with --web-token to allow changes from them"
+            );
             Some(Problem::new(StatusCode::FORBIDDEN, detail))
         }
     }

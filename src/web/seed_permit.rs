@@ -10,6 +10,7 @@ use axum::response::{IntoResponse, Response};
 use tokio::sync::Semaphore;
 
 use rmq_lite_admin::Problem;
+use rmq_lite_text::coded;
 
 /// Seed files in memory at a time.
 const SEEDS_MAX: usize = 2;
@@ -35,9 +36,11 @@ pub(super) async fn acquire(
 ) -> Response {
     if request.uri().path() == "/api/v1/seed" {
         let Ok(Ok(permit)) = tokio::time::timeout(WAIT_LIMIT, permits.0.acquire_owned()).await else {
-            let detail = format!(
-                "the server reads at most {SEEDS_MAX} seed files at a time, and this one waited {} seconds; try again",
-                WAIT_LIMIT.as_secs()
+            let detail = coded!(
+                "too-many-seed-requests",
+                "the server reads at most {max} seed files at a time, and this one waited {seconds} seconds; try again",
+                max = SEEDS_MAX,
+                seconds = WAIT_LIMIT.as_secs()
             );
             return Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail).into_response();
         };

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use super::control::{Brokers, Which};
+use super::control::{Brokers, Control, Which};
 use crate::broker::Broker;
 use crate::clock::Clock;
 use crate::config::WebChanges;
 use crate::namesrv::NameServer;
 
-/// What the console shows.
+/// The parts of a process that its HTTP port serves.
 pub struct Shown {
     /// The NameServer, if one runs here.
     pub name_server: Option<Arc<NameServer>>,
@@ -28,5 +28,10 @@ impl Shown {
     /// Returns the broker, if one runs.
     pub(crate) fn broker(&self) -> Option<Arc<Broker>> {
         self.brokers.running(Which::Master)
+    }
+
+    /// Returns the operations that change the process.
+    pub(crate) fn control(&self) -> Box<dyn Control> {
+        self.brokers.clone().coded_control().unwrap_or_else(|| Box::new(self.brokers.clone()))
     }
 }

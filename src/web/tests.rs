@@ -5,12 +5,14 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
-use axum::http::header::{ALLOW, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH};
+use axum::http::header::{
+    ALLOW, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH, WWW_AUTHENTICATE,
+};
 use axum::http::{HeaderMap, Request, StatusCode};
 use futures_util::future::BoxFuture;
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::guard::Names;
 use super::*;
@@ -34,6 +36,9 @@ impl Answer {
         assert_eq!(self.headers[CONTENT_TYPE], "application/problem+json", "{}", self.body);
         let problem: Value = serde_json::from_str(&self.body).unwrap();
         assert_eq!(problem["status"], self.status);
+        let code = problem["code"].as_str().unwrap();
+        assert!(!code.is_empty() && problem["params"].is_object(), "{problem}");
+        assert_eq!(problem["type"], format!("urn:rmq-lite:{code}"));
         problem["detail"].as_str().unwrap().to_owned()
     }
 }
@@ -43,8 +48,8 @@ impl Answer {
 #[tokio::test]
 async fn a_server_that_starts_says_what_it_is_at() {
     let ask = async |line: &str, host: &str| {
-        let router = opening_router(
-            || "checking messages: 37 %, 37 of 100 MB of the log at 9 MB/s".to_owned(),
+        let router = starting_router(
+            || Some(progress_text("checking messages: 37 %, 37 of 100 MB of the log at 9 MB/s")),
             Names { bound: LOOPBACK, advertised: None },
         );
         let (method, target) = line.split_once(' ').unwrap();
@@ -243,6 +248,42 @@ fn changes_from_elsewhere() {
         let refused = refused.map(|problem| problem.into_response().status().as_u16());
         assert_eq!(refused, status, "{changes:?} {method} {from} {token}");
     }
+}
+
+#[test]
+fn a_missing_token_is_challenged() {
+    let challenge = |changes: WebChanges| {
+        let request = Request::builder().method("POST").body(Body::empty()).unwrap();
+        let problem = guard::refusal(&changes, &request, Some("192.0.2.9:5".parse().unwrap())).unwrap();
+        let response = problem.into_response();
+        (response.status().as_u16(), response.headers().get(WWW_AUTHENTICATE).cloned())
+    };
+    let bearer = "Bearer realm=\"rmq-lite\"".parse().unwrap();
+    assert_eq!(challenge(WebChanges::WithToken("secret".to_owned())), (401, Some(bearer)));
+    assert_eq!(challenge(WebChanges::Refused), (403, None));
+}
+
+#[tokio::test]
+async fn a_problem_has_its_code_and_parameters() {
+    let answer = ask(LOOPBACK, None, "GET /nothing", "Host: localhost").await;
+    assert_eq!(
+        serde_json::from_str::<Value>(&answer.body).unwrap(),
+        json!({
+            "type": "urn:rmq-lite:file-not-found",
+            "title": "Not Found",
+            "status": 404,
+            "code": "file-not-found",
+            "params": {"path": "nothing"},
+            "detail": "there is no /nothing; the console is at /, the API at /api/v1/",
+        })
+    );
+}
+
+#[tokio::test]
+async fn errors_of_another_implementation_of_brokers_get_a_code() {
+    let brokers: Arc<dyn Brokers> = Arc::new(NoBrokers);
+    let error = brokers.advance_clock(Duration::from_secs(1), false).await.unwrap_err();
+    assert_eq!((error.code(), error.as_str()), ("process-control-failed", "no clock"));
 }
 
 /// Of all operations in the OpenAPI document, other machines may use exactly those that change nothing without the token.

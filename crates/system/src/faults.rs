@@ -69,37 +69,50 @@ pub enum Mishap {
     Lose,
 }
 
-/// What a fault is limited to; what is not said is any.
+/// The requests that a fault applies to. A missing field matches all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "FaultScope"))]
 #[serde(default, deny_unknown_fields)]
 pub struct Scope {
-    /// Name of the request.
+    /// A name of Apache's `RequestCode`, such as `PULL_MESSAGE`. `SEND_MESSAGE` matches every form of send.
+    #[cfg_attr(feature = "schema", schemars(skip_serializing_if = "Option::is_none"))]
     pub request: Option<String>,
-    /// Topic that it is about.
+    /// The topic of the request.
+    #[cfg_attr(feature = "schema", schemars(skip_serializing_if = "Option::is_none"))]
     pub topic: Option<String>,
-    /// Producer or consumer group that it is about.
+    /// The consumer or producer group in the request's header; if there is none, any group of the client.
+    #[cfg_attr(feature = "schema", schemars(skip_serializing_if = "Option::is_none"))]
     pub group: Option<String>,
-    /// The client's own name.
+    /// The client ID, which a client sends with its first heartbeat.
+    #[cfg_attr(feature = "schema", schemars(skip_serializing_if = "Option::is_none"))]
     pub client_id: Option<String>,
-    /// Queue that it is about.
+    /// The queue of the request.
+    #[cfg_attr(feature = "schema", schemars(skip_serializing_if = "Option::is_none"))]
     pub queue_id: Option<i32>,
 }
 
-/// Which of the events in its [`Scope`] a fault strikes: those for which all that is said here holds.
+/// When a fault fires: for each request in its scope that meets all conditions here.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "FaultTimes"))]
 #[serde(default, deny_unknown_fields)]
 pub struct When {
-    /// Only this one, counted from one.
+    /// Only for this request, counted from one.
+    #[cfg_attr(feature = "schema", schemars(skip_serializing_if = "Option::is_none", range(min = 1)))]
     pub nth: Option<u64>,
-    /// Only each such one: with 2 the second, the fourth …
+    /// Only for every n-th request: with 2 the second, the fourth, and so on.
+    #[cfg_attr(feature = "schema", schemars(skip_serializing_if = "Option::is_none", range(min = 1)))]
     pub every: Option<u64>,
-    /// At most so many.
+    /// At most this many times.
+    #[cfg_attr(feature = "schema", schemars(skip_serializing_if = "Option::is_none", range(min = 1)))]
     pub times: Option<u64>,
-    /// Each with this probability, 0 to 1.
+    /// With this probability.
+    #[cfg_attr(
+        feature = "schema",
+        schemars(skip_serializing_if = "Option::is_none", range(min = 0, max = 1))
+    )]
     pub probability: Option<f64>,
-    /// Seed of the generator for that, so that a run repeats.
+    /// Makes `probability` repeatable. The response has the seed that was used.
+    #[cfg_attr(feature = "schema", schemars(skip_serializing_if = "Option::is_none"))]
     pub seed: Option<u64>,
 }
 
@@ -154,9 +167,9 @@ pub struct Event<'a> {
     pub queue_id: Option<i32>,
 }
 
-/// One time that a fault has struck.
+/// One time that a fault fired.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "FaultHit"))]
 pub struct Hit {
     /// When, milliseconds since 1970.
     pub at_ms: i64,
@@ -164,7 +177,7 @@ pub struct Hit {
     pub request: Option<String>,
     /// The topic.
     pub topic: Option<String>,
-    /// The client's own name, or its address.
+    /// The client ID; its address until that is known.
     pub client: Option<String>,
 }
 

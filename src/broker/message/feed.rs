@@ -125,15 +125,16 @@ impl FromStr for Position {
     }
 }
 
-/// One thing that happened.
+/// An event of a message, a client or the broker.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Happening {
-    /// What, when and where, as in the timeline of the message. Where several messages are concerned, it is that of the last.
+    /// The event as a step of a timeline. If it is about several messages, the step is that of the last.
     #[serde(flatten)]
     pub step: Step,
-    /// The message's id; `None` when it is not known or no message is concerned.
+    /// The message ID; null if it is unknown or the event is not about a message.
     pub id: Option<String>,
-    /// The topic that the message is meant for, where it may wait or be retried under another one.
+    /// The topic that the message was sent to, if it may be delayed or retried in another one.
     pub meant_for: Option<String>,
     /// How many messages were delivered at once.
     pub messages: Option<u32>,

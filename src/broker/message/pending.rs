@@ -21,20 +21,20 @@ use crate::store::{PhysicalOffset, QueueEntry, QueueOffset};
 use crate::wire::message::{MessageRecord, property_name};
 use rmq_lite_text::{CodedText, coded};
 
-mod counts;
+pub(crate) mod counts;
 
 /// Half messages that are copied from their table at a time.
 const HALVES_AT_ONCE: usize = 256;
 
-/// Some of what waits, and how much there is in all.
+/// A page of half messages or delayed messages.
 #[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "{T}Page"))]
 pub struct Pending<T> {
-    /// All that wait.
+    /// How many there are in all topics.
     pub total: usize,
-    /// The first of them, in the order in which something happens to them.
+    /// The messages of this page, in the order in which they are due.
     pub messages: Vec<T>,
-    /// Where the next page begins, if there is one.
+    /// Pass it as `after` for the next page; null on the last page.
     pub next: Option<String>,
 }
 
@@ -107,15 +107,15 @@ impl PendingPage {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PendingMessage {
-    /// The id that its producer gave it; the offset message id when it has none.
+    /// The message ID; the offset message ID if it has none.
     pub id: String,
-    /// The topic it is meant for, and where it came from first if it is a retry.
+    /// The topic that it was sent to.
     pub topic: String,
-    /// Its keys, between blanks.
+    /// Its keys, separated by spaces.
     pub keys: Option<String>,
     /// When it was stored, milliseconds since 1970.
     pub stored_ms: i64,
-    /// When something happens to it, milliseconds since 1970: it is delivered, or its producer is asked.
+    /// When it is due, in milliseconds since 1970: for delivery, or for its next transaction check or its discarding.
     pub due_ms: i64,
 }
 
@@ -126,41 +126,41 @@ pub struct HalfMessage {
     /// What it is; `due_ms` is when its producer is asked, or when it is given up.
     #[serde(flatten)]
     pub message: PendingMessage,
-    /// The group whose producers are asked.
+    /// The producer group that gets the transaction checks.
     pub group: String,
-    /// How often they were asked.
+    /// How many transaction checks were sent.
     pub checks: i32,
-    /// Whether no producer of the group is connected; the next one to connect is asked at once.
+    /// Whether no producer of the group is connected; the next one to connect gets a check at once.
     pub parked: bool,
 }
 
-/// A message that is delivered later.
+/// A delayed message or a retry.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DelayedMessage {
     /// What it is; `due_ms` is when it is delivered.
     #[serde(flatten)]
     pub message: PendingMessage,
-    /// Its delay level; null when it named its own time.
+    /// Its delay level; null if it is scheduled for a time.
     pub level: Option<i32>,
     /// The group that gets it again, if it is a retry.
     pub group: Option<String>,
     /// How often that group has failed.
     pub times: i32,
-    /// Whether a POP or gRPC consumer has named the time, by changing how long the message is invisible.
+    /// Whether a POP or gRPC consumer set the time, by changing the invisible duration.
     pub popped: bool,
 }
 
-/// What a message can wait for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+/// A kind of scheduled work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "DueKind"))]
 #[serde(rename_all = "snake_case")]
 pub enum Waiting {
-    /// The time that its producer chose.
+    /// The delivery of a delayed message.
     Delayed,
-    /// The next try to consume it.
+    /// A retry.
     Retry,
-    /// The next question to its producer.
+    /// A transaction check.
     Check,
     /// Any of these.
     Any,

@@ -87,23 +87,23 @@ impl MessageState {
     }
 }
 
-/// A message that is wanted.
+/// A stored message.
 #[derive(Clone, Debug, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Message"))]
 pub struct FoundMessage {
-    /// The id that its producer gave it; the offset message id when it has none.
+    /// The message ID; the offset message ID if it has none.
     pub id: String,
-    /// Its place in the log, by which mqadmin finds it.
+    /// The offset message ID, by which mqadmin finds it.
     pub offset_id: String,
-    /// The topic it is meant for.
+    /// The topic that it was sent to.
     pub topic: String,
     /// The queue.
     pub queue_id: i32,
-    /// Its index in the queue.
+    /// Its queue offset.
     pub queue_offset: i64,
-    /// When its producer made it, milliseconds since 1970.
+    /// The born time, in milliseconds since 1970.
     pub born_ms: i64,
-    /// When it was stored, milliseconds since 1970.
+    /// The store time, in milliseconds since 1970.
     pub stored_ms: i64,
     /// Its tag.
     pub tag: Option<String>,
@@ -113,12 +113,13 @@ pub struct FoundMessage {
     pub properties: BTreeMap<String, String>,
     /// Its body, inflated if it was compressed.
     pub body: String,
-    /// How `body` is written: `text`, or `base64` if it is none.
+    /// `base64` if the body is not text.
+    #[cfg_attr(test, schemars(extend("enum" = ["text", "base64"])))]
     pub body_encoding: &'static str,
-    /// Whether `body` is only the beginning of its body.
+    /// Present and true if `body` is only the beginning.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     body_truncated: bool,
-    /// How often it was consumed in vain.
+    /// How many times its consumption has failed.
     pub reconsume_times: i32,
     /// What became of it.
     #[serde(skip)]
@@ -134,13 +135,13 @@ pub struct FoundMessage {
     was_there: bool,
 }
 
-/// A message of the topic that is not wanted.
+/// A message of the topic that does not match.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct OtherMessage {
-    /// As [`FoundMessage::id`].
+    /// The message ID.
     pub id: String,
-    /// What is different, in words.
+    /// Why it does not match.
     pub why: String,
 }
 

@@ -26,7 +26,7 @@ const GROUPS_SHOWN_MAX: usize = 100;
 
 /// The state of a message, from the best to the worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ConsumptionState"))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum State {
     /// The group's subscription excluded it. That is intended as a rule, so it does not hide another group's state.
@@ -77,11 +77,29 @@ impl State {
     }
 }
 
+/// The state of a message.
+#[cfg(test)]
+#[derive(schemars::JsonSchema)]
+#[schemars(rename = "MessageState", rename_all = "snake_case")]
+#[allow(dead_code, reason = "only describes the values of `State::message_name`")]
+enum MessageStateName {
+    Stored,
+    Delivered,
+    Retried,
+    Consumed,
+    Dead,
+    RolledBack,
+    Filtered,
+    Skipped,
+    Unknown,
+}
+
 /// The state of a message for one group.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct GroupState {
     #[serde(serialize_with = "serialize_name")]
+    #[cfg_attr(test, schemars(with = "String"))]
     pub(crate) group: Arc<str>,
     pub(crate) state: State,
     /// Whether the group's application has had it, whatever came of that.
@@ -145,10 +163,12 @@ impl GroupState {
 #[derive(Clone, Debug, Default, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct MessageStates {
-    /// The worst group's state.
+    /// The state for the requested group, or else the worst state of any group. `stored` means pending, `delivered` in flight,
+    /// and `retried` retrying.
+    #[cfg_attr(test, schemars(with = "MessageStateName"))]
     #[serde(serialize_with = "State::serialize_for_message")]
     pub(crate) state: State,
-    /// The worst first.
+    /// The state for each consumer group that reads the topic, worst first; at most 100.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) groups: Option<Vec<GroupState>>,
 }
@@ -201,9 +221,9 @@ impl MessageStates {
     }
 }
 
-/// What a test can wait for. The first three stay true once they were; the others are present states.
+/// A state to wait for. `stored` (the default), `delivered` and `retried` stay true once reached; the others are current states.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "AwaitedState"))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Goal {
     #[default]

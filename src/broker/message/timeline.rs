@@ -38,15 +38,15 @@ const STEPS_MAX: usize = 1_000;
 
 /// What happened to one message.
 #[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "TimelineSteps"))]
 pub struct Timeline {
-    /// The id that its producer gave it; the offset message id when it has none.
+    /// The message ID; the offset message ID if it has none.
     pub id: String,
-    /// The topic it is meant for.
+    /// The topic that it was sent to.
     pub topic: String,
     /// Its tag.
     pub tag: Option<String>,
-    /// Its keys, between blanks.
+    /// Its keys, separated by spaces.
     pub keys: Option<String>,
     /// The beginning of its body; null when that is no text.
     pub body: Option<String>,
@@ -64,8 +64,9 @@ pub struct Timeline {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum History {
+    /// No step is missing.
     Complete,
-    /// Deliveries, commits or decisions have left the ring of events.
+    /// Only the latest 20,000 deliveries, commits and acknowledgements have steps. The states do not depend on them.
     Evicted,
     /// The message is older than this process, was restored, or is read on another broker.
     NotRecorded,
@@ -73,7 +74,7 @@ pub(crate) enum History {
 
 /// A timeline with the states of its message.
 #[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Timeline"))]
 pub(crate) struct TimelineReport {
     #[serde(flatten)]
     pub(crate) timeline: Timeline,
@@ -90,15 +91,20 @@ pub(crate) struct TimelineReport {
 pub struct Step {
     /// When, milliseconds since 1970.
     pub at_ms: i64,
-    /// What: `sent`, `half`, `checked`, `committed`, `rolled back`, `given up`, `delayed`, `stored`, `delivered`, `consumed`,
-    /// `failed`, `retry` or `dead`; `filtered`, when a group's subscription excluded it; `skipped`, by an offset reset; or
-    /// `offset passed`, when a group committed an offset past it, which alone does not say that it was consumed.
+    /// The kind of step. `filtered`: the group's subscription excluded the message. `skipped`: an offset reset passed it.
+    /// `offset passed`: the group committed an offset past it, which alone does not mean that it was consumed. Only events have
+    /// the kinds for clients that join and leave, and `stopping` for the broker.
+    #[cfg_attr(test, schemars(extend("enum" = [
+        "sent", "half", "checked", "committed", "rolled back", "given up", "delayed", "stored", "delivered", "filtered", "skipped",
+        "consumed", "offset passed", "failed", "retry", "dead", "consumer joined", "consumer left", "producer joined",
+        "producer left", "stopping",
+    ])))]
     pub what: &'static str,
-    /// The topic that the step is about.
+    /// The topic that the step is about; empty for an event without a message.
     pub topic: String,
     /// The queue.
     pub queue_id: i32,
-    /// The message's index in the queue.
+    /// The message's queue offset; if several were delivered, that of the last.
     pub queue_offset: i64,
     /// The group that the step is about.
     pub group: Option<String>,
@@ -106,7 +112,7 @@ pub struct Step {
     pub client: Option<String>,
     /// When the next step is due, milliseconds since 1970.
     pub due_ms: Option<i64>,
-    /// How often the message was consumed in vain by then, or its producer asked.
+    /// How many times consumption had failed by then, or how many transaction checks were sent.
     pub times: Option<i32>,
 }
 

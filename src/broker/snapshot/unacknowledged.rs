@@ -12,6 +12,7 @@ use crate::wire::message::MessageRecord;
 
 /// The messages of one queue that a group has received and not acknowledged, although its offset has passed them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct Unacknowledged {
     pub(crate) topic: String,

@@ -16,7 +16,7 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde_json::json;
+use rmq_lite_client::http;
 
 use super::grpc::GrpcClient;
 use crate::broker::requests::{RecordedAnswer, RecordedRequest};
@@ -26,7 +26,7 @@ use crate::clock::Clock;
 use crate::lifecycle::Lifecycle;
 use crate::remoting::client::Client;
 use crate::remoting::routes::Lane;
-use crate::server::http;
+use crate::web::api::clock::{ClockRequest, ClockState};
 use crate::wire::code::{request, response};
 use crate::wire::command::{FRAME_BYTES_MAX, Request};
 use crate::wire::fields::{FieldList, shorten};
@@ -77,8 +77,9 @@ pub(in crate::cli) async fn replay(args: ReplayArgs, sends_admin: bool) -> anyho
         if args.speed.is_some() {
             clock.sleep(pause).await;
         } else if pause.as_millis() as i64 >= GAP_MS {
-            http::ask(&web, "/api/v1/clock", Some(&json!({"advance": format!("{}ms", pause.as_millis())})))
-                .await?;
+            let request =
+                ClockRequest { advance: Some(format!("{}ms", pause.as_millis())), ..ClockRequest::default() };
+            http::post::<ClockState>(&web, "/api/v1/clock", &request).await?;
         }
         let which = || format!("request {}, {}", index + 1, recorded.request);
         let Some(code) = recorded.code() else {

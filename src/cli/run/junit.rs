@@ -1,69 +1,65 @@
 //! The report of `run --junit`: a JUnit test suite in which the command is one test, and each finding a failed one.
 
 use std::ffi::OsString;
-use std::fmt::Write as _;
+use std::io;
 use std::process::ExitStatus;
+
+use quick_xml::Writer;
+use quick_xml::events::{BytesDecl, BytesText, Event};
 
 use super::report::Report;
 use crate::escape;
 
 /// Returns the whole XML document.
 pub(super) fn suite(command: &[OsString], status: ExitStatus, report: &Report) -> String {
+    let mut xml = Writer::new_with_indent(Vec::new(), ' ', 2);
+    write_suite(&mut xml, command, status, report).expect("writing to memory cannot fail");
+    String::from_utf8(xml.into_inner()).expect("the document is written from strings") + "\n"
+}
+
+fn write_suite(
+    xml: &mut Writer<Vec<u8>>,
+    command: &[OsString],
+    status: ExitStatus,
+    report: &Report,
+) -> io::Result<()> {
     let findings = report.findings().count();
-    let (tests, failures) = (findings + 1, findings + usize::from(!status.success()));
-    let mut text = format!(
-        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuite name=\"rmq-lite\" tests=\"{tests}\" failures=\"{failures}\">\n"
-    );
-    let command = command.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
-    let exit = status.to_string();
-    test_case(&mut text, &command, (!status.success()).then_some((exit.as_str(), "")));
-    for (test, finding) in report.findings() {
-        let test = test.map(|test| format!("{test}: ")).unwrap_or_default();
-        let name = format!("{test}{}, {}", finding.id, finding.subject);
-        test_case(
-            &mut text,
-            &name,
-            Some((&finding.detail, &format!("{}\n{}", finding.remedy, finding.docs))),
-        );
-    }
-    text + "</testsuite>\n"
+    let [tests, failures] =
+        [findings + 1, findings + usize::from(!status.success())].map(|count| count.to_string());
+    xml.write_event(Event::Decl(BytesDecl::new("1.0", Some("UTF-8"), None)))?;
+    let attributes = [("name", "rmq-lite"), ("tests", &tests), ("failures", &failures)];
+    xml.create_element("testsuite").with_attributes(attributes).write_inner_content(|xml| {
+        let command = command.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
+        write_case(xml, &command, (!status.success()).then_some((&status.to_string(), "")))?;
+        for (test, finding) in report.findings() {
+            let test = test.map(|test| format!("{test}: ")).unwrap_or_default();
+            let name = format!("{test}{}, {}", finding.id, finding.subject);
+            write_case(
+                xml,
+                &name,
+                Some((&finding.detail, &format!("{}\n{}", finding.remedy, finding.docs))),
+            )?;
+        }
+        Ok(())
+    })?;
+    Ok(())
 }
 
-/// Appends a test case; `failure` is its message and its details.
-fn test_case(text: &mut String, name: &str, failure: Option<(&str, &str)>) {
-    let _ = write!(text, "  <testcase classname=\"rmq-lite\" name=\"{}\"", xml(name));
-    let _ = match failure {
-        None => writeln!(text, "/>"),
-        Some((message, details)) => {
-            writeln!(
-                text,
-                ">\n    <failure message=\"{}\">{}</failure>\n  </testcase>",
-                xml(message),
-                xml(details)
-            )
-        }
-    };
+/// Writes a test case; `failure` is its message and its details.
+fn write_case(xml: &mut Writer<Vec<u8>>, name: &str, failure: Option<(&str, &str)>) -> io::Result<()> {
+    let case =
+        xml.create_element("testcase").with_attributes([("classname", "rmq-lite"), ("name", &legal(name))]);
+    let Some((message, details)) = failure else { return case.write_empty().map(drop) };
+    case.write_inner_content(|xml| {
+        let failure = xml.create_element("failure").with_attribute(("message", &*legal(message)));
+        failure.write_text_content(BytesText::new(&legal(details))).map(drop)
+    })?;
+    Ok(())
 }
 
-/// Escapes text for an attribute or an element. Characters that XML 1.0 forbids are written as JSON escapes.
-fn xml(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for c in escape::lines(text).chars() {
-        match c {
-            '&' => escaped.push_str("&amp;"),
-            '<' => escaped.push_str("&lt;"),
-            '>' => escaped.push_str("&gt;"),
-            '"' => escaped.push_str("&quot;"),
-            // A parser turns these two into spaces if an attribute has them literally.
-            '\n' => escaped.push_str("&#10;"),
-            '\t' => escaped.push_str("&#9;"),
-            '\u{fffe}' | '\u{ffff}' => {
-                let _ = write!(escaped, "\\u{:04x}", u32::from(c));
-            }
-            _ => escaped.push(c),
-        }
-    }
-    escaped
+/// Replaces the characters that XML 1.0 forbids with JSON escapes.
+fn legal(text: &str) -> String {
+    escape::lines(text).replace('\u{fffe}', r"\ufffe").replace('\u{ffff}', r"\uffff")
 }
 
 #[cfg(unix)]

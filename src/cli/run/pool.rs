@@ -10,15 +10,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use serde_json::{Value, json};
+use rmq_lite_client::http;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::evidence::Evidence;
 use super::stderr;
 use crate::broker::Broker;
 use crate::config::{Advertise, Choices, Role, Settings};
-use crate::server::{Endpoints, Server, http};
+use crate::server::{Endpoints, Server};
 use crate::testing::inject_faults;
+use crate::web::api::FaultRequest;
+use crate::web::api::reset::{ResetRequest, ResetResult};
 
 /// Most copies that run at the same time.
 const COPIES_MAX: usize = 256;
@@ -34,7 +36,7 @@ pub(super) struct Pool<'a> {
     had_data: bool,
     has_explained: Cell<bool>,
     settings: &'a Settings,
-    faults: &'a [Value],
+    faults: &'a [FaultRequest],
     evidence: Option<&'a Evidence>,
     copy_permits: Semaphore,
     /// Every server's brokers, by the URL of its HTTP API.
@@ -65,7 +67,7 @@ impl<'a> Pool<'a> {
         own: &'a Server,
         had_data: bool,
         settings: &'a Settings,
-        faults: &'a [Value],
+        faults: &'a [FaultRequest],
         evidence: Option<&'a Evidence>,
     ) -> Self {
         let pool = Self {
@@ -135,7 +137,7 @@ impl<'a> Pool<'a> {
     }
 
     /// Returns the seed file and the faults with which every server starts.
-    pub(super) fn start_state(&self) -> (Option<PathBuf>, Vec<Value>) {
+    pub(super) fn start_state(&self) -> (Option<PathBuf>, Vec<FaultRequest>) {
         (self.settings.seed.as_ref().and_then(|seed| std::path::absolute(seed).ok()), self.faults.to_vec())
     }
 
@@ -163,7 +165,9 @@ impl<'a> Pool<'a> {
             OwnState::Released => {
                 self.keep_last_state(self.own).await;
                 // This fails if the last worker stopped the broker. The server then stays out of the pool.
-                http::ask(web_of(self.own), "/api/v1/reset", Some(&json!({}))).await.is_ok()
+                http::post::<ResetResult>(web_of(self.own), "/api/v1/reset", &ResetRequest::default())
+                    .await
+                    .is_ok()
             }
         }
     }

@@ -1,188 +1,262 @@
-//! `/clock`: the server's time, and the order to let some of it pass.
+//! `/clock`: reads, advances, freezes, scales and resets the server's clock.
 
 use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::Method;
-use axum::http::StatusCode;
-use serde::de::Error as _;
+use axum::http::{Method, StatusCode};
+use rmq_lite_admin::Problem;
+use rmq_lite_text::{CodedText, coded};
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::{Map, Value, json};
 
 use super::extract::{InQuery, JsonBody};
-use super::{Found, Resource, Shared};
-use crate::broker::{Broker, Waiting};
+use super::{Found, Resource, Shared, with_evidence};
+use crate::broker::unanswered::Unanswered;
+use crate::broker::{Broker, Overdue, Scheduled, Waiting};
 use crate::clock;
-use crate::web::{Shown, Travelled, read};
-use rmq_lite_admin::Problem;
+use crate::web::{Shown, read, unavailable};
 
 pub(super) fn resource() -> Resource {
-    Resource::new().on(Method::GET, "/clock", "The server's clock", show).on(Method::POST, "/clock", "Lets time pass: what is due by then happens now and in order, before the answer; at each stop clients get time to answer what they were given", advance)
+    Resource::new()
+        .on(Method::GET, "/clock", "Returns the server's clock", show)
+        .on(
+            Method::POST,
+            "/clock",
+            "Advances, freezes, scales or resets the clock. An advance triggers everything that is due, in order and before \
+             the response, and at each stop gives clients time to respond",
+            change,
+        )
+        .rejects::<ClockEvidence>(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "The clock could not be saved, or the broker could not finish the work that is due",
+        )
 }
 
 /// The server's clock.
-#[derive(Serialize)]
+#[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-struct ClockState {
-    /// What it shows, milliseconds since 1970.
-    now_ms: i64,
-    /// How far it is ahead of the machine's clock, milliseconds.
-    skew_ms: i64,
-    /// How many times as fast as the machine's it runs; 0 if it stands still.
-    scale: f64,
-    /// What happened on the way, when it was moved just now.
-    #[serde(flatten)]
-    travelled: Option<Travelled>,
+#[cfg_attr(test, schemars(rename = "Clock"))]
+pub(crate) struct ClockState {
+    /// The time, in milliseconds since 1970.
+    pub(crate) now_ms: i64,
+    /// How far it is ahead of the machine's clock, in milliseconds.
+    pub(crate) skew_ms: i64,
+    /// How many times as fast as the machine's clock it runs; 0 if it is frozen.
+    pub(crate) scale: f64,
+    /// After an advance: how often the clock stopped because something was due.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) stops: Option<usize>,
+    /// After an advance: messages that were delivered, for the first time or again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) deliveries: Option<u64>,
+    /// After an advance: transaction checks that were sent to producers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) checks: Option<u64>,
+    /// After an advance, or on request: messages that push consumers have or can get, and have not responded to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) unanswered: Option<Vec<Unanswered>>,
+    /// After an advance, or on request: transaction checks that producers have not responded to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) unanswered_checks: Option<usize>,
+    /// After a reset: the messages that keep their due time; null while the broker is stopped.
+    #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    #[allow(clippy::option_option, reason = "absent and null differ")]
+    pub(crate) scheduled: Option<Option<Scheduled>>,
 }
 
-/// The body of a POST: one action, and for an advance whether it waits for clients.
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-struct ClockBody {
-    action: ClockRequest,
-    wait: bool,
+/// Reads a field that is present as `Some`, even if it is null.
+fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
+    T::deserialize(deserializer).map(Some)
 }
 
-impl<'de> Deserialize<'de> for ClockBody {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut fields = Map::deserialize(deserializer)?;
-        let wait = fields.remove("wait");
-        if fields.len() != 1 {
-            let text =
-                "give exactly one of `advance`, `to`, `advance_to_next`, `freeze`, `scale` and `reset`";
-            return Err(D::Error::custom(text));
-        }
-        let action = ClockRequest::deserialize(Value::Object(fields)).map_err(D::Error::custom)?;
-        let advances =
-            matches!(action, ClockRequest::Advance(_) | ClockRequest::To(_) | ClockRequest::AdvanceToNext(_));
-        match wait {
-            None | Some(Value::Null) => Ok(Self { action, wait: true }),
-            Some(Value::Bool(wait)) if advances => Ok(Self { action, wait }),
-            Some(_) => Err(D::Error::custom(
-                "`wait` is true or false, and applies only to `advance`, `to` and `advance_to_next`",
-            )),
-        }
-    }
+/// Exactly one action. An advance may also have `wait`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ClockRequest {
+    /// Advances by a span such as `500ms`, `90s`, `2h 30m` or `3d`; at most `365d`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) advance: Option<String>,
+    /// Advances to a time within the next year, such as `2027-01-01T00:00:00Z`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub(crate) to: Option<String>,
+    /// Advances until the next delayed message, retry or transaction check is due.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) advance_to_next: Option<Waiting>,
+    /// `false` advances without waiting for consumers and producers. Due messages are still delivered before the response.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) wait: Option<bool>,
+    /// `true` returns to the machine's time and speed, and keeps all messages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reset: Option<bool>,
+    /// Freezes or unfreezes the clock. A frozen clock can still be advanced.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) freeze: Option<bool>,
+    /// Runs the clock this many times as fast as the machine's, until the server stops.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 0, max = 100_000)))]
+    pub(crate) scale: Option<f64>,
 }
 
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ClockQuery {
-    /// Whether to list the messages and transaction checks that an advance waits for.
+    /// `true` adds `unanswered` and `unanswered_checks`: the clients' responses that an advance waits for.
     #[serde(default)]
     unanswered: bool,
 }
 
-/// A request to move the clock, or to change how fast it runs.
-#[derive(Debug, Deserialize)]
+/// The evidence of a failed advance or reset of the clock.
+#[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-enum ClockRequest {
-    /// How much time is to pass, such as `90s` or `2h 30m`.
-    Advance(String),
-    /// What the clock is to show, such as `2027-01-01T00:00:00Z`.
-    To(String),
-    /// Until something is due that waits now.
-    AdvanceToNext(Waiting),
-    /// Whether it is to stand still; moved it can be all the same.
-    Freeze(bool),
-    /// How many times as fast as the machine's it is to run.
-    Scale(f64),
-    /// Back to the machine's time, keeping all messages.
-    Reset(bool),
+struct ClockEvidence {
+    /// The work that is left; null while the broker is stopped.
+    overdue: Option<Overdue>,
+}
+
+/// A valid [`ClockRequest`].
+enum Action {
+    Advance(Target),
+    SetRate(f64),
+    Reset,
+}
+
+/// Where an advance ends.
+enum Target {
+    After(String),
+    At(String),
+    Next(Waiting),
 }
 
 impl ClockRequest {
-    /// Returns how fast the clock is to run, if the request is about that.
-    fn rate(&self) -> Result<Option<f64>, Problem> {
-        match self {
-            Self::Freeze(still) => Ok(Some(if *still { 0.0 } else { 1.0 })),
-            Self::Scale(rate) if (0.0..=clock::PACE_MAX).contains(rate) => Ok(Some(*rate)),
-            Self::Scale(rate) => {
-                Err(Problem::bad_request(format!("scale is {rate}, and must be 0 to {}", clock::PACE_MAX)))
+    fn into_action(self) -> Result<Action, CodedText> {
+        let actions = [
+            self.advance.map(|span| Action::Advance(Target::After(span))),
+            self.to.map(|time| Action::Advance(Target::At(time))),
+            self.advance_to_next.map(|kind| Action::Advance(Target::Next(kind))),
+            self.freeze.map(|is_frozen| Action::SetRate(if is_frozen { 0.0 } else { 1.0 })),
+            self.scale.map(Action::SetRate),
+            self.reset.map(|_| Action::Reset),
+        ];
+        let mut actions = actions.into_iter().flatten();
+        let (Some(action), None) = (actions.next(), actions.next()) else {
+            return Err(coded!(
+                "clock-action-count",
+                "give exactly one of `advance`, `to`, `advance_to_next`, `freeze`, `scale` and `reset`"
+            ));
+        };
+        match action {
+            Action::SetRate(_) | Action::Reset if self.wait.is_some() => Err(coded!(
+                "clock-wait-without-advance",
+                "`wait` is true or false, and applies only to `advance`, `to` and `advance_to_next`"
+            )),
+            Action::SetRate(scale) if !(0.0..=clock::PACE_MAX).contains(&scale) => Err(coded!(
+                "clock-scale-out-of-range",
+                "scale is {scale}, and must be 0 to {max}",
+                scale,
+                max = clock::PACE_MAX
+            )),
+            Action::Reset if self.reset == Some(false) => {
+                Err(coded!("clock-reset-false", "`reset` must be true"))
             }
-            Self::Reset(false) => Err(Problem::bad_request("`reset` must be true")),
-            Self::Advance(_) | Self::To(_) | Self::AdvanceToNext(_) | Self::Reset(true) => Ok(None),
+            action => Ok(action),
         }
     }
+}
 
-    /// Returns how much time is to pass. Reads the store, and may wait for it.
+impl Target {
+    /// Returns the span to advance by. Reads the store, and may block.
     fn span(&self, now_ms: i64, broker: Option<&Broker>) -> Result<Duration, Problem> {
         let until = |at_ms: i64| Duration::from_millis(at_ms.saturating_sub(now_ms).max(1) as u64);
         match self {
-            Self::Advance(span) => clock::parse_span(span).map_err(Problem::bad_request),
-            Self::To(at) => {
-                let ms = at.parse::<jiff::Timestamp>().ok().map(jiff::Timestamp::as_millisecond);
+            Self::After(span) => clock::parse_duration(span).map_err(Problem::bad_request),
+            Self::At(time) => {
+                let ms = time.parse::<jiff::Timestamp>().ok().map(jiff::Timestamp::as_millisecond);
                 let ms = ms.filter(|ms| *ms > now_ms && *ms - now_ms <= clock::JOURNEY_MS_MAX);
                 ms.map(until).ok_or_else(|| {
-                    let text = format!("{at} is no time in the year to come, such as 2027-01-01T00:00:00Z");
-                    Problem::bad_request(text)
+                    Problem::bad_request(coded!(
+                        "invalid-clock-target",
+                        "{time} is no time in the year to come, such as 2027-01-01T00:00:00Z",
+                        time
+                    ))
                 })
             }
-            Self::AdvanceToNext(what) => {
-                broker.and_then(|broker| broker.next_due_ms(*what)).map(until).ok_or_else(|| {
-                    Problem::new(StatusCode::CONFLICT, format!("nothing is waiting: {}", what.name()))
-                })
+            Self::Next(kind) => {
+                let due_ms = broker.and_then(|broker| broker.next_due_ms(*kind));
+                due_ms.map(until).ok_or_else(|| Problem::new(StatusCode::CONFLICT, nothing_scheduled(*kind)))
             }
-            Self::Freeze(_) | Self::Scale(_) | Self::Reset(_) => Ok(Duration::ZERO),
         }
     }
 }
 
-async fn show(State(shown): Shared, InQuery(query): InQuery<ClockQuery>) -> Found<Value> {
-    let mut state = json!(clock_state(&shown));
+fn nothing_scheduled(kind: Waiting) -> CodedText {
+    coded!("nothing-scheduled", "nothing is waiting: {kind}", kind = kind.none_pending())
+}
+
+async fn show(State(shown): Shared, InQuery(query): InQuery<ClockQuery>) -> Found<ClockState> {
+    let mut clock = clock_state(&shown);
     if query.unanswered {
         let broker = shown.broker();
-        let (messages, checks) =
-            read(move || broker.as_deref().map(Broker::unanswered).unwrap_or_default()).await?;
-        (state["unanswered"], state["unanswered_checks"]) = (json!(messages), checks.into());
+        let unanswered = read(move || broker.as_deref().map(Broker::unanswered).unwrap_or_default()).await?;
+        (clock.unanswered, clock.unanswered_checks) = Some(unanswered).unzip();
     }
-    Ok(Json(state))
+    Ok(Json(clock))
 }
 
-/// Moves the clock, and responds once everything due by then has happened.
-async fn advance(State(shown): Shared, JsonBody(body): JsonBody<ClockBody>) -> Found<Value> {
-    let ClockBody { action: request, wait } = body;
-    tracing::info!(?request, "the clock is moved");
-    if let Some(rate) = request.rate()? {
-        let changed = shown.brokers.set_pace(rate).await;
-        changed.map_err(|cause| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, cause))?;
-        return Ok(Json(json!(clock_state(&shown))));
+async fn change(State(shown): Shared, JsonBody(request): JsonBody<ClockRequest>) -> Found<ClockState> {
+    tracing::info!(request = %serde_json::to_string(&request).unwrap_or_default(), "the clock is moved");
+    let waits_for_clients = request.wait.unwrap_or(true);
+    match request.into_action().map_err(Problem::bad_request)? {
+        Action::Advance(target) => advance(&shown, target, waits_for_clients).await,
+        Action::Reset => reset(&shown).await,
+        Action::SetRate(rate) => {
+            let changed = shown.control().set_clock_rate(rate).await;
+            changed.map_err(|cause| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, cause))?;
+            Ok(Json(clock_state(&shown)))
+        }
     }
-    if matches!(request, ClockRequest::Reset(_)) {
-        return reset(&shown).await;
-    }
+}
+
+async fn advance(shown: &Shown, target: Target, waits_for_clients: bool) -> Found<ClockState> {
     let (broker, clock) = (shown.broker(), shown.clock.clone());
-    let span = read(move || request.span(clock.now_ms(), broker.as_deref())).await??;
+    let span = read(move || target.span(clock.now_ms(), broker.as_deref())).await??;
     clock::check_skew_ms(shown.clock.skew_ms().saturating_add(span.as_millis() as i64))
         .map_err(Problem::bad_request)?;
-    let brokers = shown.brokers.clone();
-    let advanced = if wait { brokers.advance(span) } else { brokers.advance_without_clients(span) };
-    match advanced.await {
-        Ok(travelled) => Ok(Json(json!(ClockState { travelled: Some(travelled), ..clock_state(&shown) }))),
-        Err(cause) => Err(failure(&shown, cause).await),
+    match shown.control().advance_clock(span, waits_for_clients).await {
+        Ok(report) => Ok(Json(ClockState {
+            stops: Some(report.stops),
+            deliveries: Some(report.deliveries),
+            checks: Some(report.checks),
+            unanswered: Some(report.unanswered),
+            unanswered_checks: Some(report.unanswered_checks),
+            ..clock_state(shown)
+        })),
+        Err(cause) => Err(failure(shown, cause).await),
     }
 }
 
-async fn reset(shown: &Shown) -> Found<Value> {
-    if let Err(cause) = shown.brokers.clone().reset_clock().await {
+async fn reset(shown: &Shown) -> Found<ClockState> {
+    if let Err(cause) = shown.control().clear_clock_skew().await {
         return Err(failure(shown, cause).await);
     }
     let broker = shown.broker();
     let scheduled = read(move || broker.as_deref().map(Broker::scheduled)).await?;
-    let mut state = json!(clock_state(shown));
-    state["scheduled"] = json!(scheduled);
-    Ok(Json(state))
+    Ok(Json(ClockState { scheduled: Some(scheduled), ..clock_state(shown) }))
 }
 
-/// Makes the response to a failed move of the clock, with the work that is left.
-async fn failure(shown: &Shown, cause: String) -> Problem {
+/// Creates the problem for a failed advance or reset, with the work that is left.
+async fn failure(shown: &Shown, cause: CodedText) -> Problem {
     let (broker, now_ms) = (shown.broker(), shown.clock.now_ms());
     let overdue = read(move || broker.map(|broker| broker.overdue(now_ms))).await.ok().flatten();
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, cause).with("overdue", json!(overdue))
+    with_evidence(unavailable(cause), &ClockEvidence { overdue })
 }
 
-fn clock_state(shown: &Shown) -> ClockState {
-    let Shown { clock, .. } = shown;
-    ClockState { now_ms: clock.now_ms(), skew_ms: clock.skew_ms(), scale: clock.rate(), travelled: None }
+fn clock_state(Shown { clock, .. }: &Shown) -> ClockState {
+    ClockState {
+        now_ms: clock.now_ms(),
+        skew_ms: clock.skew_ms(),
+        scale: clock.rate(),
+        ..ClockState::default()
+    }
 }

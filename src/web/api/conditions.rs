@@ -6,10 +6,10 @@
 //! times out learns what came instead. An assertion that could not be checked to the end fails.
 
 mod checks;
-mod diagnosis;
 mod responses;
 
 use std::collections::BTreeMap;
+use std::fmt::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -18,32 +18,33 @@ use axum::extract::State;
 use axum::http::Method;
 use axum::http::StatusCode;
 use axum::response::Response;
-use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::json;
+use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
 use self::checks::{Checks, Order, Unique};
-pub(super) use self::diagnosis::{Diagnosis, diagnose};
 pub(super) use self::responses::{Keep, Unwritten, respond};
 use self::responses::{evidence, read_limited};
 use super::extract::JsonBody;
-use super::{Resource, Shared, running_broker};
+use super::resource::JSON;
+use super::{Resource, Shared, running_broker, with_evidence};
 use crate::broker::Broker;
+use crate::broker::diagnosis::Diagnosis;
+use crate::broker::doctor::{CodedFinding, Finding};
 use crate::broker::event::Subscription;
-use crate::broker::filter::Filter;
 use crate::broker::message::body::{BODY_BYTES_MAX, Unpacker};
 use crate::broker::message::matches::{FOLLOWED_MAX, Matches};
-use crate::broker::message::search::{MessageState, Search, Wanted};
+use crate::broker::message::search::{FoundMessage, MessageState, OtherMessage, Search, Wanted};
 use crate::broker::message::state::{Goal, StateReader};
 use crate::broker::message::timeline::History;
 use crate::broker::name;
 use crate::broker::outstanding::messages;
-use crate::clock::{Clock, parse_span};
-use crate::web::read;
+use crate::clock::{Clock, parse_duration};
+use crate::web::{read, unavailable};
 use crate::wire::fields::shorten;
 use crate::wire::message::MessageRecord;
 use rmq_lite_admin::Problem;
+use rmq_lite_text::{CodedText, coded};
 
 /// Most messages of one answer.
 const MESSAGES_MAX: usize = 1_000;
@@ -63,17 +64,84 @@ const TIMEOUT_MAX: Duration = Duration::from_mins(10);
 pub(super) const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
 
 pub(super) fn resource() -> Resource {
-    Resource::new().on(Method::POST, "/await", "Answers when so many messages are there, or have got so far with a consumer group", until).on(Method::POST, "/expect", "Answers when the messages of a topic are as they should be, and no further one has come for a while", expect)
+    Resource::new()
+        .on(Method::POST, "/await", "Waits until enough matching messages are stored, or have reached a state", until)
+        .returns::<Awaited>(JSON)
+        .rejects::<AwaitEvidence>(StatusCode::REQUEST_TIMEOUT, "Timed out; `detail` says what happened instead")
+        .on(
+            Method::POST,
+            "/expect",
+            "Waits until no further message arrives, then checks the count, order and uniqueness of a topic's messages",
+            expect,
+        )
+        .returns::<Awaited>(JSON)
+        .rejects::<ExpectEvidence>(
+            StatusCode::CONFLICT,
+            "A condition does not hold, messages kept arriving, or not all messages could be checked",
+        )
 }
 
-pub(super) fn span(name: &str, text: Option<&str>, usual: Duration) -> Result<Duration, Problem> {
-    let Some(text) = text else { return Ok(usual) };
-    let span = parse_span(text).map_err(|cause| Problem::bad_request(format!("{name}: {cause}")))?;
+/// Parses the span in the field `name`, which is at most [`TIMEOUT_MAX`].
+pub(super) fn span(name: &str, text: Option<&str>, default: Duration) -> Result<Duration, Problem> {
+    let Some(text) = text else { return Ok(default) };
+    let invalid = |cause| Problem::bad_request(coded!("invalid-span-field", "{name}: {cause}", name, cause));
+    let span = parse_duration(text).map_err(invalid)?;
     if span > TIMEOUT_MAX {
-        let longest = TIMEOUT_MAX.as_secs() / 60;
-        return Err(Problem::bad_request(format!("{name} is {text}, and the longest is {longest}m")));
+        let minutes = TIMEOUT_MAX.as_secs() / 60;
+        let text =
+            coded!("span-too-long", "{name} is {text}, and the longest is {minutes}m", name, text, minutes);
+        return Err(Problem::bad_request(text));
     }
     Ok(span)
+}
+
+/// The messages that satisfied `/await` or `/expect`.
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[allow(dead_code, reason = "only describes the response, which `Output::write_messages` writes in parts")]
+struct Awaited {
+    /// The matching messages, oldest first.
+    messages: Vec<FoundMessage>,
+    #[cfg_attr(test, schemars(flatten))]
+    summary: MatchSummary,
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct MatchSummary {
+    /// How many messages matched, which may be more than requested.
+    matched: usize,
+    /// Pass it as `since` to continue after these messages.
+    cursor: String,
+    /// Whether messages were left out because they exceed 64 MiB.
+    truncated: bool,
+}
+
+/// The evidence of an `/await` that timed out.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct AwaitEvidence {
+    /// The doctor's findings about the topic and the group, which `detail` repeats.
+    findings: Vec<CodedFinding>,
+    /// The latest messages of the topic that do not match.
+    others: Vec<OtherMessage>,
+    /// Matching messages that have not reached the state yet.
+    on_their_way: Vec<FoundMessage>,
+    /// The timeline of the first of these, one line per step.
+    timeline: Vec<String>,
+}
+
+/// The evidence of a failed `/expect`.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct ExpectEvidence {
+    /// The doctor's findings about the topic, which `detail` repeats.
+    findings: Vec<CodedFinding>,
+    /// Each condition that does not hold.
+    violations: Vec<String>,
+    /// The first matching messages.
+    messages: Vec<FoundMessage>,
+    /// The latest messages of the topic that do not match.
+    others: Vec<OtherMessage>,
 }
 
 /// When a request has waited long enough.
@@ -96,19 +164,24 @@ impl Deadline {
     }
 }
 
-/// What is waited for.
+/// The messages to wait for.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(deny_unknown_fields))]
 struct AwaitRequest {
     #[serde(flatten)]
     wanted: Wanted,
-    /// The consumer group that `state` is about; without it any group.
+    /// The consumer group that `state` refers to. Default: any group.
     group: Option<String>,
+    /// The state to wait for. `consumed` without `group` also requires that no group has the message retrying or dead.
     #[serde(default)]
     state: Goal,
+    /// How many messages to wait for. Default: 1.
+    #[cfg_attr(test, schemars(range(min = 1, max = 1_000)))]
     count: Option<usize>,
-    /// The `cursor` of an earlier answer: messages up to there do not count.
+    /// The `cursor` of an earlier response: older messages do not count.
     since: Option<String>,
+    /// In real time, such as `500ms` or `10s`; at most `10m`. Default: `5s`.
     timeout: Option<String>,
     #[serde(flatten)]
     #[cfg_attr(test, schemars(skip))]
@@ -120,17 +193,25 @@ type Unknown = BTreeMap<String, Option<IgnoredAny>>;
 
 fn refuse_unknown(fields: &Unknown) -> Result<(), Problem> {
     let Some(name) = fields.keys().next() else { return Ok(()) };
-    Err(Problem::bad_request(format!("there is no field {name}; /api/v1/openapi.json lists them")))
+    Err(Problem::bad_request(coded!(
+        "unknown-condition-field",
+        "there is no field {name}; /api/v1/openapi.json lists them",
+        name
+    )))
 }
 
-/// POST /await
 async fn until(State(shown): Shared, JsonBody(request): JsonBody<AwaitRequest>) -> Result<Response, Problem> {
     refuse_unknown(&request.unknown)?;
     let count = request.count.unwrap_or(1);
     if !(1..=MESSAGES_MAX).contains(&count) {
-        return Err(Problem::bad_request(format!("count is {count}, and must be 1 to {MESSAGES_MAX}")));
+        return Err(Problem::bad_request(coded!(
+            "await-count-out-of-range",
+            "count is {count}, and must be 1 to {max}",
+            count,
+            max = MESSAGES_MAX
+        )));
     }
-    if let Some(Err(cause)) = request.group.as_deref().map(name::validate_group) {
+    if let Some(Err(cause)) = request.group.as_deref().map(name::check_group) {
         return Err(Problem::bad_request(cause));
     }
     let since = cursor("since", request.since.as_deref())?;
@@ -142,13 +223,14 @@ async fn until(State(shown): Shared, JsonBody(request): JsonBody<AwaitRequest>) 
     if wait.until(&deadline, GRACE, |matches| matches.count() >= count).await? {
         return wait.success(since).await;
     }
-    let what = format!("{} of {count} came within {timeout:?}", wait.matches.count());
-    Err(read_limited(&EXPLAINERS, move || wait.timed_out(what)).await?)
+    Err(read_limited(&EXPLAINERS, move || wait.timed_out(count, timeout)).await?)
 }
 
 /// Returns the place in the log that an earlier answer gave; `name` is the field in which it comes back.
 pub(super) fn cursor(name: &str, text: Option<&str>) -> Result<i64, Problem> {
-    let foreign = |_| Problem::bad_request(format!("{name} is not the cursor of an answer"));
+    let foreign = |_| {
+        Problem::bad_request(coded!("invalid-message-cursor", "{name} is not the cursor of an answer", name))
+    };
     text.map_or(Ok(0), str::parse).map_err(foreign)
 }
 
@@ -161,11 +243,17 @@ pub(super) fn search_for(
     since: i64,
 ) -> Result<Search, Problem> {
     if let Some(key) = wanted.key.as_ref().filter(|key| key.contains(' ')) {
-        let text = format!("no message has the key \"{key}\": RocketMQ takes a space for the end of a key");
+        let text = coded!(
+            "key-with-space",
+            "no message has the key \"{key}\": RocketMQ takes a space for the end of a key",
+            key
+        );
         return Err(Problem::bad_request(text));
     }
-    let sql = wanted.sql.as_ref().map(|sql| broker.filter_cache.compile("SQL92", sql)).transpose();
-    let sql = sql.map_err(|cause| Problem::bad_request(format!("sql: {cause}")))?;
+    let sql = wanted.sql.as_ref().map(|sql| broker.compile_sql(sql)).transpose();
+    let sql = sql.map_err(|cause| {
+        Problem::bad_request(coded!("invalid-sql-filter", "sql: {cause}", cause = CodedText::from(cause)))
+    })?;
     let mut search = Search::new(wanted, state, group, since);
     if let Some(sql) = sql {
         search.filter_by(sql);
@@ -187,7 +275,7 @@ impl Watch {
         group: Option<String>,
         since: i64,
     ) -> Result<Self, Problem> {
-        name::validate_topic(&wanted.topic).map_err(Problem::bad_request)?;
+        name::check_topic(&wanted.topic).map_err(Problem::bad_request)?;
         Ok(Self { search: search_for(&broker, wanted, state, group, since)?, broker })
     }
 }
@@ -232,11 +320,11 @@ impl Wait {
         grace: Duration,
         holds: impl Fn(&Matches) -> bool,
     ) -> Result<bool, Problem> {
-        let mut asking = Asking::new(&deadline.clock);
+        let mut prompts = CommitPrompts::new(&deadline.clock);
         let last_slice = Deadline::after(&deadline.clock, deadline.left() + grace);
         let (topic, is_followed) = (self.matches.search.topic().to_owned(), self.matches.is_followed());
         loop {
-            let mut arrival = self.broker.hold.hold_pop(&topic, &self.waiter, -1, Arc::new(Filter::ALL));
+            let mut arrival = self.broker.next_arrival(&topic, &self.waiter);
             // What came before the wait began has woken nobody.
             let is_last = deadline.left().is_zero();
             self.advance().await?;
@@ -247,8 +335,8 @@ impl Wait {
             if self.broker.is_stopping() || if is_behind { last_slice.left().is_zero() } else { is_last } {
                 return Ok(false);
             }
-            if is_followed && asking.next.left().is_zero() {
-                asking.ask(&self.broker, [&*topic]);
+            if is_followed && prompts.next.left().is_zero() {
+                prompts.prompt(&self.broker, [&*topic]);
             }
             if is_behind {
                 continue;
@@ -256,9 +344,9 @@ impl Wait {
             tokio::select! {
                 () = arrival.woken() => {}
                 _ = self.events.next(), if is_followed => tokio::time::sleep(PAUSES.0).await,
-                () = asking.next.come(), if is_followed => {
+                () = prompts.next.come(), if is_followed => {
                     drop(arrival);
-                    asking.ask(&self.broker, [&*topic]);
+                    prompts.prompt(&self.broker, [&*topic]);
                 }
                 () = deadline.come() => {}
             }
@@ -275,7 +363,7 @@ impl Wait {
             output.write_messages(&broker, (&offsets, Keep::Oldest), group.as_deref(), |fitted| {
                 // Not past a message that is still on its way.
                 let cursor = fitted.last().map_or(since, |last| last + 1).min(first_open.unwrap_or(i64::MAX));
-                json!({"matched": matched, "cursor": cursor.to_string(), "truncated": fitted.len() < offsets.len()})
+                MatchSummary { matched, cursor: cursor.to_string(), truncated: fitted.len() < offsets.len() }
             })
         })
         .await
@@ -320,14 +408,14 @@ impl Wait {
         Some((parts, steps.map(ToString::to_string).collect()))
     }
 
-    /// Says what came instead. Reads the store, and may wait for it.
-    fn timed_out(&self, what: String) -> Problem {
+    /// Creates the problem for an `/await` that timed out. Reads the store, and may block.
+    fn timed_out(&self, wanted: usize, timeout: Duration) -> Problem {
         let (broker, search) = (&*self.broker, &self.matches.search);
         let (topic, group, (others, count)) = (search.topic(), search.group(), search.others());
         let open = self.matches.open(SHOWN_MAX);
         let (state, timeline) = open.first().and_then(|first| self.describe(*first)).unwrap_or_default();
-        let mut parts = vec![what];
-        if broker.topics.get(topic).is_none() {
+        let mut parts = Vec::new();
+        if !broker.has_topic(topic) {
             parts.push(format!("there is no topic {topic}"));
         } else if !state.is_empty() {
             parts.extend(state);
@@ -338,7 +426,7 @@ impl Wait {
             parts.push(format!("{topic} got no message"));
         }
         parts.extend(self.gaps());
-        if let Some(group) = group.filter(|group| broker.consumers.with_group(group, |_| ()).is_none()) {
+        if let Some(group) = group.filter(|group| !broker.has_consumers(group)) {
             parts.push(format!("no consumer of {group} is online"));
         }
         let is_meant = |other: &str| other == topic;
@@ -348,70 +436,95 @@ impl Wait {
                 parts.push(format!("{} for {topic} {why}", messages(count as i64)));
             }
         }
-        let diagnosis = diagnose(broker, Some(topic), group);
+        let diagnosis = broker.diagnose(Some(topic), group);
         let diagnosis = if open.is_empty() { diagnosis.without_notes() } else { diagnosis };
-        diagnosis
-            .problem(StatusCode::REQUEST_TIMEOUT, parts.join("; "))
-            .with("others", json!(others))
-            .with("on_their_way", evidence(broker, &open, group))
-            .with("timeline", json!(timeline))
+        let text = coded!(
+            "await-timed-out",
+            "{matched} of {count} came within {timeout}{reasons}{diagnosis}",
+            matched = self.matches.count(),
+            count = wanted,
+            timeout = format!("{timeout:?}"),
+            reasons = parts.iter().flat_map(|part| ["; ", part]).collect::<String>(),
+            diagnosis = explain(&diagnosis)
+        );
+        let on_their_way = evidence(broker, &open, group);
+        let evidence = AwaitEvidence { findings: diagnosis.findings, others, on_their_way, timeline };
+        with_evidence(Problem::new(StatusCode::REQUEST_TIMEOUT, text), &evidence)
     }
 
-    /// Makes the response to a failed `/expect`. Reads the store, and may wait for it.
-    fn violated(&self, violations: &[String]) -> Problem {
+    /// Creates the problem for a failed `/expect`. Reads the store, and may block.
+    fn violated(&self, violations: Vec<String>) -> Problem {
         let (broker, search) = (&*self.broker, &self.matches.search);
-        diagnose(broker, Some(search.topic()), None)
-            .without_notes()
-            .problem(StatusCode::CONFLICT, violations.join("; "))
-            .with("violations", json!(violations))
-            .with("messages", evidence(broker, &self.matches.reached(), None))
-            .with("others", json!(search.others().0))
+        let diagnosis = broker.diagnose(Some(search.topic()), None).without_notes();
+        let text = coded!(
+            "expectation-failed",
+            "{reasons}{diagnosis}",
+            reasons = violations.join("; "),
+            diagnosis = explain(&diagnosis)
+        );
+        let messages = evidence(broker, &self.matches.reached(), None);
+        let evidence =
+            ExpectEvidence { findings: diagnosis.findings, violations, messages, others: search.others().0 };
+        with_evidence(Problem::new(StatusCode::CONFLICT, text), &evidence)
     }
 }
 
-/// Asks 4.x push consumers what they have consumed, less and less often: their held pulls are answered, and the next ones
-/// tell.
-pub(super) struct Asking {
+/// Returns a diagnosis as the end of a problem's `detail`, which is the only part that every client shows.
+pub(super) fn explain(diagnosis: &Diagnosis) -> String {
+    let mut text = String::new();
+    if let Some(topic) = &diagnosis.similar_topic {
+        let _ = write!(text, "; the topic {topic} has messages, and a similar name");
+    }
+    for CodedFinding { finding: Finding { id, detail, remedy, .. }, .. } in &diagnosis.findings {
+        let _ = write!(text, "; doctor ({id}): {detail}; {remedy}");
+    }
+    text
+}
+
+/// Prompts 4.x push consumers to commit their offsets, at growing intervals.
+pub(super) struct CommitPrompts {
     pub(super) next: Deadline,
     pause: Duration,
 }
 
-impl Asking {
+impl CommitPrompts {
     pub(super) fn new(clock: &Clock) -> Self {
         Self { next: Deadline::after(clock, PAUSES.0), pause: PAUSES.0 }
     }
 
-    pub(super) fn ask<'a>(&mut self, broker: &Broker, topics: impl IntoIterator<Item = &'a str>) {
+    pub(super) fn prompt<'a>(&mut self, broker: &Broker, topics: impl IntoIterator<Item = &'a str>) {
         for topic in topics {
-            broker.hold.wake_topic(topic);
-            for group in broker.consumers.groups_of_topic(topic) {
-                broker.hold.wake_topic(&name::retry_topic(&group));
-            }
+            broker.prompt_offset_commits(topic);
         }
         self.pause = (self.pause * 2).min(PAUSES.1);
         self.next = Deadline::after(&self.next.clock, self.pause);
     }
 }
 
-/// What must hold of the messages that are there and of those that come.
+/// Conditions on the matching messages, both those already stored and those that arrive.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(deny_unknown_fields))]
 struct ExpectRequest {
     #[serde(flatten)]
     wanted: Wanted,
+    /// The `cursor` of an earlier response: older messages do not count.
     since: Option<String>,
-    /// Exactly so many.
+    /// Exactly this many messages.
     count: Option<usize>,
+    /// At least this many.
     min: Option<usize>,
+    /// At most this many.
     max: Option<usize>,
-    /// Not a single one.
+    /// `true` expects no message.
     #[serde(default)]
     none: bool,
     order: Option<Order>,
-    /// `key` or `body`: no two have the same.
+    /// No two messages may have the same key, or the same body.
     unique: Option<Unique>,
-    /// For how long no further message may come.
+    /// How long no further message may arrive. Default: `200ms`.
     settle: Option<String>,
+    /// How long messages may take to arrive, in real time. The request ends at most `settle` later. Default: `5s`.
     timeout: Option<String>,
     #[serde(flatten)]
     #[cfg_attr(test, schemars(skip))]
@@ -428,15 +541,16 @@ impl ExpectRequest {
                 (min.unwrap_or(0), max.unwrap_or(usize::MAX))
             }
             _ => {
-                let text =
-                    "say how many by `none`, by `count`, or by `min` and `max`, of which `min` is not larger";
+                let text = coded!(
+                    "invalid-expected-count",
+                    "say how many by `none`, by `count`, or by `min` and `max`, of which `min` is not larger"
+                );
                 return Err(Problem::bad_request(text));
             }
         })
     }
 }
 
-/// POST /expect
 async fn expect(
     State(shown): Shared,
     JsonBody(request): JsonBody<ExpectRequest>,
@@ -469,10 +583,10 @@ async fn expect(
         }
     }
     if wait.broker.is_stopping() {
-        return Err(Problem::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "the broker stopped before the check was finished",
-        ));
+        return Err(unavailable(coded!(
+            "expectation-interrupted",
+            "the broker stopped before the check was finished"
+        )));
     }
     let count = wait.matches.count();
     if !(least..=most).contains(&count) {
@@ -491,5 +605,5 @@ async fn expect(
     if violations.is_empty() {
         return wait.success(since).await;
     }
-    Err(read_limited(&EXPLAINERS, move || wait.violated(&violations)).await?)
+    Err(read_limited(&EXPLAINERS, move || wait.violated(violations)).await?)
 }

@@ -20,30 +20,28 @@ pub(super) fn resource() -> Resource {
         .on(
             Method::GET,
             "/doctor",
-            "What is wrong with the way in which clients use the server; nothing, if all is well",
+            "Lists the doctor's findings: mistakes in how clients use the server",
             doctor,
         )
         .wrap(|route| route.route_layer(turns))
 }
 
-/// What the doctor says.
-#[derive(Serialize)]
+/// The doctor's findings.
+#[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-struct Findings {
+pub(crate) struct Findings {
     /// The worst first.
-    findings: Vec<CodedFinding>,
+    pub(crate) findings: Vec<CodedFinding>,
 }
 
-/// How the doctor is to look.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct DoctorQuery {
-    /// How long a consumer may be at one message.
+    /// How long a consumer may take for one message before it counts as stalled, such as `5s`. Default: `1m`.
     patience: Option<String>,
 }
 
-/// GET /doctor
 async fn doctor(
     State(shown): Shared,
     Extension(turns): Extension<Arc<Semaphore>>,

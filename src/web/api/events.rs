@@ -1,5 +1,5 @@
-//! `/events`: tells whoever listens what happens, as server-sent events. What is told is in
-//! [`crate::broker::message::feed`], or with `changes` in [`super::changes`].
+//! `/events`: a stream of server-sent events. [`crate::broker::message::feed`] produces them, or with `changes=true`
+//! [`super::changes`].
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -7,26 +7,26 @@ use std::time::Duration;
 
 use axum::Extension;
 use axum::extract::State;
+use axum::http::HeaderMap;
 use axum::http::Method;
-use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
 use futures_util::stream;
-use serde::Deserialize;
-use serde_json::json;
+use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
-use super::changes::{self, Writes};
+use super::changes::{self, Changed, Writes};
 use super::conditions::PAUSES;
 use super::extract::InQuery;
+use super::resource::Either;
 use super::{Resource, Shared, running_broker};
 use crate::broker::Broker;
-use crate::broker::message::feed::{Feed, Interest, Position};
+use crate::broker::message::feed::{Feed, Happening, Interest, Position};
 use crate::raft::Status;
-use crate::web::Which;
-use crate::web::read;
+use crate::web::{Which, read, unavailable};
 use rmq_lite_admin::Problem;
+use rmq_lite_text::coded;
 
 /// Listeners at a time.
 const LISTENERS_MAX: usize = 64;
@@ -36,32 +36,45 @@ const SAMPLE_MAX: usize = 100;
 const SAMPLE_PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(1));
 
 pub(super) fn resource() -> Resource {
-    let places = Arc::new(Semaphore::new(LISTENERS_MAX));
+    let slots = Arc::new(Semaphore::new(LISTENERS_MAX));
     Resource::new()
         .on(
             Method::GET,
             "/events",
-            "What happens from now on, as server-sent events, until the client or the broker goes",
+            "Streams server-sent events until the client disconnects or the broker stops. The schema describes the `data` of \
+             each event",
             listen,
         )
-        .wrap(|route| route.route_layer(Extension(places)))
+        .header("Last-Event-ID", "Resumes after the event with this ID. Browsers send it when they reconnect.")
+        .returns::<Either<Happening, Either<Gap, Changed>>>("text/event-stream")
+        .wrap(|route| route.route_layer(Extension(slots)))
 }
 
-/// What a listener wants to know; everything unless told.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct EventsQuery {
+    /// Only events of this topic's messages.
     topic: Option<String>,
+    /// Only events of this group.
     group: Option<String>,
-    /// Kinds of events, with commas between them.
+    /// Only these kinds of events, separated by commas, such as `stored,delivered`.
     what: Option<String>,
-    /// Whether to pass over what is more than a person can read.
+    /// `true` sends at most 100 events a second, and a `gap` event for the others.
     #[serde(default)]
     sample: bool,
-    /// Whether to be told only that something has changed.
+    /// `true` sends only `changed` events, and allows no other parameter. The first event comes at once, with the news of
+    /// the last minute. The stream continues while the broker is stopped.
     #[serde(default)]
     changes: bool,
+}
+
+/// The data of a `gap` event: the client has missed events, because it was too slow or was disconnected too long.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct Gap {
+    /// How many events of any kind were missed; null after a restart of the broker, and after a sample.
+    missed: Option<u64>,
 }
 
 /// One client that listens.
@@ -75,7 +88,7 @@ struct Listener {
     pause: Duration,
     /// What is sent next.
     ready: VecDeque<Result<Event, axum::Error>>,
-    _place: OwnedSemaphorePermit,
+    _slot: OwnedSemaphorePermit,
 }
 
 /// GET /events
@@ -83,20 +96,23 @@ async fn listen(
     State(shown): Shared,
     InQuery(query): InQuery<EventsQuery>,
     headers: HeaderMap,
-    Extension(places): Extension<Arc<Semaphore>>,
+    Extension(slots): Extension<Arc<Semaphore>>,
     Extension(writes): Extension<Writes>,
 ) -> Result<Response, Problem> {
     if query.changes {
         if query.sample || query.topic.or(query.group).or(query.what).is_some() {
-            return Err(Problem::bad_request("changes cannot be combined with topic, group, what or sample"));
+            return Err(Problem::bad_request(coded!(
+                "event-filter-with-changes",
+                "changes cannot be combined with topic, group, what or sample"
+            )));
         }
-        return Ok(changes::listen(shown, writes, take_place(places)?));
+        return Ok(changes::listen(shown, writes, acquire_slot(slots)?));
     }
     let interest =
-        Interest::new(query.topic, query.group, query.what.as_deref()).map_err(Problem::bad_request)?;
+        Interest::parse(query.topic, query.group, query.what.as_deref()).map_err(Problem::bad_request)?;
     let former = former_position(&headers)?;
     let broker = running_broker(&shown)?;
-    let place = take_place(places)?;
+    let slot = acquire_slot(slots)?;
     let listener = read(move || {
         let feed = Feed::new(&broker, interest, former);
         // Tells the client where it is, so that it misses nothing if it comes back before anything has happened.
@@ -112,17 +128,20 @@ async fn listen(
             wants_samples: query.sample,
             pause: PAUSES.0,
             ready: VecDeque::from([first]),
-            _place: place,
+            _slot: slot,
         }
     })
     .await?;
     Ok(Sse::new(stream::unfold(listener, next)).keep_alive(KeepAlive::default()).into_response())
 }
 
-fn take_place(places: Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Problem> {
-    places.try_acquire_owned().map_err(|_| {
-        let detail = format!("{LISTENERS_MAX} clients listen already; try again when one has gone");
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail)
+fn acquire_slot(slots: Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Problem> {
+    slots.try_acquire_owned().map_err(|_| {
+        unavailable(coded!(
+            "too-many-event-listeners",
+            "{max} clients listen already; try again when one has gone",
+            max = LISTENERS_MAX
+        ))
     })
 }
 
@@ -131,20 +150,25 @@ async fn replaced(status: Option<watch::Receiver<Status>>) {
     let _ = status.wait_for(|now| now.leader.as_ref().is_some_and(|leader| *leader != now.id)).await;
 }
 
-/// Returns where a client was that comes back.
+/// Returns the position of a client that reconnects.
 fn former_position(headers: &HeaderMap) -> Result<Option<Position>, Problem> {
     let Some(id) = headers.get("last-event-id").filter(|id| !id.is_empty()) else { return Ok(None) };
     let position = id.to_str().ok().and_then(|id| id.parse().ok());
-    let unknown = || Problem::bad_request("Last-Event-ID is not the id of an event from here");
+    let unknown = || {
+        Problem::bad_request(coded!(
+            "invalid-last-event-id",
+            "Last-Event-ID is not the id of an event from here"
+        ))
+    };
     position.map(Some).ok_or_else(unknown)
 }
 
 /// Says that events were lost, and how many if that is known.
 fn gap(event: Event, missed: Option<u64>) -> Result<Event, axum::Error> {
-    event.event("gap").json_data(json!({"missed": missed}))
+    event.event("gap").json_data(Gap { missed })
 }
 
-/// Waits for the next event; `None` when the broker has stopped and all is told.
+/// Waits for the next event; `None` when the broker has stopped and all events are sent.
 async fn next(mut listener: Listener) -> Option<(Result<Event, axum::Error>, Listener)> {
     loop {
         if let Some(event) = listener.ready.pop_front() {

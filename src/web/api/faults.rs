@@ -1,6 +1,6 @@
-//! `/faults`: what is to go wrong, so that a test sees how a client takes it.
+//! `/faults`: injects faults, so that a test can see how a client handles them.
 //!
-//! A fault is one entry in the table of [`crate::faults`]; here it gets the names of the protocol.
+//! A fault is one entry in the table of [`crate::faults`]. This file translates the API's names to it and back.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -9,120 +9,169 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::Method;
 use bytes::Bytes;
-use serde::Serialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::Value;
 
 use super::conditions::span;
 use super::extract::InPath;
-use super::{Found, Resource, Shared, running_broker};
-use crate::broker::name::validate_kept_topic;
+use super::resource::JSON;
+use super::{Found, Removed, Resource, Shared, running_broker};
+use crate::broker::intervention::InjectError;
+use crate::broker::name::check_kept_topic;
 use crate::broker::routes::routes;
-use crate::document::{self, Node};
-use crate::faults::{Event, Fault, FaultPoint, Mishap, Ordered, Scope, When};
+use crate::document::{self, Node, expected};
+use crate::faults::{Fault, FaultPoint, Hit, Mishap, Ordered, Scope, When};
 use crate::wire::code::{SENDS, request, response};
 use rmq_lite_admin::Problem;
 use rmq_lite_client::message::valid_name;
 use rmq_lite_text::suggest::did_you_mean;
+use rmq_lite_text::{CodedText, coded};
 
 /// Most times that one message is stored again.
 const DUPLICATES_MAX: u32 = 100;
 
 pub(super) fn resource() -> Resource {
     Resource::new()
-        .on(Method::GET, "/faults", "The faults in force, and what they have done", list)
+        .on(Method::GET, "/faults", "Lists the injected faults, and how often each has fired", list)
         .on(
             Method::POST,
             "/faults",
-            "Orders that something goes wrong, instead of a former fault of the same name",
-            order,
+            "Injects a fault, replacing one of the same name. Faults affect the requests of clients, not messages sent through \
+             this API; a full disk and cut replication affect both. A gRPC call counts as the equivalent remoting request: \
+             SendMessage as SEND_MESSAGE, ReceiveMessage as POP_MESSAGE. Each fault counts the requests in its scope; if several \
+             fire for one request, all compatible effects apply. A server has at most 1,000 faults, and their `duplicate` adds \
+             up to at most 1,000",
+            inject,
         )
-        .takes::<Value>(super::resource::JSON)
-        .on(Method::DELETE, "/faults", "Removes every fault", remove_all)
+        .takes::<FaultRequest>(JSON)
+        .takes::<FaultRequest>("application/yaml")
+        .on(Method::DELETE, "/faults", "Removes all faults", remove_all)
         .on(Method::DELETE, "/faults/{name}", "Removes one fault", remove)
 }
 
-/// A fault to order.
-#[derive(Clone, Serialize)]
+/// A fault to inject.
+#[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-struct FaultRequest {
+#[serde(deny_unknown_fields)]
+pub(crate) struct FaultRequest {
+    /// The name by which the fault is replaced and removed.
     name: String,
+    #[serde(default)]
     at: Scope,
+    #[serde(default)]
     when: When,
-    then: Then,
+    then: FaultEffect,
 }
 
-/// What is to happen: one of these, and `remark` beside `code`.
-#[derive(Clone, Serialize)]
+/// The effect of a fault: exactly one field, or `code` with `remark`.
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-struct Then {
+#[serde(default, deny_unknown_fields)]
+struct FaultEffect {
+    /// Rejects the request with this name of Apache's `ResponseCode`, such as `SYSTEM_BUSY`. The request has no effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
     code: Option<String>,
+    /// The text of that response.
+    #[serde(skip_serializing_if = "Option::is_none")]
     remark: Option<String>,
+    /// Delays the response by a span of real time, such as `200ms`; at most `10m`.
+    #[serde(skip_serializing_if = "Option::is_none")]
     delay: Option<String>,
+    /// Closes the connection without a response, before or after the request takes effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
     close: Option<Close>,
+    /// The request takes effect, but gets no response.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     no_answer: bool,
+    /// Stores this many extra copies of the message, like a producer that lost the response and sent it again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 100)))]
     duplicate: Option<u32>,
+    /// Acknowledges the message without storing it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     lose: bool,
+    /// Rejects every message, as on a full disk. Leave out `at`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     disk_full: bool,
+    /// Makes the members of `at.group` rebalance once, immediately. Leave out `when`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     rebalance: bool,
+    /// Stops replication to slaves until the fault is removed. Leave out `at` and `when`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     cut_replication: bool,
 }
 
-/// When a connection is closed: before or after the request has taken effect.
-#[derive(Clone, Copy, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Copy, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "lowercase")]
 enum Close {
     Before,
     After,
 }
 
-async fn list(State(shown): Shared) -> Found<Value> {
-    let faults = running_broker(&shown)?.faults.all();
-    Ok(Json(json!({"faults": faults.iter().filter_map(told).collect::<Vec<_>>()})))
+/// An injected fault.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Fault"))]
+struct InjectedFault {
+    name: String,
+    #[serde(serialize_with = "without_nulls")]
+    at: Scope,
+    #[serde(serialize_with = "without_nulls")]
+    when: When,
+    then: FaultEffect,
+    /// How often it has fired; always 0 for `cut_replication`.
+    hits: u64,
+    /// The last 20 times that it fired, oldest first.
+    last_hits: Vec<Hit>,
 }
 
-/// POST /faults: adds a fault, or replaces the one of the same name.
-async fn order(State(shown): Shared, body: Bytes) -> Found<Value> {
+/// The injected faults.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct FaultList {
+    faults: Vec<InjectedFault>,
+}
+
+async fn list(State(shown): Shared) -> Found<FaultList> {
+    let faults = running_broker(&shown)?.faults().all();
+    Ok(Json(FaultList { faults: faults.into_iter().filter_map(InjectedFault::of).collect() }))
+}
+
+async fn inject(State(shown): Shared, body: Bytes) -> Found<InjectedFault> {
     let fault = one_fault(&body)?;
-    let broker = running_broker(&shown)?;
-    let name = fault.name.clone();
-    // Before a rebalance takes effect.
-    broker.faults().check_limits(&fault).map_err(Problem::bad_request)?;
-    let rebalanced = fault.only.group.clone().filter(|_| fault.point == FaultPoint::Rebalance);
-    if let Some(group) = &rebalanced
-        && broker.notify_consumers(group) == 0
-    {
-        let text = format!("the group {group} has no member now that shares its queues with others");
-        return Err(Problem::not_found(text));
-    }
-    tracing::info!(?fault, "a fault is ordered");
-    broker.faults().inject(fault).map_err(Problem::bad_request)?;
-    if let Some(group) = &rebalanced {
-        let told = || Event { at_ms: broker.clock().now_ms(), groups: vec![group], ..Event::default() };
-        broker.faults().strikes(FaultPoint::Rebalance, told);
-    }
-    let ordered = broker.faults().get(&name).as_ref().and_then(told);
-    ordered.map(Json).ok_or_else(|| Problem::not_found(format!("the fault {name} was removed meanwhile")))
+    let (broker, name) = (running_broker(&shown)?, fault.name.clone());
+    broker.inject_fault(fault).map_err(|cause| match cause {
+        InjectError::Limit(text) => Problem::bad_request(text),
+        InjectError::NoMembers(group) => Problem::not_found(coded!(
+            "rebalance-without-members",
+            "the group {group} has no member now that shares its queues with others",
+            group
+        )),
+    })?;
+    let removed =
+        || Problem::not_found(coded!("fault-removed", "the fault {name} was removed meanwhile", name));
+    broker.faults().get(&name).and_then(InjectedFault::of).map(Json).ok_or_else(removed)
 }
 
-/// DELETE /faults
-async fn remove_all(State(shown): Shared) -> Found<Value> {
-    let removed = running_broker(&shown)?.faults.clear();
+async fn remove_all(State(shown): Shared) -> Found<Removed> {
+    let removed = running_broker(&shown)?.faults().clear();
     tracing::info!(removed, "no more faults are ordered");
-    Ok(Json(json!({"removed": removed})))
+    Ok(Json(Removed { removed }))
 }
 
-/// DELETE /faults/{name}
-async fn remove(State(shown): Shared, InPath(name): InPath<String>) -> Found<Value> {
-    if !running_broker(&shown)?.faults.remove(&name) {
-        return Err(Problem::not_found(format!("no fault {name} is ordered")));
+async fn remove(State(shown): Shared, InPath(name): InPath<String>) -> Found<Removed> {
+    if !running_broker(&shown)?.faults().remove(&name) {
+        return Err(Problem::not_found(coded!("fault-not-found", "no fault {name} is ordered", name)));
     }
     tracing::info!(name, "a fault is no longer ordered");
-    Ok(Json(json!({"removed": 1})))
+    Ok(Json(Removed { removed: 1 }))
 }
 
-/// Reads and checks a fault file; returns each fault as JSON for POST /faults, and passes warnings to `warn`.
-pub(crate) fn read_faults(bytes: &[u8], mut warn: impl FnMut(String)) -> Result<Vec<Value>, document::Error> {
+/// Reads and checks a fault file; passes warnings to `warn`.
+pub(crate) fn read_faults(
+    bytes: &[u8],
+    mut warn: impl FnMut(String),
+) -> Result<Vec<FaultRequest>, document::Error> {
     let mut lines = HashMap::new();
     let read = |node: Node| {
         let (line, (request, _)) = (node.line, checked(node)?);
@@ -132,14 +181,18 @@ pub(crate) fn read_faults(bytes: &[u8], mut warn: impl FnMut(String)) -> Result<
                 "line {line}: the fault \"{name}\" replaces the one on line {former}; give each its own name"
             ));
         }
-        Ok(json!(request))
+        Ok(request)
     };
     document::items(bytes, &["faults"])?.into_iter().map(read).collect()
 }
 
 fn one_fault(body: &[u8]) -> Result<Fault, Problem> {
     let [node] = <[Node; 1]>::try_from(document::items(body, &["faults"])?).map_err(|nodes| {
-        Problem::bad_request(format!("the request has {} faults; send one in each request", nodes.len()))
+        Problem::bad_request(coded!(
+            "fault-count",
+            "the request has {count} faults; send one in each request",
+            count = nodes.len()
+        ))
     })?;
     Ok(checked(node)?.1)
 }
@@ -153,58 +206,72 @@ fn checked(mut node: Node) -> Result<(FaultRequest, Fault), document::Error> {
 }
 
 fn read_scope(node: &Node) -> Result<Scope, document::Error> {
-    let fields =
-        node.fields("`at`", &[&["request"], &["topic"], &["group"], &["client_id"], &["queue_id", "queue"]])?;
+    let fields = node.fields(
+        expected::literal("`at`"),
+        &[&["request"], &["topic"], &["group"], &["client_id"], &["queue_id", "queue"]],
+    )?;
     Ok(Scope {
         request: fields.text("request")?,
         // A fault for a topic that cannot exist would silently never fire.
-        topic: fields.get("topic").map(|_| valid_name(&fields, "topic", validate_kept_topic)).transpose()?,
+        topic: fields.get("topic").map(|_| valid_name(&fields, "topic", check_kept_topic)).transpose()?,
         group: fields.text("group")?,
         client_id: fields.text("client_id")?,
-        queue_id: fields.number("queue_id", "a whole number")?,
+        queue_id: fields.number("queue_id", expected::whole_number())?,
     })
 }
 
 fn read_when(node: &Node) -> Result<When, document::Error> {
-    let fields = node.fields("`when`", &[&["nth"], &["every"], &["times"], &["probability"], &["seed"]])?;
-    let count = |name| fields.number(name, "a whole number, 1 or more");
+    let fields = node.fields(
+        expected::literal("`when`"),
+        &[&["nth"], &["every"], &["times"], &["probability"], &["seed"]],
+    )?;
+    let count = |name| fields.number(name, expected::whole_number_from(1));
     Ok(When {
         nth: count("nth")?,
         every: count("every")?,
         times: count("times")?,
-        probability: fields.number("probability", "a number from 0 to 1, such as 0.25")?,
-        seed: fields.number("seed", "a whole number, 0 or more")?,
+        probability: fields
+            .number("probability", coded!("fault-probability-value", "a number from 0 to 1, such as 0.25"))?,
+        seed: fields.number("seed", expected::whole_number_from(0))?,
     })
 }
 
 impl FaultRequest {
     fn read(node: &Node) -> Result<Self, document::Error> {
-        let fields = node.fields("a fault", &[&["name"], &["at"], &["when"], &["then"]])?;
+        let fields =
+            node.fields(coded!("fault-noun", "a fault"), &[&["name"], &["at"], &["when"], &["then"]])?;
         Ok(Self {
             name: fields.required_text("name")?,
             at: fields.get("at").map(read_scope).transpose()?.unwrap_or_default(),
             when: fields.get("when").map(read_when).transpose()?.unwrap_or_default(),
-            then: Then::read(fields.required("then")?)?,
+            then: FaultEffect::read(fields.required("then")?)?,
         })
     }
 
-    /// Makes the entry of the table, or says what is wrong with the request.
-    fn fault(self) -> Result<Fault, Problem> {
-        let refuse = |why: &str| Err(Problem::bad_request(why));
+    /// Validates the request, and converts it to an entry of the table.
+    fn fault(self) -> Result<Fault, CodedText> {
         let Self { name, at: mut only, mut when, then } = self;
         if name.is_empty() {
-            return refuse("a fault needs a name, by which it is replaced and removed");
+            return Err(coded!(
+                "fault-name-empty",
+                "a fault needs a name, by which it is replaced and removed"
+            ));
         }
         if [when.nth, when.every, when.times].contains(&Some(0)) {
-            return refuse("nth, every and times are 1 or more");
+            return Err(coded!("fault-count-zero", "nth, every and times are 1 or more"));
         }
         match when.probability {
             Some(chance) if !(0.0..=1.0).contains(&chance) => {
-                return refuse("probability is a number from 0 to 1");
+                return Err(coded!("fault-probability-out-of-range", "probability is a number from 0 to 1"));
             }
-            // Told in the answer, so that the run can be repeated.
+            // The response has the seed, so that the run can be repeated.
             Some(_) => when.seed = when.seed.or_else(|| Some(fastrand::u32(..).into())),
-            None if when.seed.is_some() => return refuse("seed is for probability, which is missing"),
+            None if when.seed.is_some() => {
+                return Err(coded!(
+                    "fault-seed-without-probability",
+                    "seed is for probability, which is missing"
+                ));
+            }
             None => {}
         }
         if let Some(wanted) = &only.request {
@@ -212,7 +279,12 @@ impl FaultRequest {
             let served = || table.calls().filter_map(|(code, ..)| request::name(code));
             if !served().any(|known| known == wanted) {
                 let near = did_you_mean(wanted, served());
-                return refuse(&format!("{wanted} is no request that this broker serves{near}"));
+                return Err(coded!(
+                    "fault-unknown-request",
+                    "{request} is no request that this broker serves{suggestion}",
+                    request = wanted,
+                    suggestion = near
+                ));
             }
         }
         let point = then.point(&name)?;
@@ -221,21 +293,31 @@ impl FaultRequest {
             FaultPoint::Request(Mishap::Repeat(_) | Mishap::Lose) => {
                 let wanted = only.request.get_or_insert_with(|| "SEND_MESSAGE".to_owned());
                 if !SENDS.iter().any(|code| request::name(*code) == Some(wanted)) {
-                    return refuse(
-                        "duplicate and lose are for messages that are sent: request is SEND_MESSAGE",
-                    );
+                    return Err(coded!(
+                        "fault-needs-send-request",
+                        "duplicate and lose are for messages that are sent: request is SEND_MESSAGE"
+                    ));
                 }
             }
             FaultPoint::BeforeAppend if only != nothing => {
-                return refuse("a full disk takes no message at all: leave out at");
+                return Err(coded!(
+                    "fault-disk-full-with-scope",
+                    "a full disk takes no message at all: leave out at"
+                ));
             }
             FaultPoint::Replication if only != nothing || when != When::default() => {
-                return refuse("replication is cut until the fault is removed: leave out at and when");
+                return Err(coded!(
+                    "fault-replication-with-scope",
+                    "replication is cut until the fault is removed: leave out at and when"
+                ));
             }
             FaultPoint::Rebalance => {
                 let group = only.group.take();
                 if group.is_none() || only != nothing || when != When::default() {
-                    return refuse("rebalance happens at once to one group: say at.group and nothing else");
+                    return Err(coded!(
+                        "fault-rebalance-scope",
+                        "rebalance happens at once to one group: say at.group and nothing else"
+                    ));
                 }
                 (only.group, when.times) = (group, Some(1));
             }
@@ -245,7 +327,7 @@ impl FaultRequest {
     }
 }
 
-impl Then {
+impl FaultEffect {
     fn read(node: &Node) -> Result<Self, document::Error> {
         let known: [&[&str]; 10] = [
             &["code"],
@@ -259,7 +341,7 @@ impl Then {
             &["rebalance"],
             &["cut_replication"],
         ];
-        let fields = node.fields("`then`", &known)?;
+        let fields = node.fields(expected::literal("`then`"), &known)?;
         let is_set = |name| fields.boolean(name).map(Option::unwrap_or_default);
         Ok(Self {
             code: fields.text("code")?,
@@ -267,7 +349,10 @@ impl Then {
             delay: fields.text("delay")?,
             close: fields.word("close", &[("before", Close::Before), ("after", Close::After)])?,
             no_answer: is_set("no_answer")?,
-            duplicate: fields.number("duplicate", "the number of extra copies, such as 1")?,
+            duplicate: fields.number(
+                "duplicate",
+                coded!("fault-duplicate-value", "the number of extra copies, such as 1"),
+            )?,
             lose: is_set("lose")?,
             disk_full: is_set("disk_full")?,
             rebalance: is_set("rebalance")?,
@@ -275,16 +360,24 @@ impl Then {
         })
     }
 
-    /// Returns the one thing that is asked for.
-    fn point(self, fault: &str) -> Result<FaultPoint, Problem> {
+    /// Returns the fault point of the single effect.
+    fn point(self, fault: &str) -> Result<FaultPoint, CodedText> {
         let mut wanted = Vec::new();
         if self.remark.is_some() && self.code.is_none() {
-            return Err(Problem::bad_request("remark is the text that goes with code, which is missing"));
+            return Err(coded!(
+                "fault-remark-without-code",
+                "remark is the text that goes with code, which is missing"
+            ));
         }
         if let Some(name) = self.code {
             let Some((_, code)) = response::ALL.iter().find(|(known, _)| *known == name) else {
                 let near = did_you_mean(&name, response::ALL.iter().map(|(known, _)| *known));
-                return Err(Problem::bad_request(format!("{name} is no response code{near}")));
+                return Err(coded!(
+                    "fault-unknown-response-code",
+                    "{name} is no response code{suggestion}",
+                    name,
+                    suggestion = near
+                ));
             };
             let remark = self.remark.unwrap_or_else(|| format!("the fault {fault} was ordered"));
             wanted.push(FaultPoint::Request(Mishap::Refuse { code: *code, remark }));
@@ -295,9 +388,12 @@ impl Then {
         }
         if let Some(times) = self.duplicate {
             if !(1..=DUPLICATES_MAX).contains(&times) {
-                let text =
-                    format!("duplicate is {times}; a message can be stored 1 to {DUPLICATES_MAX} times more");
-                return Err(Problem::bad_request(text));
+                return Err(coded!(
+                    "fault-duplicate-out-of-range",
+                    "duplicate is {times}; a message can be stored 1 to {max} times more",
+                    times,
+                    max = DUPLICATES_MAX
+                ));
             }
             wanted.push(FaultPoint::Request(Mishap::Repeat(times)));
         }
@@ -314,53 +410,59 @@ impl Then {
         ];
         wanted.extend(others.into_iter().filter_map(|(is_wanted, point)| is_wanted.then_some(point)));
         let [one] = <[FaultPoint; 1]>::try_from(wanted).map_err(|wanted| {
-            let text =
-                format!("then says {} things, and a fault does one; order another for each", wanted.len());
-            Problem::bad_request(text)
+            coded!(
+                "fault-effect-count",
+                "then says {count} things, and a fault does one; order another for each",
+                count = wanted.len()
+            )
         })?;
         Ok(one)
     }
 }
 
-/// Shows a fault as it was ordered, and what it has done; `None` for one that only programs can order.
-fn told(ordered: &Ordered) -> Option<Value> {
-    let then = match &ordered.fault.point {
-        FaultPoint::Request(mishap) => match mishap {
-            Mishap::Refuse { code, remark } => json!({"code": response::name(*code), "remark": remark}),
-            Mishap::Delay(delay) => json!({"delay": format!("{delay:?}")}),
-            Mishap::CloseBefore => json!({"close": "before"}),
-            Mishap::CloseAfter => json!({"close": "after"}),
-            Mishap::NoAnswer => json!({"no_answer": true}),
-            Mishap::Repeat(times) => json!({"duplicate": times}),
-            Mishap::Lose => json!({"lose": true}),
-        },
-        FaultPoint::BeforeAppend => json!({"disk_full": true}),
-        FaultPoint::Rebalance => json!({"rebalance": true}),
-        FaultPoint::Replication => json!({"cut_replication": true}),
-        _ => return None,
-    };
-    let Ordered { fault, hits, last_hits, .. } = ordered;
-    Some(json!({
-        "name": fault.name,
-        "at": said(&fault.only),
-        "when": said(&fault.when),
-        "then": then,
-        "hits": hits,
-        "last_hits": last_hits,
-    }))
+impl InjectedFault {
+    /// Returns `None` for a fault that only Rust code can inject.
+    fn of(Ordered { fault, hits, last_hits, .. }: Ordered) -> Option<Self> {
+        let mut then = FaultEffect::default();
+        match fault.point {
+            FaultPoint::Request(Mishap::Refuse { code, remark }) => {
+                (then.code, then.remark) = (response::name(code).map(str::to_owned), Some(remark));
+            }
+            FaultPoint::Request(Mishap::Delay(delay)) => then.delay = Some(format!("{delay:?}")),
+            FaultPoint::Request(Mishap::CloseBefore) => then.close = Some(Close::Before),
+            FaultPoint::Request(Mishap::CloseAfter) => then.close = Some(Close::After),
+            FaultPoint::Request(Mishap::NoAnswer) => then.no_answer = true,
+            FaultPoint::Request(Mishap::Repeat(times)) => then.duplicate = Some(times),
+            FaultPoint::Request(Mishap::Lose) => then.lose = true,
+            FaultPoint::BeforeAppend => then.disk_full = true,
+            FaultPoint::Rebalance => then.rebalance = true,
+            FaultPoint::Replication => then.cut_replication = true,
+            _ => return None,
+        }
+        Some(Self {
+            name: fault.name,
+            at: fault.only,
+            when: fault.when,
+            then,
+            hits,
+            last_hits: last_hits.into(),
+        })
+    }
 }
 
-/// Leaves out what was not said.
-fn said(limits: &impl Serialize) -> Value {
-    let mut limits = json!(limits);
-    if let Value::Object(members) = &mut limits {
-        members.retain(|_, value| !value.is_null());
+/// Serializes a struct without its fields that are `None`.
+fn without_nulls<S: Serializer>(value: &impl Serialize, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut value = serde_json::to_value(value).map_err(serde::ser::Error::custom)?;
+    if let Value::Object(members) = &mut value {
+        members.retain(|_, member| !member.is_null());
     }
-    limits
+    value.serialize(serializer)
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn fault(text: &str) -> Result<Fault, String> {
@@ -417,7 +519,7 @@ mod tests {
             (r#"{"cut_replication":true}"#, "{}"),
         ] {
             faults.order(fault(&format!(r#"{{"name":"f","then":{then},"at":{at}}}"#)).unwrap());
-            let shown = told(&faults.all()[0]).unwrap();
+            let shown = json!(InjectedFault::of(faults.all().remove(0)).unwrap());
             let [then, at] = [then, at].map(|text| serde_json::from_str::<Value>(text).unwrap());
             assert_eq!((&shown["then"], &shown["at"], &shown["when"]), (&then, &at, &json!({})));
         }

@@ -1,137 +1,161 @@
-//! `/idle`: answers when consumer groups have finished their work. How it waits is in [`super::conditions`].
+//! `/idle`: waits until consumer groups have finished their work. [`super::conditions`] explains how it waits.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::Method;
-use axum::http::StatusCode;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
-
-use super::conditions::{Asking, DELAYED, Deadline, Diagnosis, PAUSES, UNDECIDED, diagnose, span};
-use super::extract::JsonBody;
-use super::{Found, Resource, Shared, running_broker};
-use crate::broker::outstanding::{Outstanding, messages};
-use crate::broker::{Broker, name};
-use crate::web::read;
+use axum::http::{Method, StatusCode};
 use rmq_lite_admin::Problem;
-use rmq_lite_text::suggest::edit_distance_within;
+use rmq_lite_text::coded;
+use serde::{Deserialize, Serialize};
 
-pub(super) fn resource() -> Resource {
-    Resource::new().on(Method::POST, "/idle", "Answers when consumer groups have finished all their messages, retries included, and every transaction is decided", idle)
-}
+use super::conditions::{CommitPrompts, DELAYED, Deadline, PAUSES, UNDECIDED, explain, span};
+use super::extract::JsonBody;
+use super::{Found, Resource, Shared, running_broker, with_evidence};
+use crate::broker::Broker;
+use crate::broker::diagnosis::Diagnosis;
+use crate::broker::doctor::CodedFinding;
+use crate::broker::idle::{IdleScope, UnfinishedWork};
+use crate::broker::outstanding::{Outstanding, messages};
+use crate::web::read;
 
 /// How long after its timeout a request still waits for stored messages to reach their queues.
 const DISPATCH_LIMIT: Duration = Duration::from_secs(1);
 
-/// Whose work must be done.
+pub(super) fn resource() -> Resource {
+    Resource::new()
+        .on(
+            Method::POST,
+            "/idle",
+            "Waits until consumer groups have finished all their messages, retries included, and every transaction is \
+             committed or rolled back. Responds with 404 if the group does not exist, or if the topic does not exist and one \
+             with a similar name has pending messages",
+            idle,
+        )
+        .rejects::<IdleEvidence>(StatusCode::REQUEST_TIMEOUT, "Timed out; `detail` says which work is left")
+}
+
+/// The work to wait for.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct IdleRequest {
-    /// One group; without it all.
+    /// Only this group. Default: all groups.
     group: Option<String>,
     /// Only groups that read this topic.
     topic: Option<String>,
+    /// Whether to wait for retries. Default: `wait`.
     #[serde(default = "wait")]
-    retries: Waits,
+    retries: WaitPolicy,
+    /// Whether to wait for delayed messages. Default: `ignore`.
     #[serde(default)]
-    delayed: Waits,
+    delayed: WaitPolicy,
+    /// In real time, such as `500ms` or `10s`; at most `10m`. Default: `5s`.
     timeout: Option<String>,
 }
 
-/// Whether messages that come later are waited for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "lowercase")]
-enum Waits {
+enum WaitPolicy {
     Wait,
     #[default]
     Ignore,
 }
 
-fn wait() -> Waits {
-    Waits::Wait
+fn wait() -> WaitPolicy {
+    WaitPolicy::Wait
 }
 
-/// Everything is done.
+/// All work is finished.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Idle {
-    /// The groups that have nothing left to do.
+    /// The groups that were checked.
     groups: Vec<String>,
 }
 
-/// What is left to do.
-#[derive(Default)]
-struct Left {
-    groups: Vec<(String, Outstanding)>,
-    /// Groups with topics from which they have not read yet.
-    beginning: Vec<(String, String)>,
-    half_messages: usize,
-    delayed: usize,
-    /// Topics whose consumers are asked.
-    topics: Vec<String>,
-    done: Vec<String>,
+/// The evidence of an `/idle` that timed out.
+#[derive(Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct IdleEvidence {
+    /// The doctor's findings, which `detail` repeats.
+    findings: Vec<CodedFinding>,
+    /// The groups with pending messages.
+    groups: Vec<BusyGroup>,
 }
 
-/// POST /idle
+/// A consumer group with pending messages.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct BusyGroup {
+    group: String,
+    /// All pending messages.
+    messages: i64,
+    /// Messages that consumers have and have not finished.
+    in_flight: i64,
+    /// Failed messages that can be consumed again now.
+    retrying: i64,
+    /// Failed messages that wait for their next retry.
+    delayed: i64,
+}
+
 async fn idle(State(shown): Shared, JsonBody(request): JsonBody<IdleRequest>) -> Found<Idle> {
-    let request = Arc::new(request);
     let timeout = span("timeout", request.timeout.as_deref(), Duration::from_secs(5))?;
+    let scope = Arc::new(IdleScope {
+        group: request.group,
+        topic: request.topic,
+        includes_retries: request.retries == WaitPolicy::Wait,
+        includes_delayed: request.delayed == WaitPolicy::Wait,
+    });
     let broker = running_broker(&shown)?;
-    if let Some(group) = &request.group
+    if let Some(group) = &scope.group
         && !broker.group_names().contains(group)
     {
-        return Err(Problem::not_found(format!("there is no consumer group {group}")));
+        return Err(Problem::not_found(coded!(
+            "idle-group-not-found",
+            "there is no consumer group {group}",
+            group
+        )));
     }
     let (mut events, deadline) = (broker.subscribe(), Deadline::after(&shown.clock, timeout));
-    let mut asking = Asking::new(&shown.clock);
+    let mut prompts = CommitPrompts::new(&shown.clock);
     loop {
-        let left = tokio::select! {
-            left = left(&broker, &request) => left?,
-            () = unreadable(&broker, &deadline) => {
-                let text = format!("after {timeout:?} stored messages are not confirmed, and cannot be counted");
-                return Err(Problem::new(StatusCode::REQUEST_TIMEOUT, text));
-            }
+        let work = tokio::select! {
+            work = unfinished_work(&broker, &scope) => work?,
+            () = unreadable(&broker, &deadline) => return Err(unconfirmed(timeout)),
         };
-        if left.is_nothing() {
-            if let Some(topic) = request.topic.clone().filter(|topic| broker.topics.get(topic).is_none()) {
-                read(move || refuse_misspelt(&broker, &topic)).await??;
+        if work.is_empty() {
+            if let Some(topic) = scope.topic.clone().filter(|topic| !broker.has_topic(topic)) {
+                read(move || reject_misspelt(&broker, &topic)).await??;
             }
-            return Ok(Json(Idle { groups: left.done }));
+            return Ok(Json(Idle { groups: work.idle_groups }));
         }
         if deadline.left().is_zero() || broker.is_stopping() {
             let diagnosis =
-                read(move || diagnose(&broker, request.topic.as_deref(), request.group.as_deref())).await?;
-            return Err(left.in_vain(timeout, diagnosis));
+                read(move || broker.diagnose(scope.topic.as_deref(), scope.group.as_deref())).await?;
+            return Err(timed_out(work, timeout, diagnosis));
         }
         tokio::select! {
             _ = events.next() => tokio::time::sleep(PAUSES.0).await,
-            () = asking.next.come() => asking.ask(&broker, left.topics.iter().map(String::as_str)),
+            () = prompts.next.come() => prompts.prompt(&broker, work.topics.iter().map(String::as_str)),
             () = deadline.come() => {}
         }
     }
 }
 
-/// Fails if a group has pending messages in a topic whose name is nearly that of a missing one. Names that differ only in
-/// digits are taken for those of different tests. Reads the store, and may wait for it.
-fn refuse_misspelt(broker: &Broker, missing: &str) -> Result<(), Problem> {
-    let without_digits = |name: &str| name.replace(|letter: char| letter.is_ascii_digit(), "");
-    let (lags, stem, lower) = (broker.lags(), without_digits(missing), missing.to_lowercase());
-    let is_typo = |topic: &&str| {
-        topic.len().abs_diff(lower.len()) <= 1
-            && without_digits(topic) != stem
-            && edit_distance_within(&topic.to_lowercase(), &lower, 1).is_some()
-    };
-    let busy = lags.iter().filter(|lag| lag.messages > 0 && !name::is_system_group(&lag.group));
-    let Some(similar) = busy.map(|lag| &*lag.topic).find(is_typo) else { return Ok(()) };
-    Err(Problem::not_found(format!("there is no topic {missing}; did you mean {similar}?")))
+async fn unfinished_work(broker: &Arc<Broker>, scope: &Arc<IdleScope>) -> Result<UnfinishedWork, Problem> {
+    // Half and delayed messages are counted first, so that one that is committed or delivered meanwhile is in either count.
+    broker.all_dispatched().await;
+    let (counted, in_scope) = (broker.clone(), scope.clone());
+    let work = read(move || counted.undelivered_work(&in_scope)).await?;
+    broker.all_dispatched().await;
+    let (counted, in_scope) = (broker.clone(), scope.clone());
+    read(move || counted.with_work_of_groups(work, &in_scope)).await
 }
 
-/// Resolves when the time is over while stored messages stay out of their queues, as in a Raft group without a majority.
+/// Resolves if stored messages are still not in their queues after the deadline, as in a Raft group without a majority.
 async fn unreadable(broker: &Broker, deadline: &Deadline) {
     deadline.come().await;
     while tokio::time::timeout(DISPATCH_LIMIT, broker.all_dispatched()).await.is_ok() {
@@ -139,100 +163,50 @@ async fn unreadable(broker: &Broker, deadline: &Deadline) {
     }
 }
 
-async fn left(broker: &Arc<Broker>, request: &Arc<IdleRequest>) -> Result<Left, Problem> {
-    // Before the groups' messages: one that is committed or delivered meanwhile must be in one of the two.
-    broker.all_dispatched().await;
-    let (counted, asked) = (broker.clone(), request.clone());
-    let waiting = read(move || waiting(&counted, &asked)).await?;
-    broker.all_dispatched().await;
-    let (counted, asked) = (broker.clone(), request.clone());
-    read(move || with_groups(waiting, &counted, &asked)).await
+fn unconfirmed(timeout: Duration) -> Problem {
+    let text = coded!(
+        "idle-messages-unconfirmed",
+        "after {timeout} stored messages are not confirmed, and cannot be counted",
+        timeout = format!("{timeout:?}")
+    );
+    with_evidence(Problem::new(StatusCode::REQUEST_TIMEOUT, text), &IdleEvidence::default())
 }
 
-/// Counts the half messages and delayed messages that the request waits for.
-fn waiting(broker: &Broker, request: &IdleRequest) -> Left {
-    let is_meant = |topic: &str| request.topic.as_ref().is_none_or(|wanted| wanted == topic);
-    Left {
-        half_messages: match request.topic {
-            Some(_) => broker.undecided_for(&is_meant),
-            None => broker.half_messages(0).total,
-        },
-        delayed: if request.delayed == Waits::Wait { broker.delayed_for(&is_meant) } else { 0 },
-        ..Left::default()
+fn reject_misspelt(broker: &Broker, topic: &str) -> Result<(), Problem> {
+    let Some(similar) = broker.similar_topic_with_lag(topic) else { return Ok(()) };
+    Err(Problem::not_found(coded!(
+        "idle-topic-misspelt",
+        "there is no topic {topic}; did you mean {similar}?",
+        topic,
+        similar
+    )))
+}
+
+fn timed_out(work: UnfinishedWork, timeout: Duration, diagnosis: Diagnosis) -> Problem {
+    let mut parts = Vec::new();
+    parts.extend(work.groups.iter().map(|(group, pending)| format!("{group} has not finished {pending}")));
+    parts
+        .extend(work.unstarted.iter().map(|(group, topic)| format!("{group} has not begun to read {topic}")));
+    for (count, what) in [(work.half_messages, UNDECIDED), (work.delayed, DELAYED)] {
+        if count > 0 {
+            parts.push(format!("{} {what}", messages(count as i64)));
+        }
     }
-}
-
-/// Adds the pending messages of the groups.
-fn with_groups(mut left: Left, broker: &Broker, request: &IdleRequest) -> Left {
-    // After a kill, its check points may be all that is left of a new group.
-    let popped = broker.popped();
-    let mut names = if let Some(group) = &request.group {
-        vec![group.clone()]
-    } else {
-        let mut all = broker.group_names();
-        let lost = popped.groups().filter(|group| broker.offsets.topics_of_group(group).is_empty());
-        all.extend(lost.map(str::to_owned));
-        all.into_iter().filter(|group| !name::is_system_group(group)).collect()
+    let text = coded!(
+        "idle-timed-out",
+        "after {timeout} {reasons}{diagnosis}",
+        timeout = format!("{timeout:?}"),
+        reasons = parts.join("; "),
+        diagnosis = explain(&diagnosis)
+    );
+    let busy = |(group, Outstanding { messages, in_flight, retrying, delayed })| BusyGroup {
+        group,
+        messages,
+        in_flight,
+        retrying,
+        delayed,
     };
-    names.retain(|group| {
-        let topics = broker.topics_read_by(group);
-        let is_meant = request.topic.as_ref().is_none_or(|topic| {
-            topics.iter().any(|read| read.config.topic_name == *topic)
-                || popped.topics_of(group).any(|out| out == topic)
-        });
-        if is_meant && broker.keeps_offsets_of(group) {
-            for read in topics {
-                let topic = &read.config.topic_name;
-                if read.subscription.is_some() && !broker.has_begun(group, &read.config) {
-                    left.beginning.push((group.clone(), topic.clone()));
-                }
-                left.topics.push(topic.clone());
-            }
-            return true;
-        }
-        false
-    });
-    let outstanding = broker.outstanding(&names.iter().map(String::as_str).collect::<Vec<_>>());
-    for (group, mut open) in names.into_iter().zip(outstanding) {
-        if request.retries == Waits::Ignore {
-            open.messages -= open.retrying + open.delayed;
-        }
-        if open.messages > 0 { left.groups.push((group, open)) } else { left.done.push(group) }
-    }
-    left
-}
-
-impl Left {
-    fn is_nothing(&self) -> bool {
-        self.groups.is_empty() && self.beginning.is_empty() && self.half_messages + self.delayed == 0
-    }
-
-    /// Says what is not done.
-    fn in_vain(self, timeout: Duration, diagnosis: Diagnosis) -> Problem {
-        let mut parts = Vec::new();
-        parts.extend(self.groups.iter().map(|(group, open)| format!("{group} has not finished {open}")));
-        let beginning = self.beginning.iter();
-        parts.extend(beginning.map(|(group, topic)| format!("{group} has not begun to read {topic}")));
-        for (count, what) in [(self.half_messages, UNDECIDED), (self.delayed, DELAYED)] {
-            if count > 0 {
-                parts.push(format!("{} {what}", messages(count as i64)));
-            }
-        }
-        let groups: Vec<_> = self
-            .groups
-            .iter()
-            .map(|(group, open)| {
-                json!({
-                    "group": group,
-                    "messages": open.messages,
-                    "in_flight": open.in_flight,
-                    "retrying": open.retrying,
-                    "delayed": open.delayed,
-                })
-            })
-            .collect();
-        diagnosis
-            .problem(StatusCode::REQUEST_TIMEOUT, format!("after {timeout:?} {}", parts.join("; ")))
-            .with("groups", json!(groups))
-    }
+    let evidence =
+        IdleEvidence { findings: diagnosis.findings, groups: work.groups.into_iter().map(busy).collect() };
+    with_evidence(Problem::new(StatusCode::REQUEST_TIMEOUT, text), &evidence)
 }

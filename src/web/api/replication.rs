@@ -1,8 +1,8 @@
 //! `/replication`: how far slaves or the members of a Raft group are; delays replication, and stops and starts brokers.
 //!
-//! For teaching and tests: what senders and consumers see when a slave lags, or when master or slave is away.
+//! For teaching and tests: what senders and consumers see when a slave lags, or when the master or the slave is down.
 
-use std::sync::Arc;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
 use axum::Json;
@@ -12,221 +12,231 @@ use axum::http::StatusCode;
 use futures_util::future::select_all;
 use serde::{Deserialize, Serialize};
 
-use super::Resource;
-use super::changes::fingerprint;
 use super::conditions::{Deadline, span};
 use super::extract::{InQuery, JsonBody};
+use super::{Found, Resource, Shared};
 use crate::broker::Broker;
-use crate::ha::throttle::{LAG_MS_MAX, Throttling};
+use crate::ha::throttle::LAG_MS_MAX;
 use crate::raft::{GroupStatus, Role, Status};
 use crate::web::{Shown, Which};
 use rmq_lite_admin::Problem;
+use rmq_lite_text::{CodedText, coded};
 
 pub(super) fn resource() -> Resource {
     Resource::new()
         .on(
             Method::GET,
             "/replication",
-            "How far the slaves are, and what the brokers of this process do",
+            "Returns the state of this process's brokers, and the lag of slaves and Raft members",
             replication,
         )
         .on(
             Method::POST,
             "/replication",
-            "Holds replication back or lets it go, stops and starts a broker; answers when it is so",
-            steer,
+            "Pauses, resumes or delays replication, or stops or starts a broker; responds when that is done",
+            change,
         )
 }
 
 /// Replication within this process.
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-struct Replication {
-    /// The broker of the process, unless it is a NameServer alone.
-    master: Option<Slot<MasterState>>,
-    /// The slave beside it, if one was asked for.
-    slave: Option<Slot<SlaveState>>,
+pub(crate) struct Replication {
+    /// The broker of the process; null if it runs only a NameServer.
+    pub(crate) master: Option<BrokerState<MasterState>>,
+    /// The slave of `--slave`.
+    pub(crate) slave: Option<BrokerState<SlaveState>>,
     /// The Raft group, if the brokers are in one.
     #[serde(skip_serializing_if = "Option::is_none")]
-    raft: Option<GroupStatus>,
-    /// A checksum of `raft`.
+    pub(crate) raft: Option<GroupStatus>,
+    /// Changes whenever `raft` does.
     #[serde(skip_serializing_if = "Option::is_none")]
     version: Option<u32>,
 }
 
-#[derive(Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-struct Slot<T> {
-    /// Whether the broker runs; when not, nothing else is known.
+/// A broker of this process.
+#[derive(Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Replicating{T}"))]
+pub(crate) struct BrokerState<T> {
+    /// Whether the broker runs. If not, the other fields are absent.
     running: bool,
     #[serde(flatten)]
-    state: Option<T>,
+    pub(crate) state: Option<T>,
 }
 
-#[derive(Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-struct MasterState {
-    role: String,
-    log_ends: i64,
-    /// Whether the log is held back.
-    paused: bool,
-    /// By how many milliseconds the log is sent later.
-    lag_ms: u64,
-    /// Slaves that a send waits for.
+#[derive(Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Master"))]
+pub(crate) struct MasterState {
+    /// Its `brokerRole`.
+    pub(crate) role: String,
+    /// The end of its commit log, in bytes.
+    pub(crate) log_ends: i64,
+    /// Whether replication is paused.
+    pub(crate) paused: bool,
+    /// By how many milliseconds replication is delayed.
+    pub(crate) lag_ms: u64,
+    /// How many slaves a send waits for.
     wanted: usize,
+    /// How many slaves are in sync.
     in_sync: usize,
-    slaves: Vec<SlaveOfMaster>,
+    /// The connected slaves.
+    pub(crate) slaves: Vec<SlaveOfMaster>,
 }
 
 /// A slave as its master sees it.
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-struct SlaveOfMaster {
-    address: String,
+pub(crate) struct SlaveOfMaster {
+    pub(crate) address: String,
+    /// The commit log offset that it has acknowledged.
     acked: i64,
-    in_sync: bool,
-    lag_bytes: i64,
-    lag_ms: i64,
+    pub(crate) in_sync: bool,
+    /// Bytes of the commit log that it does not have yet.
+    pub(crate) lag_bytes: i64,
+    /// The age of the first message that it does not have, in milliseconds.
+    pub(crate) lag_ms: i64,
+    /// Bytes sent in the last whole second.
     bytes_per_second: u64,
 }
 
-/// The slave as it sees itself.
-#[derive(Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-struct SlaveState {
-    log_ends: i64,
-    /// The master's replication address.
-    master: Option<String>,
-    connected: bool,
+#[derive(Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Slave"))]
+pub(crate) struct SlaveState {
+    /// The end of its commit log, in bytes.
+    pub(crate) log_ends: i64,
+    /// The replication address of the master that it follows.
+    pub(crate) master: Option<String>,
+    pub(crate) connected: bool,
+    /// Bytes received in the last whole second.
     bytes_per_second: u64,
 }
 
-/// What to change; at least one field must be given.
-#[derive(Deserialize)]
+/// A change of replication. At least one field is required.
+#[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
-struct ReplicationRequest {
-    /// Pause replication, or resume it.
-    paused: Option<bool>,
-    /// Send the log this many milliseconds later.
-    lag_ms: Option<u64>,
-    /// Stop a broker; it keeps its ports and data.
-    stop: Option<Which>,
-    /// Start a broker that was stopped.
-    start: Option<Which>,
+pub(crate) struct ReplicationRequest {
+    /// Pauses or resumes replication.
+    pub(crate) paused: Option<bool>,
+    /// Delays replication by this many milliseconds.
+    #[cfg_attr(test, schemars(range(max = 600_000)))]
+    pub(crate) lag_ms: Option<u64>,
+    /// Stops a broker, which keeps its ports and data: `master` or `slave`; in a Raft group `leader`, or `n0`, `n1` …
+    pub(crate) stop: Option<String>,
+    /// Starts a stopped broker: `master` or `slave`; in a Raft group `n0`, `n1` …
+    pub(crate) start: Option<String>,
 }
 
-/// A wish to be answered only when the Raft group has changed.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-struct Changes {
-    /// The `version` of a former answer.
+struct ReplicationQuery {
+    /// The `version` of an earlier response.
     since: Option<u32>,
+    /// How long to wait for another version, such as `30s`.
     wait: Option<String>,
 }
 
-async fn replication(
-    State(shown): State<Arc<Shown>>,
-    InQuery(query): InQuery<Changes>,
-) -> Result<Json<Replication>, Problem> {
+async fn replication(State(shown): Shared, InQuery(query): InQuery<ReplicationQuery>) -> Found<Replication> {
     let deadline = Deadline::after(&shown.clock, span("wait", query.wait.as_deref(), Duration::ZERO)?);
     let mut members = shown.brokers.members();
     members.retain_mut(|status| status.borrow_and_update().role != Role::Away);
-    if query.since.is_some() && query.since == state(&shown).version && !members.is_empty() {
+    if query.since.is_some() && query.since == replication_state(&shown).version && !members.is_empty() {
         tokio::select! {
             _ = select_all(members.iter_mut().map(|status| Box::pin(status.changed()))) => {}
             () = deadline.come() => {}
         }
     }
-    Ok(Json(state(&shown)))
+    Ok(Json(replication_state(&shown)))
 }
 
-/// Stops, starts, then sets the throttle; answers when all of that is done.
-async fn steer(
-    State(shown): State<Arc<Shown>>,
-    JsonBody(wish): JsonBody<ReplicationRequest>,
-) -> Result<Json<Replication>, Problem> {
-    if wish.paused.is_none() && wish.lag_ms.is_none() && wish.stop.is_none() && wish.start.is_none() {
-        return Err(Problem::bad_request("nothing is asked for: say paused, lag_ms, stop or start"));
+/// Stops, starts, then sets the throttle.
+async fn change(State(shown): Shared, JsonBody(request): JsonBody<ReplicationRequest>) -> Found<Replication> {
+    let parse =
+        |name: Option<String>| name.as_deref().map(Which::parse).transpose().map_err(Problem::bad_request);
+    let (stop, start) = (parse(request.stop)?, parse(request.start)?);
+    let throttles = request.paused.is_some() || request.lag_ms.is_some();
+    let conflict = |text: CodedText| Problem::new(StatusCode::CONFLICT, text);
+    if !throttles && stop.is_none() && start.is_none() {
+        let text =
+            coded!("replication-request-empty", "nothing is asked for: say paused, lag_ms, stop or start");
+        return Err(Problem::bad_request(text));
     }
-    if let Some(lag_ms) = wish.lag_ms.filter(|lag_ms| *lag_ms > LAG_MS_MAX) {
-        return Err(Problem::bad_request(format!("lag_ms is {lag_ms}; 0 to {LAG_MS_MAX} are possible")));
+    if let Some(lag_ms) = request.lag_ms.filter(|lag_ms| *lag_ms > LAG_MS_MAX) {
+        let text = coded!(
+            "replication-lag-out-of-range",
+            "lag_ms is {lag_ms}; 0 to {max} are possible",
+            lag_ms,
+            max = LAG_MS_MAX
+        );
+        return Err(Problem::bad_request(text));
     }
-    for which in [wish.stop, wish.start].into_iter().flatten() {
-        if !shown.brokers.has(which) {
-            return Err(Problem::not_found(format!(
-                "no {which} belongs to this process; start has --slave and --raft"
-            )));
-        }
+    if let Some(which) = stop.into_iter().chain(start).find(|which| !shown.brokers.has(*which)) {
+        return Err(Problem::not_found(which.not_found()));
     }
-    if !shown.brokers.members().is_empty() && (wish.paused.is_some() || wish.lag_ms.is_some()) {
-        return Err(Problem::new(
-            StatusCode::CONFLICT,
-            "a Raft group's log is not held back; stop a member instead",
-        ));
+    if throttles && !shown.brokers.members().is_empty() {
+        return Err(conflict(coded!(
+            "raft-throttle-unsupported",
+            "a Raft group's log is not held back; stop a member instead"
+        )));
     }
     let has_no_leader = || shown.broker().is_none_or(|broker| broker.is_slave());
     if shown.brokers.has(Which::Member(0))
-        && (wish.start == Some(Which::Master) || wish.stop == Some(Which::Master) && has_no_leader())
+        && (start == Some(Which::Master) || stop == Some(Which::Master) && has_no_leader())
     {
-        return Err(Problem::new(
-            StatusCode::CONFLICT,
-            "the group has yet to elect that leader; name a member, such as n0",
-        ));
+        return Err(conflict(coded!(
+            "raft-leader-not-elected",
+            "the group has yet to elect that leader; name a member, such as n0"
+        )));
     }
-    if let Some(which) = wish.stop {
+    if let Some(which) = stop {
         tracing::info!(%which, "stopped by order");
         shown.brokers.stop(which).await;
     }
-    if let Some(which) = wish.start {
+    if let Some(which) = start {
         tracing::info!(%which, "started by order");
-        let started = shown.brokers.start(which).await;
-        started.map_err(|cause| Problem::new(StatusCode::CONFLICT, cause))?;
+        shown.control().start_broker(which).await.map_err(conflict)?;
     }
-    if wish.paused.is_some() || wish.lag_ms.is_some() {
-        let Some(master) = shown.brokers.running(Which::Master) else {
-            return Err(Problem::new(StatusCode::CONFLICT, "the master does not run"));
-        };
-        let throttling = master.ha.throttle.get();
-        let throttling = Throttling {
-            paused: wish.paused.unwrap_or(throttling.paused),
-            lag_ms: wish.lag_ms.unwrap_or(throttling.lag_ms),
-        };
-        tracing::info!(throttling.paused, throttling.lag_ms, "replication is steered");
-        master.ha.throttle.set(throttling);
+    if throttles {
+        let master =
+            shown.broker().ok_or_else(|| conflict(coded!("master-stopped", "the master does not run")))?;
+        master.throttle_replication(request.paused, request.lag_ms);
     }
-    Ok(Json(state(&shown)))
+    Ok(Json(replication_state(&shown)))
 }
 
-/// Returns a fingerprint of who runs and how far each one is, without the figures that change by time alone.
+/// Returns a hash of which brokers run and how far each has replicated, without the figures that change with time alone.
 pub(super) fn progress(shown: &Shown) -> u64 {
-    let Replication { master, slave, version, .. } = state(shown);
-    let master = master.and_then(|slot| slot.state).map(|master| {
+    let Replication { master, slave, version, .. } = replication_state(shown);
+    let master = master.and_then(|broker| broker.state).map(|master| {
         let slaves: Vec<_> = master.slaves.iter().map(|slave| (slave.acked, slave.in_sync)).collect();
         (master.role, master.paused, slaves)
     });
-    fingerprint((version, master, slave.and_then(|slot| slot.state).map(|slave| slave.connected)))
+    let is_connected = slave.and_then(|broker| broker.state).map(|slave| slave.connected);
+    BuildHasherDefault::<DefaultHasher>::default().hash_one((version, master, is_connected))
 }
 
-fn state(shown: &Shown) -> Replication {
+fn replication_state(shown: &Shown) -> Replication {
     let views: Vec<_> = shown.brokers.members().iter().map(|status| status.borrow().clone()).collect();
     let raft = Status::of_group(&views);
     Replication {
         version: raft.as_ref().map(|group| crc32fast::hash(format!("{group:?}").as_bytes())),
         raft,
-        master: slot(shown, Which::Master, master_state),
-        slave: slot(shown, Which::Slave, slave_state),
+        master: broker_state(shown, Which::Master, master_state),
+        slave: broker_state(shown, Which::Slave, slave_state),
     }
 }
 
-fn slot<T>(shown: &Shown, which: Which, look: impl FnOnce(&Broker) -> T) -> Option<Slot<T>> {
-    let state = shown.brokers.running(which).map(|broker| look(&broker));
-    shown.brokers.has(which).then_some(Slot { running: state.is_some(), state })
+fn broker_state<T>(
+    shown: &Shown,
+    which: Which,
+    read_state: impl FnOnce(&Broker) -> T,
+) -> Option<BrokerState<T>> {
+    let state = shown.brokers.running(which).map(|broker| read_state(&broker));
+    shown.brokers.has(which).then_some(BrokerState { running: state.is_some(), state })
 }
 
 fn master_state(broker: &Broker) -> MasterState {
-    let slaves = broker.ha.slaves();
-    let throttling = broker.ha.throttling();
+    let (slaves, throttling) = (broker.connected_slaves(), broker.replication_throttling());
     MasterState {
         role: broker.keys().get("brokerRole").unwrap_or_default(),
         log_ends: broker.store().max_physical_offset().0,

@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 use crate::document::{self, explain, wrong_field};
 use crate::web::guard;
 use rmq_lite_admin::Problem;
+use rmq_lite_text::{CodedText, coded};
 
 /// Paths that read their body as a [`document`]: JSON, JSON Lines or YAML.
 const DOCUMENT_PATHS: [&str; 3] = ["/seed", "/messages", "/faults"];
@@ -57,9 +58,17 @@ pub(in crate::web) async fn changes_are_json(request: Request, next: Next) -> Re
             }
         }
         _ => {
-            let others = if takes_documents { ", application/jsonl or application/yaml" } else { "" };
-            let detail =
-                format!("send Content-Type: application/json{others}; without it nothing is changed");
+            let detail = if takes_documents {
+                coded!(
+                    "unsupported-document-type",
+                    "send Content-Type: application/json, application/jsonl or application/yaml; without it nothing is changed"
+                )
+            } else {
+                coded!(
+                    "unsupported-content-type",
+                    "send Content-Type: application/json; without it nothing is changed"
+                )
+            };
             Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, detail).into_response()
         }
     }
@@ -80,8 +89,11 @@ async fn as_utf8(body: Body) -> Result<Bytes, Problem> {
     })
 }
 
-fn unreadable() -> Problem {
-    Problem::bad_request("the request body could not be read; send it again")
+pub(super) fn unreadable() -> Problem {
+    Problem::bad_request(coded!(
+        "request-body-unreadable",
+        "the request body could not be read; send it again"
+    ))
 }
 
 pub(super) fn json_problem<T: DeserializeOwned>(rejection: &JsonRejection) -> Problem {
@@ -107,13 +119,21 @@ fn with_field<T: DeserializeOwned>(cause: &str) -> String {
 }
 
 pub(super) fn query_problem(rejection: &QueryRejection) -> Problem {
-    Problem::bad_request(format!("in the query: {}", explain(cause(&rejection.body_text()))))
+    let cause = explain(cause(&rejection.body_text()));
+    Problem::bad_request(coded!("invalid-query", "in the query: {cause}", cause))
 }
 
 pub(super) fn path_problem(rejection: &PathRejection) -> Problem {
     let text = rejection.body_text();
-    let name = text.split('`').nth(1).map_or_else(|| "a name".to_owned(), |name| format!("`{name}`"));
-    Problem::bad_request(format!("{name} in the path is not valid; write it as percent-encoded UTF-8"))
+    let name = match text.split('`').nth(1) {
+        Some(name) => coded!("path-parameter", "`{name}`", name),
+        None => coded!("unnamed-path-parameter", "a name"),
+    };
+    Problem::bad_request(coded!(
+        "invalid-path",
+        "{name} in the path is not valid; write it as percent-encoded UTF-8",
+        name
+    ))
 }
 
 /// Drops the "Failed to ..." with which axum starts a rejection.
@@ -121,29 +141,61 @@ fn cause(rejection: &str) -> &str {
     rejection.split_once(": ").map_or(rejection, |(_, cause)| cause)
 }
 
-fn syntax_error(cause: &str) -> String {
+fn syntax_error(cause: &str) -> CodedText {
     let (cause, position) = cause.rsplit_once(" at line ").unwrap_or((cause, "1 column 0"));
     let (line, column) = position.split_once(" column ").unwrap_or((position, "0"));
+    let [line, column] = [line, column].map(|number| number.parse::<u64>().unwrap_or_default());
     let (path, cause) = cause.rsplit_once(": ").unwrap_or(("?", cause));
-    let fix = match cause {
-        _ if cause.starts_with("EOF") && (line, column) == ("1", "0") => {
-            return "the request body is empty; send a JSON object, at least {}".to_owned();
-        }
-        _ if cause.starts_with("EOF") => "it ends too early; close every quote and bracket",
-        _ if cause.contains("escape") || cause.contains("surrogate") => {
-            "write a backslash in a string as \\\\"
-        }
-        _ if cause.starts_with("control character") => "write a tab or line break in a string as \\t or \\n",
-        _ if cause.starts_with("expected `,`") => "add the missing comma or closing bracket",
-        "expected `:`" => "add a colon after the field name",
-        "key must be a string" => "put field names in double quotes",
-        "trailing comma" => "remove the comma before the closing bracket",
-        "trailing characters" => "send one JSON value, with nothing after it",
-        "invalid number" | "number out of range" => "correct the number, or put the value in double quotes",
-        "recursion limit exceeded" => "nest lists and objects at most 128 deep",
-        _ => "expected a value of the type that /api/v1/openapi.json gives; put text in double quotes",
+    if cause.starts_with("EOF") && (line, column) == (1, 0) {
+        return coded!(
+            "json-body-empty",
+            "the request body is empty; send a JSON object, at least {example}",
+            example = "{}"
+        );
+    }
+    let near = match path.trim_end_matches(['?', '.']) {
+        "" => CodedText::default(),
+        path => coded!("json-body-location", ", in `{path}`", path = document::shown(path)),
     };
-    let path = path.trim_end_matches(['?', '.']);
-    let near = if path.is_empty() { String::new() } else { format!(", in `{}`", document::shown(path)) };
-    format!("line {line}: invalid JSON at column {column}{near}: {fix}")
+    let fix = syntax_fix(cause);
+    coded!(
+        "json-body-invalid",
+        "line {line}: invalid JSON at column {column}{near}: {fix}",
+        line,
+        column,
+        near,
+        fix
+    )
+}
+
+/// Returns the advice for a syntax error of `serde_json`.
+fn syntax_fix(cause: &str) -> CodedText {
+    match cause {
+        _ if cause.starts_with("EOF") => {
+            coded!("json-fix-unclosed", "it ends too early; close every quote and bracket")
+        }
+        _ if cause.contains("escape") || cause.contains("surrogate") => {
+            coded!("json-fix-backslash", "write a backslash in a string as \\\\")
+        }
+        _ if cause.starts_with("control character") => {
+            coded!("json-fix-control-character", "write a tab or line break in a string as \\t or \\n")
+        }
+        _ if cause.starts_with("expected `,`") => {
+            coded!("json-fix-comma", "add the missing comma or closing bracket")
+        }
+        "expected `:`" => coded!("json-fix-colon", "add a colon after the field name"),
+        "key must be a string" => coded!("json-fix-field-quotes", "put field names in double quotes"),
+        "trailing comma" => coded!("json-fix-trailing-comma", "remove the comma before the closing bracket"),
+        "trailing characters" => {
+            coded!("json-fix-trailing-text", "send one JSON value, with nothing after it")
+        }
+        "invalid number" | "number out of range" => {
+            coded!("json-fix-number", "correct the number, or put the value in double quotes")
+        }
+        "recursion limit exceeded" => coded!("json-fix-depth", "nest lists and objects at most 128 deep"),
+        _ => coded!(
+            "json-fix-value",
+            "expected a value of the type that /api/v1/openapi.json gives; put text in double quotes"
+        ),
+    }
 }

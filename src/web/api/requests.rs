@@ -1,37 +1,56 @@
-//! `/requests`: what clients ask, line by line, for `rmq-lite record`.
+//! `/requests`: streams the requests of clients, line by line, for `rmq-lite record`.
 
 use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::Method;
-use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::stream;
-use serde_json::json;
+use serde::Serialize;
 
+use super::resource::Either;
 use super::{Resource, Shared, running_broker};
-use crate::broker::requests::Listener;
+use crate::broker::requests::{Listener, Recorded};
+use crate::web::unavailable;
 use rmq_lite_admin::Problem;
+use rmq_lite_text::coded;
 
 /// Listeners at a time; each may hold the longest request while its peer reads slowly.
 const LISTENERS_MAX: usize = 16;
 
 pub(super) fn resource() -> Resource {
-    Resource::new().on(Method::GET, "/requests", "The requests of clients from now on and what they are answered, a JSON object a line, until the client or the broker goes; credentials are replaced, and at most 16 clients may listen", requests).returns::<serde_json::Value>("application/x-ndjson")
+    Resource::new()
+        .on(
+            Method::GET,
+            "/requests",
+            "Streams the requests of clients and the responses to them, one JSON object per line, until the client \
+             disconnects or the broker stops. Credentials are replaced, empty lines mean nothing, and at most 16 clients may \
+             listen",
+            requests,
+        )
+        .returns::<Either<Recorded, LostLines>>("application/jsonl")
 }
 
-/// GET /requests
+/// Stands for the lines that a slow client has lost. A client may be 16,384 lines or 64 MiB behind.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct LostLines {
+    /// How many.
+    lost: u64,
+}
+
 async fn requests(State(shown): Shared) -> Result<Response, Problem> {
     let broker = running_broker(&shown)?;
     let listener = broker.listen_to_requests();
     if listener.listeners() > LISTENERS_MAX {
-        let detail = format!(
-            "at most {LISTENERS_MAX} clients may listen to requests at a time; close one and try again"
-        );
-        return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail));
+        return Err(unavailable(coded!(
+            "too-many-request-listeners",
+            "at most {max} clients may listen to requests at a time; close one and try again",
+            max = LISTENERS_MAX
+        )));
     }
     // The broker counts as gone when its listeners are the last who have it.
     let lines = stream::unfold((listener, Arc::downgrade(&broker)), |(mut listener, broker)| async move {
@@ -39,11 +58,12 @@ async fn requests(State(shown): Shared) -> Result<Response, Problem> {
         let is_over = broker.upgrade().is_none_or(|broker| broker.is_stopping());
         (!is_over).then_some((Ok::<_, std::convert::Infallible>(line), (listener, broker)))
     });
-    // Tells the client at once that it is heard.
+    // The empty line shows the client at once that the stream is open.
     let lines = stream::StreamExt::chain(stream::iter([Ok(Bytes::from_static(b"\n"))]), lines);
     Ok(([(CONTENT_TYPE, "application/jsonl")], Body::from_stream(lines)).into_response())
 }
 
 async fn line(listener: &mut Listener) -> Option<Bytes> {
-    Some(listener.next_line().await?.unwrap_or_else(|lost| format!("{}\n", json!({ "lost": lost })).into()))
+    let lost_line = |lost| serde_json::to_string(&LostLines { lost }).expect("a number is JSON") + "\n";
+    Some(listener.next_line().await?.unwrap_or_else(|lost| lost_line(lost).into()))
 }

@@ -1,46 +1,50 @@
-//! `/reset`: a server as good as new for the next test, without a restart.
+//! `/reset`: returns the server to its initial state for the next test, without a restart.
 
 use axum::Json;
 use axum::extract::State;
 use axum::http::Method;
-use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 
 use super::extract::JsonBody;
 use super::{Found, Resource, Shared};
 use crate::broker::reset::Kept;
-use rmq_lite_admin::Problem;
+use crate::web::unavailable;
 
 pub(super) fn resource() -> Resource {
-    Resource::new().on(Method::POST, "/reset", "Forgets everything as if the server were new: messages, what waits, progress of groups, ordered failures, and how far the clock was moved. Clients stay connected and go on with the next message; what consumers hold already they finish. A server started with `--seed` returns to that file, and the faults of `rmq-lite run --fault` are injected again. The reset is atomic, and on the disk when it is answered", reset)
+    Resource::new().on(
+        Method::POST,
+        "/reset",
+        "Resets the server: deletes all messages, offsets and faults, and resets the clock. Clients stay connected and \
+         continue with the next message; consumers finish the messages that they already have. A server started with `--seed` \
+         loads that file again, and the faults of `rmq-lite run --fault` are injected again. The reset is atomic, and on disk \
+         before the response",
+        reset,
+    )
 }
 
-/// What stays as it is.
-#[derive(Deserialize)]
+/// The options of a reset.
+#[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
-struct ResetRequest {
+pub(crate) struct ResetRequest {
+    /// The parts that are not reset. `topics` and `groups` mean their configuration.
     #[serde(default)]
     keep: Vec<Kept>,
-    /// Whether a server that was started with a seed file returns to it; it does unless this is false.
+    /// `false` leaves a server that was started with `--seed` empty. Default: `true`.
     seed: Option<bool>,
 }
 
-#[derive(Serialize)]
+/// The result of a reset.
+#[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-struct Reset {
-    /// How many messages there were.
+pub(crate) struct ResetResult {
+    /// How many messages the server had.
     messages: i64,
 }
 
-/// POST /reset
-async fn reset(State(shown): Shared, JsonBody(request): JsonBody<ResetRequest>) -> Found<Reset> {
+async fn reset(State(shown): Shared, JsonBody(request): JsonBody<ResetRequest>) -> Found<ResetResult> {
     let ResetRequest { keep, seed } = request;
     tracing::info!(?keep, "everything is forgotten");
-    let brokers = shown.brokers.clone();
-    let reset = if seed == Some(false) { brokers.reset_without_seed(keep) } else { brokers.reset(keep) };
-    reset
-        .await
-        .map(|messages| Json(Reset { messages }))
-        .map_err(|cause| Problem::new(StatusCode::SERVICE_UNAVAILABLE, cause))
+    let messages = shown.control().reset_state(keep, seed.unwrap_or(true)).await.map_err(unavailable)?;
+    Ok(Json(ResetResult { messages }))
 }

@@ -4,9 +4,11 @@
 //! bytes itself names them with [`Resource::takes`] and [`Resource::returns`]. Schemas exist only in test builds, where
 //! `web/contract.rs` generates the committed description from them.
 
+use std::marker::PhantomData;
+
 use axum::extract::{Extension, State};
 use axum::handler::Handler;
-use axum::http::{HeaderMap, Method};
+use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use axum::{Json, Router};
@@ -41,6 +43,28 @@ pub(crate) struct Operation {
     /// By media type, as is `response`.
     pub(crate) body: Vec<(&'static str, Shape)>,
     pub(crate) response: Vec<(&'static str, Shape)>,
+    /// Optional request headers, each with its description.
+    pub(crate) headers: Vec<(&'static str, &'static str)>,
+    /// Problems with evidence: the status, when it occurs, and the further members.
+    pub(crate) problems: Vec<(StatusCode, &'static str, Shape)>,
+}
+
+/// Describes a value that has one of two types.
+pub(crate) struct Either<A, B>(PhantomData<(A, B)>);
+
+#[cfg(test)]
+impl<A: Described, B: Described> Described for Either<A, B> {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        format!("{}Or{}", A::schema_name(), B::schema_name()).into()
+    }
+
+    fn json_schema(generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
+        schemars::json_schema!({"anyOf": [generator.subschema_for::<A>(), generator.subschema_for::<B>()]})
+    }
 }
 
 /// Gives the schema of a type.
@@ -73,8 +97,16 @@ impl<S: Clone + Send + Sync + 'static> Resource<S> {
         H: Handler<T, S> + Signature<A>,
     {
         let route = on(MethodFilter::try_from(method.clone()).expect("a standard method"), handler);
-        let mut operation =
-            Operation { method, path, summary, query: None, body: Vec::new(), response: Vec::new() };
+        let mut operation = Operation {
+            method,
+            path,
+            summary,
+            query: None,
+            body: Vec::new(),
+            response: Vec::new(),
+            headers: Vec::new(),
+            problems: Vec::new(),
+        };
         H::describe(&mut operation);
         self.operations.push((operation, route));
         self
@@ -96,6 +128,18 @@ impl<S: Clone + Send + Sync + 'static> Resource<S> {
     /// Names a response that the last operation writes by itself; of a stream, `T` is one event or line.
     pub(crate) fn returns<T: Described>(mut self, media_type: &'static str) -> Self {
         self.last().response.push((media_type, Shape::of::<T>()));
+        self
+    }
+
+    /// Names an optional request header that the last operation reads.
+    pub(crate) fn header(mut self, name: &'static str, description: &'static str) -> Self {
+        self.last().headers.push((name, description));
+        self
+    }
+
+    /// Names a problem of the last operation that has the fields of `T` as further members.
+    pub(crate) fn rejects<T: Described>(mut self, status: StatusCode, description: &'static str) -> Self {
+        self.last().problems.push((status, description, Shape::of::<T>()));
         self
     }
 

@@ -1,5 +1,4 @@
-//! `/snapshot`, `/restore` and `/snapshots`: what the server holds, kept and brought back. `/seed` and `/export`: the same
-//! as a readable file.
+//! `/snapshot`, `/restore` and `/snapshots` save and restore the server's state. `/export` and `/seed` do the same with a file.
 
 use std::sync::Arc;
 
@@ -13,18 +12,22 @@ use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::extract::{InPath, JsonBody};
-use super::{Found, Resource, Shared, running_broker};
+use super::request_body::unreadable;
+use super::resource::JSON;
+use super::{Found, Removed, Resource, Shared, running_broker};
 use crate::broker::Broker;
 use crate::broker::snapshot::{MESSAGES_MAX, SNAPSHOTS_MAX, Snapshot};
+use crate::inspect::export::Line;
 use crate::inspect::seed;
 use crate::lifecycle::spawn_blocking;
-use crate::web::{Shown, read};
+use crate::web::{Shown, read, unavailable};
 use rmq_lite_admin::Problem;
+use rmq_lite_text::coded;
 
+const JSON_LINES: &str = "application/jsonl";
 /// Exports that are sent at a time.
 const EXPORTS_MAX: usize = 16;
 /// Messages in these together, unless there is only one; each takes 32 bytes of memory until its export ends.
@@ -36,8 +39,43 @@ pub(super) fn resource() -> Resource {
         exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
         exported_messages: Arc::new(Semaphore::new(EXPORTED_MESSAGES_MAX)),
     });
-    Resource::new().on(Method::POST, "/snapshot", "Keeps what the server holds under a name, until the broker ends: topics, groups, messages, what waits, and progress", take).wrap(|route| route.route_layer(permits.clone())).on(Method::POST, "/restore", "Brings a snapshot back, with the clock; everything else is forgotten. Clients stay connected and go on from where their groups were. Sends wait meanwhile. The restore is atomic, and on the disk when it is answered", restore).on(Method::GET, "/snapshots", "The snapshots that are kept", list).on(Method::DELETE, "/snapshots/{name}", "Forgets a snapshot", remove).on(Method::POST, "/seed", "Makes the server hold what a file says, and nothing else; the same file has the same effect each time", begin_with).wrap(|route| route.route_layer(DefaultBodyLimit::disable())).on(Method::GET, "/export", "What the server holds, as a file for `/seed`, `rmq-lite start --seed` and, without what waits, `rmq-lite store import`. A large export is streamed; at most 16 are sent at a time", export).wrap(|route| route.route_layer(permits))
+    Resource::new()
+        .on(
+            Method::POST,
+            "/snapshot",
+            "Saves the topics, groups, messages (delayed and half messages too) and offsets under a name, until the broker stops",
+            take,
+        )
+        .wrap(|route| route.route_layer(permits.clone()))
+        .on(
+            Method::POST,
+            "/restore",
+            "Replaces the server's state and clock with a snapshot. Clients stay connected and continue from their groups' \
+             offsets; sends wait meanwhile. The restore is atomic, and on disk before the response",
+            restore,
+        )
+        .on(Method::GET, "/snapshots", "Lists the snapshots", list)
+        .on(Method::DELETE, "/snapshots/{name}", "Deletes a snapshot", remove)
+        .on(Method::POST, "/seed", "Replaces the server's state with a seed file. The same file always has the same effect", load_seed)
+        .takes::<SeedFile>(JSON)
+        .takes::<Line>(JSON_LINES)
+        .takes::<SeedFile>("application/yaml")
+        .wrap(|route| route.route_layer(DefaultBodyLimit::disable()))
+        .on(
+            Method::GET,
+            "/export",
+            "Exports the server's state as a file for `/seed` and `rmq-lite start --seed`, or, without its delayed and half \
+             messages, for `rmq-lite store import`. A large export is streamed; at most 16 are sent at a time",
+            export,
+        )
+        .returns::<Line>(JSON_LINES)
+        .wrap(|route| route.route_layer(permits))
 }
+
+/// A seed file in YAML, JSON or JSON Lines, as `rmq-lite start --seed` reads it; at most 64 MiB. `docs/files.md` describes
+/// its forms.
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(extend("type" = ["object", "array"])))]
+struct SeedFile;
 
 /// Bounds the threads and the memory of concurrent snapshots and exports.
 #[derive(Clone)]
@@ -54,7 +92,7 @@ impl Permits {
         shown: &Shown,
         then: impl FnOnce(&Broker, Snapshot) -> Result<T, Problem> + Send + 'static,
     ) -> Result<T, Problem> {
-        refuse_in_a_group(shown)?;
+        reject_in_raft_group(shown)?;
         let permit = self.taking.clone().acquire_owned().await;
         let broker = running_broker(shown)?;
         let taken = read(move || {
@@ -65,130 +103,136 @@ impl Permits {
     }
 }
 
+/// Identifies a snapshot.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct SnapshotName {
+    /// 1 to 255 bytes.
+    #[cfg_attr(test, schemars(length(min = 1, max = 255)))]
     name: String,
 }
 
-/// A snapshot that is kept.
+/// A saved snapshot.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-struct KeptSnapshot {
+struct SavedSnapshot {
     name: String,
-    /// Messages in it, those that wait included.
+    /// Its messages, including delayed and half messages.
     messages: usize,
     /// When it was taken, milliseconds since 1970 on the server's clock.
     taken_ms: i64,
 }
 
-impl KeptSnapshot {
+impl SavedSnapshot {
     fn of(name: String, snapshot: &Snapshot) -> Self {
         Self { name, messages: snapshot.messages(), taken_ms: snapshot.taken_ms }
     }
 }
 
+/// The saved snapshots.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-struct KeptSnapshots {
-    snapshots: Vec<KeptSnapshot>,
+struct SnapshotList {
+    snapshots: Vec<SavedSnapshot>,
 }
 
-/// How much the server holds now.
+/// The result of a restore or a seed.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Restored {
+    /// How many messages the server has now, including delayed and half messages.
     messages: usize,
-    /// Lines of a seed file that may not mean what their author thinks.
+    /// Lines of a seed file that may not mean what their author intended; absent if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }
 
-/// POST /snapshot
 async fn take(
     State(shown): Shared,
     Extension(permits): Extension<Permits>,
     JsonBody(request): JsonBody<SnapshotName>,
-) -> Found<KeptSnapshot> {
+) -> Found<SavedSnapshot> {
     let SnapshotName { name } = request;
     if name.is_empty() || name.len() > 255 {
-        return Err(Problem::bad_request("a name has 1 to 255 bytes"));
+        return Err(Problem::bad_request(coded!("invalid-snapshot-name", "a name has 1 to 255 bytes")));
     }
-    let kept = permits.snapshot(&shown, move |broker, snapshot| {
-        let kept = KeptSnapshot::of(name.clone(), &snapshot);
-        if broker.snapshots.keep(&name, snapshot) {
-            return Ok(Json(kept));
+    let saved = permits.snapshot(&shown, move |broker, snapshot| {
+        let saved = SavedSnapshot::of(name.clone(), &snapshot);
+        if broker.snapshots().keep(&name, snapshot) {
+            return Ok(Json(saved));
         }
-        let detail = format!(
-            "there are too many snapshots: a server keeps {SNAPSHOTS_MAX}, with {MESSAGES_MAX} messages in all; delete some"
+        let detail = coded!(
+            "too-many-snapshots",
+            "there are too many snapshots: a server keeps {max}, with {messages} messages in all; delete some",
+            max = SNAPSHOTS_MAX,
+            messages = MESSAGES_MAX
         );
         Err(Problem::new(StatusCode::CONFLICT, detail))
     });
-    kept.await
+    saved.await
 }
 
-/// A snapshot holds the broker still while it reads all messages, for which a group would elect another leader.
-fn refuse_in_a_group(shown: &Shown) -> Result<(), Problem> {
+/// A snapshot blocks the broker while it reads all messages, so a Raft group would elect another leader.
+fn reject_in_raft_group(shown: &Shown) -> Result<(), Problem> {
     if shown.brokers.members().is_empty() {
         return Ok(());
     }
     Err(Problem::new(
         StatusCode::CONFLICT,
-        "a Raft group has no snapshots; `rmq-lite store export` reads a stopped member",
+        coded!(
+            "raft-snapshot-unsupported",
+            "a Raft group has no snapshots; `rmq-lite store export` reads a stopped member"
+        ),
     ))
 }
 
-/// POST /restore
 async fn restore(State(shown): Shared, JsonBody(request): JsonBody<SnapshotName>) -> Found<Restored> {
     let SnapshotName { name } = request;
-    let snapshot = running_broker(&shown)?.snapshots.get(&name).ok_or_else(|| missing(&name))?;
-    go_on_with(&shown, snapshot, Vec::new()).await
+    let snapshot = running_broker(&shown)?.snapshots().get(&name).ok_or_else(|| missing(&name))?;
+    replace_state(&shown, snapshot, Vec::new()).await
 }
 
-async fn go_on_with(shown: &Shown, snapshot: Arc<Snapshot>, warnings: Vec<String>) -> Found<Restored> {
+async fn replace_state(shown: &Shown, snapshot: Arc<Snapshot>, warnings: Vec<String>) -> Found<Restored> {
     let messages = snapshot.messages();
-    let restored = shown.brokers.clone().restore(snapshot).await;
-    restored
-        .map(|()| Json(Restored { messages, warnings }))
-        .map_err(|cause| Problem::new(StatusCode::SERVICE_UNAVAILABLE, cause))
+    shown.control().restore_snapshot(snapshot).await.map_err(unavailable)?;
+    Ok(Json(Restored { messages, warnings }))
 }
 
 fn missing(name: &str) -> Problem {
-    Problem::not_found(format!("there is no snapshot {name}"))
+    Problem::not_found(coded!("snapshot-not-found", "there is no snapshot {name}", name))
 }
 
-/// GET /snapshots
-async fn list(State(shown): Shared) -> Found<KeptSnapshots> {
-    let all = running_broker(&shown)?.snapshots.all();
-    let snapshots = all.into_iter().map(|(name, snapshot)| KeptSnapshot::of(name, &snapshot)).collect();
-    Ok(Json(KeptSnapshots { snapshots }))
+async fn list(State(shown): Shared) -> Found<SnapshotList> {
+    let all = running_broker(&shown)?.snapshots().all();
+    let snapshots = all.into_iter().map(|(name, snapshot)| SavedSnapshot::of(name, &snapshot)).collect();
+    Ok(Json(SnapshotList { snapshots }))
 }
 
-/// DELETE /snapshots/{name}
-async fn remove(State(shown): Shared, InPath(name): InPath<String>) -> Found<Value> {
-    let removed = running_broker(&shown)?.snapshots.remove(&name);
-    if removed { Ok(Json(json!({"removed": 1}))) } else { Err(missing(&name)) }
+async fn remove(State(shown): Shared, InPath(name): InPath<String>) -> Found<Removed> {
+    let removed = running_broker(&shown)?.snapshots().remove(&name);
+    if removed { Ok(Json(Removed { removed: 1 })) } else { Err(missing(&name)) }
 }
 
-/// POST /seed
-async fn begin_with(
+async fn load_seed(
     State(shown): Shared,
     permit: Option<Extension<Arc<OwnedSemaphorePermit>>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Found<Restored> {
-    let body = body.map_err(|cause| Problem::bad_request(cause.body_text()))?;
+    let body = body.map_err(|_| unreadable())?;
     let broker = running_broker(&shown)?;
     let seed = read(move || {
         let (options, now_ms) = (broker.store().options(), broker.clock().unskewed_ms());
         (seed::read(&body, options.max_message_bytes, &options.message_delay_level_ms, now_ms), permit)
     });
     let (seed, _permit) = seed.await?;
-    let (seed, warnings) = seed.map_err(|cause| Problem::bad_request(format!("{cause:#}")))?;
+    let (seed, warnings) = seed.map_err(|cause| {
+        Problem::bad_request(coded!("invalid-seed-file", "{cause}", cause = format!("{cause:#}")))
+    })?;
     for warning in &warnings {
         tracing::warn!("seed file: {warning}");
     }
-    go_on_with(&shown, Arc::new(seed), warnings).await
+    replace_state(&shown, Arc::new(seed), warnings).await
 }
 
 /// An export that is being sent. It holds no lock of the broker, and its messages stay in the commit log's files.
@@ -211,14 +255,14 @@ impl Export {
     }
 }
 
-/// GET /export
 async fn export(State(shown): Shared, Extension(permits): Extension<Permits>) -> Result<Response, Problem> {
     let busy = || {
-        let detail = format!(
-            "the server sends at most {EXPORTS_MAX} exports at a time, with {EXPORTED_MESSAGES_MAX} messages in all; try \
-             again when one has ended"
-        );
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail)
+        unavailable(coded!(
+            "too-many-exports",
+            "the server sends at most {max} exports at a time, with {messages} messages in all; try again when one has ended",
+            max = EXPORTS_MAX,
+            messages = EXPORTED_MESSAGES_MAX
+        ))
     };
     let permit = permits.exports.clone().try_acquire_owned().map_err(|_| busy())?;
     let messages = permits.exported_messages.clone();
@@ -234,8 +278,10 @@ async fn export(State(shown): Shared, Extension(permits): Extension<Permits>) ->
         })
     });
     let printed = export.await?.next_chunk().await;
-    let (first, rest) =
-        printed.map_err(|cause| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, cause.to_string()))?;
+    let (first, rest) = printed.map_err(|cause| {
+        let text = coded!("export-failed", "{cause}", cause = cause.to_string());
+        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+    })?;
     let body = if rest.is_none() {
         Body::from(first)
     } else {
@@ -247,5 +293,5 @@ async fn export(State(shown): Shared, Extension(permits): Extension<Permits>) ->
         });
         Body::from_stream(stream::iter([Ok(first)]).chain(rest))
     };
-    Ok(([(CONTENT_TYPE, "application/jsonl")], body).into_response())
+    Ok(([(CONTENT_TYPE, JSON_LINES)], body).into_response())
 }

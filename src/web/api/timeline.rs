@@ -7,33 +7,39 @@ use serde::Deserialize;
 
 use super::conditions::respond;
 use super::extract::InQuery;
+use super::resource::JSON;
 use super::{Resource, Shared, running_broker};
+use crate::broker::message::timeline::TimelineReport;
 use rmq_lite_admin::Problem;
+use rmq_lite_text::coded;
 
 pub(super) fn resource() -> Resource {
-    Resource::new().on(
-        Method::GET,
-        "/timeline",
-        "What happened to the messages with a key or an id, at most 64 of them",
-        timeline,
-    )
+    Resource::new()
+        .on(
+            Method::GET,
+            "/timeline",
+            "Returns the timelines of the messages with a key or ID; at most 64",
+            timeline,
+        )
+        .returns::<Vec<TimelineReport>>(JSON)
 }
 
-/// Which messages are asked about.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct TimelineQuery {
-    /// A key, the id that the producer gave the message, or its offset message id.
+    /// A key, a message ID, or an offset message ID.
     key: String,
-    /// The topic; without it every topic is looked through.
+    /// The topic to search. Default: all except those of message traces.
     topic: Option<String>,
 }
 
-/// Tells what happened to the messages with a key or an id.
 async fn timeline(State(shown): Shared, InQuery(query): InQuery<TimelineQuery>) -> Result<Response, Problem> {
     if query.key.trim().is_empty() {
-        return Err(Problem::bad_request("the key is empty; say which message, by a key or an id: ?key=…"));
+        return Err(Problem::bad_request(coded!(
+            "timeline-key-empty",
+            "the key is empty; say which message, by a key or an id: ?key=…"
+        )));
     }
     let broker = running_broker(&shown)?;
     respond(move |output| output.write(&broker.timeline_reports(query.topic.as_deref(), &query.key))).await

@@ -85,6 +85,9 @@ fn describe(operation: &Operation, schemas: &mut Schemas) -> Value {
     if let Some(Shape(query)) = operation.query {
         parameters.extend(query_parameters(query(&mut schemas.queries).as_value()));
     }
+    parameters.extend(operation.headers.iter().map(|(name, description)| {
+        json!({"name": name, "in": "header", "description": description, "schema": {"type": "string"}})
+    }));
     if !parameters.is_empty() {
         described["parameters"] = parameters.into();
     }
@@ -94,6 +97,10 @@ fn describe(operation: &Operation, schemas: &mut Schemas) -> Value {
     }
     described["responses"]["200"] =
         json!({"description": "OK", "content": content(&operation.response, &mut schemas.responses)});
+    for (status, description, Shape(evidence)) in &operation.problems {
+        let parts = [schemas.responses.subschema_for::<ProblemBody>(), evidence(&mut schemas.responses)];
+        described["responses"][status.as_str()] = json!({"description": description, "content": {"application/problem+json": {"schema": {"allOf": parts}}}});
+    }
     if operation.method != Method::GET && !guard::is_read(&operation.method, operation.path) {
         // The empty alternative is for clients on the server's machine.
         described["security"] = json!([{"token": []}, {}]);

@@ -2,9 +2,7 @@
 //!
 //! All of them read the store, and may wait for it.
 
-use std::fmt;
-
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::broker::delay::DuePosition;
 use crate::broker::message::timeline::meant_for;
@@ -20,6 +18,7 @@ const BEFORE_ALL: DuePosition = DuePosition { due_ms: i64::MIN, queue_offset: Qu
 
 /// Work that is due and not done.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Overdue {
     /// Delayed messages and retries.
     pub(crate) delayed: usize,
@@ -29,30 +28,15 @@ pub(crate) struct Overdue {
     pub(crate) internal: usize,
 }
 
-impl fmt::Display for Overdue {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts = [
-            (self.delayed, "delayed messages and retries"),
-            (self.half_messages, "transaction checks"),
-            (self.internal, "internal timers"),
-        ];
-        let parts = parts.iter().filter(|(count, _)| *count > 0);
-        let parts: Vec<_> = parts.map(|(count, what)| format!("{what}: {count}")).collect();
-        if parts.is_empty() {
-            return out.write_str("the broker has not finished the work that is due");
-        }
-        write!(out, "work is still due ({})", parts.join(", "))
-    }
-}
-
 /// Messages whose next step is at a certain time of the server's clock.
-#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Scheduled {
     /// Delayed messages and retries.
-    delayed: usize,
-    half_messages: usize,
+    pub(crate) delayed: usize,
+    pub(crate) half_messages: usize,
     /// Popped messages that stay invisible until they are acknowledged or their time is over.
-    unacknowledged: usize,
+    pub(crate) unacknowledged: usize,
 }
 
 impl Broker {

@@ -16,20 +16,20 @@ const KEYS_SHOWN_MAX: usize = 8;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Wanted {
-    /// The topic; empty for all topics of users.
+    /// The topic. In a search, empty means all topics of applications.
     pub topic: String,
     /// Its tag.
     pub tag: Option<String>,
-    /// One of its keys, or the id that its producer gave it.
+    /// One of its keys, or its message ID.
     pub key: Option<String>,
     /// Properties that it has, with their values.
     #[serde(default)]
     pub property: BTreeMap<String, String>,
     /// Text or bytes that its body has somewhere.
     pub body_contains: Option<String>,
-    /// A place that its body has, which is JSON, such as `order.lines[0].sku`; behind `=` the value there.
+    /// A path that exists in its JSON body, such as `order.lines[0].sku`, optionally followed by `=` and the value.
     pub json: Option<String>,
-    /// An SQL92 expression about its properties that is true, as consumers subscribe with one.
+    /// An SQL92 filter on its properties, such as `price > 10`.
     pub sql: Option<String>,
 }
 

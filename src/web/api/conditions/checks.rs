@@ -14,18 +14,22 @@ use crate::broker::message::body::{BODY_BYTES_MAX, Extent, Unpacker};
 use crate::wire::fields::shorten;
 use crate::wire::message::{MessageRecord, property_name};
 use rmq_lite_admin::Problem;
+use rmq_lite_text::coded;
 
 /// Most distinct values that a condition remembers.
 const VALUES_MAX: usize = 100_000;
 /// Most violations that are described.
 const VIOLATIONS_MAX: usize = 100;
 
-/// Messages with the same value of `by` must come in the order of `ascending_by`.
+/// Messages with the same value of `by` must be in one queue, in the order of `ascending_by`.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(test, schemars(rename = "ExpectedOrder"))]
 pub(super) struct Order {
+    /// `key`, `sharding_key` or `property:<name>`.
     by: String,
+    /// `queue_offset` (the default), or `property:<name>` of a number.
     ascending_by: Option<String>,
 }
 
@@ -36,8 +40,10 @@ impl Order {
         if is_known(&self.by) && (ascending_by == "queue_offset" || ascending_by.starts_with("property:")) {
             return Ok(());
         }
-        let text = "order: `by` is key, sharding_key or property:<name>, `ascending_by` queue_offset or property:<name>";
-        Err(Problem::bad_request(text))
+        Err(Problem::bad_request(coded!(
+            "invalid-expected-order",
+            "order: `by` is key, sharding_key or property:<name>, `ascending_by` queue_offset or property:<name>"
+        )))
     }
 
     fn ascending_by(&self) -> &str {
@@ -48,6 +54,7 @@ impl Order {
 #[derive(Clone, Copy, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(test, schemars(inline))]
 pub(super) enum Unique {
     Key,
     Body,

@@ -6,21 +6,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use serde::Serialize;
-use serde_json::{Value, json};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::broker::Broker;
 use crate::broker::message::body::{BODY_BYTES_MAX, Unpacker};
 use crate::broker::message::search::FoundMessage;
 use crate::broker::message::state::StateReader;
-use crate::web::read;
+use crate::web::{read, unavailable};
 use crate::wire::message::MessageRecord;
 use rmq_lite_admin::Problem;
+use rmq_lite_text::coded;
 
 /// Bytes of a response that needs no share.
 const SMALL_BYTES: usize = 512 << 10;
@@ -84,11 +83,11 @@ pub(in crate::web::api) async fn respond(
     if matches!(written, Err(Unwritten::TooLarge)) {
         let share = LARGE_RESPONSES.acquire_many(RESPONSE_BYTES_MAX as u32);
         let Ok(Ok(share)) = tokio::time::timeout(SHARE_WAIT, share).await else {
-            let limit = LARGE_BYTES_MAX >> 20;
-            let detail = format!(
-                "large responses take their limit of {limit} MiB; try again, or request fewer messages"
-            );
-            return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail));
+            return Err(unavailable(coded!(
+                "too-many-large-responses",
+                "large responses take their limit of {mebibytes} MiB; try again, or request fewer messages",
+                mebibytes = LARGE_BYTES_MAX >> 20
+            )));
         };
         // Only the pages that are written take memory.
         let json = Vec::with_capacity(RESPONSE_BYTES_MAX);
@@ -134,12 +133,12 @@ impl Output {
 
     /// Writes an object with `messages`, those at these ascending physical offsets, each with its states for `group` or for
     /// all groups. `rest` returns the other members; it gets the offsets that fitted into the response.
-    pub(in crate::web::api) fn write_messages(
+    pub(in crate::web::api) fn write_messages<R: Serialize>(
         &mut self,
         broker: &Broker,
         (offsets, keep): (&[i64], Keep),
         group: Option<&str>,
-        rest: impl FnOnce(&[i64]) -> Value,
+        rest: impl FnOnce(&[i64]) -> R,
     ) -> Result<(), Unwritten> {
         self.json.extend_from_slice(br#"{"messages":["#);
         let (start, mut taken) = (self.json.len(), 0);
@@ -182,19 +181,19 @@ impl Output {
 }
 
 /// Returns the first of the messages at these physical offsets, shortened, for the response to a failed assertion.
-pub(super) fn evidence(broker: &Broker, offsets: &[i64], group: Option<&str>) -> Value {
+pub(super) fn evidence(broker: &Broker, offsets: &[i64], group: Option<&str>) -> Vec<FoundMessage> {
     let (mut states, mut unpacker) = (StateReader::new(broker, group), Unpacker::default());
     let (mut messages, mut bytes) = (Vec::new(), 0);
     for offset in offsets {
         let message = message_at(broker, *offset, EVIDENCE_BYTES_MAX.1, &mut unpacker, &mut states);
-        let Some(message) = message.map(|message| json!(message)) else { continue };
-        bytes += message.to_string().len();
+        let Some(message) = message else { continue };
+        bytes += serde_json::to_vec(&message).map_or(0, |json| json.len());
         messages.push(message);
         if bytes >= EVIDENCE_BYTES_MAX.0 {
             break;
         }
     }
-    messages.into()
+    messages
 }
 
 /// Returns a message with its states; `None` if it has expired or was deleted since it was found.

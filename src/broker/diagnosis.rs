@@ -1,0 +1,65 @@
+//! Picks the doctor's findings that may explain a test's failed assertion.
+
+use rmq_lite_text::suggest::nearest;
+
+use super::Broker;
+use super::doctor::{CodedFinding, PATIENCE, Severity};
+use super::name::{DLQ_PREFIX, RETRY_PREFIX};
+
+/// Most findings of one response.
+const FINDINGS_MAX: usize = 3;
+/// Notes that can say why a group gets no message; the other notes cannot.
+const NOTES: [&str; 4] = ["unread-topic", "empty-topic", "filter-without-match", "messages-before-group"];
+
+/// The findings about the subject of an assertion, the worst first.
+#[derive(Debug, Default)]
+pub(crate) struct Diagnosis {
+    pub(crate) findings: Vec<CodedFinding>,
+    /// A topic with messages whose name is nearly that of the assertion's topic, which has none.
+    pub(crate) similar_topic: Option<String>,
+}
+
+impl Broker {
+    /// Returns the findings about a topic and a group; `None` stands for any. Reads the store, and may wait for it.
+    pub(crate) fn diagnose(&self, topic: Option<&str>, group: Option<&str>) -> Diagnosis {
+        let is_relevant = |CodedFinding { finding, .. }: &CodedFinding| {
+            let text = |name: &str| finding.evidence[name].as_str();
+            let is_of_topic = topic.is_none() || [text("topic"), text("near")].contains(&topic);
+            let is_of_group = group.is_none() || text("group") == group;
+            let is_of_subject = match (text("topic"), text("group")) {
+                (Some(_), Some(_)) => is_of_topic && (is_of_group || finding.id.starts_with("transaction")),
+                (Some(_), None) => is_of_topic,
+                (None, Some(named)) => {
+                    let reads = |topic| self.consumers.groups_of_topic(topic).iter().any(|it| it == named);
+                    is_of_group && (group.is_some() || topic.is_none_or(reads))
+                }
+                (None, None) => finding.severity == Severity::Error,
+            };
+            is_of_subject && (finding.severity != Severity::Note || NOTES.contains(&finding.id))
+        };
+        let findings =
+            self.coded_findings(PATIENCE).into_iter().filter(is_relevant).take(FINDINGS_MAX).collect();
+        Diagnosis { findings, similar_topic: topic.and_then(|topic| similar_topic(self, topic)) }
+    }
+}
+
+fn similar_topic(broker: &Broker, topic: &str) -> Option<String> {
+    let mut used = broker.topics.all();
+    used.retain(|config| broker.message_count(config) > 0);
+    let names = || used.iter().map(|config| &*config.topic_name);
+    let is_of_application = |name: &&str| {
+        !broker.topics.is_system(name) && !name.starts_with(RETRY_PREFIX) && !name.starts_with(DLQ_PREFIX)
+    };
+    if names().any(|name| name == topic) {
+        return None;
+    }
+    nearest(topic, names().filter(is_of_application)).map(str::to_owned)
+}
+
+impl Diagnosis {
+    /// Drops the notes, for an assertion about messages that no consumer has to read.
+    pub(crate) fn without_notes(mut self) -> Self {
+        self.findings.retain(|coded| coded.finding.severity != Severity::Note);
+        self
+    }
+}
