@@ -37,7 +37,7 @@ mod seed_file;
 
 use broker_slot::{Running, Shared};
 use brokers::{BrokerSlots, build_brokers};
-use clock_advance::Traveller;
+use clock_advance::ServerClock;
 use ports::{Sockets, console_address, dialable, local, second};
 pub(crate) use seed_file::SEED_WARNINGS;
 use seed_file::SeedFile;
@@ -232,7 +232,7 @@ impl Server {
         let sockets = Sockets::bind(&settings)?;
         let directory = make_directories(&settings)?;
         let own_directory = (settings.role == Role::Everything).then_some(&*settings.data_dir);
-        let traveller = Traveller::new(clock.clone(), own_directory)?;
+        let server_clock = ServerClock::new(clock.clone(), own_directory)?;
 
         let opening = front.child();
         let _ends_with_this = opening.token().drop_guard();
@@ -255,7 +255,7 @@ impl Server {
         let slots = Arc::new(BrokerSlots {
             all: slots,
             is_group: settings.members.is_some(),
-            traveller,
+            server_clock,
             life: back.clone(),
             start_faults: ArcSwap::default(),
             seed_file: seed_file.map(Arc::new),
@@ -359,7 +359,7 @@ impl Server {
         if let Some(socket) = sockets.web {
             endpoints.web = Some(console_address(&socket)?);
             opening.stop(DRAIN_LIMIT).await;
-            let shown = web::Shown {
+            let state = web::AppState {
                 name_server: self.name_server.clone(),
                 brokers: self.slots.clone(),
                 name_server_address: endpoints.namesrv.clone(),
@@ -367,7 +367,7 @@ impl Server {
                 changes: settings.web_changes.clone(),
                 clock: self.clock.clone(),
             };
-            web::serve(socket, shown, &self.front);
+            web::serve(socket, state, &self.front);
         }
         Ok(())
     }
@@ -455,7 +455,7 @@ impl Server {
             broker.end().await;
         }
         self.back.stop(DRAIN_LIMIT).await;
-        self.slots.traveller.stop().await;
+        self.slots.server_clock.stop().await;
     }
 }
 

@@ -35,11 +35,12 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-pub use control::{Brokers, Travelled, Which};
-pub(crate) use control::{Control, Outcome, no_broker};
+pub use control::{Brokers, ClockAdvanceReport as Travelled, Which};
+pub(crate) use control::{ClockAdvanceReport, Control, Outcome, no_broker};
 use guard::Names;
 use seed_permit::SeedPermits;
-pub use state::Shown;
+pub(crate) use state::AppState;
+pub use state::AppState as Shown;
 
 /// Scrapes of `/metrics` that run at a time; further ones wait.
 const SCRAPES_MAX: usize = 2;
@@ -105,7 +106,7 @@ fn unavailable(text: CodedText) -> Problem {
 }
 
 /// Serves the console on `socket` until `life` is cancelled; connections end within 150 ms of that.
-pub fn serve(socket: TcpListener, shown: Shown, life: &Lifecycle) {
+pub fn serve(socket: TcpListener, state: AppState, life: &Lifecycle) {
     let bound = match socket.local_addr() {
         Ok(address) => address.ip(),
         Err(cause) => {
@@ -113,14 +114,14 @@ pub fn serve(socket: TcpListener, shown: Shown, life: &Lifecycle) {
             return;
         }
     };
-    let names = Names { bound, advertised: shown.advertised_host.clone() };
-    let brokers = shown.brokers.clone();
+    let names = Names { bound, advertised: state.advertised_host.clone() };
+    let brokers = state.brokers.clone();
     let mistaken = move |wanted, client, port| {
         if let Some(broker) = brokers.running(Which::Master) {
             broker.client_mistaken(Purpose::Console, wanted, client, port);
         }
     };
-    connection::serve(socket, router(shown, names), Arc::new(mistaken), life);
+    connection::serve(socket, router(state, names), Arc::new(mistaken), life);
 }
 
 /// Serves the console's page on `socket` until `life` is cancelled, with the resources of `api` below `/api/v1` instead of those
@@ -160,8 +161,8 @@ fn guarded(router: Router, changes: WebChanges, names: Names) -> Router {
         .layer(middleware::from_fn_with_state(names, guard::guard))
 }
 
-fn router(shown: Shown, names: Names) -> Router {
-    let changes = shown.changes.clone();
+fn router(state: AppState, names: Names) -> Router {
+    let changes = state.changes.clone();
     let router = Router::new()
         .route("/healthz", get(alive))
         .route("/readyz", get(readyz))
@@ -169,7 +170,7 @@ fn router(shown: Shown, names: Names) -> Router {
         .nest("/api/v1", api::router())
         .fallback(assets::file)
         .method_not_allowed_fallback(unknown_method)
-        .with_state(Arc::new(shown));
+        .with_state(Arc::new(state));
     guarded(router, changes, names)
 }
 
@@ -181,9 +182,9 @@ async fn unknown_method() -> Problem {
 }
 
 /// Says whether messages are taken; while the server starts [`serve_opening`] answers instead.
-async fn readyz(State(shown): State<Arc<Shown>>) -> Result<Json<Health>, Problem> {
-    let broker = shown.broker();
-    if broker.is_none() && shown.brokers.has(Which::Master) {
+async fn readyz(State(state): State<Arc<AppState>>) -> Result<Json<Health>, Problem> {
+    let broker = state.broker();
+    if broker.is_none() && state.brokers.has(Which::Master) {
         return Err(unavailable(coded!("broker-not-running", "the broker is stopped")));
     }
     match broker.and_then(|broker| broker.unready_reason()) {
@@ -193,10 +194,10 @@ async fn readyz(State(shown): State<Arc<Shown>>) -> Result<Json<Health>, Problem
 }
 
 async fn scrape(
-    State(shown): State<Arc<Shown>>,
+    State(state): State<Arc<AppState>>,
     Extension(permits): Extension<Arc<Semaphore>>,
 ) -> Result<Response, Problem> {
-    let Some(broker) = shown.broker() else {
+    let Some(broker) = state.broker() else {
         return Err(Problem::not_found(coded!(
             "no-broker-metrics",
             "no broker runs in this process, and only brokers have metrics"
@@ -206,7 +207,7 @@ async fn scrape(
     let permit = permits.acquire_owned().await;
     let text = read(move || {
         let _permit = permit;
-        metrics::scrape(&broker, &shown.brokers.routes())
+        metrics::scrape(&broker, &state.brokers.routes())
     });
     let text = text.await?;
     Ok(([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response())

@@ -11,7 +11,7 @@ use rmq_lite_text::{CodedText, coded};
 use tokio::sync::{oneshot, watch};
 
 use super::broker_slot::{BrokerSlot, Shared};
-use super::clock_advance::Traveller;
+use super::clock_advance::ServerClock;
 use super::ports::{BrokerSockets, dialable, local};
 use super::seed_file::SeedFile;
 use super::{REGISTER_LIMIT, StartError, server_stopping};
@@ -24,7 +24,7 @@ use crate::namesrv::{FirstSight, Neighbour};
 use crate::raft::Status;
 use crate::remoting::{Peer, Purpose, Routes};
 use crate::store::{self, Leftovers};
-use crate::web::{self, Control, Outcome, Travelled, Which, no_broker};
+use crate::web::{self, ClockAdvanceReport, Control, Outcome, Which, no_broker};
 
 /// Time that a slave has to get what its master has, before messages are deleted from both.
 const SLAVE_LIMIT: Duration = Duration::from_secs(3);
@@ -39,7 +39,7 @@ pub(super) struct BrokerSlots {
     pub(super) all: Vec<Arc<BrokerSlot>>,
     pub(super) is_group: bool,
     /// Moves the clock that they all share.
-    pub(super) traveller: Traveller,
+    pub(super) server_clock: ServerClock,
     /// Runs tasks that must finish even if the request that began them is dropped.
     pub(super) life: Lifecycle,
     /// The faults that a reset injects again.
@@ -90,7 +90,7 @@ impl BrokerSlots {
 
     async fn reset_now(&self, kept: Vec<Kept>, to_seed: bool) -> Result<i64, CodedText> {
         self.refuse_in_a_group()?;
-        let _exclusive = self.traveller.exclusive().await;
+        let _exclusive = self.server_clock.exclusive().await;
         let (keeps_clock, keeps_faults) = (kept.contains(&Kept::Clock), kept.contains(&Kept::Faults));
         let seed = match self.seed_file.clone().filter(|_| to_seed) {
             Some(file) => {
@@ -113,7 +113,7 @@ impl BrokerSlots {
 
     pub(super) async fn restore_now(&self, snapshot: Arc<Snapshot>) -> Result<(), CodedText> {
         self.refuse_in_a_group()?;
-        let _exclusive = self.traveller.exclusive().await;
+        let _exclusive = self.server_clock.exclusive().await;
         let skew_ms = Some(snapshot.skew_ms);
         self.replace(Replacement { skew_ms, ..Replacement::new(Some(snapshot), Vec::new()) }).await.map(drop)
     }
@@ -136,9 +136,9 @@ impl BrokerSlots {
         let Some(replacement) = interrupted else { return Ok(()) };
         let messages = replacement.snapshot.as_deref().map_or(0, Snapshot::messages);
         tracing::warn!(messages, "the server ended during a reset or restore; completing it now");
-        let _exclusive = self.traveller.exclusive().await;
+        let _exclusive = self.server_clock.exclusive().await;
         if let Some(skew_ms) = replacement.skew_ms {
-            self.traveller.return_to(skew_ms).await.map_err(failed)?;
+            self.server_clock.return_to(skew_ms).await.map_err(failed)?;
         }
         self.apply(Arc::new(replacement)).await.map_err(failed)?;
         Ok(())
@@ -159,7 +159,7 @@ impl BrokerSlots {
         };
         let replacement = self.of_master(begin).await?;
         if let Some(skew_ms) = replacement.skew_ms
-            && let Err(cause) = self.traveller.return_to(skew_ms).await
+            && let Err(cause) = self.server_clock.return_to(skew_ms).await
         {
             self.of_master(|broker| broker.cancel_replacement().map_err(CodedText::from)).await?;
             return Err(unchanged(cause));
@@ -302,11 +302,12 @@ fn unchanged(cause: CodedText) -> CodedText {
 }
 
 impl Control for Arc<BrokerSlots> {
-    fn advance_clock(&self, span: Duration, waits_for_clients: bool) -> Outcome<'_, Travelled> {
+    fn advance_clock(&self, span: Duration, waits_for_clients: bool) -> Outcome<'_, ClockAdvanceReport> {
         let ((done, over), slots) = (oneshot::channel(), self.clone());
         let advance = async move {
-            let _ = done
-                .send(slots.traveller.advance(slots.broker_of(Which::Master), span, waits_for_clients).await);
+            let _ = done.send(
+                slots.server_clock.advance(slots.broker_of(Which::Master), span, waits_for_clients).await,
+            );
         };
         if waits_for_clients {
             // A stop must not wait for clients.
@@ -320,12 +321,12 @@ impl Control for Arc<BrokerSlots> {
     fn clear_clock_skew(&self) -> Outcome<'_, ()> {
         let slots = self.clone();
         self.to_the_end("reset the clock", async move {
-            slots.traveller.reset(slots.broker_of(Which::Master)).await
+            slots.server_clock.reset(slots.broker_of(Which::Master)).await
         })
     }
 
     fn set_clock_rate(&self, rate: f64) -> Outcome<'_, ()> {
-        Box::pin(self.traveller.set_pace(rate))
+        Box::pin(self.server_clock.set_pace(rate))
     }
 
     fn reset_state(&self, kept: Vec<Kept>, loads_seed: bool) -> Outcome<'_, i64> {
@@ -370,7 +371,7 @@ impl web::Brokers for BrokerSlots {
         Box::pin(async move {
             let Some(slot) = self.of(which).cloned() else { return };
             if let Some(broker) = self.broker_of(which).filter(|broker| !broker.is_slave()) {
-                self.traveller.broker_stops(broker).await;
+                self.server_clock.broker_stops(broker).await;
             }
             let (done, over) = oneshot::channel();
             self.life.spawn("stop a broker", async move {
@@ -387,12 +388,12 @@ impl web::Brokers for BrokerSlots {
 
     // The trait requires the following methods. Handlers call `Control` instead.
 
-    fn advance(self: Arc<Self>, span: Duration) -> BoxFuture<'static, Result<Travelled, String>> {
+    fn advance(self: Arc<Self>, span: Duration) -> BoxFuture<'static, Result<ClockAdvanceReport, String>> {
         Box::pin(async move { Ok(self.advance_clock(span, true).await?) })
     }
 
     fn set_pace(&self, rate: f64) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async move { Ok(self.traveller.set_pace(rate).await?) })
+        Box::pin(async move { Ok(self.server_clock.set_pace(rate).await?) })
     }
 
     fn reset(self: Arc<Self>, kept: Vec<Kept>) -> BoxFuture<'static, Result<i64, String>> {

@@ -15,7 +15,7 @@ use crate::broker::{Broker, Waiting};
 use crate::clock::Clock;
 use crate::lifecycle::spawn_blocking;
 use crate::store::persist::PersistError;
-use crate::web::Travelled;
+use crate::web::ClockAdvanceReport;
 
 mod due;
 mod saved;
@@ -30,7 +30,7 @@ const SHORTEST_DELAY_MS: i64 = 1_000;
 const ANSWERS_LIMIT: Duration = Duration::from_secs(40);
 
 /// Moves the clock of a server.
-pub(super) struct Traveller {
+pub(super) struct ServerClock {
     clock: Clock,
     saved: Arc<SavedClock>,
     /// Held during an advance, so that only one runs at a time.
@@ -39,7 +39,7 @@ pub(super) struct Traveller {
     stopped_due_ms: AtomicI64,
 }
 
-impl Traveller {
+impl ServerClock {
     /// Moves the clock to where it was when the server of this directory ended.
     pub(super) fn new(clock: Clock, directory: Option<&Path>) -> Result<Self, PersistError> {
         let saved = SavedClock::load(clock.clone(), directory.map(|directory| directory.join(FILE)))?;
@@ -97,7 +97,7 @@ impl Traveller {
         broker: Option<Arc<Broker>>,
         span: Duration,
         waits_for_clients: bool,
-    ) -> Result<Travelled, CodedText> {
+    ) -> Result<ClockAdvanceReport, CodedText> {
         let clients_limit = if waits_for_clients { ANSWERS_LIMIT } else { Duration::ZERO };
         let _turn = self.turn.lock().await;
         self.saved.prepare_advance(span).await.map_err(CodedText::of_error)?;
@@ -145,7 +145,7 @@ impl Traveller {
         }
         let after = done();
         let (unanswered, unanswered_checks) = broker.as_deref().map(Broker::unanswered).unwrap_or_default();
-        Ok(Travelled {
+        Ok(ClockAdvanceReport {
             stops,
             deliveries: after.0 - before.0,
             checks: after.1 - before.1,
@@ -171,8 +171,8 @@ mod tests {
         for delay in ["TIMER_DELAY_SEC\u{1}600\u{2}", "DELAY\u{1}15\u{2}"] {
             assert_eq!(client.send_message("T", 0, "later", delay).await.code, 0);
         }
-        let traveller = Traveller::new(kit.clock.clone(), None).unwrap();
-        let advance = |span| traveller.advance(Some(kit.broker.clone()), span, true);
+        let server_clock = ServerClock::new(kit.clock.clone(), None).unwrap();
+        let advance = |span| server_clock.advance(Some(kit.broker.clone()), span, true);
         kit.broker.store().forbid_puts(Some("closed for this test"));
         let failure = advance(Duration::from_hours(1)).await.unwrap_err().to_string();
         assert!(failure.contains("delayed messages and retries: 2"), "{failure}");

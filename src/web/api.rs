@@ -20,7 +20,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use self::lists::{PartQuery, Rates, Row};
-use super::{Shown, no_broker, read, unknown_method};
+use super::{AppState, no_broker, read, unknown_method};
 use crate::broker::{Broker, topic};
 use crate::remoting::{Call, Peer};
 use crate::wire::code::LanguageCode;
@@ -65,7 +65,7 @@ pub(crate) use rmq_lite_client::message::NewMessage;
 pub(crate) use topics::{Topic, TopicKind, TopicWish};
 
 /// Operations that are answered from the state of this process.
-pub(super) type Resource = resource::Resource<Arc<Shown>>;
+pub(super) type Resource = resource::Resource<Arc<AppState>>;
 
 /// Returns every operation below `/api/v1`, in the order of the reference.
 pub(super) fn all() -> Resource {
@@ -95,10 +95,11 @@ pub(super) fn all() -> Resource {
     resources.into_iter().fold(Resource::new(), Resource::and)
 }
 
-type Shared = State<Arc<Shown>>;
-pub(crate) type Found<T> = Result<Json<T>, Problem>;
+type Shared = State<Arc<AppState>>;
+type JsonResult<T> = Result<Json<T>, Problem>;
+pub(crate) type Found<T> = JsonResult<T>;
 
-pub(super) fn router() -> Router<Arc<Shown>> {
+pub(super) fn router() -> Router<Arc<AppState>> {
     // Only for methods that the path knows, so that a wrong method is answered with 405 first.
     let all = all().into_router(|route| route.route_layer(middleware::from_fn(changes_are_json)));
     all.route("/openapi.json", get(async || ([(CONTENT_TYPE, "application/json")], OPENAPI)))
@@ -117,24 +118,24 @@ const OPENAPI: &str = include_str!("openapi.json");
 
 /// Looks up the thing of this `kind` whose name is in the path; answers 404 when there is none.
 async fn named<T: Send + 'static>(
-    shown: Arc<Shown>,
+    state: Arc<AppState>,
     kind: &str,
     name: String,
     look: fn(&Broker, &str) -> Option<T>,
 ) -> Found<T> {
     let missing = format!("there is no {kind} {name}");
-    let found = of_broker(shown, move |broker| look(broker, &name)).await?.0;
+    let found = of_broker(state, move |broker| look(broker, &name)).await?.0;
     found.map(Json).ok_or_else(|| Problem::not_found(missing))
 }
 
 /// Answers with the wanted part of a list, whose rows `all` reads.
 async fn list<R: Row + Serialize + Send>(
-    shown: Arc<Shown>,
+    state: Arc<AppState>,
     rates: Arc<Rates>,
     query: PartQuery,
     all: fn(&Broker) -> Vec<R>,
 ) -> Found<Value> {
-    of_broker(shown, move |broker| query.part(all(broker), &rates).map(|part| json!(part))).await?.0.map(Json)
+    of_broker(state, move |broker| query.part(all(broker), &rates).map(|part| json!(part))).await?.0.map(Json)
 }
 
 /// The address of the client in whose name the broker is asked.
@@ -188,22 +189,22 @@ struct Removed {
     removed: usize,
 }
 
-fn running_broker(shown: &Shown) -> Result<Arc<Broker>, Problem> {
-    shown.broker().ok_or_else(|| Problem::not_found(no_broker()))
+fn running_broker(state: &AppState) -> Result<Arc<Broker>, Problem> {
+    state.broker().ok_or_else(|| Problem::not_found(no_broker()))
 }
 
 /// Returns the broker for a change; refuses it on a slave, whose next copy from the master would undo it.
-fn broker_to_change(shown: &Shown) -> Result<Arc<Broker>, Problem> {
-    let broker = running_broker(shown)?;
+fn broker_to_change(state: &AppState) -> Result<Arc<Broker>, Problem> {
+    let broker = running_broker(state)?;
     topic::refuse_on_slave(&broker).map_err(|refusal| Problem::new(StatusCode::CONFLICT, refusal.remark))?;
     Ok(broker)
 }
 
-async fn of_broker<T, F>(shown: Arc<Shown>, look: F) -> Found<T>
+async fn of_broker<T, F>(state: Arc<AppState>, look: F) -> Found<T>
 where
     T: Send + 'static,
     F: FnOnce(&Broker) -> T + Send + 'static,
 {
-    let broker = running_broker(&shown)?;
+    let broker = running_broker(&state)?;
     read(move || look(&broker)).await.map(Json)
 }

@@ -83,12 +83,12 @@ pub trait Brokers: Send + Sync {
     /// Stops a broker gracefully; resolves when it has stopped.
     fn stop(&self, which: Which) -> BoxFuture<'_, ()>;
     /// Advances the server's clock; resolves when everything due by then has happened.
-    fn advance(self: Arc<Self>, span: Duration) -> BoxFuture<'static, Result<Travelled, String>>;
+    fn advance(self: Arc<Self>, span: Duration) -> BoxFuture<'static, Result<ClockAdvanceReport, String>>;
     /// Like [`Brokers::advance`], but does not wait for consumers and producers to respond.
     fn advance_without_clients(
         self: Arc<Self>,
         span: Duration,
-    ) -> BoxFuture<'static, Result<Travelled, String>> {
+    ) -> BoxFuture<'static, Result<ClockAdvanceReport, String>> {
         self.advance(span)
     }
     /// Returns the clock to the machine's time, and keeps all messages.
@@ -121,7 +121,7 @@ pub(crate) type Outcome<'a, T> = BoxFuture<'a, Result<T, CodedText>>;
 
 /// The fallible operations of [`Brokers`], with coded errors. Handlers call these. The crate does not export this trait.
 pub trait Control: Send + Sync {
-    fn advance_clock(&self, span: Duration, waits_for_clients: bool) -> Outcome<'_, Travelled>;
+    fn advance_clock(&self, span: Duration, waits_for_clients: bool) -> Outcome<'_, ClockAdvanceReport>;
     fn clear_clock_skew(&self) -> Outcome<'_, ()>;
     fn set_clock_rate(&self, rate: f64) -> Outcome<'_, ()>;
     fn reset_state(&self, kept: Vec<Kept>, loads_seed: bool) -> Outcome<'_, i64>;
@@ -132,7 +132,7 @@ pub trait Control: Send + Sync {
 
 /// Adapts another crate's implementation. All its errors get the same code.
 impl Control for Arc<dyn Brokers> {
-    fn advance_clock(&self, span: Duration, waits_for_clients: bool) -> Outcome<'_, Travelled> {
+    fn advance_clock(&self, span: Duration, waits_for_clients: bool) -> Outcome<'_, ClockAdvanceReport> {
         let brokers = self.clone();
         with_code(if waits_for_clients {
             brokers.advance(span)
@@ -177,7 +177,7 @@ pub(crate) fn no_broker() -> CodedText {
 
 /// What happened during an advance of the clock.
 #[derive(Clone, Debug, Serialize)]
-pub struct Travelled {
+pub struct ClockAdvanceReport {
     /// How often the clock stopped because something was due.
     pub stops: usize,
     /// Messages that were delivered, for the first time or again.

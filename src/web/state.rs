@@ -9,7 +9,7 @@ use crate::config::WebChanges;
 use crate::namesrv::NameServer;
 
 /// The parts of a process that its HTTP port serves.
-pub struct Shown {
+pub struct AppState {
     /// The NameServer, if one runs here.
     pub name_server: Option<Arc<NameServer>>,
     /// The brokers of this process, running or stopped.
@@ -24,7 +24,7 @@ pub struct Shown {
     pub clock: Clock,
 }
 
-impl Shown {
+impl AppState {
     /// Returns the broker, if one runs.
     pub(crate) fn broker(&self) -> Option<Arc<Broker>> {
         self.brokers.running(Which::Master)

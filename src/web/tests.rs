@@ -103,7 +103,7 @@ impl Brokers for NoBrokers {
     fn start(&self, _: Which) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(std::future::ready(Ok(())))
     }
-    fn advance(self: Arc<Self>, _: Duration) -> BoxFuture<'static, Result<Travelled, String>> {
+    fn advance(self: Arc<Self>, _: Duration) -> BoxFuture<'static, Result<ClockAdvanceReport, String>> {
         Box::pin(std::future::ready(Err("no clock".to_owned())))
     }
 }
@@ -116,7 +116,7 @@ async fn ask(bound: IpAddr, advertised: Option<&str>, line: &str, headers: &str)
         let (name, value) = header.split_once(':').unwrap();
         request = request.header(name, value.trim());
     }
-    let shown = Shown {
+    let state = AppState {
         name_server: None,
         brokers: Arc::new(NoBrokers),
         name_server_address: None,
@@ -125,7 +125,7 @@ async fn ask(bound: IpAddr, advertised: Option<&str>, line: &str, headers: &str)
         clock: Clock::starting_at(1_000),
     };
     let names = Names { bound, advertised: advertised.map(str::to_owned) };
-    let service = TowerToHyperService::new(router(shown, names));
+    let service = TowerToHyperService::new(router(state, names));
     let response = service.call(request.body(Body::empty()).unwrap()).await.unwrap();
     let (parts, body) = response.into_parts();
     let body = String::from_utf8(to_bytes(body, 1 << 20).await.unwrap().to_vec()).unwrap();

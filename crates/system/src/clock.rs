@@ -232,10 +232,14 @@ impl Drop for Sleeper<'_> {
     }
 }
 
+#[doc(inline)]
+pub use self::ClockAdvance as Journey;
+
 /// A span of time that passes at once, with a stop at each [`Appointment`] on the way: work happens in the order in
 /// which it is due, including work that earlier work creates.
 #[derive(Debug)]
-pub struct Journey {
+#[doc(hidden)] // exported as `Journey`
+pub struct ClockAdvance {
     clock: Clock,
     /// How much time was made to pass in all when the journey ends.
     end_ms: i64,
@@ -247,7 +251,7 @@ pub struct Journey {
     stops: usize,
 }
 
-impl Journey {
+impl ClockAdvance {
     /// Returns the time of the next appointment on the way, if there is one. An overdue one counts as due now.
     pub fn next_ms(&self) -> Option<i64> {
         self.next().map(|(at_ms, _)| at_ms)
@@ -268,7 +272,7 @@ impl Journey {
         (step_ms <= left_ms).then(|| (now_ms + step_ms.max(step_min_ms), next))
     }
 
-    /// Returns how many appointments were not finished in the time that [`Journey::go_on`] waits.
+    /// Returns how many appointments were not finished in the time that [`ClockAdvance::go_on`] waits.
     #[doc(hidden)]
     pub fn unfinished(&self) -> usize {
         self.overdue.len()
@@ -472,10 +476,17 @@ impl Clock {
     }
 
     /// Begins a journey through `span`.
-    pub fn journey(&self, span: Duration) -> Journey {
+    pub fn journey(&self, span: Duration) -> ClockAdvance {
         let span_ms = span.as_millis().min(TIME_MS_MAX as u128) as i64;
         let (end_ms, coarse_step_ms) = (self.travelled_ms() + span_ms, span_ms / COARSE_STEPS as i64 + 1);
-        Journey { clock: self.clone(), end_ms, overdue: BTreeSet::new(), coarse_step_ms, kept: 0, stops: 0 }
+        ClockAdvance {
+            clock: self.clone(),
+            end_ms,
+            overdue: BTreeSet::new(),
+            coarse_step_ms,
+            kept: 0,
+            stops: 0,
+        }
     }
 
     /// Lets `span` pass at once and runs what is due on the way in order, without waiting for answers of clients.

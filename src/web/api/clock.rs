@@ -10,11 +10,11 @@ use rmq_lite_text::{CodedText, coded};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::extract::{InQuery, JsonBody};
-use super::{Found, Resource, Shared, with_evidence};
+use super::{JsonResult, Resource, Shared, with_evidence};
 use crate::broker::unanswered::Unanswered;
 use crate::broker::{Broker, Overdue, Scheduled, Waiting};
 use crate::clock;
-use crate::web::{Shown, read, unavailable};
+use crate::web::{AppState, read, unavailable};
 
 pub(super) fn resource() -> Resource {
     Resource::new()
@@ -194,65 +194,65 @@ fn nothing_scheduled(kind: Waiting) -> CodedText {
     coded!("nothing-scheduled", "nothing is waiting: {kind}", kind = kind.none_pending())
 }
 
-async fn show(State(shown): Shared, InQuery(query): InQuery<ClockQuery>) -> Found<ClockState> {
-    let mut clock = clock_state(&shown);
+async fn show(State(state): Shared, InQuery(query): InQuery<ClockQuery>) -> JsonResult<ClockState> {
+    let mut clock = clock_state(&state);
     if query.unanswered {
-        let broker = shown.broker();
+        let broker = state.broker();
         let unanswered = read(move || broker.as_deref().map(Broker::unanswered).unwrap_or_default()).await?;
         (clock.unanswered, clock.unanswered_checks) = Some(unanswered).unzip();
     }
     Ok(Json(clock))
 }
 
-async fn change(State(shown): Shared, JsonBody(request): JsonBody<ClockRequest>) -> Found<ClockState> {
+async fn change(State(state): Shared, JsonBody(request): JsonBody<ClockRequest>) -> JsonResult<ClockState> {
     tracing::info!(request = %serde_json::to_string(&request).unwrap_or_default(), "the clock is moved");
     let waits_for_clients = request.wait.unwrap_or(true);
     match request.into_action().map_err(Problem::bad_request)? {
-        Action::Advance(target) => advance(&shown, target, waits_for_clients).await,
-        Action::Reset => reset(&shown).await,
+        Action::Advance(target) => advance(&state, target, waits_for_clients).await,
+        Action::Reset => reset(&state).await,
         Action::SetRate(rate) => {
-            let changed = shown.control().set_clock_rate(rate).await;
+            let changed = state.control().set_clock_rate(rate).await;
             changed.map_err(|cause| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, cause))?;
-            Ok(Json(clock_state(&shown)))
+            Ok(Json(clock_state(&state)))
         }
     }
 }
 
-async fn advance(shown: &Shown, target: Target, waits_for_clients: bool) -> Found<ClockState> {
-    let (broker, clock) = (shown.broker(), shown.clock.clone());
+async fn advance(state: &AppState, target: Target, waits_for_clients: bool) -> JsonResult<ClockState> {
+    let (broker, clock) = (state.broker(), state.clock.clone());
     let span = read(move || target.span(clock.now_ms(), broker.as_deref())).await??;
-    clock::check_skew_ms(shown.clock.skew_ms().saturating_add(span.as_millis() as i64))
+    clock::check_skew_ms(state.clock.skew_ms().saturating_add(span.as_millis() as i64))
         .map_err(Problem::bad_request)?;
-    match shown.control().advance_clock(span, waits_for_clients).await {
+    match state.control().advance_clock(span, waits_for_clients).await {
         Ok(report) => Ok(Json(ClockState {
             stops: Some(report.stops),
             deliveries: Some(report.deliveries),
             checks: Some(report.checks),
             unanswered: Some(report.unanswered),
             unanswered_checks: Some(report.unanswered_checks),
-            ..clock_state(shown)
+            ..clock_state(state)
         })),
-        Err(cause) => Err(failure(shown, cause).await),
+        Err(cause) => Err(failure(state, cause).await),
     }
 }
 
-async fn reset(shown: &Shown) -> Found<ClockState> {
-    if let Err(cause) = shown.control().clear_clock_skew().await {
-        return Err(failure(shown, cause).await);
+async fn reset(state: &AppState) -> JsonResult<ClockState> {
+    if let Err(cause) = state.control().clear_clock_skew().await {
+        return Err(failure(state, cause).await);
     }
-    let broker = shown.broker();
+    let broker = state.broker();
     let scheduled = read(move || broker.as_deref().map(Broker::scheduled)).await?;
-    Ok(Json(ClockState { scheduled: Some(scheduled), ..clock_state(shown) }))
+    Ok(Json(ClockState { scheduled: Some(scheduled), ..clock_state(state) }))
 }
 
 /// Creates the problem for a failed advance or reset, with the work that is left.
-async fn failure(shown: &Shown, cause: CodedText) -> Problem {
-    let (broker, now_ms) = (shown.broker(), shown.clock.now_ms());
+async fn failure(state: &AppState, cause: CodedText) -> Problem {
+    let (broker, now_ms) = (state.broker(), state.clock.now_ms());
     let overdue = read(move || broker.map(|broker| broker.overdue(now_ms))).await.ok().flatten();
     with_evidence(unavailable(cause), &ClockEvidence { overdue })
 }
 
-fn clock_state(Shown { clock, .. }: &Shown) -> ClockState {
+fn clock_state(AppState { clock, .. }: &AppState) -> ClockState {
     ClockState {
         now_ms: clock.now_ms(),
         skew_ms: clock.skew_ms(),

@@ -200,7 +200,7 @@ fn refuse_unknown(fields: &Unknown) -> Result<(), Problem> {
     )))
 }
 
-async fn until(State(shown): Shared, JsonBody(request): JsonBody<AwaitRequest>) -> Result<Response, Problem> {
+async fn until(State(state): Shared, JsonBody(request): JsonBody<AwaitRequest>) -> Result<Response, Problem> {
     refuse_unknown(&request.unknown)?;
     let count = request.count.unwrap_or(1);
     if !(1..=MESSAGES_MAX).contains(&count) {
@@ -217,9 +217,9 @@ async fn until(State(shown): Shared, JsonBody(request): JsonBody<AwaitRequest>) 
     let since = cursor("since", request.since.as_deref())?;
     let timeout = span("timeout", request.timeout.as_deref(), Duration::from_secs(5))?;
     let Watch { broker, search } =
-        Watch::begin(running_broker(&shown)?, request.wanted, MessageState::Stored, request.group, since)?;
+        Watch::begin(running_broker(&state)?, request.wanted, MessageState::Stored, request.group, since)?;
     let mut wait = Wait::new(broker, Matches::new(search, request.state, count));
-    let deadline = Deadline::after(&shown.clock, timeout);
+    let deadline = Deadline::after(&state.clock, timeout);
     if wait.until(&deadline, GRACE, |matches| matches.count() >= count).await? {
         return wait.success(since).await;
     }
@@ -552,7 +552,7 @@ impl ExpectRequest {
 }
 
 async fn expect(
-    State(shown): Shared,
+    State(state): Shared,
     JsonBody(request): JsonBody<ExpectRequest>,
 ) -> Result<Response, Problem> {
     refuse_unknown(&request.unknown)?;
@@ -562,19 +562,19 @@ async fn expect(
     let settle = span("settle", request.settle.as_deref(), Duration::from_millis(200))?;
     let timeout = span("timeout", request.timeout.as_deref(), Duration::from_secs(5))?;
     let Watch { broker, search } =
-        Watch::begin(running_broker(&shown)?, request.wanted, MessageState::Stored, None, since)?;
+        Watch::begin(running_broker(&state)?, request.wanted, MessageState::Stored, None, since)?;
     let mut wait = Wait::new(broker, Matches::new(search, Goal::Stored, MESSAGES_MAX));
     wait.checks = Checks::new(request.order, request.unique);
     let has_at_least = |count: usize| {
         move |matches: &Matches| matches.count() > most || matches.count() >= count && matches.has_read_all()
     };
-    let deadline = Deadline::after(&shown.clock, timeout);
+    let deadline = Deadline::after(&state.clock, timeout);
     let mut came = wait.until(&deadline, GRACE, has_at_least(least)).await?;
     let mut violations = Vec::new();
     // Each further message restarts the quiet time, until the timeout.
     while came && wait.matches.count() <= most {
         let count = wait.matches.count();
-        wait.until(&Deadline::after(&shown.clock, settle), GRACE, has_at_least(count + 1)).await?;
+        wait.until(&Deadline::after(&state.clock, settle), GRACE, has_at_least(count + 1)).await?;
         came = wait.matches.count() > count && wait.matches.has_read_all();
         if came && deadline.left().is_zero() && wait.matches.count() <= most {
             violations

@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 
 use super::conditions::span;
 use super::extract::InQuery;
-use super::{Found, Resource, Shared, of_broker};
+use super::{JsonResult, Resource, Shared, of_broker};
 use crate::broker::doctor::{CodedFinding, PATIENCE};
 
 pub(super) fn resource() -> Resource {
@@ -43,13 +43,13 @@ struct DoctorQuery {
 }
 
 async fn doctor(
-    State(shown): Shared,
+    State(state): Shared,
     Extension(turns): Extension<Arc<Semaphore>>,
     InQuery(query): InQuery<DoctorQuery>,
-) -> Found<Findings> {
+) -> JsonResult<Findings> {
     let patience = span("patience", query.patience.as_deref(), PATIENCE)?;
     let turn = turns.acquire_owned().await;
-    of_broker(shown, move |broker| {
+    of_broker(state, move |broker| {
         // The permit goes with the work, which continues when the client disconnects.
         let _turn = turn;
         Findings { findings: broker.coded_findings(patience) }

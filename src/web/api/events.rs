@@ -93,7 +93,7 @@ struct Listener {
 
 /// GET /events
 async fn listen(
-    State(shown): Shared,
+    State(state): Shared,
     InQuery(query): InQuery<EventsQuery>,
     headers: HeaderMap,
     Extension(slots): Extension<Arc<Semaphore>>,
@@ -106,12 +106,12 @@ async fn listen(
                 "changes cannot be combined with topic, group, what or sample"
             )));
         }
-        return Ok(changes::listen(shown, writes, acquire_slot(slots)?));
+        return Ok(changes::listen(state, writes, acquire_slot(slots)?));
     }
     let interest =
         Interest::parse(query.topic, query.group, query.what.as_deref()).map_err(Problem::bad_request)?;
     let former = former_position(&headers)?;
-    let broker = running_broker(&shown)?;
+    let broker = running_broker(&state)?;
     let slot = acquire_slot(slots)?;
     let listener = read(move || {
         let feed = Feed::new(&broker, interest, former);
@@ -121,7 +121,7 @@ async fn listen(
         let first = if is_new { Ok(here) } else { gap(here, None) };
         Listener {
             replaced: Box::pin(replaced(
-                broker.member().filter(|_| shown.brokers.has(Which::Member(0))).map(|member| member.watch()),
+                broker.member().filter(|_| state.brokers.has(Which::Member(0))).map(|member| member.watch()),
             )),
             broker,
             feed,

@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::conditions::span;
 use super::extract::InPath;
 use super::resource::JSON;
-use super::{Found, Removed, Resource, Shared, running_broker};
+use super::{JsonResult, Removed, Resource, Shared, running_broker};
 use crate::broker::intervention::InjectError;
 use crate::broker::name::check_kept_topic;
 use crate::broker::routes::routes;
@@ -132,14 +132,14 @@ struct FaultList {
     faults: Vec<InjectedFault>,
 }
 
-async fn list(State(shown): Shared) -> Found<FaultList> {
-    let faults = running_broker(&shown)?.faults().all();
+async fn list(State(state): Shared) -> JsonResult<FaultList> {
+    let faults = running_broker(&state)?.faults().all();
     Ok(Json(FaultList { faults: faults.into_iter().filter_map(InjectedFault::of).collect() }))
 }
 
-async fn inject(State(shown): Shared, body: Bytes) -> Found<InjectedFault> {
+async fn inject(State(state): Shared, body: Bytes) -> JsonResult<InjectedFault> {
     let fault = one_fault(&body)?;
-    let (broker, name) = (running_broker(&shown)?, fault.name.clone());
+    let (broker, name) = (running_broker(&state)?, fault.name.clone());
     broker.inject_fault(fault).map_err(|cause| match cause {
         InjectError::Limit(text) => Problem::bad_request(text),
         InjectError::NoMembers(group) => Problem::not_found(coded!(
@@ -153,14 +153,14 @@ async fn inject(State(shown): Shared, body: Bytes) -> Found<InjectedFault> {
     broker.faults().get(&name).and_then(InjectedFault::of).map(Json).ok_or_else(removed)
 }
 
-async fn remove_all(State(shown): Shared) -> Found<Removed> {
-    let removed = running_broker(&shown)?.faults().clear();
+async fn remove_all(State(state): Shared) -> JsonResult<Removed> {
+    let removed = running_broker(&state)?.faults().clear();
     tracing::info!(removed, "no more faults are ordered");
     Ok(Json(Removed { removed }))
 }
 
-async fn remove(State(shown): Shared, InPath(name): InPath<String>) -> Found<Removed> {
-    if !running_broker(&shown)?.faults().remove(&name) {
+async fn remove(State(state): Shared, InPath(name): InPath<String>) -> JsonResult<Removed> {
+    if !running_broker(&state)?.faults().remove(&name) {
         return Err(Problem::not_found(coded!("fault-not-found", "no fault {name} is ordered", name)));
     }
     tracing::info!(name, "a fault is no longer ordered");

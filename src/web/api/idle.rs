@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::conditions::{CommitPrompts, DELAYED, Deadline, PAUSES, UNDECIDED, explain, span};
 use super::extract::JsonBody;
-use super::{Found, Resource, Shared, running_broker, with_evidence};
+use super::{JsonResult, Resource, Shared, running_broker, with_evidence};
 use crate::broker::Broker;
 use crate::broker::diagnosis::Diagnosis;
 use crate::broker::doctor::CodedFinding;
@@ -101,7 +101,7 @@ struct BusyGroup {
     delayed: i64,
 }
 
-async fn idle(State(shown): Shared, JsonBody(request): JsonBody<IdleRequest>) -> Found<Idle> {
+async fn idle(State(state): Shared, JsonBody(request): JsonBody<IdleRequest>) -> JsonResult<Idle> {
     let timeout = span("timeout", request.timeout.as_deref(), Duration::from_secs(5))?;
     let scope = Arc::new(IdleScope {
         group: request.group,
@@ -109,7 +109,7 @@ async fn idle(State(shown): Shared, JsonBody(request): JsonBody<IdleRequest>) ->
         includes_retries: request.retries == WaitPolicy::Wait,
         includes_delayed: request.delayed == WaitPolicy::Wait,
     });
-    let broker = running_broker(&shown)?;
+    let broker = running_broker(&state)?;
     if let Some(group) = &scope.group
         && !broker.group_names().contains(group)
     {
@@ -119,8 +119,8 @@ async fn idle(State(shown): Shared, JsonBody(request): JsonBody<IdleRequest>) ->
             group
         )));
     }
-    let (mut events, deadline) = (broker.subscribe(), Deadline::after(&shown.clock, timeout));
-    let mut prompts = CommitPrompts::new(&shown.clock);
+    let (mut events, deadline) = (broker.subscribe(), Deadline::after(&state.clock, timeout));
+    let mut prompts = CommitPrompts::new(&state.clock);
     loop {
         let work = tokio::select! {
             work = unfinished_work(&broker, &scope) => work?,

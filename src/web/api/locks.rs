@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::http::Method;
 
-use super::{Found, Resource, Shared, of_broker};
+use super::{JsonResult, Resource, Shared, of_broker};
 use crate::broker::Broker;
 use crate::broker::held_queues::QueueLock;
 
@@ -13,8 +13,8 @@ pub(super) fn resource() -> Resource {
     Resource::new().on(Method::GET, "/locks", summary, locks)
 }
 
-async fn locks(State(shown): Shared) -> Found<Vec<QueueLock>> {
-    of_broker(shown, queue_locks).await
+async fn locks(State(state): Shared) -> JsonResult<Vec<QueueLock>> {
+    of_broker(state, queue_locks).await
 }
 
 pub(super) fn queue_locks(broker: &Broker) -> Vec<QueueLock> {

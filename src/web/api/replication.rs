@@ -14,11 +14,11 @@ use serde::{Deserialize, Serialize};
 
 use super::conditions::{Deadline, span};
 use super::extract::{InQuery, JsonBody};
-use super::{Found, Resource, Shared};
+use super::{JsonResult, Resource, Shared};
 use crate::broker::Broker;
 use crate::ha::throttle::LAG_MS_MAX;
 use crate::raft::{GroupStatus, Role, Status};
-use crate::web::{Shown, Which};
+use crate::web::{AppState, Which};
 use rmq_lite_admin::Problem;
 use rmq_lite_text::{CodedText, coded};
 
@@ -136,21 +136,27 @@ struct ReplicationQuery {
     wait: Option<String>,
 }
 
-async fn replication(State(shown): Shared, InQuery(query): InQuery<ReplicationQuery>) -> Found<Replication> {
-    let deadline = Deadline::after(&shown.clock, span("wait", query.wait.as_deref(), Duration::ZERO)?);
-    let mut members = shown.brokers.members();
+async fn replication(
+    State(state): Shared,
+    InQuery(query): InQuery<ReplicationQuery>,
+) -> JsonResult<Replication> {
+    let deadline = Deadline::after(&state.clock, span("wait", query.wait.as_deref(), Duration::ZERO)?);
+    let mut members = state.brokers.members();
     members.retain_mut(|status| status.borrow_and_update().role != Role::Away);
-    if query.since.is_some() && query.since == replication_state(&shown).version && !members.is_empty() {
+    if query.since.is_some() && query.since == replication_state(&state).version && !members.is_empty() {
         tokio::select! {
             _ = select_all(members.iter_mut().map(|status| Box::pin(status.changed()))) => {}
             () = deadline.come() => {}
         }
     }
-    Ok(Json(replication_state(&shown)))
+    Ok(Json(replication_state(&state)))
 }
 
 /// Stops, starts, then sets the throttle.
-async fn change(State(shown): Shared, JsonBody(request): JsonBody<ReplicationRequest>) -> Found<Replication> {
+async fn change(
+    State(state): Shared,
+    JsonBody(request): JsonBody<ReplicationRequest>,
+) -> JsonResult<Replication> {
     let parse =
         |name: Option<String>| name.as_deref().map(Which::parse).transpose().map_err(Problem::bad_request);
     let (stop, start) = (parse(request.stop)?, parse(request.start)?);
@@ -170,17 +176,17 @@ async fn change(State(shown): Shared, JsonBody(request): JsonBody<ReplicationReq
         );
         return Err(Problem::bad_request(text));
     }
-    if let Some(which) = stop.into_iter().chain(start).find(|which| !shown.brokers.has(*which)) {
+    if let Some(which) = stop.into_iter().chain(start).find(|which| !state.brokers.has(*which)) {
         return Err(Problem::not_found(which.not_found()));
     }
-    if throttles && !shown.brokers.members().is_empty() {
+    if throttles && !state.brokers.members().is_empty() {
         return Err(conflict(coded!(
             "raft-throttle-unsupported",
             "a Raft group's log is not held back; stop a member instead"
         )));
     }
-    let has_no_leader = || shown.broker().is_none_or(|broker| broker.is_slave());
-    if shown.brokers.has(Which::Member(0))
+    let has_no_leader = || state.broker().is_none_or(|broker| broker.is_slave());
+    if state.brokers.has(Which::Member(0))
         && (start == Some(Which::Master) || stop == Some(Which::Master) && has_no_leader())
     {
         return Err(conflict(coded!(
@@ -190,23 +196,23 @@ async fn change(State(shown): Shared, JsonBody(request): JsonBody<ReplicationReq
     }
     if let Some(which) = stop {
         tracing::info!(%which, "stopped by order");
-        shown.brokers.stop(which).await;
+        state.brokers.stop(which).await;
     }
     if let Some(which) = start {
         tracing::info!(%which, "started by order");
-        shown.control().start_broker(which).await.map_err(conflict)?;
+        state.control().start_broker(which).await.map_err(conflict)?;
     }
     if throttles {
         let master =
-            shown.broker().ok_or_else(|| conflict(coded!("master-stopped", "the master does not run")))?;
+            state.broker().ok_or_else(|| conflict(coded!("master-stopped", "the master does not run")))?;
         master.throttle_replication(request.paused, request.lag_ms);
     }
-    Ok(Json(replication_state(&shown)))
+    Ok(Json(replication_state(&state)))
 }
 
 /// Returns a hash of which brokers run and how far each has replicated, without the figures that change with time alone.
-pub(super) fn progress(shown: &Shown) -> u64 {
-    let Replication { master, slave, version, .. } = replication_state(shown);
+pub(super) fn progress(state: &AppState) -> u64 {
+    let Replication { master, slave, version, .. } = replication_state(state);
     let master = master.and_then(|broker| broker.state).map(|master| {
         let slaves: Vec<_> = master.slaves.iter().map(|slave| (slave.acked, slave.in_sync)).collect();
         (master.role, master.paused, slaves)
@@ -215,24 +221,24 @@ pub(super) fn progress(shown: &Shown) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one((version, master, is_connected))
 }
 
-fn replication_state(shown: &Shown) -> Replication {
-    let views: Vec<_> = shown.brokers.members().iter().map(|status| status.borrow().clone()).collect();
+fn replication_state(state: &AppState) -> Replication {
+    let views: Vec<_> = state.brokers.members().iter().map(|status| status.borrow().clone()).collect();
     let raft = Status::of_group(&views);
     Replication {
         version: raft.as_ref().map(|group| crc32fast::hash(format!("{group:?}").as_bytes())),
         raft,
-        master: broker_state(shown, Which::Master, master_state),
-        slave: broker_state(shown, Which::Slave, slave_state),
+        master: broker_state(state, Which::Master, master_state),
+        slave: broker_state(state, Which::Slave, slave_state),
     }
 }
 
 fn broker_state<T>(
-    shown: &Shown,
+    state: &AppState,
     which: Which,
     read_state: impl FnOnce(&Broker) -> T,
 ) -> Option<BrokerState<T>> {
-    let state = shown.brokers.running(which).map(|broker| read_state(&broker));
-    shown.brokers.has(which).then_some(BrokerState { running: state.is_some(), state })
+    let current = state.brokers.running(which).map(|broker| read_state(&broker));
+    state.brokers.has(which).then_some(BrokerState { running: current.is_some(), state: current })
 }
 
 fn master_state(broker: &Broker) -> MasterState {

@@ -42,8 +42,8 @@ struct LostLines {
     lost: u64,
 }
 
-async fn requests(State(shown): Shared) -> Result<Response, Problem> {
-    let broker = running_broker(&shown)?;
+async fn requests(State(state): Shared) -> Result<Response, Problem> {
+    let broker = running_broker(&state)?;
     let listener = broker.listen_to_requests();
     if listener.listeners() > LISTENERS_MAX {
         return Err(unavailable(coded!(

@@ -6,7 +6,7 @@ use axum::http::Method;
 use serde::{Deserialize, Serialize};
 
 use super::extract::JsonBody;
-use super::{Found, Resource, Shared};
+use super::{JsonResult, Resource, Shared};
 use crate::broker::reset::Kept;
 use crate::web::unavailable;
 
@@ -42,9 +42,9 @@ pub(crate) struct ResetResult {
     messages: i64,
 }
 
-async fn reset(State(shown): Shared, JsonBody(request): JsonBody<ResetRequest>) -> Found<ResetResult> {
+async fn reset(State(state): Shared, JsonBody(request): JsonBody<ResetRequest>) -> JsonResult<ResetResult> {
     let ResetRequest { keep, seed } = request;
     tracing::info!(?keep, "everything is forgotten");
-    let messages = shown.control().reset_state(keep, seed.unwrap_or(true)).await.map_err(unavailable)?;
+    let messages = state.control().reset_state(keep, seed.unwrap_or(true)).await.map_err(unavailable)?;
     Ok(Json(ResetResult { messages }))
 }

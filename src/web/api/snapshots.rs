@@ -17,13 +17,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::extract::{InPath, JsonBody};
 use super::request_body::unreadable;
 use super::resource::JSON;
-use super::{Found, Removed, Resource, Shared, running_broker};
+use super::{JsonResult, Removed, Resource, Shared, running_broker};
 use crate::broker::Broker;
 use crate::broker::snapshot::{MESSAGES_MAX, SNAPSHOTS_MAX, Snapshot};
 use crate::inspect::export::Line;
 use crate::inspect::seed;
 use crate::lifecycle::spawn_blocking;
-use crate::web::{Shown, read, unavailable};
+use crate::web::{AppState, read, unavailable};
 use rmq_lite_admin::Problem;
 use rmq_lite_text::coded;
 
@@ -89,12 +89,12 @@ impl Permits {
     /// Takes a snapshot after those that were requested before, and passes it to `then` before the next is taken.
     async fn snapshot<T: Send + 'static>(
         &self,
-        shown: &Shown,
+        state: &AppState,
         then: impl FnOnce(&Broker, Snapshot) -> Result<T, Problem> + Send + 'static,
     ) -> Result<T, Problem> {
-        reject_in_raft_group(shown)?;
+        reject_in_raft_group(state)?;
         let permit = self.taking.clone().acquire_owned().await;
-        let broker = running_broker(shown)?;
+        let broker = running_broker(state)?;
         let taken = read(move || {
             let _permit = permit;
             then(&broker, broker.take_snapshot())
@@ -149,15 +149,15 @@ struct Restored {
 }
 
 async fn take(
-    State(shown): Shared,
+    State(state): Shared,
     Extension(permits): Extension<Permits>,
     JsonBody(request): JsonBody<SnapshotName>,
-) -> Found<SavedSnapshot> {
+) -> JsonResult<SavedSnapshot> {
     let SnapshotName { name } = request;
     if name.is_empty() || name.len() > 255 {
         return Err(Problem::bad_request(coded!("invalid-snapshot-name", "a name has 1 to 255 bytes")));
     }
-    let saved = permits.snapshot(&shown, move |broker, snapshot| {
+    let saved = permits.snapshot(&state, move |broker, snapshot| {
         let saved = SavedSnapshot::of(name.clone(), &snapshot);
         if broker.snapshots().keep(&name, snapshot) {
             return Ok(Json(saved));
@@ -174,8 +174,8 @@ async fn take(
 }
 
 /// A snapshot blocks the broker while it reads all messages, so a Raft group would elect another leader.
-fn reject_in_raft_group(shown: &Shown) -> Result<(), Problem> {
-    if shown.brokers.members().is_empty() {
+fn reject_in_raft_group(state: &AppState) -> Result<(), Problem> {
+    if state.brokers.members().is_empty() {
         return Ok(());
     }
     Err(Problem::new(
@@ -187,15 +187,19 @@ fn reject_in_raft_group(shown: &Shown) -> Result<(), Problem> {
     ))
 }
 
-async fn restore(State(shown): Shared, JsonBody(request): JsonBody<SnapshotName>) -> Found<Restored> {
+async fn restore(State(state): Shared, JsonBody(request): JsonBody<SnapshotName>) -> JsonResult<Restored> {
     let SnapshotName { name } = request;
-    let snapshot = running_broker(&shown)?.snapshots().get(&name).ok_or_else(|| missing(&name))?;
-    replace_state(&shown, snapshot, Vec::new()).await
+    let snapshot = running_broker(&state)?.snapshots().get(&name).ok_or_else(|| missing(&name))?;
+    replace_state(&state, snapshot, Vec::new()).await
 }
 
-async fn replace_state(shown: &Shown, snapshot: Arc<Snapshot>, warnings: Vec<String>) -> Found<Restored> {
+async fn replace_state(
+    state: &AppState,
+    snapshot: Arc<Snapshot>,
+    warnings: Vec<String>,
+) -> JsonResult<Restored> {
     let messages = snapshot.messages();
-    shown.control().restore_snapshot(snapshot).await.map_err(unavailable)?;
+    state.control().restore_snapshot(snapshot).await.map_err(unavailable)?;
     Ok(Json(Restored { messages, warnings }))
 }
 
@@ -203,24 +207,24 @@ fn missing(name: &str) -> Problem {
     Problem::not_found(coded!("snapshot-not-found", "there is no snapshot {name}", name))
 }
 
-async fn list(State(shown): Shared) -> Found<SnapshotList> {
-    let all = running_broker(&shown)?.snapshots().all();
+async fn list(State(state): Shared) -> JsonResult<SnapshotList> {
+    let all = running_broker(&state)?.snapshots().all();
     let snapshots = all.into_iter().map(|(name, snapshot)| SavedSnapshot::of(name, &snapshot)).collect();
     Ok(Json(SnapshotList { snapshots }))
 }
 
-async fn remove(State(shown): Shared, InPath(name): InPath<String>) -> Found<Removed> {
-    let removed = running_broker(&shown)?.snapshots().remove(&name);
+async fn remove(State(state): Shared, InPath(name): InPath<String>) -> JsonResult<Removed> {
+    let removed = running_broker(&state)?.snapshots().remove(&name);
     if removed { Ok(Json(Removed { removed: 1 })) } else { Err(missing(&name)) }
 }
 
 async fn load_seed(
-    State(shown): Shared,
+    State(state): Shared,
     permit: Option<Extension<Arc<OwnedSemaphorePermit>>>,
     body: Result<Bytes, BytesRejection>,
-) -> Found<Restored> {
+) -> JsonResult<Restored> {
     let body = body.map_err(|_| unreadable())?;
-    let broker = running_broker(&shown)?;
+    let broker = running_broker(&state)?;
     let seed = read(move || {
         let (options, now_ms) = (broker.store().options(), broker.clock().unskewed_ms());
         (seed::read(&body, options.max_message_bytes, &options.message_delay_level_ms, now_ms), permit)
@@ -232,7 +236,7 @@ async fn load_seed(
     for warning in &warnings {
         tracing::warn!("seed file: {warning}");
     }
-    replace_state(&shown, Arc::new(seed), warnings).await
+    replace_state(&state, Arc::new(seed), warnings).await
 }
 
 /// An export that is being sent. It holds no lock of the broker, and its messages stay in the commit log's files.
@@ -255,7 +259,7 @@ impl Export {
     }
 }
 
-async fn export(State(shown): Shared, Extension(permits): Extension<Permits>) -> Result<Response, Problem> {
+async fn export(State(state): Shared, Extension(permits): Extension<Permits>) -> Result<Response, Problem> {
     let busy = || {
         unavailable(coded!(
             "too-many-exports",
@@ -266,7 +270,7 @@ async fn export(State(shown): Shared, Extension(permits): Extension<Permits>) ->
     };
     let permit = permits.exports.clone().try_acquire_owned().map_err(|_| busy())?;
     let messages = permits.exported_messages.clone();
-    let export = permits.snapshot(&shown, move |broker, snapshot| {
+    let export = permits.snapshot(&state, move |broker, snapshot| {
         let count = snapshot.messages().min(EXPORTED_MESSAGES_MAX) as u32;
         let messages = messages.try_acquire_many_owned(count).map_err(|_| busy())?;
         let delay_level_ms = broker.store().options().message_delay_level_ms.clone();

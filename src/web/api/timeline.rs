@@ -34,13 +34,13 @@ struct TimelineQuery {
     topic: Option<String>,
 }
 
-async fn timeline(State(shown): Shared, InQuery(query): InQuery<TimelineQuery>) -> Result<Response, Problem> {
+async fn timeline(State(state): Shared, InQuery(query): InQuery<TimelineQuery>) -> Result<Response, Problem> {
     if query.key.trim().is_empty() {
         return Err(Problem::bad_request(coded!(
             "timeline-key-empty",
             "the key is empty; say which message, by a key or an id: ?key=…"
         )));
     }
-    let broker = running_broker(&shown)?;
+    let broker = running_broker(&state)?;
     respond(move |output| output.write(&broker.timeline_reports(query.topic.as_deref(), &query.key))).await
 }

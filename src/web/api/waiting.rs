@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use super::conditions::{Deadline, PAUSES, span};
 use super::extract::{InPath, InQuery, JsonBody};
-use super::{Found, HERE, Resource, Shared, broker_to_change, of_broker, running_broker};
+use super::{HERE, JsonResult, Resource, Shared, broker_to_change, of_broker, running_broker};
 use crate::broker::{Broker, DelayedMessage, HalfMessage, Pending, PendingPage, transaction};
-use crate::web::{Shown, read};
+use crate::web::{AppState, read};
 use rmq_lite_admin::Problem;
 use rmq_lite_text::coded;
 
@@ -65,10 +65,10 @@ const LIST_MAX: usize = 1_000;
 const LIST_DEFAULT: usize = 100;
 
 async fn transactions(
-    State(shown): Shared,
+    State(state): Shared,
     InQuery(query): InQuery<PendingQuery>,
-) -> Found<Pending<HalfMessage>> {
-    list(&shown, query, Broker::page_of_halves).await
+) -> JsonResult<Pending<HalfMessage>> {
+    list(&state, query, Broker::page_of_halves).await
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,13 +95,13 @@ struct TransactionDecision {
 }
 
 async fn decide(
-    State(shown): Shared,
+    State(state): Shared,
     InPath(id): InPath<String>,
     JsonBody(request): JsonBody<TransactionDecision>,
-) -> Found<TransactionDecision> {
+) -> JsonResult<TransactionDecision> {
     let request = TransactionDecision { id, ..request };
-    let broker = broker_to_change(&shown)?;
-    let decided = of_broker(shown, move |broker| {
+    let broker = broker_to_change(&state)?;
+    let decided = of_broker(state, move |broker| {
         let TransactionDecision { id, topic, decision } = &request;
         let exists = match decision {
             Decision::Ask => transaction::ask_now(broker, topic, id),
@@ -126,10 +126,10 @@ async fn decide(
 }
 
 async fn delayed(
-    State(shown): Shared,
+    State(state): Shared,
     InQuery(query): InQuery<PendingQuery>,
-) -> Found<Pending<DelayedMessage>> {
-    list(&shown, query, Broker::page_of_delayed).await
+) -> JsonResult<Pending<DelayedMessage>> {
+    list(&state, query, Broker::page_of_delayed).await
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -158,13 +158,13 @@ struct DelayDecision {
 }
 
 async fn end_wait(
-    State(shown): Shared,
+    State(state): Shared,
     InPath(id): InPath<String>,
     JsonBody(request): JsonBody<DelayDecision>,
-) -> Found<DelayDecision> {
+) -> JsonResult<DelayDecision> {
     let request = DelayDecision { id, ..request };
-    let broker = broker_to_change(&shown)?;
-    let ended = of_broker(shown, move |broker| {
+    let broker = broker_to_change(&state)?;
+    let ended = of_broker(state, move |broker| {
         let DelayDecision { id, topic, group, end } = &request;
         if !broker.end_delay(topic, id, group.as_deref(), *end == End::Deliver, HERE)? {
             let target = group.as_ref().unwrap_or(topic);
@@ -189,10 +189,10 @@ async fn end_wait(
 
 /// Returns a page as soon as it has a message, or when the query's `wait` is over.
 async fn list<T: Send + 'static>(
-    shown: &Shown,
+    state: &AppState,
     query: PendingQuery,
     read_page: fn(&Broker, &PendingPage) -> Pending<T>,
-) -> Found<Pending<T>> {
+) -> JsonResult<Pending<T>> {
     let max = query.max.unwrap_or(LIST_DEFAULT);
     if max > LIST_MAX {
         return Err(Problem::bad_request(coded!(
@@ -206,8 +206,8 @@ async fn list<T: Send + 'static>(
     let page = page.ok_or_else(|| {
         Problem::bad_request(coded!("invalid-pending-cursor", "after is not the `next` of an answer"))
     })?;
-    let deadline = Deadline::after(&shown.clock, span("wait", query.wait.as_deref(), Duration::ZERO)?);
-    let broker = running_broker(shown)?;
+    let deadline = Deadline::after(&state.clock, span("wait", query.wait.as_deref(), Duration::ZERO)?);
+    let broker = running_broker(state)?;
     loop {
         let (now, page) = (broker.clone(), page.clone());
         let (end, pending) = read(move || (now.store().dispatched_end(), read_page(&now, &page))).await?;
