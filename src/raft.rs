@@ -93,7 +93,8 @@ impl Error {
         match self {
             Self::Damaged(path) => coded!(
                 "raft-file-damaged",
-                "{path} is damaged or missing; move this member's directory away, and it gets a copy from its group",
+                "{path} is damaged or missing; move this member's directory away, and it gets a copy from \
+                 its group",
                 path = path.display().to_string()
             ),
             Self::Diverged => coded!(

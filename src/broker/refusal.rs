@@ -78,8 +78,8 @@ pub(crate) fn put_refused(
             response::SERVICE_NOT_AVAILABLE,
             coded!(
                 "service-not-available",
-                "service not available now. It may be caused by one of the following reasons: the broker's disk is full, the \
-                 broker is slave, or it is shutting down. Here: {reason}",
+                "service not available now. It may be caused by one of the following reasons: the broker's \
+                 disk is full, the broker is slave, or it is shutting down. Here: {reason}",
                 reason = store
                     .refusal()
                     .filter(|now| now.as_str() == reason)
@@ -90,8 +90,8 @@ pub(crate) fn put_refused(
             response::MESSAGE_ILLEGAL,
             coded!(
                 "message-exceeds-limits",
-                "the message is illegal, maybe msg body or properties length not matched. msg body length limit \
-                 {max_message_bytes}B, msg properties length limit 32KB. Here: {cause}",
+                "the message is illegal, maybe msg body or properties length not matched. msg body length \
+                 limit {max_message_bytes}B, msg properties length limit 32KB. Here: {cause}",
                 max_message_bytes,
                 cause = cause.text()
             ),
@@ -104,7 +104,11 @@ pub(crate) fn put_refused(
 pub(crate) fn rejected(why: &CodedText) -> CodedRefusal {
     CodedRefusal::new(
         response::SYSTEM_BUSY,
-        coded!("request-rejected", "[REJECTREQUEST]system busy, start flow control for a while: {why}", why),
+        coded!(
+            "request-rejected",
+            "[REJECTREQUEST]system busy, start flow control for a while: {cause}",
+            cause = why
+        ),
     )
 }
 
@@ -112,7 +116,8 @@ pub(crate) fn rejected(why: &CodedText) -> CodedRefusal {
 pub(crate) fn no_majority() -> CodedRefusal {
     let remark = coded!(
         "no-majority",
-        "in-sync replicas not enough: no majority of the group has confirmed it, so it may be stored or not"
+        "in-sync replicas not enough: no majority of the group has confirmed it, so \
+                               it may be stored or not"
     );
     CodedRefusal::new(response::SYSTEM_ERROR, remark)
 }
@@ -129,8 +134,8 @@ pub(crate) fn illegal(problem: &CodedText) -> CodedRefusal {
 pub(crate) fn not_saved(why: CodedText) -> CodedRefusal {
     let remark = coded!(
         "change-not-saved",
-        "not saved, so that it counts only until the broker ends or can save it: {why}",
-        why
+        "not saved, so that it counts only until the broker ends or can save it: {cause}",
+        cause = why
     );
     CodedRefusal::new(response::SYSTEM_ERROR, remark)
 }

@@ -400,8 +400,8 @@ pub(super) fn queue_of_send(
     if queue_id >= config.write_queue_nums.max(config.read_queue_nums) {
         let remark = coded!(
             "queue-id-illegal",
-            "request queueId[{queue_id}] is illegal, topic[{topic}] has {write_queues} write and {read_queues} read \
-             queues, Producer: {producer}",
+            "request queueId[{queue_id}] is illegal, topic[{topic}] has {write_queues} write and \
+             {read_queues} read queues, Producer: {producer}",
             queue_id,
             topic = config.topic_name,
             write_queues = config.write_queue_nums,

@@ -186,7 +186,8 @@ pub(crate) fn refuse_on_slave(broker: &Broker) -> Result<(), CodedRefusal> {
     if broker.is_slave() {
         let remark = coded!(
             "slave-not-modifiable",
-            "Can't modify topic or subscription group from slave broker, please execute it from master broker."
+            "Can't modify topic or subscription group from slave broker, please execute it from master \
+             broker."
         );
         return Err(CodedRefusal::new(response::SYSTEM_ERROR, remark));
     }

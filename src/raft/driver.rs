@@ -282,9 +282,9 @@ impl<H: Host> Driver<'_, H> {
         link.is_closed = true;
         let trouble = coded!(
             "raft-peer-rejected",
-            "the peer at {address} is refused: {why}",
+            "the peer at {address} is refused: {cause}",
             address = link.address,
-            why
+            cause = why
         );
         if self.complaints.len() < COMPLAINTS_MAX && self.complaints.insert(why.to_string()) {
             tracing::warn!(member = self.context.options.group.own.name, "{trouble}");

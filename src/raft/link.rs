@@ -118,8 +118,8 @@ fn stranger(first: [u8; 8]) -> CodedText {
         [0, _, _, _, 0 | 1, ..] => {
             coded!(
                 "raft-peer-speaks-remoting",
-                "it speaks RocketMQ's remoting protocol: Apache's DLedger cannot be in one group with rmq-lite, and clients \
-                 need the NameServer's port"
+                "it speaks RocketMQ's remoting protocol: Apache's DLedger cannot be in one group with \
+                 rmq-lite, and clients need the NameServer's port"
             )
         }
         _ => {
@@ -153,8 +153,8 @@ pub(super) fn check(own: &Hello, other: &Hello, dialed: Option<u64>) -> Result<(
     } else if other.identity != own.identity && other.identity != 0 && own.identity != 0 {
         coded!(
             "raft-peer-directory-foreign",
-            "its directory and the one here are of different groups of one name; move the foreign one away, and its \
-             member gets a copy"
+            "its directory and the one here are of different groups of one name; move the foreign one away, \
+             and its member gets a copy"
         )
     } else if other.members != own.members && other.identity == 0 && own.identity == 0 {
         coded!(

@@ -463,8 +463,8 @@ impl Runner<Dispatcher> for Dispatch<'_> {
                     store.refuse(RunningFlag::QueueError, || {
                         coded!(
                             "queue-write-failed",
-                            "a consume queue cannot be written, or the index: {error}",
-                            error = CodedText::of_error(&error)
+                            "a consume queue cannot be written, or the index: {cause}",
+                            cause = CodedText::of_error(&error)
                         )
                     });
                     stuck = true;

@@ -151,8 +151,8 @@ impl PutError {
             ),
             Self::Illegal { what } => coded!(
                 "message-not-storable",
-                "the message is illegal: {what}",
-                what = reason::with_code(what)
+                "the message is illegal: {cause}",
+                cause = reason::with_code(what)
             ),
             Self::CreateMappedFile(cause) => coded!(
                 "mapped-file-not-created",

@@ -349,8 +349,8 @@ impl MessageStore {
         self.refuse(RunningFlag::Poisoned, || {
             coded!(
                 "flush-failed",
-                "a flush failed, so what the disk holds is unknown; restart the broker: {error}",
-                error = CodedText::of_error(error)
+                "a flush failed, so what the disk holds is unknown; restart the broker: {cause}",
+                cause = CodedText::of_error(error)
             )
         });
         self.flushed.fail();

@@ -1,4 +1,4 @@
-//! Fixed reasons for rejecting a put. [`super::PutError`] carries only their English text; [`with_code`] returns the code too.
+//! Fixed reasons for rejecting a put. [`super::PutError`] carries only their English; [`with_code`] finds the code.
 
 use std::sync::LazyLock;
 

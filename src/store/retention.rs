@@ -131,8 +131,8 @@ impl MessageStore {
             Some((space, dir)) => self.refuse(RunningFlag::DiskFull, || {
                 coded!(
                     "volume-full",
-                    "the volume of {directory} has {free_mib} MiB left of {total_mib} MiB; messages are taken again from \
-                     {needed_mib} MiB on",
+                    "the volume of {directory} has {free_mib} MiB left of {total_mib} MiB; messages are \
+                     taken again from {needed_mib} MiB on",
                     directory = dir.display().to_string(),
                     free_mib = space.free_bytes >> 20,
                     total_mib = space.total_bytes >> 20,

@@ -209,8 +209,8 @@ impl NewMessage {
         match self.queue_id {
             Some(queue_id) if queue_id >= queues => Err(coded!(
                 "queue-id-too-large",
-                "`queue_id` is {queue_id}, but topic \"{topic}\" has {queues} queues, counted from 0; choose one of them or \
-                 add queues",
+                "`queue_id` is {queue_id}, but topic \"{topic}\" has {queues} queues, counted from 0; \
+                 choose one of them or add queues",
                 queue_id,
                 topic = shown(&self.topic),
                 queues

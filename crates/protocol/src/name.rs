@@ -174,8 +174,8 @@ pub fn check_popped(group: &str, topic: &str) -> Result<(), CodedText> {
     }
     Err(coded!(
         "pop-names-too-long",
-        "what a group pops must fit into the topic %RETRY%<group>_<topic> to come again, so both names have at most \
-         {limit} characters together, and these have {bytes}; shorten one, or consume by pull",
+        "what a group pops must fit into the topic %RETRY%<group>_<topic> to come again, so both names have \
+         at most {limit} characters together, and these have {bytes}; shorten one, or consume by pull",
         limit,
         bytes
     ))

@@ -55,7 +55,7 @@ impl CodedText {
         Self(Box::new(Parts { code: code.into(), params, detail: detail.to_string() }))
     }
 
-    /// Wraps an error that a library, the operating system or another process has worded. Common system errors get their own codes.
+    /// Wraps the error of a library, the operating system or another process. Common system errors get their own codes.
     pub fn of_error(error: impl fmt::Display) -> Self {
         let message = error.to_string();
         let os_error = || {

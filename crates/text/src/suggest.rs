@@ -57,7 +57,7 @@ pub fn did_you_mean<'a>(key: &str, names: impl Iterator<Item = &'a str>) -> Code
 /// Returns the end of an error about an unknown name: the nearest known name, or else all of them.
 pub(crate) fn advice(name: &str, known: &[&str]) -> CodedText {
     match nearest(name, known.iter().copied()) {
-        Some(near) => coded!("use-nearest-name", "did you mean `{near}`?", near),
+        Some(near) => coded!("use-nearest-name", "did you mean `{name}`?", name = near),
         None if known.is_empty() => coded!("leave-name-out", "leave it out"),
         None => coded!("use-known-name", "use one of `{names}`", names = known.join("`, `")),
     }

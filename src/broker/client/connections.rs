@@ -181,7 +181,8 @@ fn ask_consumer(broker: &Broker, group: &str, client_id: &str, request: Request)
     if member.version < VERSION_WITH_RUNNING_INFO {
         let remark = coded!(
             "consumer-too-old",
-            "The Consumer <{client_id}> Version <{version}> too low to finish, please upgrade it to V3_1_8_SNAPSHOT",
+            "The Consumer <{client_id}> Version <{version}> too low to finish, please upgrade it to \
+             V3_1_8_SNAPSHOT",
             client_id,
             version = member.version
         );

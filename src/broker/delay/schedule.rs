@@ -73,8 +73,8 @@ fn level(text: &str) -> Result<i32, CodedRefusal> {
         let shown = shorten(text);
         illegal(&coded!(
             "delay-level-invalid",
-            "property DELAY is \"{shown}\", and a delay level is a whole number from 1",
-            shown
+            "property DELAY is \"{value}\", and a delay level is a whole number from 1",
+            value = shown
         ))
     })
 }

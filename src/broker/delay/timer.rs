@@ -102,8 +102,9 @@ pub(in crate::broker) fn redirect(broker: &Broker, message: &mut InnerMessage) -
     if deliver_ms.saturating_sub(now_ms) > max_ms || late && message.property(TIMER_DEL_UNIQKEY).is_some() {
         let remark = coded!(
             "timer-delay-illegal",
-            "timer message illegal, the delay time should not be bigger than the max delay {max_ms}ms; or if set del \
-             msg, the delay time should be bigger than the current time. Here: {name} is {number}, the time is {now_ms}",
+            "timer message illegal, the delay time should not be bigger than the max delay {max_ms}ms; or \
+             if set del msg, the delay time should be bigger than the current time. Here: {name} is \
+             {number}, the time is {now_ms}",
             max_ms,
             name,
             number,

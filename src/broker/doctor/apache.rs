@@ -72,15 +72,15 @@ pub(super) fn topic_needs_type(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::topic(topic),
             detail: coded!(
                 "topic-needs-type",
-                "a gRPC client sends messages of type {kind} to {topic}, which an Apache broker takes only if the topic has \
-                 that type",
+                "a gRPC client sends messages of type {kind} to {topic}, which an Apache broker takes only \
+                 if the topic has that type",
                 kind,
                 topic
             ),
             remedy: coded!(
                 "remedy-set-topic-type",
-                "create the topic with its type, in production and here: `mqadmin updateTopic -c {cluster} -t {topic} -a \
-                 +message.type={kind}`",
+                "create the topic with its type, in production and here: `mqadmin updateTopic -c {cluster} \
+                 -t {topic} -a +message.type={kind}`",
                 cluster = shell_word(&look.broker.cluster()),
                 topic = shell_word(topic),
                 kind

@@ -92,14 +92,16 @@ pub(super) fn wrong_port(look: &Look<'_>) -> Vec<Symptom> {
                 coded!("wanted-broker", "as if a broker were there"),
                 coded!(
                     "remedy-use-broker-port",
-                    "give it the broker's address, which `rmq-lite status` shows, or let it find the broker by the NameServer"
+                    "give it the broker's address, which `rmq-lite status` shows, or let it find the broker \
+                     by the NameServer"
                 ),
             ),
             Purpose::Grpc => (
                 coded!("wanted-grpc", "by HTTP/2, as one of 5.x that speaks gRPC"),
                 coded!(
                     "remedy-use-grpc-port",
-                    "set its endpoints to the gRPC port, which `rmq-lite status` shows (8081 unless it was chosen)"
+                    "set its endpoints to the gRPC port, which `rmq-lite status` shows (8081 unless it was \
+                     chosen)"
                 ),
             ),
             Purpose::Console => (
@@ -159,7 +161,8 @@ pub(super) fn broker_out_of_reach(look: &Look<'_>) -> Vec<Symptom> {
         subject: coded!("subject-address", "address {address}", address),
         detail: coded!(
             "broker-out-of-reach",
-            "{client} on another machine was told that the broker is at {address}, where it finds only itself",
+            "{client} on another machine was told that the broker is at {address}, where it finds only \
+             itself",
             client = client.ip(),
             address
         ),

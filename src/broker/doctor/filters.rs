@@ -165,9 +165,9 @@ impl Unmatched {
     fn of_which(&self) -> CodedText {
         let (count, topic) = (messages(self.looked_at as i64), &self.topic);
         if self.is_all {
-            coded!("all-messages-of-topic", "the {count} of {topic}", count, topic)
+            coded!("all-messages-of-topic", "the {messages} of {topic}", messages = count, topic)
         } else {
-            coded!("latest-messages-of-topic", "the latest {count} of {topic}", count, topic)
+            coded!("latest-messages-of-topic", "the latest {messages} of {topic}", messages = count, topic)
         }
     }
 
@@ -195,11 +195,12 @@ pub(super) fn misspelt_filter(look: &Look<'_>) -> Vec<Symptom> {
         let (name, near) = it.misspelt.as_ref()?;
         let detail = coded!(
             "misspelt-filter",
-            "{group} gets none of {messages}: it asks for {name}, which none has, and not for {near}, which there is",
+            "{group} gets none of {messages}: it asks for {name}, which none has, and not for {similar}, \
+             which there is",
             group = it.group,
             messages = it.of_which(),
             name,
-            near
+            similar = near
         );
         Some(it.found(
             detail,
@@ -225,11 +226,11 @@ pub(super) fn filter_without_match(look: &Look<'_>) -> Vec<Symptom> {
         };
         let detail = coded!(
             "filter-without-match",
-            "none of {messages} passes the filter of {group} so far, {expression}; {there}",
+            "none of {messages} passes the filter of {group} so far, {expression}; {found}",
             messages = it.of_which(),
             group = it.group,
             expression = shorten(&it.expression),
-            there
+            found = there
         );
         it.found(detail, coded!("remedy-compare-filter", "compare the filter with what the producer sets"))
     };

@@ -28,12 +28,17 @@ pub(super) fn subscriptions_differ(look: &Look<'_>) -> Vec<Symptom> {
         }
         let mut wishes: Vec<_> = wishes.into_values().collect();
         wishes.sort_unstable();
-        let told: Vec<_> = wishes.iter().map(|(wish, clients)| coded!(
-            "client-subscriptions",
-            "{client} to {subscriptions}",
-            client = clients[0],
-            subscriptions = wish
-        )).collect();
+        let told: Vec<_> = wishes
+            .iter()
+            .map(|(wish, clients)| {
+                coded!(
+                    "client-subscriptions",
+                    "{client} to {subscriptions}",
+                    client = clients[0],
+                    subscriptions = wish
+                )
+            })
+            .collect();
         let sets: Vec<_> =
             wishes.iter().map(|(wish, clients)| json!({"subscriptions": wish, "clients": clients})).collect();
         Some(Symptom {
@@ -46,8 +51,8 @@ pub(super) fn subscriptions_differ(look: &Look<'_>) -> Vec<Symptom> {
             ),
             remedy: coded!(
                 "remedy-align-subscriptions",
-                "let all members of a group subscribe to the same topics and tags, and give another application a group of \
-                 its own"
+                "let all members of a group subscribe to the same topics and tags, and give another \
+                 application a group of its own"
             ),
             evidence: json!({"group": name, "sets": sets}),
         })
@@ -66,11 +71,11 @@ pub(super) fn message_models_differ(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::group(name),
             detail: coded!(
                 "message-models-differ",
-                "{sharing} shares the messages of {group} with the others (CLUSTERING), and {taking_all} wants all of them \
-                 (BROADCASTING)",
-                sharing,
+                "{clustering} shares the messages of {group} with the others (CLUSTERING), and \
+                 {broadcasting} wants all of them (BROADCASTING)",
+                clustering = sharing,
                 group = name,
-                taking_all
+                broadcasting = taking_all
             ),
             remedy: coded!(
                 "remedy-separate-broadcasting",
@@ -99,15 +104,17 @@ pub(super) fn client_id_shared(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::group(name),
             detail: coded!(
                 "client-id-shared",
-                "two consumers of {group} have the client id {id}, at {first} and {second}: both take the same queues",
+                "two consumers of {group} have the client id {client_id}, at {first} and {second}: both \
+                 take the same queues",
                 group = name,
-                id,
+                client_id = id,
                 first = addresses[0],
                 second = addresses[1]
             ),
             remedy: coded!(
                 "remedy-set-instance-name",
-                "give each process an instanceName of its own; containers may have the same address and process id"
+                "give each process an instanceName of its own; containers may have the same address and \
+                 process id"
             ),
             evidence: json!({"group": name, "client_id": id, "addresses": addresses}),
         })
@@ -124,18 +131,32 @@ pub(super) fn idle_consumers(look: &Look<'_>) -> Vec<Symptom> {
         let consumers: BTreeSet<&str> = group.members.values().map(|member| &*member.client_id).collect();
         let (topic, queues) = most_queues(look, name, group)?;
         let idle = consumers.len().checked_sub(queues).filter(|idle| *idle > 0)?;
- let idle = match idle { 1 => coded!("one-consumer-idle", "1 of them gets nothing"), count => coded!("several-consumers-idle", "{count} of them get nothing", count), };
- let queue_count = match queues { 1 => coded!("count-one-queue", "1 queue"), count => coded!("count-queues", "{count} queues", count), };
+        let idle = match idle {
+            1 => coded!("one-consumer-idle", "1 of them gets nothing"),
+            count => coded!("several-consumers-idle", "{count} of them get nothing", count),
+        };
+        let queue_count = match queues {
+            1 => coded!("count-one-queue", "1 queue"),
+            count => coded!("count-queues", "{count} queues", count),
+        };
         Some(Symptom {
             subject: subject::group(name),
-            detail: coded!("idle-consumers", "{group} has {consumers} consumers and {topic} {queues}: {idle}", group = name, consumers = consumers.len(), topic, queues = queue_count, idle),
+            detail: coded!(
+                "idle-consumers",
+                "{group} has {consumers} consumers and {topic} {queues}: {idle}",
+                group = name,
+                consumers = consumers.len(),
+                topic,
+                queues = queue_count,
+                idle
+            ),
             remedy: coded!(
                 "remedy-add-queues",
-                "give {topic} at least as many queues as the group has consumers: `rmq-lite topic set --queues {queues} \
-                 {operand}`",
+                "give {topic} at least as many queues as the group has consumers: `rmq-lite topic set \
+                 --queues {queues} {topic_argument}`",
                 topic,
                 queues = consumers.len(),
-                operand = shell_operand(&topic)
+                topic_argument = shell_operand(&topic)
             ),
             evidence: json!({"group": name, "consumers": consumers.len(), "topic": topic, "queues": queues}),
         })

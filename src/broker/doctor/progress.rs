@@ -99,7 +99,8 @@ pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Symptom> {
             let detail = match miss {
                 Miss::Beyond(count) => coded!(
                     "offset-beyond-queue",
-                    "{group} goes on at message {committed} of {queue}, which ends at {end}: it would skip the next {messages}",
+                    "{group} goes on at message {committed} of {queue}, which ends at {end}: it would skip \
+                     the next {messages}",
                     group,
                     committed,
                     queue,
@@ -119,10 +120,9 @@ pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Symptom> {
             all.push(Symptom {
                 subject: subject::group_and_topic(group, &topic),
                 detail,
-                remedy: coded!(
-                    "remedy-reset-offsets",
-                    "reset its offsets with `mqadmin resetOffsetByTime -g {group} -t {topic} -s now`, or with -s 0 to consume \
-                     everything",
+                remedy: coded!("remedy-reset-offsets", "reset its offsets with `mqadmin resetOffsetByTime \
+                                                        -g {group} -t {topic} -s now`, or with -s 0 to \
+                                                        consume everything",
                     group = shell_word(group),
                     topic = shell_word(&topic)
                 ),
@@ -169,20 +169,20 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::group(&group),
             detail: coded!(
                 "retries-fail",
-                "{group} has failed {times} times so far to consume message {id} of {topic}{by}; {messages} failed \
-                 {threshold} times or more",
+                "{group} has failed {times} times so far to consume message {id} of {topic}{clients}; \
+                 {messages} failed {threshold} times or more",
                 group,
                 times,
                 id,
                 topic,
-                by,
+                clients = by,
                 messages = messages(count),
                 threshold = FAILURES
             ),
             remedy: coded!(
                 "remedy-read-consumer-log",
-                "read the consumer's log for why it fails; a message that cannot succeed should be consumed and noted, not \
-                 retried"
+                "read the consumer's log for why it fails; a message that cannot succeed should be consumed \
+                 and noted, not retried"
             ),
             evidence: json!({
                 "group": group, "topic": topic, "message": id, "attempts": times, "messages": count, "clients": clients,
@@ -235,8 +235,9 @@ pub(super) fn dead_letters(look: &Look<'_>) -> Vec<Symptom> {
             ),
             remedy: coded!(
                 "remedy-resend-dead-letters",
-                "`rmq-lite dlq show {operand}` shows them, and `rmq-lite dlq resend {operand}` sends them again",
-                operand
+                "`rmq-lite dlq show {group_argument}` shows them, and `rmq-lite dlq resend \
+                 {group_argument}` sends them again",
+                group_argument = operand
             ),
             evidence: json!({"group": group, "messages": count}),
         })

@@ -231,8 +231,8 @@ pub(super) fn queue_without_consumer(look: &Look<'_>) -> Vec<Symptom> {
             ),
             coded!(
                 "remedy-check-members",
-                "look whether all members subscribe to the topic and none is suspended; starting them anew divides the \
-                 queues again"
+                "look whether all members subscribe to the topic and none is suspended; starting them anew \
+                 divides the queues again"
             ),
         )
     })
@@ -245,19 +245,19 @@ pub(super) fn ordered_queue_blocked(look: &Look<'_>) -> Vec<Symptom> {
         (
             coded!(
                 "ordered-queue-blocked",
-                "the orderly consumer {client} of {group} has not got past message {at} in {queues} for {seconds} s; \
-                 {waiting} there",
+                "the orderly consumer {client} of {group} has not got past message {offset} in {queues} for \
+                 {seconds} s; {waiting} there",
                 client,
                 group = stuck.place.group,
-                at,
+                offset = at,
                 queues,
                 seconds,
                 waiting = waits(stuck.stand.waiting)
             ),
             coded!(
                 "remedy-unblock-ordered-queue",
-                "an orderly consumer tries a message that fails until it succeeds: let the listener succeed or give up, or \
-                 set maxReconsumeTimes, after which the message becomes a dead letter"
+                "an orderly consumer tries a message that fails until it succeeds: let the listener succeed \
+                 or give up, or set maxReconsumeTimes, after which the message becomes a dead letter"
             ),
         )
     })
@@ -274,18 +274,18 @@ pub(super) fn consumer_stands_still(look: &Look<'_>) -> Vec<Symptom> {
         (
             coded!(
                 "consumer-stands-still",
-                "{client} of {group} has had message {at} in {queues} for {seconds} s; {waiting} there",
+                "{client} of {group} has had message {offset} in {queues} for {seconds} s; {waiting} there",
                 client,
                 group,
-                at,
+                offset = at,
                 queues,
                 seconds,
                 waiting = waits(stuck.stand.waiting)
             ),
             coded!(
                 "remedy-check-thread-stacks",
-                "check its thread stacks with `mqadmin consumerStatus -g {group} -s`; a message that is not consumed in time \
-                 is delivered again",
+                "check its thread stacks with `mqadmin consumerStatus -g {group} -s`; a message that is not \
+                 consumed in time is delivered again",
                 group = shell_word(group)
             ),
         )

@@ -106,10 +106,11 @@ pub(super) fn misspelt_topic(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::topic(topic),
             detail: coded!(
                 "misspelt-topic",
-                "{group} reads {topic}, to which no message was sent, and nobody reads {near}: one of the two names is misspelt",
+                "{group} reads {topic}, to which no message was sent, and nobody reads {similar}: one of \
+                 the two names is misspelt",
                 group = it.readers[0],
                 topic,
-                near
+                similar = near
             ),
             remedy: coded!(
                 "remedy-match-topic-names",
@@ -185,8 +186,8 @@ pub(super) fn message_near_limit(look: &Look<'_>) -> Vec<Symptom> {
             ),
             remedy: coded!(
                 "remedy-shrink-messages",
-                "keep large things elsewhere and send where they are; a limit that is raised counts for the broker and for \
-                 every producer"
+                "keep large things elsewhere and send where they are; a limit that is raised counts for the \
+                 broker and for every producer"
             ),
             evidence: json!({"topic": topic, "bytes": bytes, "limit": limit}),
         });
@@ -214,7 +215,8 @@ pub(super) fn client_clock_ahead(look: &Look<'_>) -> Vec<Symptom> {
             subject: coded!("subject-client", "client {client}", client = client.ip()),
             detail: coded!(
                 "client-clock-ahead",
-                "{client} sent a message to {topic} that was made {ahead} in the future: its clock is ahead of the server's",
+                "{client} sent a message to {topic} that was made {ahead} in the future: its clock is ahead \
+                 of the server's",
                 client,
                 topic = config.topic_name,
                 ahead = format!("{ahead:#}")

@@ -34,14 +34,16 @@ pub(super) fn without_producer(look: &Look<'_>) -> Vec<Symptom> {
         ),
         detail: coded!(
             "transaction-without-producer",
-            "no producer has decided about {messages} for {topic}, and none of group {group} is there to be asked",
+            "no producer has decided about {messages} for {topic}, and none of group {group} is there to be \
+             asked",
             messages = messages(count),
             topic,
             group
         ),
         remedy: coded!(
             "remedy-start-producer",
-            "start a producer of {group} with its TransactionListener; `rmq-lite clock advance 1m` has it asked at once",
+            "start a producer of {group} with its TransactionListener; `rmq-lite clock advance 1m` has it \
+             asked at once",
             group
         ),
         evidence: json!({"group": group, "topic": topic, "messages": count}),
@@ -76,18 +78,18 @@ pub(super) fn check_unanswered(look: &Look<'_>) -> Vec<Symptom> {
             subject: coded!("subject-producer-group", "producer group {group}", group),
             detail: coded!(
                 "transaction-check-unanswered",
-                "{client} of {group} was asked {seconds} s ago about a half message for {topic}, which came from {from}, and \
-                 has not answered so far",
+                "{client} of {group} was asked {seconds} s ago about a half message for {topic}, which came \
+                 from {sender}, and has not answered so far",
                 client,
                 group,
                 seconds,
                 topic,
-                from
+                sender = from
             ),
             remedy: coded!(
                 "remedy-answer-transaction-checks",
-                "any producer of a group may be asked: one without a TransactionListener needs a group of its own, and one \
-                 with it may hang in checkLocalTransaction"
+                "any producer of a group may be asked: one without a TransactionListener needs a group of \
+                 its own, and one with it may hang in checkLocalTransaction"
             ),
             evidence: json!({
                 "group": group, "topic": topic, "client": client, "seconds": seconds, "sender": sender,
@@ -105,7 +107,8 @@ pub(super) fn given_up(look: &Look<'_>) -> Vec<Symptom> {
         subject: coded!("subject-transactions", "transactions"),
         detail: coded!(
             "transaction-given-up",
-            "{messages} of transactions were given up, because no producer decided about them; {topic} has them",
+            "{messages} of transactions were given up, because no producer decided about them; {topic} has \
+             them",
             messages = messages(count),
             topic = TRANS_CHECK_MAX_TIME_TOPIC
         ),

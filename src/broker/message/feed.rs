@@ -75,9 +75,9 @@ impl Interest {
             let all = [&IN_THE_LOG[..], &IN_EVENTS[..]].concat().join(", ");
             return Err(coded!(
                 "event-kind-unknown",
-                "nothing is called \"{kind}\"; there are {all}",
+                "nothing is called \"{kind}\"; there are {known}",
                 kind,
-                all
+                known = all
             ));
         }
         Ok(Self { topic, group, kinds })

@@ -253,7 +253,8 @@ impl Broker {
             let dlq = &message.topic;
             let remark = coded!(
                 "dead-letter-without-origin",
-                "letter {queue_offset} of {dlq} does not say where it came from; rmq-lite dlq resend --to names a topic",
+                "letter {queue_offset} of {dlq} does not say where it came from; rmq-lite dlq resend --to \
+                 names a topic",
                 queue_offset,
                 dlq
             );

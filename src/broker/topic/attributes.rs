@@ -124,10 +124,10 @@ fn verify(attribute: &Attribute, value: &str) -> Result<(), CodedText> {
         if attribute.name == name && value == unserved {
             return Err(coded!(
                 "topic-attribute-value-unsupported",
-                "{name}={value} is not supported: {why}",
+                "{name}={value} is not supported: {reason}",
                 name,
                 value,
-                why
+                reason = why
             ));
         }
     }

@@ -727,10 +727,10 @@ fn check(config: &TopicConfig) -> Result<(), CodedText> {
         if !(0..=QUEUES_MAX).contains(&nums) {
             return Err(coded!(
                 "queue-count-out-of-range",
-                "{what} must be between 0 and {max}, not {nums}",
-                what,
+                "{field} must be between 0 and {max}, not {count}",
+                field = what,
                 max = QUEUES_MAX,
-                nums
+                count = nums
             ));
         }
     }

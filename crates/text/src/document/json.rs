@@ -170,7 +170,8 @@ impl Reader<'_> {
         } else {
             coded!(
                 "json-string-not-closed",
-                "a string is not closed, or contains a tab or line break; close it with \", and write those as \\t and \\n"
+                "a string is not closed, or contains a tab or line break; close it with \", and write those \
+                 as \\t and \\n"
             )
         };
         Err(Error::new(self.line, text))

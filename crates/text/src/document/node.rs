@@ -91,8 +91,8 @@ impl Node {
             let (found, names) = (self.described(), main_names().join("`, `"));
             return Err(self.error(coded!(
                 "object-expected",
-                "expected {what}, found {found}; write an object with `name: value` fields, from `{names}`",
-                what,
+                "expected {object}, found {found}; write an object with `name: value` fields, from `{names}`",
+                object = what,
                 found,
                 names
             )));
@@ -110,9 +110,9 @@ impl Node {
                     *line,
                     coded!(
                         "field-unknown",
-                        "unknown field `{name}` in {what}; {fix}",
+                        "unknown field `{name}` in {object}; {fix}",
                         name = shown(name),
-                        what,
+                        object = what,
                         fix
                     ),
                 ));
@@ -127,7 +127,8 @@ impl Node {
                         *line,
                         coded!(
                             "field-repeated",
-                            "`{name}` is already given on line {line}; remove one, or start the next entry of a YAML list with `- `",
+                            "`{name}` is already given on line {line}; remove one, or start the next entry \
+                             of a YAML list with `- `",
                             name,
                             line = former.line
                         ),
@@ -246,7 +247,12 @@ impl<'a> Fields<'a> {
         self.get(name).ok_or_else(|| {
             Error::new(
                 self.line,
-                coded!("field-missing", "missing field `{name}`; {what} needs it", name, what = self.what),
+                coded!(
+                    "field-missing",
+                    "missing field `{name}`; {object} needs it",
+                    name,
+                    object = self.what
+                ),
             )
         })
     }

@@ -72,7 +72,8 @@ pub(super) fn read(
                     line,
                     coded!(
                         "yaml-comment-in-value",
-                        "YAML ends `{name}` at the #; put the whole value in quotes, or start a comment with \"# \"",
+                        "YAML ends `{name}` at the #; put the whole value in quotes, or start a comment \
+                         with \"# \"",
                         name
                     ),
                 ));
@@ -272,7 +273,8 @@ fn syntax_error(text: &str, first_line: usize, cause: &ScanError) -> Error {
     } else if says(&["anchor", "alias"]) {
         coded!(
             "yaml-fix-anchor",
-            "define an anchor (&name) before its alias (*name), and put a value that starts with * or & in quotes"
+            "define an anchor (&name) before its alias (*name), and put a value that starts with * or & in \
+             quotes"
         )
     } else if says(&["escape"]) {
         coded!("yaml-fix-escape", "write a backslash in double quotes as \\\\, or use single quotes")
@@ -286,15 +288,16 @@ fn syntax_error(text: &str, first_line: usize, cause: &ScanError) -> Error {
     } else if says(&["mapping values"]) {
         coded!(
             "yaml-fix-colon-in-value",
-            "put a value that contains \": \" in quotes, and check the indentation and the colon of the line before"
+            "put a value that contains \": \" in quotes, and check the indentation and the colon of the \
+             line before"
         )
     } else if says(&["unexpected character"]) {
         coded!("yaml-fix-special-character", "put a value that starts with a special character in quotes")
     } else {
         coded!(
             "yaml-fix-fields",
-            "write each field as `name: value`, aligned with the fields beside it, and put values with special \
-             characters in quotes"
+            "write each field as `name: value`, aligned with the fields beside it, and put values with \
+             special characters in quotes"
         )
     };
     Error::new(
