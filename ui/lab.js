@@ -56,7 +56,7 @@ function Time({live: {overview, now}}) {
 function Replicas({live: {overview}}) {
   const {value, again} = useFresh(api.replication, overview);
   const {busy, problem, run} = useAction();
-  if (value?.raft) return html`<${Raft} ...${value.raft} />`;
+  if (value?.raft) return html`<${Raft} ...${value.raft} troubles=${value.trouble_texts} />`;
   const {master, slave} = value ?? {master: null, slave: null};
   if (!master || (master.running && !master.paused && !slave && !master.slaves?.length)) return null;
   const button = (/** @type {string} */ label, /** @type {object} */ wish) => html`<button type="button" class="plain" disabled=${busy}

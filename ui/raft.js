@@ -5,8 +5,8 @@ import {bytes, count} from './format.js';
 import {Badge, html, Panel, Problem, useAction} from './parts.js';
 import {say, sayCoded} from './words.js';
 
-/** @param {api.RaftGroup} props */
-export function Raft({group, term, leader, elections, members}) {
+/** @param {api.RaftGroup & {troubles?: Record<string, import('./sentences.js').Sentence>}} props */
+export function Raft({group, term, leader, elections, members, troubles = {}}) {
   const {busy, problem, run} = useAction();
   const button = (/** @type {string} */ label, /** @type {object} */ wish) => html`<button type="button" class="plain" disabled=${busy}
     onClick=${() => run(() => api.steer(wish))}>${label}</button>`;
@@ -26,7 +26,7 @@ export function Raft({group, term, leader, elections, members}) {
         <td class="number">${figure(lag_bytes, bytes)}</td></tr>`)}</tbody></table>
     <div class="inside">
       <p role="status">${leader ? say`${leader} leads in term ${term}.` : say`Nobody leads: that takes a majority.`} ${say`Elections so far: ${elections}.`}</p>
-      ${members.map(({id, trouble_text}) => trouble_text && html`<p key=${id}>${id}: ${sayCoded(trouble_text)}</p>`)}
+      ${Object.entries(troubles).map(([id, trouble]) => html`<p key=${id}>${id}: ${sayCoded(trouble)}</p>`)}
       <p class="choices">${leader && button(say`Stop the leader`, {stop: 'leader'})}
         ${members.map(({id, role}) => (role === 'away' ? button(say`Start ${id}`, {start: id}) : id !== leader && button(say`Stop ${id}`, {stop: id})))}</p>
       <${Problem} problem=${problem} /></div><//>`;

@@ -335,6 +335,9 @@ async fn strangers_at_the_port() {
         assert!(stream.read_to_end(&mut Vec::new()).await.unwrap() < 100);
         assert!(member.status().to_string().contains(said), "{}", member.status());
     }
+    let replication = web::json(&server, "/api/v1/replication").await;
+    let trouble = &replication["trouble_texts"][&member.status().id];
+    assert_eq!(trouble["params"]["cause"]["code"], "raft-peer-group-differs", "{replication}");
     run(&server, "replication start n1").await;
     assert_eq!(send(&server, "T", "b", "").await, 1);
     server.stop().await;

@@ -7,6 +7,10 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use serde_json::{Value, json};
+
+use crate::web;
+
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const PAGE: &str = "docs/reference/error-codes.md";
 const INTRODUCTION: &str = r#"# Error codes
@@ -75,6 +79,34 @@ fn the_reference_lists_every_code() {
     }
     let committed = fs::read_to_string(path).unwrap_or_default().replace("\r\n", "\n");
     assert!(committed == page, "{PAGE} is stale; run UPDATE_DOCS=1 cargo test --test it error_codes");
+}
+
+/// The broker's refusals keep their own codes on the way to an HTTP response.
+#[tokio::test]
+async fn refusals_arrive_with_their_codes() {
+    let rig = web::rig().await;
+    for (method, path, body, code) in [
+        ("PUT", "topics/a.b", "{}", "name-illegal"),
+        ("POST", "messages", r#"{"topic": "T", "body": "x", "delay": "300d"}"#, "timer-delay-illegal"),
+        ("POST", "messages", r#"{"topic": "SCHEDULE_TOPIC_XXXX", "body": "x"}"#, "topic-send-forbidden"),
+        ("POST", "messages", r#"{"topic": "T", "bod": "x"}"#, "error-at-line"),
+    ] {
+        let (_, problem) = web::change(&rig.server, method, &format!("/api/v1/{path}"), body).await;
+        assert_eq!(serde_json::from_str::<Value>(&problem).unwrap()["code"], code, "{problem}");
+    }
+}
+
+#[tokio::test]
+async fn findings_have_codes_beside_their_sentences() {
+    let rig = web::rig().await;
+    web::post(&rig.server, "/api/v1/messages", r#"{"topic": "orders", "body": "x"}"#).await;
+    web::post(&rig.server, "/api/v1/await", r#"{"topic": "orders", "count": 1, "timeout": "20s"}"#).await;
+    let finding = &web::json(&rig.server, "/api/v1/doctor").await["findings"][0];
+    let messages = json!({"code": "count-one-message", "params": {}, "detail": "1 message"});
+    assert_eq!(finding["code"], "unread-topic");
+    assert_eq!(finding["params"], json!({"topic": "orders", "messages": messages}));
+    assert_eq!(finding["subject_text"]["params"], json!({"topic": "orders"}));
+    assert_eq!(finding["remedy_text"]["detail"], finding["remedy"]);
 }
 
 fn uses() -> Vec<Use> {

@@ -2,6 +2,7 @@
 //!
 //! For teaching and tests: what senders and consumers see when a slave lags, or when the master or the slave is down.
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
@@ -49,6 +50,9 @@ pub(crate) struct Replication {
     /// The Raft group, if the brokers are in one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) raft: Option<GroupStatus>,
+    /// The `trouble` of the members of `raft` with its code, by their `id`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    trouble_texts: BTreeMap<String, CodedText>,
     /// Changes whenever `raft` does.
     #[serde(skip_serializing_if = "Option::is_none")]
     version: Option<u32>,
@@ -224,7 +228,14 @@ pub(super) fn progress(state: &AppState) -> u64 {
 fn replication_state(state: &AppState) -> Replication {
     let views: Vec<_> = state.brokers.members().iter().map(|status| status.borrow().clone()).collect();
     let raft = Status::of_group(&views);
+    let trouble_of = |number| {
+        let broker =
+            state.brokers.running(Which::Member(number)).or_else(|| state.brokers.running(Which::Master))?;
+        let member = broker.member()?;
+        Some((member.status().id, member.trouble()?))
+    };
     Replication {
+        trouble_texts: (0..views.len()).filter_map(trouble_of).collect(),
         version: raft.as_ref().map(|group| crc32fast::hash(format!("{group:?}").as_bytes())),
         raft,
         master: broker_state(state, Which::Master, master_state),
