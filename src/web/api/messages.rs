@@ -15,7 +15,7 @@ use super::topics::NEW_TOPIC_QUEUES;
 use super::{Found, Resource, Shared, inside, running_broker};
 use crate::broker::{Broker, send, transaction};
 use crate::document;
-use crate::remoting::{Call, Refusal};
+use crate::remoting::{Call, CodedRefusal};
 use crate::wire::code::request;
 use crate::wire::header::send::SendMessageRequestHeader;
 use crate::wire::message::{property, property_name};
@@ -64,7 +64,7 @@ async fn send_messages(State(shown): Shared, body: Bytes) -> Found<SentMessages>
             Ok(message) => sent.push(message),
             Err(mut refusal) => {
                 if messages.len() > 1 {
-                    refusal.remark = format!("line {}: {}", message.line, refusal.remark);
+                    refusal.remark = refusal.remark.at_line(message.line);
                 }
                 return Err(Problem::from(refusal).with("sent", json!(sent)));
             }
@@ -95,7 +95,7 @@ async fn send_one(
     broker: &Arc<Broker>,
     call: &SendCall,
     commit: Option<bool>,
-) -> Result<SentMessage, Refusal> {
+) -> Result<SentMessage, CodedRefusal> {
     let topic = call.header.topic.to_string();
     let properties = call.header.properties.as_deref().unwrap_or_default();
     let id = property(properties, property_name::UNIQ_KEY).unwrap_or_default().to_owned();
