@@ -95,8 +95,8 @@ export const doctor = {
   // Consumption
   'unfinished-messages': '{group} 当前没有消费者，尚未处理完 {pending}',
   'remedy-start-consumer': '请启动 {group} 的消费者，或查明它为何提前退出',
-  'offset-beyond-queue': '{group} 在 {queue} 中的位点是 {committed}，而队列止于 {end}：它会跳过接下来的 {messages}',
-  'offset-before-queue': '{queue} 中有 {messages}在 {group} 读取之前已被删除',
+  'committed-offset-beyond-queue': '{group} 在 {queue} 中的位点是 {committed}，而队列止于 {end}：它会跳过接下来的 {messages}',
+  'committed-offset-before-queue': '{queue} 中有 {messages}在 {group} 读取之前已被删除',
   'remedy-reset-offsets': '请用 `mqadmin resetOffsetByTime -g {group} -t {topic} -s now` 重置位点；用 -s 0 则从头消费',
   'last-failed-clients': '，最近失败的客户端是 {clients}',
   'retries-fail': '{group} 消费 {topic} 的消息 {id} 已失败 {times} 次{clients}；共有 {messages}至少失败了 {threshold} 次',

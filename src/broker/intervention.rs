@@ -12,7 +12,7 @@ use super::snapshot::Snapshots;
 use super::{Broker, DELAYS_FILE, transaction};
 use crate::faults::{Event, Fault, FaultPoint};
 use crate::ha::throttle::Throttling;
-use crate::remoting::{Peer, Refusal};
+use crate::remoting::{CodedRefusal, Peer};
 
 /// Why a fault was not injected.
 pub(crate) enum InjectError {
@@ -31,7 +31,7 @@ impl Broker {
         id: &str,
         commit: bool,
         client: SocketAddr,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, CodedRefusal> {
         let Some(mut half) = transaction::undecided(self, topic, id) else { return Ok(false) };
         half.from_transaction_check = true;
         transaction::end(self, &half, commit, client).map(|_| true)
@@ -45,7 +45,7 @@ impl Broker {
         group: Option<&str>,
         deliver: bool,
         client: SocketAddr,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, CodedRefusal> {
         let (peer, _) = Peer::inside(client, client, &self.clock);
         let ended = match (schedule::end_wait(self, topic, id, group, deliver)?, group) {
             (Some(()), _) => Some(()),

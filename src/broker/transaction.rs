@@ -20,7 +20,7 @@ use super::name::{CLIENT_NAME_BYTES_MAX, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_
 use super::refusal::put_refused;
 use super::{Broker, fit};
 use crate::clock::Alarm;
-use crate::remoting::{Answer, Call, Peer, Refusal};
+use crate::remoting::{Answer, Call, CodedRefusal, Peer, Refusal};
 use crate::store::{MessageStore, PhysicalOffset, PutError, QueueOffset, Receipt};
 use crate::wire::code::response;
 use crate::wire::command::Reply;
@@ -39,7 +39,6 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-use crate::remoting::CodedRefusal;
 use by_id::RecentOutcomes;
 pub(crate) use by_id::{DecisionError, TransactionOutcome, decide, undecided};
 use resend::ResendSchedule;
@@ -316,7 +315,7 @@ pub(super) fn end_transaction(broker: &Arc<Broker>, call: Call<EndTransactionReq
             )));
         }
     };
-    let ended = end(broker, header, commit, call.peer.address());
+    let ended = end(broker, header, commit, call.peer.address()).map_err(Refusal::from);
     if let Err(refusal) = &ended {
         // Clients send this one-way and never see the refusal.
         tracing::info!(peer = %call.peer.address(), commit, remark = refusal.remark, "transaction not ended");
@@ -341,7 +340,7 @@ pub(crate) fn end(
     header: &EndTransactionRequestHeader,
     commit: bool,
     client: SocketAddr,
-) -> Answer {
+) -> Result<Reply, CodedRefusal> {
     end_locked(broker, &mut broker.transactions.lock(), header, commit, client)
 }
 
@@ -351,7 +350,7 @@ fn end_locked(
     header: &EndTransactionRequestHeader,
     commit: bool,
     client: SocketAddr,
-) -> Answer {
+) -> Result<Reply, CodedRefusal> {
     let at = header.commit_log_offset;
     state.table.answered(header.tran_state_table_offset);
     let known = state.table.get(header.tran_state_table_offset).filter(|half| half.physical_offset == at);
@@ -359,7 +358,7 @@ fn end_locked(
     let bytes = bytes.ok_or_else(|| not_found(at, "there is no message"))?;
     let record = MessageRecord::decode(&bytes).map_err(|cause| not_found(at, cause))?;
     if record.topic != TRANS_HALF_TOPIC {
-        return Err(not_found(at, "the message there is no half message"));
+        return Err(not_found(at, "the message there is no half message").into());
     }
     let stored = Stored::of(record);
     if !header.from_transaction_check {
@@ -367,23 +366,26 @@ fn end_locked(
     } else if broker.member().is_some() && record.property(UNIQ_KEY).is_some_and(|key| key != &*header.msg_id)
     {
         // The copy that was asked about was cut with a change of the leader, and another half message has its place.
-        return Err(not_found(at, "there is another half message now"));
+        return Err(not_found(at, "there is another half message now").into());
     }
     let group = record.property(PGROUP).unwrap_or_default();
     if group != &*header.producer_group {
         let asked = shorten(&header.producer_group);
-        return Err(failed(format!("The producer group wrong: the half message is of {group}, not {asked}")));
+        return Err(
+            failed(format!("The producer group wrong: the half message is of {group}, not {asked}")).into()
+        );
     }
     if record.queue_offset != header.tran_state_table_offset {
         return Err(failed(format!(
             "The transaction state table offset wrong: the half message has {}, not {}",
             record.queue_offset, header.tran_state_table_offset
-        )));
+        ))
+        .into());
     }
     let Some(queue_offset) = state.table.latest(stored.origin) else {
         let cause =
             format!("queue offset {} was committed, rolled back or given up before", record.queue_offset);
-        return Err(not_found(at, cause));
+        return Err(not_found(at, cause).into());
     };
     let now_ms = broker.clock.now_ms();
     if commit {

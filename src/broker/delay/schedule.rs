@@ -31,7 +31,6 @@ use crate::broker::refusal::illegal;
 use crate::broker::{Broker, fit, name};
 use crate::clock::Alarm;
 use crate::remoting::CodedRefusal;
-use crate::remoting::Refusal;
 use crate::store::{Arrival, MessageStore, NewMessage, QueueOffset, ReadLimits};
 use crate::wire::body::data_version::DataVersion;
 use crate::wire::body::offset::DelayOffsetSerializeWrapper;
@@ -132,7 +131,7 @@ pub(crate) fn end_wait(
     id: &str,
     group: Option<&str>,
     deliver: bool,
-) -> Result<Option<()>, Refusal> {
+) -> Result<Option<()>, CodedRefusal> {
     let lives =
         broker.timeline(Some(topic), id).into_iter().filter(|life| life.id == id && life.topic == topic);
     let mut steps = lives.flat_map(|life| life.steps);
@@ -441,11 +440,14 @@ impl Schedule {
                     Ok(()) => {}
                     Err(refusal) if refusal.code == response::MESSAGE_ILLEGAL => {
                         let physical_offset = record.physical_offset;
-                        let remark = refusal.remark;
+                        let remark = refusal.remark.as_str();
                         tracing::error!(physical_offset, remark, "a delayed message is passed over");
                     }
                     Err(refusal) => {
-                        tracing::warn!(remark = refusal.remark, "a delayed message cannot be delivered yet");
+                        tracing::warn!(
+                            remark = refusal.remark.as_str(),
+                            "a delayed message cannot be delivered yet"
+                        );
                         *offset = record.queue_offset;
                         return false;
                     }
@@ -462,7 +464,7 @@ impl Schedule {
 }
 
 /// Stores a message that is due in its own topic. One that does not name a valid topic is logged and skipped.
-fn deliver_one(broker: &Broker, record: &MessageRecord<'_>) -> Result<(), Refusal> {
+fn deliver_one(broker: &Broker, record: &MessageRecord<'_>) -> Result<(), CodedRefusal> {
     let Some((topic, queue_id, properties)) = destination(record) else {
         tracing::error!(
             physical_offset = record.physical_offset,

@@ -37,8 +37,7 @@ use crate::broker::{Broker, fit};
 use crate::clock::Alarm;
 use crate::config::keys::BrokerKeys;
 use crate::os::FileExt as _;
-use crate::remoting::CodedRefusal;
-use crate::remoting::Refusal;
+use crate::remoting::{CodedRefusal, Refusal};
 use crate::store::timer::{TimerCheckpoint, TimerFiles, TimerProgress, WaitingTimer};
 use crate::store::{Arrival, MessageStore, NewMessage, QueueOffset, ReadLimits};
 use crate::wire::body::data_version::DataVersion;
@@ -500,7 +499,7 @@ fn deliver(state: &mut State, broker: &Broker, timer: Timer, now_ms: i64) -> Res
     Ok(())
 }
 
-fn put(broker: &Broker, record: &MessageRecord<'_>, now_ms: i64) -> Result<(), Refusal> {
+fn put(broker: &Broker, record: &MessageRecord<'_>, now_ms: i64) -> Result<(), CodedRefusal> {
     let physical_offset = record.physical_offset;
     let place = destination(record);
     let Some((topic, queue_id, properties)) =
@@ -529,6 +528,6 @@ fn put(broker: &Broker, record: &MessageRecord<'_>, now_ms: i64) -> Result<(), R
             tracing::error!(physical_offset, remark = refusal.remark.as_str(), "a timer is passed over");
             Ok(())
         }
-        put => Ok(put.map(drop)?),
+        put => put.map(drop),
     }
 }

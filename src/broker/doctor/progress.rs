@@ -98,7 +98,7 @@ pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Symptom> {
             let queue = queues_of(&topic, &[queue_id]);
             let detail = match miss {
                 Miss::Beyond(count) => coded!(
-                    "offset-beyond-queue",
+                    "committed-offset-beyond-queue",
                     "{group} goes on at message {committed} of {queue}, which ends at {end}: it would skip \
                      the next {messages}",
                     group,
@@ -109,7 +109,7 @@ pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Symptom> {
                 ),
                 Miss::Expired(count) => {
                     coded!(
-                        "offset-before-queue",
+                        "committed-offset-before-queue",
                         "{group} has not read {messages} of {queue} before they were deleted",
                         group,
                         messages = messages(count),

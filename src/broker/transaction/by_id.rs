@@ -80,7 +80,7 @@ pub(crate) fn decide(
     if let Some(mut header) = find(broker, &state, topic, id).map_err(DecisionError::Rejected)? {
         header.from_transaction_check = from_check;
         let ended = end_locked(broker, &mut state, &header, commit, client);
-        return ended.map(drop).map_err(DecisionError::Rejected);
+        return ended.map(drop).map_err(|refusal| DecisionError::Rejected(refusal.into()));
     }
     let recent = state.outcomes.by_key.get(&TransactionKey::new(Some(topic), id)).copied();
     match recent.or_else(|| stored_outcome(broker, &state, topic, id)) {

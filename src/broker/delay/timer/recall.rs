@@ -15,7 +15,7 @@ use crate::broker::Broker;
 use crate::broker::inner::InnerMessage;
 use crate::broker::name::{RETRY_PREFIX, TIMER_TOPIC};
 use crate::broker::topic::perm;
-use crate::remoting::{Answer, Call, Peer, Refusal};
+use crate::remoting::{Answer, Call, CodedRefusal, Peer, Refusal};
 use crate::store::PhysicalOffset;
 use crate::wire::code::response;
 use crate::wire::command::Reply;
@@ -102,7 +102,7 @@ pub(crate) fn recall(broker: &Broker, call: &Call<RecallMessageRequestHeader>) -
 }
 
 /// Stores a message that keeps the one with this unique key from being delivered.
-fn cancel(broker: &Broker, by: &Peer, topic: &str, key: &str, deliver_ms: i64) -> Result<(), Refusal> {
+fn cancel(broker: &Broker, by: &Peer, topic: &str, key: &str, deliver_ms: i64) -> Result<(), CodedRefusal> {
     let host = broker.address().store_host(by);
     let mut message = InnerMessage::own(topic, 0, host, broker.clock.now_ms(), Bytes::from_static(b"0"));
     message.born_host = by.address();
@@ -122,7 +122,7 @@ pub(crate) fn end_wait(
     topic: &str,
     id: &str,
     deliver: bool,
-) -> Result<Option<()>, Refusal> {
+) -> Result<Option<()>, CodedRefusal> {
     let Some((found, _)) = broker.message(id) else { return Ok(None) };
     let Some(bytes) = broker.store.read_record(PhysicalOffset(found.physical_offset))? else {
         return Ok(None);
