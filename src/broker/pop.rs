@@ -20,7 +20,7 @@ use smallvec::SmallVec;
 
 use self::assignment::RequestModes;
 use self::log_record::Key;
-use self::order::{OrderTable, Place};
+use self::order::{GroupQueue, OrderTable};
 use self::receipt::{ORDERLY, PopHandle, ReceiptHandle, TopicKind};
 use self::retries::Retries;
 use self::revive::{ReviveLog, check_point};
@@ -112,8 +112,8 @@ impl Pop {
     }
 
     /// Locks a group's queue against other pops and orderly acknowledgements.
-    fn lock(&self, place: Place<'_>) -> MutexGuard<'_, ()> {
-        let hash = self.hasher.hash_one((place.topic, place.group, place.queue_id));
+    fn lock(&self, queue: GroupQueue<'_>) -> MutexGuard<'_, ()> {
+        let hash = self.hasher.hash_one((queue.topic, queue.group, queue.queue_id));
         self.locks[hash as usize % LOCKS].lock()
     }
 }
@@ -440,8 +440,8 @@ impl Request {
         })
     }
 
-    fn place<'a>(&'a self, topic: &'a str, queue_id: i32) -> Place<'a> {
-        Place { topic, group: &self.group, queue_id }
+    fn group_queue<'a>(&'a self, topic: &'a str, queue_id: i32) -> GroupQueue<'a> {
+        GroupQueue { topic, group: &self.group, queue_id }
     }
 
     /// Returns for how long the request may be held.
@@ -537,7 +537,7 @@ impl Request {
         let queues = if self.queue_id < 0 { 0..self.queue_nums } else { self.queue_id..self.queue_id + 1 };
         let until = |queue_id| {
             broker.pop.orders.blocked_until_ms(
-                self.place(&self.topic, queue_id),
+                self.group_queue(&self.topic, queue_id),
                 self.attempt.as_deref(),
                 now_ms,
             )
@@ -585,13 +585,13 @@ impl Request {
     }
 
     fn pop_queue(&self, broker: &Broker, topic: &str, queue_id: i32, popped: &mut Popped) {
-        let place = self.place(topic, queue_id);
+        let queue = self.group_queue(topic, queue_id);
         let in_order = self.order && *topic == *self.topic;
-        let _lock = broker.pop.lock(place);
-        let mut offset = broker.pop_offset(place, self.init_mode, true);
+        let _lock = broker.pop.lock(queue);
+        let mut offset = broker.pop_offset(queue, self.init_mode, true);
         if in_order {
             let (attempt, now_ms) = (self.attempt.as_deref(), popped.pop_time_ms);
-            if broker.pop.orders.blocked_until_ms(place, attempt, now_ms).is_some() {
+            if broker.pop.orders.blocked_until_ms(queue, attempt, now_ms).is_some() {
                 return;
             }
         }
@@ -600,7 +600,7 @@ impl Request {
             popped.rest += (broker.store.max_offset_in_queue(topic, queue_id).0 - offset.0).max(0);
             return;
         }
-        let mut found = self.read(broker, place, offset, left);
+        let mut found = self.read(broker, queue, offset, left);
         if matches!(
             found.status,
             GetMessageStatus::OffsetTooSmall
@@ -608,8 +608,8 @@ impl Request {
                 | GetMessageStatus::OffsetFoundNull
         ) {
             offset = found.next_begin_offset;
-            broker.pop_committed(place, offset);
-            found = self.read(broker, place, offset, left);
+            broker.pop_committed(queue, offset);
+            found = self.read(broker, queue, offset, left);
         }
         if self.stops_at_fifo && !self.order && *topic == *self.topic && has_fifo(&found) {
             popped.met_fifo = true;
@@ -638,13 +638,13 @@ impl Request {
             };
             let counts = if in_order {
                 let (attempt, time_ms) = (self.attempt.as_deref(), popped.pop_time_ms);
-                let counts = broker.pop.orders.popped(place, attempt, time_ms, self.invisible_ms, &offsets);
+                let counts = broker.pop.orders.popped(queue, attempt, time_ms, self.invisible_ms, &offsets);
                 broker.events.popped(&read, &offsets);
                 broker.saving.soon();
                 Some(counts)
-            } else if leave_check_point(broker, place, &receipt, &offsets) {
+            } else if leave_check_point(broker, queue, &receipt, &offsets) {
                 broker.events.popped(&read, &offsets);
-                broker.pop_committed(place, next);
+                broker.pop_committed(queue, next);
                 None
             } else {
                 popped.rest += found.message_count as i64;
@@ -666,7 +666,7 @@ impl Request {
             if found.status == GetMessageStatus::NoMatchedMessage {
                 broker.events.popped(&read, &[]);
             }
-            broker.pop_committed(place, next);
+            broker.pop_committed(queue, next);
             popped.rest += (found.max_offset.0 - next.0).max(0);
             // Only after progress, or the next read would be the same one.
             let has_moved =
@@ -675,12 +675,12 @@ impl Request {
         }
     }
 
-    fn read(&self, broker: &Broker, place: Place<'_>, offset: QueueOffset, count: usize) -> ReadOutcome {
+    fn read(&self, broker: &Broker, queue: GroupQueue<'_>, offset: QueueOffset, count: usize) -> ReadOutcome {
         let by_code = |code| self.filter.matches_code(code);
         let by_record = |record: &[u8]| self.filter.matches_record(record);
         let by_record: Option<RecordFilter<'_>> = self.filter.needs_record().then_some(&by_record);
         let limits = ReadLimits::messages(count);
-        broker.store.read(place.topic, place.queue_id, offset, &limits, &by_code, by_record)
+        broker.store.read(queue.topic, queue.queue_id, offset, &limits, &by_code, by_record)
     }
 
     /// Counts what was given out, and wakes who can have the rest.
@@ -695,14 +695,19 @@ impl Request {
 }
 
 /// Records what is about to be given out; says whether that succeeded.
-fn leave_check_point(broker: &Broker, place: Place<'_>, receipt: &ReceiptHandle, offsets: &[i64]) -> bool {
-    let key = Key::new(place, receipt);
+fn leave_check_point(
+    broker: &Broker,
+    queue: GroupQueue<'_>,
+    receipt: &ReceiptHandle,
+    offsets: &[i64],
+) -> bool {
+    let key = Key::new(queue, receipt);
     if let Err(refusal) = check_point(broker, receipt.revive_queue_id, &key, offsets, receipt.invisible_ms) {
-        let (topic, group) = (place.topic, place.group);
+        let (topic, group) = (queue.topic, queue.group);
         tracing::warn!(topic, group, cause = refusal.remark, "nothing is popped");
         return false;
     }
-    broker.stats.topic(place.topic).group(place.group).check_pointed();
+    broker.stats.topic(queue.topic).group(queue.group).check_pointed();
     true
 }
 
@@ -721,11 +726,11 @@ fn records(found: &ReadOutcome) -> impl Iterator<Item = (Bytes, MessageRecord<'_
 
 impl Broker {
     /// Returns the offset of a group's next pop; with `init`, sets one for a group that has none, and applies a reset.
-    fn pop_offset(&self, place: Place<'_>, init_mode: i32, init: bool) -> QueueOffset {
-        let Place { topic, group, queue_id } = place;
+    fn pop_offset(&self, queue: GroupQueue<'_>, init_mode: i32, init: bool) -> QueueOffset {
+        let GroupQueue { topic, group, queue_id } = queue;
         if init && let Some(reset) = self.offsets.take_reset(group, topic, queue_id) {
-            self.pop.orders.clear(place);
-            self.pop_committed(place, reset);
+            self.pop.orders.clear(queue);
+            self.pop_committed(queue, reset);
             return reset;
         }
         if let Some(offset) = self.offsets.query(group, topic, queue_id) {
@@ -743,13 +748,13 @@ impl Broker {
             QueueOffset((self.store.max_offset_in_queue(topic, queue_id).0 - 1).max(0))
         };
         if init {
-            self.pop_committed(place, offset);
+            self.pop_committed(queue, offset);
         }
         offset
     }
 
-    fn pop_committed(&self, place: Place<'_>, offset: QueueOffset) {
-        self.offsets.commit(place.group, place.topic, place.queue_id, offset);
+    fn pop_committed(&self, queue: GroupQueue<'_>, offset: QueueOffset) {
+        self.offsets.commit(queue.group, queue.topic, queue.queue_id, offset);
         self.saving.soon();
     }
 }

@@ -172,7 +172,7 @@ impl Consumers {
         self.push_groups()
     }
 
-    /// Is [`Self::eager`] under the name that the crate uses.
+    /// Returns the same names; `eager` stays because it is released.
     pub(crate) fn push_groups(&self) -> Vec<String> {
         let groups = self.groups.read();
         let is_push = |group: &ConsumerGroup| {

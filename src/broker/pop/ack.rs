@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use super::check_invisible;
 use super::log_record::Key;
-use super::order::{Next, Place};
+use super::order::{GroupQueue, Next};
 use super::points::Met;
 use super::receipt::{ORDERLY, ReceiptHandle, TopicKind};
 use super::revive::{acknowledge, check_point};
@@ -31,34 +31,34 @@ const ACKS_MAX: usize = 10_000;
 /// ACK_MESSAGE (200051).
 pub(crate) fn ack_message(broker: &Arc<Broker>, call: Call<AckMessageRequestHeader>) -> Answer {
     let header = &call.header;
-    let place = Place { topic: &header.topic, group: &header.consumer_group, queue_id: header.queue_id };
-    check_place(broker, place, header.offset, call.peer.address())?;
+    let queue = GroupQueue { topic: &header.topic, group: &header.consumer_group, queue_id: header.queue_id };
+    check_position(broker, queue, header.offset, call.peer.address())?;
     let receipt = receipt(broker, &header.extra_info)?;
-    ack_one(broker, place, &receipt, header.offset, call.peer.address())?;
+    ack_one(broker, queue, &receipt, header.offset, call.peer.address())?;
     Ok(Reply::success())
 }
 
-/// Acknowledges one message, whose place was checked.
+/// Acknowledges one message, whose position was checked.
 pub(super) fn ack_one(
     broker: &Broker,
-    place: Place<'_>,
+    queue: GroupQueue<'_>,
     receipt: &ReceiptHandle,
     offset: i64,
     client: SocketAddr,
 ) -> Result<(), Refusal> {
-    ack_for_client(broker, place, receipt, &[offset], client)
+    ack_for_client(broker, queue, receipt, &[offset], client)
 }
 
 /// Acknowledges messages of one receipt. A message counts as consumed only if the receipt still held it.
 fn ack_for_client(
     broker: &Broker,
-    place: Place<'_>,
+    queue: GroupQueue<'_>,
     receipt: &ReceiptHandle,
     offsets: &[i64],
     client: SocketAddr,
 ) -> Result<(), Refusal> {
-    let Place { topic, group, queue_id } = place;
-    for offset in ack(broker, place, receipt, offsets)? {
+    let GroupQueue { topic, group, queue_id } = queue;
+    for offset in ack(broker, queue, receipt, offsets)? {
         broker.events.settled((group, topic, queue_id), offset);
     }
     let now_ms = broker.clock.now_ms();
@@ -112,18 +112,18 @@ fn batch_ack(broker: &Broker, one: &BatchAck, client: SocketAddr) -> Result<(), 
     let max = broker.store.max_offset_in_queue(&topic, one.queue_id).0;
     let offsets = bits.into_iter().map(|bit| one.start_offset.saturating_add(bit));
     let offsets: Vec<i64> = offsets.filter(|offset| (min..max).contains(offset)).collect();
-    let place = Place { topic: &topic, group: &one.consumer_group, queue_id: one.queue_id };
-    ack_for_client(broker, place, &receipt, &offsets, client)
+    let queue = GroupQueue { topic: &topic, group: &one.consumer_group, queue_id: one.queue_id };
+    ack_for_client(broker, queue, &receipt, &offsets, client)
 }
 
 /// Refuses a message that is not there.
-pub(super) fn check_place(
+pub(super) fn check_position(
     broker: &Broker,
-    place: Place<'_>,
+    queue: GroupQueue<'_>,
     offset: i64,
     client: SocketAddr,
 ) -> Result<(), Refusal> {
-    let Place { topic, queue_id, .. } = place;
+    let GroupQueue { topic, queue_id, .. } = queue;
     let config = broker.topics.get(topic).ok_or_else(|| topic_not_exist(topic))?;
     if !(0..config.read_queue_nums).contains(&queue_id) {
         let remark = format!(
@@ -149,22 +149,22 @@ fn receipt(broker: &Broker, text: &str) -> Result<ReceiptHandle, Refusal> {
 /// receipt still held.
 pub(super) fn ack(
     broker: &Broker,
-    place: Place<'_>,
+    queue: GroupQueue<'_>,
     receipt: &ReceiptHandle,
     offsets: &[i64],
 ) -> Result<Vec<i64>, Refusal> {
     let mut held = Vec::new();
     if receipt.revive_queue_id == ORDERLY {
         for &offset in offsets {
-            if ack_in_order(broker, place, receipt, offset)? {
+            if ack_in_order(broker, queue, receipt, offset)? {
                 held.push(offset);
             }
         }
     } else {
-        let key = Key::new(place, receipt);
+        let key = Key::new(queue, receipt);
         held = acknowledge(broker, receipt.revive_queue_id, &key, offsets, receipt.revive_time_ms())?;
     }
-    if let Some(stats) = broker.stats.known_group(place.group, place.topic) {
+    if let Some(stats) = broker.stats.known_group(queue.group, queue.topic) {
         stats.acked(offsets.len() as u64);
     }
     Ok(held)
@@ -173,20 +173,20 @@ pub(super) fn ack(
 /// Acknowledges a message of an orderly group, and says whether the receipt still held it.
 fn ack_in_order(
     broker: &Broker,
-    place: Place<'_>,
+    queue: GroupQueue<'_>,
     receipt: &ReceiptHandle,
     offset: i64,
 ) -> Result<bool, Refusal> {
-    let Place { topic, group, queue_id } = place;
+    let GroupQueue { topic, group, queue_id } = queue;
     // An orderly acknowledgement commits an offset; unlike every other one it is not in the log.
     broker.saving.check(&[OFFSETS_FILE]).map_err(|why| not_saved(CodedText::of_error(why)))?;
-    let lock = broker.pop.lock(place);
+    let lock = broker.pop.lock(queue);
     let old = broker.offsets.query(group, topic, queue_id).map_or(-1, |offset| offset.0);
     if offset < old {
         return Ok(false);
     }
-    match broker.pop.orders.acked(place, offset, receipt.pop_time_ms) {
-        Next::Commit(next) => broker.pop_committed(place, QueueOffset(next)),
+    match broker.pop.orders.acked(queue, offset, receipt.pop_time_ms) {
+        Next::Commit(next) => broker.pop_committed(queue, QueueOffset(next)),
         Next::Stale => return Ok(false),
         Next::Illegal => {
             let remark = format!(
@@ -198,7 +198,7 @@ fn ack_in_order(
         }
     }
     drop(lock);
-    if broker.pop.orders.blocked_until_ms(place, None, broker.clock.now_ms()).is_none() {
+    if broker.pop.orders.blocked_until_ms(queue, None, broker.clock.now_ms()).is_none() {
         broker.hold.wake_pop(topic, group);
     }
     Ok(true)
@@ -210,12 +210,12 @@ pub(crate) fn change_message_invisible_time(
     call: Call<ChangeInvisibleTimeRequestHeader>,
 ) -> Answer {
     let header = &call.header;
-    let place = Place { topic: &header.topic, group: &header.consumer_group, queue_id: header.queue_id };
-    check_place(broker, place, header.offset, call.peer.address())?;
+    let queue = GroupQueue { topic: &header.topic, group: &header.consumer_group, queue_id: header.queue_id };
+    check_position(broker, queue, header.offset, call.peer.address())?;
     let receipt = receipt(broker, &header.extra_info)?;
-    let changed = change_invisible_time(broker, place, &receipt, header.offset, header.invisible_time)?;
+    let changed = change_invisible_time(broker, queue, &receipt, header.offset, header.invisible_time)?;
     if let Changed::To(receipt) = changed {
-        broker.pop.retries.add(broker, place, receipt, header.offset);
+        broker.pop.retries.add(broker, queue, receipt, header.offset);
     }
     let (Changed::To(changed) | Changed::Nothing(changed)) = changed;
     Ok(Reply::success()
@@ -233,10 +233,10 @@ pub(super) enum Changed {
     Nothing(ReceiptHandle),
 }
 
-/// Offers a message, whose place was checked, again after `invisible_ms`.
+/// Offers a message, whose position was checked, again after `invisible_ms`.
 pub(super) fn change_invisible_time(
     broker: &Broker,
-    place: Place<'_>,
+    queue: GroupQueue<'_>,
     receipt: &ReceiptHandle,
     offset: i64,
     invisible_ms: i64,
@@ -244,14 +244,14 @@ pub(super) fn change_invisible_time(
     check_invisible(broker, invisible_ms)?;
     let now_ms = broker.clock.now_ms();
     Ok(if receipt.revive_queue_id == ORDERLY {
-        change_in_order(broker, place, receipt, offset, now_ms.saturating_add(invisible_ms))
+        change_in_order(broker, queue, receipt, offset, now_ms.saturating_add(invisible_ms))
     } else {
-        let met = broker.pop.log.meets(receipt.revive_queue_id, &Key::new(place, receipt), offset);
+        let met = broker.pop.log.meets(receipt.revive_queue_id, &Key::new(queue, receipt), offset);
         let over_ms = receipt.revive_time_ms();
         if met == Met::Settled || met == Met::Unknown && over_ms <= now_ms {
             let remark = format!(
                 "the receipt is no longer valid, key:{}@{}, offset:{}: acknowledged, or offered again at {over_ms}",
-                place.topic, place.queue_id, offset
+                queue.topic, queue.queue_id, offset
             );
             return Err(Refusal::new(response::NO_MESSAGE, remark));
         }
@@ -263,33 +263,33 @@ pub(super) fn change_invisible_time(
             invisible_ms,
             revive_queue_id: receipt.revive_queue_id,
         };
-        let key_now = Key::new(place, &renewed);
+        let key_now = Key::new(queue, &renewed);
         check_point(broker, renewed.revive_queue_id, &key_now, &[offset], renewed.invisible_ms)?;
         broker.pop.log.put_off(renewed.revive_queue_id, &key_now);
-        if let Some(stats) = broker.stats.known_group(place.group, place.topic) {
+        if let Some(stats) = broker.stats.known_group(queue.group, queue.topic) {
             stats.check_pointed();
         }
-        ack(broker, place, receipt, &[offset])?;
+        ack(broker, queue, receipt, &[offset])?;
         Changed::To(renewed)
     })
 }
 
 fn change_in_order(
     broker: &Broker,
-    place: Place<'_>,
+    queue: GroupQueue<'_>,
     receipt: &ReceiptHandle,
     offset: i64,
     visible_ms: i64,
 ) -> Changed {
-    let lock = broker.pop.lock(place);
-    let old = broker.offsets.query(place.group, place.topic, place.queue_id).map_or(-1, |offset| offset.0);
-    let held = offset >= old && broker.pop.orders.set_visible(place, offset, receipt.pop_time_ms, visible_ms);
+    let lock = broker.pop.lock(queue);
+    let old = broker.offsets.query(queue.group, queue.topic, queue.queue_id).map_or(-1, |offset| offset.0);
+    let held = offset >= old && broker.pop.orders.set_visible(queue, offset, receipt.pop_time_ms, visible_ms);
     drop(lock);
     if !held {
         return Changed::Nothing(*receipt);
     }
     broker.saving.soon();
     // Pops that wait for this queue must now wait until another time.
-    broker.hold.wake_pop(place.topic, place.group);
+    broker.hold.wake_pop(queue.topic, queue.group);
     Changed::To(ReceiptHandle { invisible_ms: visible_ms - receipt.pop_time_ms, ..*receipt })
 }

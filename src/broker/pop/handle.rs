@@ -8,8 +8,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::PoppedMessage;
-use super::ack::{Changed, ack_one, change_invisible_time, check_place};
-use super::order::Place;
+use super::ack::{Changed, ack_one, change_invisible_time, check_position};
+use super::order::GroupQueue;
 use super::receipt::{PopHandle, ReceiptHandle};
 use crate::broker::filter::is_tag;
 use crate::broker::filter::tag::asks_for;
@@ -37,9 +37,9 @@ impl Broker {
         client: SocketAddr,
     ) -> Result<(), Refusal> {
         let topic = handle.kind.stored_topic(topic, group);
-        let place = Place { topic: &topic, group, queue_id: handle.queue_id };
-        check_place(self, place, handle.queue_offset.0, client)?;
-        ack_one(self, place, &handle.receipt, handle.queue_offset.0, client)
+        let queue = GroupQueue { topic: &topic, group, queue_id: handle.queue_id };
+        check_position(self, queue, handle.queue_offset.0, client)?;
+        ack_one(self, queue, &handle.receipt, handle.queue_offset.0, client)
     }
 
     /// Makes a popped message visible after `invisible_ms`, and returns its new receipt. `None` if an orderly group no
@@ -53,9 +53,9 @@ impl Broker {
         client: SocketAddr,
     ) -> Result<Option<ReceiptHandle>, Refusal> {
         let topic = handle.kind.stored_topic(topic, group);
-        let place = Place { topic: &topic, group, queue_id: handle.queue_id };
-        check_place(self, place, handle.queue_offset.0, client)?;
-        Ok(match change_invisible_time(self, place, &handle.receipt, handle.queue_offset.0, invisible_ms)? {
+        let queue = GroupQueue { topic: &topic, group, queue_id: handle.queue_id };
+        check_position(self, queue, handle.queue_offset.0, client)?;
+        Ok(match change_invisible_time(self, queue, &handle.receipt, handle.queue_offset.0, invisible_ms)? {
             Changed::To(receipt) => Some(receipt),
             Changed::Nothing(_) => None,
         })
@@ -64,8 +64,8 @@ impl Broker {
     /// Lists a message among the waiting retries, after its consumer has changed its invisible time.
     pub(crate) fn list_as_retry(&self, group: &str, topic: &str, handle: &PopHandle) {
         let topic = handle.kind.stored_topic(topic, group);
-        let place = Place { topic: &topic, group, queue_id: handle.queue_id };
-        self.pop.retries.add(self, place, handle.receipt, handle.queue_offset.0);
+        let queue = GroupQueue { topic: &topic, group, queue_id: handle.queue_id };
+        self.pop.retries.add(self, queue, handle.receipt, handle.queue_offset.0);
     }
 
     /// Copies a message to a group's dead-letter queue, whatever its number of attempts. The caller acknowledges it.

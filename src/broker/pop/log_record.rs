@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::order::Place;
+use super::order::GroupQueue;
 use super::receipt::ReceiptHandle;
 use crate::wire::body::pop::{AckMsg, PopCheckPoint};
 use crate::wire::fastjson;
@@ -27,11 +27,11 @@ pub(crate) struct Key {
 
 impl Key {
     /// Returns the identity of the check point that a receipt belongs to.
-    pub(super) fn new(place: Place<'_>, receipt: &ReceiptHandle) -> Self {
+    pub(super) fn new(queue: GroupQueue<'_>, receipt: &ReceiptHandle) -> Self {
         Self {
-            topic: place.topic.into(),
-            group: place.group.into(),
-            queue_id: place.queue_id,
+            topic: queue.topic.into(),
+            group: queue.group.into(),
+            queue_id: queue.queue_id,
             start_offset: receipt.start_offset,
             pop_time_ms: receipt.pop_time_ms,
         }

@@ -49,7 +49,7 @@ pub(super) enum Next {
 
 /// One queue of one topic for one group.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Place<'a> {
+pub(crate) struct GroupQueue<'a> {
     pub(crate) topic: &'a str,
     pub(crate) group: &'a str,
     pub(crate) queue_id: i32,
@@ -124,12 +124,12 @@ impl OrderTable {
     /// Returns until when a queue is blocked for a group; the attempt that blocked it is not.
     pub(super) fn blocked_until_ms(
         &self,
-        place: Place<'_>,
+        queue: GroupQueue<'_>,
         attempt: Option<&str>,
         now_ms: i64,
     ) -> Option<i64> {
         let state = self.state.lock();
-        let info = state.content.table.get(&key(place))?.get(&place.queue_id)?;
+        let info = state.content.table.get(&key(queue))?.get(&queue.queue_id)?;
         if attempt.is_some() && info.attempt_id.as_deref() == attempt {
             return None;
         }
@@ -138,7 +138,7 @@ impl OrderTable {
 
     /// Says whether any queue of a topic is blocked for a group.
     pub(crate) fn has_blocked(&self, topic: &str, group: &str, now_ms: i64) -> bool {
-        let key = key(Place { topic, group, queue_id: 0 });
+        let key = key(GroupQueue { topic, group, queue_id: 0 });
         let state = self.state.lock();
         let queues = state.content.table.get(&key);
         queues.is_some_and(|queues| queues.values().any(|info| info.blocked_until_ms(now_ms).is_some()))
@@ -165,7 +165,7 @@ impl OrderTable {
     /// Writes down what a pop gave out; returns the messages that were given out before, with how often.
     pub(super) fn popped(
         &self,
-        place: Place<'_>,
+        queue: GroupQueue<'_>,
         attempt: Option<&str>,
         pop_time_ms: i64,
         invisible_ms: i64,
@@ -174,8 +174,8 @@ impl OrderTable {
         let Some(first) = offsets.first() else { return Vec::new() };
         let mut state = self.state.lock();
         state.changes += 1;
-        let queues = state.content.table.entry(key(place)).or_default();
-        let before = queues.remove(&place.queue_id);
+        let queues = state.content.table.entry(key(queue)).or_default();
+        let before = queues.remove(&queue.queue_id);
         let mut info = OrderInfo {
             attempt_id: attempt.map(str::to_owned),
             invisible_time: invisible_ms,
@@ -197,16 +197,16 @@ impl OrderTable {
             }
         }
         let counts = info.offset_consumed_count.iter().map(|(offset, count)| (*offset, *count)).collect();
-        queues.insert(place.queue_id, info);
+        queues.insert(queue.queue_id, info);
         counts
     }
 
     /// Marks a message as acknowledged.
-    pub(super) fn acked(&self, place: Place<'_>, offset: i64, pop_time_ms: i64) -> Next {
+    pub(super) fn acked(&self, queue: GroupQueue<'_>, offset: i64, pop_time_ms: i64) -> Next {
         let mut state = self.state.lock();
         let unknown =
             if state.has_dropped_pops { Next::Stale } else { Next::Commit(offset.saturating_add(1)) };
-        let found = state.content.table.get_mut(&key(place)).and_then(|it| it.get_mut(&place.queue_id));
+        let found = state.content.table.get_mut(&key(queue)).and_then(|it| it.get_mut(&queue.queue_id));
         let Some(info) = found else { return unknown };
         if info.pop_time != pop_time_ms {
             return Next::Stale;
@@ -221,13 +221,13 @@ impl OrderTable {
     /// Sets when a message is offered again; says whether the pop still holds it, unacknowledged.
     pub(super) fn set_visible(
         &self,
-        place: Place<'_>,
+        queue: GroupQueue<'_>,
         offset: i64,
         pop_time_ms: i64,
         visible_ms: i64,
     ) -> bool {
         let mut state = self.state.lock();
-        let found = state.content.table.get_mut(&key(place)).and_then(|it| it.get_mut(&place.queue_id));
+        let found = state.content.table.get_mut(&key(queue)).and_then(|it| it.get_mut(&queue.queue_id));
         let Some(info) = found.filter(|info| info.holds(offset, pop_time_ms)) else { return false };
         info.offset_next_visible_time.insert(offset, visible_ms);
         state.changes += 1;
@@ -235,19 +235,19 @@ impl OrderTable {
     }
 
     /// Returns the time that was set for a message which the pop still holds, and how often it was given out before.
-    pub(super) fn put_off(&self, place: Place<'_>, offset: i64, pop_time_ms: i64) -> Option<(i64, i32)> {
+    pub(super) fn put_off(&self, queue: GroupQueue<'_>, offset: i64, pop_time_ms: i64) -> Option<(i64, i32)> {
         let state = self.state.lock();
-        let info = state.content.table.get(&key(place))?.get(&place.queue_id)?;
+        let info = state.content.table.get(&key(queue))?.get(&queue.queue_id)?;
         let visible_ms = *info.offset_next_visible_time.get(&offset)?;
         let times = info.offset_consumed_count.get(&offset).copied().unwrap_or(0);
         info.holds(offset, pop_time_ms).then_some((visible_ms, times))
     }
 
     /// Frees a queue, because the group's offset was reset.
-    pub(super) fn clear(&self, place: Place<'_>) {
+    pub(super) fn clear(&self, queue: GroupQueue<'_>) {
         let mut state = self.state.lock();
-        if let Some(queues) = state.content.table.get_mut(&key(place))
-            && queues.remove(&place.queue_id).is_some()
+        if let Some(queues) = state.content.table.get_mut(&key(queue))
+            && queues.remove(&queue.queue_id).is_some()
         {
             state.changes += 1;
         }
@@ -306,15 +306,15 @@ impl OrderTable {
     }
 }
 
-fn key(place: Place<'_>) -> String {
-    format!("{}@{}", place.topic, place.group)
+fn key(queue: GroupQueue<'_>) -> String {
+    format!("{}@{}", queue.topic, queue.group)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const PLACE: Place<'static> = Place { topic: "T", group: "g", queue_id: 0 };
+    const PLACE: GroupQueue<'static> = GroupQueue { topic: "T", group: "g", queue_id: 0 };
 
     fn table() -> (tempfile::TempDir, OrderTable) {
         let folder = tempfile::tempdir().unwrap();

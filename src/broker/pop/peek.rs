@@ -108,10 +108,10 @@ impl Request {
     fn has_message(&self, broker: &Broker) -> bool {
         let now_ms = broker.clock.now_ms();
         let in_queue = |topic: &str, queue_id: i32| {
-            let place = self.place(topic, queue_id);
+            let queue = self.group_queue(topic, queue_id);
             let attempt = self.attempt.as_deref();
-            let blocked = self.order && broker.pop.orders.blocked_until_ms(place, attempt, now_ms).is_some();
-            let next = broker.pop_offset(place, self.init_mode, false);
+            let blocked = self.order && broker.pop.orders.blocked_until_ms(queue, attempt, now_ms).is_some();
+            let next = broker.pop_offset(queue, self.init_mode, false);
             !blocked && broker.store.max_offset_in_queue(topic, queue_id) > next
         };
         let mut queues =
@@ -148,20 +148,20 @@ impl Request {
         let mut peeked = Popped { pop_time_ms: self.came_ms, ..Popped::default() };
         let mut pieces = Vec::new();
         for (topic, queue_id) in queues {
-            let place = self.place(topic, queue_id);
-            let next = broker.pop_offset(place, self.init_mode, false);
+            let queue = self.group_queue(topic, queue_id);
+            let next = broker.pop_offset(queue, self.init_mode, false);
             peeked.rest += (broker.store.max_offset_in_queue(topic, queue_id).0 - next.0).max(0);
             if peeked.count == self.max || peeked.bytes >= BATCH_BYTES_MAX {
                 continue;
             }
-            let mut found = self.read(broker, place, next, self.max - peeked.count);
+            let mut found = self.read(broker, queue, next, self.max - peeked.count);
             if matches!(
                 found.status,
                 GetMessageStatus::OffsetTooSmall
                     | GetMessageStatus::OffsetOverflowBadly
                     | GetMessageStatus::MessageWasRemoving
             ) {
-                found = self.read(broker, place, found.next_begin_offset, self.max - peeked.count);
+                found = self.read(broker, queue, found.next_begin_offset, self.max - peeked.count);
             }
             if found.status != GetMessageStatus::Found {
                 continue;

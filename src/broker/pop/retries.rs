@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use super::ack::{ack, change_invisible_time};
 use super::log_record::Key;
-use super::order::Place;
+use super::order::GroupQueue;
 use super::points::Met;
 use super::receipt::{ORDERLY, ReceiptHandle};
 use super::revive::revive;
@@ -46,8 +46,14 @@ pub(crate) struct Retry {
 
 impl Retries {
     /// Keeps the receipt that a consumer has got for a change of the invisible time.
-    pub(crate) fn add(&self, broker: &Broker, place: Place<'_>, receipt: ReceiptHandle, queue_offset: i64) {
-        let retry = Arc::new(Retry { key: Key::new(place, &receipt), receipt, queue_offset });
+    pub(crate) fn add(
+        &self,
+        broker: &Broker,
+        queue: GroupQueue<'_>,
+        receipt: ReceiptHandle,
+        queue_offset: i64,
+    ) {
+        let retry = Arc::new(Retry { key: Key::new(queue, &receipt), receipt, queue_offset });
         let due_ms = receipt.revive_time_ms();
         let State { all, left } = &mut *self.0.lock();
         // A consumer that asks for hours and then acknowledges would otherwise leave its receipts here for hours.
@@ -96,14 +102,15 @@ pub(crate) fn end_wait(
     let Some(retry) = found.filter(|retry| retry.waits(broker)) else { return Ok(None) };
     let Retry { key, receipt, queue_offset } = &*retry;
     if deliver && receipt.revive_queue_id == ORDERLY {
-        return change_invisible_time(broker, retry.place(), receipt, *queue_offset, 0).map(|_| Some(()));
+        return change_invisible_time(broker, retry.group_queue(), receipt, *queue_offset, 0)
+            .map(|_| Some(()));
     }
     if deliver {
         // A new check point would be due a millisecond after the former one was made: never, if the clock is frozen.
         let _copying = broker.copying();
         revive(broker, key, *queue_offset)?;
     }
-    ack(broker, retry.place(), receipt, &[*queue_offset]).map(|_| Some(()))
+    ack(broker, retry.group_queue(), receipt, &[*queue_offset]).map(|_| Some(()))
 }
 
 impl Retry {
@@ -152,10 +159,10 @@ impl Retry {
     }
 
     fn in_order(&self, broker: &Broker) -> Option<(i64, i32)> {
-        broker.pop.orders.put_off(self.place(), self.queue_offset, self.receipt.pop_time_ms)
+        broker.pop.orders.put_off(self.group_queue(), self.queue_offset, self.receipt.pop_time_ms)
     }
 
-    fn place(&self) -> Place<'_> {
-        Place { topic: &self.key.topic, group: &self.key.group, queue_id: self.key.queue_id }
+    fn group_queue(&self) -> GroupQueue<'_> {
+        GroupQueue { topic: &self.key.topic, group: &self.key.group, queue_id: self.key.queue_id }
     }
 }
