@@ -154,7 +154,7 @@ pub struct BrokerOptions {
 /// exceptions.
 pub struct Broker {
     clock: Clock,
-    pub(crate) faults: Faults,
+    faults: Faults,
     pub(crate) store: Arc<MessageStore>,
     pub(crate) topics: TopicTable,
     pub(crate) groups: SubscriptionGroupTable,
@@ -162,11 +162,11 @@ pub struct Broker {
     delayed_retries: outstanding::DelayedRetries,
     pub(crate) consumers: Consumers,
     consumer_filters: ConsumerFilters,
-    pub(crate) filter_cache: FilterCache,
+    filter_cache: FilterCache,
     pub(crate) producers: Producers,
-    pub(crate) hold: Arc<PullHold>,
-    pub(crate) locks: QueueLocks,
-    pub(crate) pop: Arc<Pop>,
+    hold: Arc<PullHold>,
+    locks: QueueLocks,
+    pop: Arc<Pop>,
     schedule: Arc<Schedule>,
     timers: Arc<Timers>,
     transactions: Transactions,
@@ -175,7 +175,7 @@ pub struct Broker {
     pub(crate) events: Arc<event::Events>,
     doctor: doctor::Records,
     requests: requests::Requests,
-    pub(crate) snapshots: snapshot::Snapshots,
+    snapshots: snapshot::Snapshots,
     registration: Arc<Registration>,
     /// Writes only `topics.json`, because senders wait for that file.
     topics_saving: Saving,
@@ -188,7 +188,7 @@ pub struct Broker {
     /// Held for reading while a message is copied to another topic, and for writing while all messages are forgotten.
     copying: RwLock<()>,
     /// Sends the log to slaves; a slave may have slaves of its own.
-    pub(crate) ha: Arc<Master>,
+    ha: Arc<Master>,
     role: Role,
     config_file: PathBuf,
     next_start: NextStart,
