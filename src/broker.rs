@@ -34,6 +34,7 @@ use crate::wire::body::topic::TopicConfig;
 use crate::wire::command::Command;
 use rmq_lite_text::suggest::edit_distance_within;
 
+pub(crate) mod admin;
 mod assertions;
 mod cleanup;
 pub mod client;

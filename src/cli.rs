@@ -43,6 +43,7 @@ mod server_file;
 mod shell;
 mod start;
 pub mod store;
+mod table;
 mod topic;
 
 use args::{
@@ -50,7 +51,7 @@ use args::{
     ReplicationArgs, RunArgs, StartArgs, StopArgs, VERSION,
 };
 use bench::BenchArgs;
-use console::args::ConsoleArgs;
+use console::ConsoleArgs;
 use store::StoreArgs;
 
 /// The command line of `rmq-lite`.

@@ -31,7 +31,6 @@ use crate::{raft, store};
 mod broker_slot;
 mod brokers;
 mod clock_advance;
-pub(crate) mod http;
 mod ports;
 mod seed_file;
 

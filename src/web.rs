@@ -162,15 +162,15 @@ fn guarded(router: Router, changes: WebChanges, names: Names) -> Router {
 }
 
 fn router(state: AppState, names: Names) -> Router {
-    let changes = state.changes.clone();
+    let (changes, state) = (state.changes.clone(), Arc::new(state));
     let router = Router::new()
         .route("/healthz", get(alive))
         .route("/readyz", get(readyz))
         .route("/metrics", get(scrape).route_layer(Extension(Arc::new(Semaphore::new(SCRAPES_MAX)))))
-        .nest("/api/v1", api::router())
+        .nest("/api/v1", api::router(state.clone()))
         .fallback(assets::file)
         .method_not_allowed_fallback(unknown_method)
-        .with_state(Arc::new(state));
+        .with_state(state);
     guarded(router, changes, names)
 }
 

@@ -1,4 +1,70 @@
-// The codes of the admin interface, in Chinese.
+// The codes of the admin interface and of requests to a cluster, in Chinese. `sentences.js` describes the entries.
 
 /** @type {Record<string, string>} */
-export const admin = {};
+export const admin = {
+  // Parameters
+  'count-out-of-range': '{name} 为 {value}，必须在 1 到 {max} 之间',
+  'invalid-cursor': '{name} 不是响应中给出的游标',
+  'invalid-position': 'since 不是响应中给出的位置',
+  'invalid-sort': 'sort 为 {sort}，必须是 name, rate, {known} 之一',
+  'invalid-sql': 'SQL92：{cause}',
+  'invalid-time': '{name} 为 {value}，不是 2027-01-01T00:00:00Z 这样的时间',
+
+  // Groups and their offsets
+  'group-not-found': '没有消费者组 {group}{suggestion}',
+  'group-exists': '已有消费者组 {group}',
+  'group-online': '{group} 还有 {members} 个消费者；全部离开后才能删除',
+  'group-broadcasts': '{group} 是广播消费，每个消费者自行保存位点',
+  'system-group': '{group} 属于 Broker 自身',
+  'queue-not-found': '{topic} 没有队列 {queue}',
+  'no-queue-for-group': '已有 {group} 的 Broker 上都没有 {topic} 的读队列',
+  'reset-beyond-max-offset': '{topic} 的队列 {queue_id} 最大位点为 {max_offset}，小于 {offset}',
+  'reset-target-missing': '请指定 to（begin、end 或某个时间）或 offsets',
+  'reset-needs-offline-group': '{version} 只能在消费者组没有消费者时重置位点',
+  'reset-not-saved': '位点已重置，但重启后会失效：{cause}',
+  'cloned-offsets-not-saved': '重启后，复制出的消费者组可能从第一条消息开始：{cause}',
+
+  // Clients
+  'client-not-found': '{group} 没有客户端 {client}',
+  'client-rejected': '客户端返回 {code}：{remark}',
+  'client-response-empty': '客户端的响应为空',
+  'client-response-invalid': '无法解析客户端的响应：{cause}',
+
+  // Messages
+  'message-not-found': '没有消息 {id}',
+  'messages-missing': '请求体为空；请发送包含 `topic` 和 `body` 的消息',
+  'too-many-messages': '一次请求含 {count} 条消息，最多接受 {max} 条',
+  'no-writable-queue': '没有 Broker 接收 {topic} 的消息',
+  'page-does-not-wait': '分页查询不会等待；需要等待请用 /topics/…/messages 或 /events',
+
+  // Dead letters
+  'dead-letters-not-found': '消费者组 {group} 没有死信',
+  'dead-letter-topic-unregistered': '消费者组 {group} 没有死信：NameServer 中没有主题 {topic}{suggestion}',
+  'dead-letter-filter-empty': 'like 未含任何条件；省略它即重新发送全部未处理的死信',
+  'too-many-dead-letters-match': '符合条件的死信太多；请增加条件，或用 `max` 分批重新发送',
+  'dead-letter-offset-not-saved': '重启后这些死信可能仍算作未处理：{cause}',
+  'dead-letter-not-sent': '死信 {queue_offset} 无法发送到 {topic}：{cause}',
+  'retry-topic-not-read': '消费者组 "{group}" 不读取 {topic}（POP 和 gRPC 消费者从不读取），因此未重新发送；请发送到原主题，或使用 rmq-lite 服务自带的控制台',
+
+  // A remote cluster
+  'remote-events-changes-only': '集群控制台只有 /events?changes=true',
+  'remote-newest-only': '集群控制台只能从最新的消息列起：请指定 newest=true，且不带 since、from 或 wait',
+  'remote-resend-filter': '集群控制台不能过滤死信；请省略 like',
+  'remote-transaction': '集群控制台不能发送事务消息',
+  'broker-gone': 'Broker {broker} 已不可用',
+  'broker-timeout': '{address} 没有响应',
+  'brokers-unreachable': '没有 Broker 响应：{cause}',
+  'two-causes': '{first}；{second}',
+  'topic-without-broker': '没有已注册的 Broker 拥有 {topic}',
+  'cluster-connect-failed': '无法连接 {address}：{cause}',
+  'cluster-no-response': '{address} 没有响应：{cause}',
+  'cluster-rejected': '{address} 返回 {code}：{remark}',
+  'cluster-response-invalid': '无法解析 {address} 对请求 {code} 的响应：{cause}',
+  'name-server-not-named': '未指定 NameServer',
+  'name-server-unreachable': '没有 NameServer 响应；请用 -n 指定：{cause}',
+  'name-server-rejected': 'NameServer 返回 {code}：{remark}',
+  'name-server-response-invalid': '无法解析 NameServer 的响应：{cause}',
+  'master-not-running': '{name} 的主节点未运行，从节点只读；请先启动主节点',
+  'no-master-running': '没有运行中的主节点；请先启动主节点',
+};
+

@@ -55,14 +55,11 @@ export const api = {
   'json-fix-number': '请更正数字，或给该值加双引号',
   'json-fix-depth': '列表和对象最多嵌套 128 层',
   'json-fix-value': '值的类型应符合 /api/v1/openapi.json；文本请加双引号',
-  'invalid-time-parameter': '{name} 为 {text}，不是 2027-01-01T00:00:00Z 这样的时间',
   'invalid-span-field': '{name}：{cause}',
   'span-too-long': '{name} 为 {text}，最长为 {minutes}m',
-  'invalid-message-cursor': '{name} 不是响应中给出的游标',
 
   // Searches, events and assertions
   'key-with-space': '没有消息的 Key 是“{key}”：RocketMQ 以空格分隔 Key',
-  'invalid-sql-filter': 'SQL92：{cause}',
   'timeline-key-empty': 'Key 为空；请用 Key 或 ID 指定消息：?key=…',
   'event-filter-with-changes': 'changes 不能与 topic、group、what 或 sample 同时使用',
   'invalid-last-event-id': 'Last-Event-ID 不是此服务的事件 ID',

@@ -6,10 +6,13 @@
 //! counts offline groups and retries too.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
+use rmq_lite_admin::report::read_topics;
+
 use super::Broker;
-use super::name::normal_topic;
+use super::client::ConsumerGroup;
 pub use super::pop::revive::{InvisibleMessages, Out};
 #[doc(hidden)] // the first release exported it here
 pub use super::topic::queue_ids;
@@ -90,6 +93,15 @@ pub fn queue_lag(
     }
 }
 
+/// Returns the filter of each topic that a group's consumers subscribe to.
+pub(super) fn filters_of(group: &ConsumerGroup) -> BTreeMap<String, String> {
+    group
+        .subscriptions
+        .iter()
+        .map(|(topic, subscription)| (topic.clone(), subscription.data.sub_string.clone()))
+        .collect()
+}
+
 impl Broker {
     /// Returns the first message of a queue and one past its last; both 0 when it never had one.
     pub fn queue_bounds(&self, topic: &str, queue_id: i32) -> (i64, i64) {
@@ -117,24 +129,8 @@ impl Broker {
     ///
     /// Topics that an online group no longer subscribes to are left out: no member will consume their messages.
     pub fn topics_read_by(&self, group: &str) -> Vec<ReadTopic> {
-        let online = self.consumers.group(group).filter(|online| !online.subscriptions.is_empty());
-        let mut topics: BTreeMap<String, Option<String>> = match &online {
-            Some(online) => {
-                let subscriptions = online.subscriptions.iter();
-                subscriptions
-                    .map(|(topic, subscription)| (topic.clone(), Some(subscription.data.sub_string.clone())))
-                    .collect()
-            }
-            None => self.offsets.topics_of_group(group).into_iter().map(|topic| (topic, None)).collect(),
-        };
-        if online.is_some() {
-            // Groups do not subscribe to the retry topics of popped messages, but every pop reads them.
-            for retries in self.offsets.topics_of_group(group) {
-                if topics.contains_key(normal_topic(&retries, group)) {
-                    topics.entry(retries).or_insert_with(|| Some("*".to_owned()));
-                }
-            }
-        }
+        let filters = self.consumers.with_group(group, filters_of).unwrap_or_default();
+        let topics = read_topics(group, filters, self.offsets.topics_of_group(group));
         let known = |(topic, subscription): (String, _)| {
             Some(ReadTopic { config: self.topics.get(&topic)?, subscription })
         };
@@ -163,12 +159,23 @@ impl Broker {
         let topic = &config.topic_name;
         let of_queue = |queue_id| {
             let (min, max) = self.queue_bounds(topic, queue_id);
-            let pulled = self.offsets.last_pulled(group, topic, queue_id).map(|offset| offset.0);
-            let out = popped.of(group, topic, queue_id);
-            let next = self.offsets.begun(group, topic, queue_id).map_or(min, |offset| offset.0);
-            (queue_id, queue_lag(Some(next), pulled, out, min, max))
+            (queue_id, self.lag_in_queue(popped, group, topic, queue_id, QueueOffset(min)..QueueOffset(max)))
         };
         queue_ids(config).map(of_queue).collect()
+    }
+
+    /// Does the same for one queue, which holds the messages `bounds`.
+    pub(super) fn lag_in_queue(
+        &self,
+        popped: &InvisibleMessages,
+        group: &str,
+        topic: &str,
+        queue_id: i32,
+        bounds: Range<QueueOffset>,
+    ) -> QueueLag {
+        let pulled = self.offsets.last_pulled(group, topic, queue_id).map(|offset| offset.0);
+        let next = self.offsets.begun(group, topic, queue_id).unwrap_or(bounds.start);
+        queue_lag(Some(next.0), pulled, popped.of(group, topic, queue_id), bounds.start.0, bounds.end.0)
     }
 
     /// Returns how many messages of a topic a group has not consumed.

@@ -1,55 +1,55 @@
-//! `rmq-lite console`: the console's page for a cluster elsewhere, of Apache RocketMQ or rmq-lite.
-//!
-//! The page and its checks are those of [`crate::web`]. What it asks for is answered in the same shapes, out of requests that
-//! any admin tool makes; nothing is installed at the brokers. Each file below `cli/console/` answers for some resources, and
-//! [`picture`] reads the cluster for all of them. What only a server itself can know, such as its clock or what happened to a
-//! message on its way to a consumer, is not there, and `server.cluster` tells the page to leave it out.
-//!
-//! The commands for the terminal, such as `topic`, ask for the same within this process: [`Resources`].
+//! `rmq-lite console`: serves the console for a remote cluster, of Apache RocketMQ or rmq-lite.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::process::ExitCode;
-use std::sync::Arc;
 
-use anyhow::{Context as _, bail};
-use axum::Router;
-use axum::body::{Body, to_bytes};
-use axum::extract::State;
-use axum::http::header::CONTENT_TYPE;
-use axum::http::{Method, Request};
-use serde_json::Value;
+use anyhow::Context as _;
+use clap::Args;
 use tokio::net::TcpListener;
-use tower_service::Service as _;
 
+use super::args::{NameServerOf, web_changes};
 use super::start::log_to;
 use super::{instance, misused};
 use crate::config::WebChanges;
 use crate::lifecycle::Lifecycle;
 use crate::os::Signals;
 use crate::web;
-use rmq_lite_client::Cluster;
 
-pub mod args;
-mod groups;
-mod letters;
-mod messages;
-mod overview;
-mod picture;
-mod topics;
-
-use args::ConsoleArgs;
-use picture::Pictures;
-
-/// What is served.
-struct Remote {
-    cluster: Cluster,
-    /// `host:port` separated by `;`.
-    name_servers: String,
-    pictures: Pictures,
-    places: messages::Places,
+/// Flags of `console`.
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "Example:
+  rmq-lite console -n ns1:9876")]
+pub struct ConsoleArgs {
+    /// NameServers of the cluster, `host:port` separated by `;` [default: $NAMESRV_ADDR, else the server that runs here, else
+    /// 127.0.0.1:9876]
+    #[arg(short = 'n', long = "namesrvAddr", visible_alias = "namesrv", value_name = "LIST")]
+    pub namesrv_addr: Option<String>,
+    /// Which server's, instead.
+    #[command(flatten)]
+    pub server: NameServerOf,
+    /// Address to listen on; one that other machines reach needs --web-token or --web-read-only
+    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1")]
+    pub bind: IpAddr,
+    /// Port to listen on; 0 is any free one
+    #[arg(long, value_name = "PORT", default_value_t = 8082)]
+    pub port: u16,
+    /// Name under which browsers on other machines find it
+    #[arg(long, value_name = "HOST")]
+    pub advertise: Option<String>,
+    /// Other machines must say this to change anything
+    #[arg(long, value_name = "TOKEN", env = "RMQ_LITE_WEB_TOKEN", hide_env_values = true)]
+    pub web_token: Option<String>,
+    /// Other machines may only look, unless there is a --web-token
+    #[arg(long, env = "RMQ_LITE_WEB_READ_ONLY")]
+    pub web_read_only: bool,
 }
 
-type Shared = State<Arc<Remote>>;
+impl ConsoleArgs {
+    /// Returns what other machines may change.
+    pub fn changes(&self) -> WebChanges {
+        web_changes(self.web_token.clone(), self.web_read_only)
+    }
+}
 
 /// Serves the page until a signal ends it.
 pub(super) async fn console(args: ConsoleArgs) -> anyhow::Result<ExitCode> {
@@ -65,64 +65,9 @@ pub(super) async fn console(args: ConsoleArgs) -> anyhow::Result<ExitCode> {
     let socket = TcpListener::bind(address).await;
     let socket = socket.with_context(|| format!("cannot listen on {address}; --port takes another port"))?;
     let at = socket.local_addr()?;
-    web::serve_page(socket, Resources::new(&name_servers, true).router, changes, args.advertise, &life)?;
+    web::serve_page(socket, web::api::remote::router(&name_servers), changes, args.advertise, &life)?;
     println!("The console of {name_servers} is on http://{at}");
     signals.next().await;
     life.cancel();
     Ok(ExitCode::SUCCESS)
-}
-
-/// What the page asks for, about one cluster.
-pub(super) struct Resources {
-    remote: Arc<Remote>,
-    router: Router,
-}
-
-impl Resources {
-    /// Stands for the cluster of these NameServers, `host:port` separated by `;`.
-    pub(super) fn behind(name_servers: &str) -> Self {
-        Self::new(name_servers, false)
-    }
-
-    fn new(name_servers: &str, is_for_page: bool) -> Self {
-        let remote = Arc::new(Remote {
-            cluster: Cluster::behind(name_servers),
-            name_servers: name_servers.to_owned(),
-            pictures: Pictures::new(is_for_page),
-            places: messages::Places::default(),
-        });
-        let all =
-            [overview::routes(), topics::routes(), groups::routes(), letters::routes(), messages::routes()];
-        let router = all.into_iter().fold(Router::new(), Router::merge).with_state(remote.clone());
-        Self { remote, router }
-    }
-
-    /// Returns the way to the servers themselves.
-    pub(super) fn cluster(&self) -> &Cluster {
-        &self.remote.cluster
-    }
-
-    /// Answers as over HTTP; `path` is what stands behind `/api/v1` there. A refusal is an error with its sentence.
-    pub(super) async fn ask(&self, method: Method, path: &str, wish: &Value) -> anyhow::Result<Value> {
-        let asked = Request::builder().method(method).uri(path).header(CONTENT_TYPE, "application/json");
-        let Ok(answer) = self.router.clone().call(asked.body(Body::from(wish.to_string()))?).await;
-        let status = answer.status();
-        let answer = to_bytes(answer.into_body(), usize::MAX).await?;
-        if answer.is_empty() {
-            bail!("a name is empty, or has a place where it cannot have one");
-        }
-        let answer: Value = serde_json::from_slice(&answer)?;
-        if !status.is_success() {
-            let detail = answer["detail"].as_str().unwrap_or_default();
-            let list = answer["missing"].as_str().filter(|_| !detail.ends_with('?'));
-            let list = list.map(|noun| format!("; rmq-lite {noun} list shows what there is"));
-            bail!("{detail}{}", list.unwrap_or_default());
-        }
-        Ok(answer)
-    }
-
-    /// Returns why brokers are missing in what was answered last.
-    pub(super) async fn silent(&self) -> Vec<String> {
-        self.remote.pictures.silent().await
-    }
 }

@@ -1,17 +1,17 @@
-//! `group`: lists, shows, makes, changes and deletes consumer groups, of this server or of any cluster. How far they are in each
-//! queue is told by `offset`.
+//! `group`: lists, shows, creates, changes and deletes consumer groups, of this server or of any cluster. `offset` shows their
+//! progress in each queue.
 
 use std::process::ExitCode;
 
 use anyhow::bail;
-use axum::http::Method;
 use clap::{Args, Subcommand};
-use serde_json::Value;
+use rmq_lite_admin::list::ListQuery;
+use rmq_lite_admin::model::{Group, GroupDetail, GroupSettings};
+use serde::Serialize;
 
-use super::admin::{Admin, AdminArgs, confirm, facts, in_url, rows, table};
+use super::admin::{AdminArgs, Session, confirm};
+use super::table::{Cell, Column, fields, table};
 use crate::broker::outstanding::messages;
-use crate::wire::body::group::SubscriptionGroupConfig;
-use rmq_lite_client::Cluster;
 
 /// Stands for a figure that the cluster cannot report.
 const UNKNOWN: &str = "unknown";
@@ -25,12 +25,12 @@ const UNKNOWN: &str = "unknown";
   rmq-lite group set archive --enabled false         its consumers get nothing
   rmq-lite group delete archive --yes")]
 pub struct GroupArgs {
-    /// Whose.
+    /// Which cluster.
     #[command(flatten)]
     pub admin: AdminArgs,
     /// What to do.
     #[command(subcommand)]
-    pub wish: GroupCommand,
+    pub command: GroupCommand,
 }
 
 /// What can be done with consumer groups.
@@ -51,17 +51,17 @@ pub enum GroupCommand {
     Create {
         /// Its name
         group: String,
-        /// How it is to be.
+        /// Its settings.
         #[command(flatten)]
-        wish: GroupWish,
+        settings: GroupFlags,
     },
     /// Change a group; what is not given stays
     Set {
         /// The group
         group: String,
-        /// How it is to be.
+        /// Its settings.
         #[command(flatten)]
-        wish: GroupWish,
+        settings: GroupFlags,
     },
     /// Delete a group with its offsets
     Delete {
@@ -73,9 +73,9 @@ pub enum GroupCommand {
     },
 }
 
-/// How a group is to be.
+/// The settings of a group.
 #[derive(Clone, Debug, Args)]
-pub struct GroupWish {
+pub struct GroupFlags {
     /// Retries before a message is a dead letter [default of a new one: 16]
     #[arg(long, value_name = "NUMBER")]
     pub retries: Option<i32>,
@@ -87,147 +87,126 @@ pub struct GroupWish {
     pub ordered: Option<bool>,
 }
 
+/// The output of `group show`.
+#[derive(Serialize)]
+struct GroupWithSettings {
+    #[serde(flatten)]
+    detail: GroupDetail,
+    #[serde(flatten)]
+    settings: GroupSettings,
+}
+
 /// `rmq-lite group …`
 pub(super) async fn group(args: GroupArgs) -> anyhow::Result<ExitCode> {
-    let admin = args.admin.open()?;
-    match args.wish {
+    args.admin.run(async |session| run(session, args.command).await).await
+}
+
+async fn run(session: &Session, command: GroupCommand) -> anyhow::Result<()> {
+    let Session { admin, remote, .. } = session;
+    let group = match command {
         GroupCommand::List { all } => {
-            let mut groups = admin.get("/groups").await?;
-            if let Some(groups) = groups.as_array_mut().filter(|_| !all) {
-                groups.retain(|group| group["system"] == false);
-            }
-            let mut columns = vec![
-                ("group", "name"),
-                ("members", "members"),
-                ("lag", "lag"),
-                ("retrying", "retrying"),
-                ("dead letters", "dead_letters"),
-            ];
-            // Retries that wait for their time are not part of the lag.
-            if rows(&groups).iter().any(|group| group["outstanding"] != group["lag"]) {
-                columns.push(("pending", "outstanding"));
-            }
-            let none = "there is no group; it comes with its first consumer, or by rmq-lite group create";
-            admin
-                .tell(&groups, |groups| {
-                    table(&rows(groups).iter().map(with_unknowns).collect::<Vec<_>>(), &columns, none)
-                })
-                .await
+            let mut groups = admin.groups(ListQuery::default()).await?.into_rows();
+            groups.retain(|group| all || !group.system);
+            return session.print(&groups, |groups| list(groups));
         }
-        GroupCommand::Show { group } => show(&admin, &group).await,
-        GroupCommand::Create { group, wish } => {
-            let cluster = admin.resources.cluster();
-            if !configs(cluster, &group).await?.is_empty() {
+        GroupCommand::Show { group } => group,
+        GroupCommand::Create { group, settings } => {
+            if remote.group_settings(&group).await?.is_some() {
                 bail!("there is a group {group} already; rmq-lite group set changes it");
             }
-            for master in cluster.running_masters().await? {
-                cluster.put_group(&master, &wish.applied_to(SubscriptionGroupConfig::new(&group))).await?;
-            }
-            show(&admin, &group).await
+            remote.put_group(&group, &settings.request()).await?;
+            group
         }
-        GroupCommand::Set { group, wish } => {
-            // Tells when there is none.
-            admin.get(&path(&group)).await?;
-            let cluster = admin.resources.cluster();
-            let configs = configs(cluster, &group).await?;
-            cluster
-                .ensure_masters(&configs.iter().map(|(address, _)| address.clone()).collect::<Vec<_>>())
-                .await?;
-            for (master, known) in configs {
-                cluster.put_group(&master, &wish.applied_to(known)).await?;
-            }
-            show(&admin, &group).await
+        GroupCommand::Set { group, settings } => {
+            admin.group(&group).await?;
+            remote.put_group(&group, &settings.request()).await?;
+            group
         }
         GroupCommand::Delete { group, yes } => {
-            let known = admin.get(&path(&group)).await?;
-            confirm(
-                yes,
-                &format!("group \"{group}\" will be deleted with its offsets; {}", unfinished(&known)),
-            )?;
-            let deleted = admin.resources.ask(Method::DELETE, &path(&group), &Value::Null).await?;
-            admin.tell(&deleted, |_| format!("{group} is deleted")).await
+            let pending = describe_pending(&admin.group(&group).await?.group);
+            confirm(yes, &format!("group \"{group}\" will be deleted with its offsets; {pending}"))?;
+            return session.print(&admin.delete_group(&group).await?, |_| format!("{group} is deleted"));
         }
+    };
+    let detail = admin.group(&group).await?;
+    let settings = remote.group_settings(&group).await?.unwrap_or_default();
+    session.print(&GroupWithSettings { detail, settings }, text)
+}
+
+impl GroupFlags {
+    fn request(&self) -> GroupSettings {
+        GroupSettings { retries: self.retries, enabled: self.enabled, ordered: self.ordered }
     }
 }
 
-/// Says how many messages a group has not finished, or that this is not known.
-fn unfinished(group: &Value) -> String {
-    let figure = |key: &str| group[key].as_i64();
-    let Some(pending) = figure("outstanding") else {
-        let lag = figure("lag").map_or_else(|| UNKNOWN.to_owned(), |lag| lag.to_string());
+/// Says how many messages a group has not finished, or that this is unknown.
+fn describe_pending(group: &Group) -> String {
+    let Some(pending) = group.outstanding else {
+        let lag = group.lag.map_or_else(|| UNKNOWN.to_owned(), |lag| lag.to_string());
         return format!(
             "its lag is {lag}, and the number of messages in flight or waiting for a retry is {UNKNOWN}"
         );
     };
-    let parts = [("in_flight", "in flight"), ("delayed", "waiting for a retry")].into_iter();
-    let parts = parts.filter_map(|(key, what)| {
-        figure(key).filter(|count| *count > 0).map(|count| format!(", {count} {what}"))
+    let parts = [(group.in_flight, "in flight"), (group.delayed, "waiting for a retry")].into_iter();
+    let parts = parts.filter_map(|(count, state)| {
+        count.filter(|count| *count > 0).map(|count| format!(", {count} {state}"))
     });
     format!("it has not consumed {}{}", messages(pending), parts.collect::<String>())
 }
 
-/// Returns a group with a word in place of each figure that the cluster cannot report.
-fn with_unknowns(group: &Value) -> Value {
-    let mut group = group.clone();
-    for key in ["lag", "outstanding", "in_flight", "retrying", "delayed", "dead_letters"] {
-        if group[key].is_null() {
-            group[key] = UNKNOWN.into();
-        }
-    }
-    group
+fn figure(value: Option<i64>) -> Cell {
+    value.map_or_else(|| UNKNOWN.into(), Cell::from)
 }
 
-fn path(group: &str) -> String {
-    format!("/groups/{}", in_url(group))
-}
-
-impl GroupWish {
-    fn applied_to(&self, known: SubscriptionGroupConfig) -> SubscriptionGroupConfig {
-        SubscriptionGroupConfig {
-            retry_max_times: self.retries.unwrap_or(known.retry_max_times),
-            consume_enable: self.enabled.unwrap_or(known.consume_enable),
-            consume_message_orderly: self.ordered.unwrap_or(known.consume_message_orderly),
-            ..known
-        }
-    }
-}
-
-/// Returns how a group is configured, by the address of each master that has it, or of a slave in its place.
-async fn configs(cluster: &Cluster, group: &str) -> anyhow::Result<Vec<(String, SubscriptionGroupConfig)>> {
-    let mut configs = Vec::new();
-    for (master, mut known) in cluster.groups().await? {
-        configs.extend(known.subscription_group_table.remove(group).map(|config| (master, config)));
-    }
-    Ok(configs)
-}
-
-async fn show(admin: &Admin, group: &str) -> anyhow::Result<ExitCode> {
-    let mut told = admin.get(&path(group)).await?;
-    if let Some((_, config)) = configs(admin.resources.cluster(), group).await?.first() {
-        told["retries"] = config.retry_max_times.into();
-        told["enabled"] = config.consume_enable.into();
-        told["ordered"] = config.consume_message_orderly.into();
-    }
-    admin.tell(&told, text).await
-}
-
-fn text(group: &Value) -> String {
-    let members = [
-        ("group", "name"),
-        ("enabled", "enabled"),
-        ("ordered", "ordered"),
-        ("retries", "retries"),
-        ("pending", "outstanding"),
-        ("lag", "lag"),
-        ("in flight", "in_flight"),
-        ("retrying", "retrying"),
-        ("retry later", "delayed"),
-        ("dead letters", "dead_letters"),
+fn list(groups: &[Group]) -> String {
+    let columns: &[Column<Group>] = &[
+        ("group", |row| row.name.as_str().into()),
+        ("members", |row| row.members.into()),
+        ("lag", |row| figure(row.lag)),
+        ("retrying", |row| figure(row.retrying)),
+        ("dead letters", |row| figure(row.dead_letters)),
+        ("pending", |row| figure(row.outstanding)),
     ];
-    let topics = [("topic", "topic"), ("subscription", "subscription"), ("lag", "lag")];
-    let clients =
-        [("client", "client_id"), ("address", "address"), ("language", "language"), ("version", "version")];
-    let topics = table(rows(&group["topics"]), &topics, "it has read no topic");
-    let clients = table(rows(&group["clients"]), &clients, "no consumer is connected");
-    format!("{}\n{topics}\n{clients}", facts(&with_unknowns(group), &members))
+    // The last column differs from the lag only while retries wait for their time.
+    let hides_pending = groups.iter().all(|group| group.outstanding == group.lag);
+    let if_empty = "there is no group; it comes with its first consumer, or by rmq-lite group create";
+    table(groups, &columns[..columns.len() - usize::from(hides_pending)], if_empty)
+}
+
+fn text(group: &GroupWithSettings) -> String {
+    let summary = fields(
+        group,
+        &[
+            ("group", |row| row.detail.group.name.as_str().into()),
+            ("enabled", |row| row.settings.enabled.into()),
+            ("ordered", |row| row.settings.ordered.into()),
+            ("retries", |row| row.settings.retries.into()),
+            ("pending", |row| figure(row.detail.group.outstanding)),
+            ("lag", |row| figure(row.detail.group.lag)),
+            ("in flight", |row| figure(row.detail.group.in_flight)),
+            ("retrying", |row| figure(row.detail.group.retrying)),
+            ("retry later", |row| figure(row.detail.group.delayed)),
+            ("dead letters", |row| figure(row.detail.group.dead_letters)),
+        ],
+    );
+    let topics = table(
+        &group.detail.group.topics,
+        &[
+            ("topic", |row| row.topic.as_str().into()),
+            ("subscription", |row| row.subscription.as_ref().into()),
+            ("lag", |row| row.lag.into()),
+        ],
+        "it has read no topic",
+    );
+    let clients = table(
+        &group.detail.clients,
+        &[
+            ("client", |row| row.client.client_id.as_str().into()),
+            ("address", |row| row.client.address.as_str().into()),
+            ("language", |row| row.client.language.as_str().into()),
+            ("version", |row| row.client.version.as_str().into()),
+        ],
+        "no consumer is connected",
+    );
+    format!("{summary}\n{topics}\n{clients}")
 }

@@ -1,4 +1,4 @@
-//! `message`: finds messages of a topic, and shows one with what became of it, of this server or of any cluster.
+//! `message`: finds messages of a topic, and shows one with its timeline, of this server or of any cluster.
 
 use std::io::Read as _;
 use std::process::ExitCode;
@@ -7,13 +7,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use flate2::read::GzDecoder;
-use serde_json::{Value, json};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use rmq_lite_admin::model::{BodyEncoding, History, Message, MessageWithTimeline, Messages, MessagesQuery};
+use rmq_lite_client::http;
+use serde_json::Value;
 
-use super::admin::{Admin, AdminArgs, facts, in_url, rows, table};
-use super::args::NameServerOf;
+use super::admin::{AdminArgs, Session};
 use super::instance;
-use super::read::preview;
-use crate::server::http;
+use super::table::{Cell, fields, one_line, table};
 
 /// Characters of a body that a row has.
 const PREVIEW_CHARS: usize = 60;
@@ -29,12 +30,12 @@ const HEX_BYTES_MAX: usize = 256;
   rmq-lite message list --topic orders --json-body customer.city=Delft --json
   rmq-lite message show 7F00000100002A139A5576C3A0A80001")]
 pub struct MessageArgs {
-    /// Whose.
+    /// Which cluster.
     #[command(flatten)]
     pub admin: AdminArgs,
     /// What to do.
     #[command(subcommand)]
-    pub wish: MessageCommand,
+    pub command: MessageCommand,
 }
 
 /// What can be done with messages that are there; `send` makes new ones.
@@ -80,149 +81,153 @@ pub struct ListArgs {
 
 /// `rmq-lite message …`
 pub(super) async fn message(args: MessageArgs) -> anyhow::Result<ExitCode> {
-    let admin = args.admin.open()?;
-    match args.wish {
-        MessageCommand::List(wish) => {
-            let mut found = admin.get(&wish.path()).await?;
-            let web = instance::web_behind(&admin.name_servers, &args.admin.server);
-            for message in found["messages"].as_array_mut().into_iter().flatten() {
-                let id = message["offset_id"].as_str().unwrap_or_default();
-                let Some(known) = from_server(web.as_deref(), id).await else { break };
-                if known["offset_id"] == message["offset_id"] {
-                    (message["state"], message["groups"]) = (known["state"].clone(), known["groups"].clone());
-                }
-            }
-            admin.tell(&found, |found| list(found, &wish.topic)).await
+    let command = async |session: &Session| {
+        let web = instance::web_behind(&session.name_servers, &args.admin.server);
+        match args.command {
+            MessageCommand::List(flags) => list(session, web.as_deref(), flags).await,
+            MessageCommand::Show { id } => show(session, web.as_deref(), &id).await,
         }
-        MessageCommand::Show { id } => show(&admin, &args.admin.server, &id).await,
-    }
-}
-
-impl ListArgs {
-    fn path(&self) -> String {
-        let wishes = [
-            ("key", &self.key),
-            ("tag", &self.tag),
-            ("body_contains", &self.contains),
-            ("json", &self.json_body),
-            ("sql", &self.sql),
-            ("before", &self.before),
-        ];
-        let wishes = wishes.into_iter().filter_map(|(name, wish)| Some((name, wish.as_ref()?)));
-        let wishes: Vec<_> = wishes.map(|(name, wish)| format!("&{name}={}", in_url(wish))).collect();
-        format!("/topics/{}/messages?newest=true&max={}{}", in_url(&self.topic), self.max, wishes.concat())
-    }
-}
-
-fn list(found: &Value, topic: &str) -> String {
-    let row = |message: &Value| {
-        let mut row = message.clone();
-        row["body"] = body_of(message, PREVIEW_CHARS).into();
-        row
     };
-    let messages: Vec<Value> = rows(&found["messages"]).iter().map(row).collect();
-    let columns = [
-        ("stored", "stored_ms"),
-        ("broker", "broker_name"),
-        ("queue", "queue_id"),
-        ("offset", "queue_offset"),
-        ("tag", "tag"),
-        ("keys", "keys"),
-        ("id", "id"),
-        ("body", "body"),
-    ];
-    let older = found["older"].as_str().map(|older| format!("\nolder ones: --before {older}\n"));
-    let where_to = if older.is_some() { "among the newest messages of" } else { "in" };
-    table(&messages, &columns, &format!("no such message is {where_to} {topic}")) + &older.unwrap_or_default()
+    args.admin.run(command).await
 }
 
-fn body_of(message: &Value, chars_max: usize) -> String {
-    let part = |name: &str| message[name].as_str().unwrap_or_default();
-    preview(part("body"), part("body_encoding"), chars_max)
+async fn list(session: &Session, web: Option<&str>, flags: ListArgs) -> anyhow::Result<()> {
+    let ListArgs { topic, key, tag, contains: body_contains, json_body: json, sql, max, before } = flags;
+    let query = MessagesQuery {
+        tag,
+        key,
+        body_contains,
+        json,
+        sql,
+        max: Some(max),
+        newest: Some(true),
+        before,
+        ..MessagesQuery::default()
+    };
+    let mut page = session.remote.messages(&topic, &query).await?;
+    for message in &mut page.messages {
+        let Some(MessageWithTimeline { message: known, .. }) = from_server(web, &message.offset_id).await
+        else {
+            break;
+        };
+        if known.offset_id == message.offset_id {
+            (message.state, message.groups) = (known.state, known.groups);
+        }
+    }
+    session.print(&page, |page| page_text(page, &topic))
+}
+
+async fn show(session: &Session, web: Option<&str>, id: &str) -> anyhow::Result<()> {
+    let found = session.remote.message(id).await?;
+    let is_same = |known: &MessageWithTimeline| {
+        known.message.id == found.message.id && known.message.born_ms == found.message.born_ms
+    };
+    let known = from_server(web, id).await.filter(is_same);
+    session.print(&known.unwrap_or(found), text)
 }
 
 /// Fetches a message over rmq-lite's HTTP API, which knows its states; the remoting protocol has only offsets.
-async fn from_server(web: Option<&str>, id: &str) -> Option<Value> {
-    http::ask(web?, &format!("/api/v1/messages/{}", in_url(id)), None).await.ok()
+async fn from_server(web: Option<&str>, id: &str) -> Option<MessageWithTimeline> {
+    http::get(web?, &format!("/api/v1/messages/{}", utf8_percent_encode(id, NON_ALPHANUMERIC))).await.ok()
 }
 
-async fn show(admin: &Admin, server: &NameServerOf, id: &str) -> anyhow::Result<ExitCode> {
-    let mut message = admin.get(&format!("/messages/{}", in_url(id))).await?;
-    if let Some(known) = from_server(instance::web_behind(&admin.name_servers, server).as_deref(), id).await
-        && known["id"] == message["id"]
-        && known["born_ms"] == message["born_ms"]
-    {
-        message = known;
+fn page_text(page: &Messages, topic: &str) -> String {
+    let older = page.cursors.older.as_ref().map(|older| format!("\nolder ones: --before {older}\n"));
+    let searched = if older.is_some() { "among the newest messages of" } else { "in" };
+    let rows = table(
+        &page.messages,
+        &[
+            ("stored", |row| Cell::time(row.stored_ms)),
+            ("broker", |row| row.broker_name.as_ref().into()),
+            ("queue", |row| row.queue_id.into()),
+            ("offset", |row| row.queue_offset.into()),
+            ("tag", |row| row.tag.as_ref().into()),
+            ("keys", |row| row.keys.join(" ").as_str().into()),
+            ("id", |row| row.id.as_str().into()),
+            ("body", |row| Cell::Text(preview(row, PREVIEW_CHARS))),
+        ],
+        &format!("no such message is {searched} {topic}"),
+    );
+    rows + &older.unwrap_or_default()
+}
+
+/// Returns the beginning of a body in one line, or its length if it is not text.
+pub(super) fn preview(message: &Message, chars_max: usize) -> String {
+    if message.body_encoding == BodyEncoding::Text {
+        return one_line(&message.body, chars_max);
     }
-    admin.tell(&message, text).await
+    format!("({} bytes)", message.body.trim_end_matches('=').len() * 3 / 4)
 }
 
-fn text(message: &Value) -> String {
-    let members = [
-        ("id", "id"),
-        ("topic", "topic"),
-        ("broker", "broker_name"),
-        ("queue", "queue_id"),
-        ("offset", "queue_offset"),
-        ("tag", "tag"),
-        ("keys", "keys"),
-        ("sent", "born_ms"),
-        ("stored", "stored_ms"),
-        ("state", "state"),
-    ];
-    let properties: Vec<Value> = message["properties"]
-        .as_object()
-        .into_iter()
-        .flatten()
-        .map(|(name, value)| json!({"name": name, "value": value}))
-        .collect();
-    let properties = table(&properties, &[("property", "name"), ("value", "value")], "it has no properties");
-    let steps = [
-        ("when", "at_ms"),
-        ("what", "what"),
-        ("group", "group"),
-        ("client", "client"),
-        ("topic", "topic"),
-        ("times", "times"),
-        ("due", "due_ms"),
-    ];
-    let steps = table(rows(&message["timeline"]), &steps, "");
-    let history = match message["history"].as_str() {
-        Some("evicted") => "Older deliveries and commits were evicted from this timeline.\n",
-        Some("not_recorded") => {
-            "Deliveries before a restart or restore, or on a remote cluster, are not recorded.\n"
-        }
-        _ => "",
-    };
+fn text(MessageWithTimeline { message, timeline, history }: &MessageWithTimeline) -> String {
+    let summary = fields(
+        message,
+        &[
+            ("id", |row| row.id.as_str().into()),
+            ("topic", |row| row.topic.as_str().into()),
+            ("broker", |row| row.broker_name.as_ref().into()),
+            ("queue", |row| row.queue_id.into()),
+            ("offset", |row| row.queue_offset.into()),
+            ("tag", |row| row.tag.as_ref().into()),
+            ("keys", |row| row.keys.join(" ").as_str().into()),
+            ("sent", |row| Cell::time(row.born_ms)),
+            ("stored", |row| Cell::time(row.stored_ms)),
+            ("state", |row| Cell::name_of(row.state)),
+        ],
+    );
     let groups = table(
-        rows(&message["groups"]),
-        &[("group", "group"), ("state", "state")],
+        message.groups.as_deref().unwrap_or_default(),
+        &[("group", |row| row.group.as_str().into()), ("state", |row| Cell::name_of(row.state))],
         "no group reads its topic",
     );
-    format!("{}\n{groups}\n{properties}\n{steps}{history}\n{}", facts(message, &members), body(message))
+    let properties = table(
+        &message.properties.iter().collect::<Vec<_>>(),
+        &[("property", |row| row.0.into()), ("value", |row| row.1.into())],
+        "it has no properties",
+    );
+    let steps = table(
+        timeline,
+        &[
+            ("when", |row| Cell::time(row.at_ms)),
+            ("what", |row| row.what.as_str().into()),
+            ("group", |row| row.group.as_ref().into()),
+            ("client", |row| row.client.as_ref().into()),
+            ("topic", |row| row.topic.as_str().into()),
+            ("times", |row| row.times.into()),
+            ("due", |row| Cell::time(row.due_ms)),
+        ],
+        "",
+    );
+    let history = match history {
+        History::Complete => "",
+        History::Evicted => "Older deliveries and commits were evicted from this timeline.\n",
+        History::NotRecorded => {
+            "Deliveries before a restart or restore, or on a remote cluster, are not recorded.\n"
+        }
+    };
+    format!("{summary}\n{groups}\n{properties}\n{steps}{history}\n{}", body(message))
 }
 
-/// Returns the body as a person reads it: text, also out of gzip, or else its first bytes.
-fn body(message: &Value) -> String {
-    let body = message["body"].as_str().unwrap_or_default();
-    if message["body_encoding"] == "text" {
-        return readable(body);
+/// Returns the body as text, also out of gzip, or else its first bytes in hexadecimal.
+fn body(message: &Message) -> String {
+    if message.body_encoding == BodyEncoding::Text {
+        return readable(&message.body);
     }
-    let (bytes, mut unpacked) = (STANDARD.decode(body).unwrap_or_default(), String::new());
+    let (bytes, mut unpacked) = (STANDARD.decode(&message.body).unwrap_or_default(), String::new());
     let mut gzip = GzDecoder::new(&*bytes).take(UNPACKED_BYTES_MAX + 1);
     if gzip.read_to_string(&mut unpacked).is_ok() && gzip.limit() > 0 {
         return format!("unpacked from gzip:\n{}", readable(&unpacked));
     }
     let line = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(" ");
     let lines: Vec<_> = bytes[..bytes.len().min(HEX_BYTES_MAX)].chunks(16).map(line).collect();
-    format!("{}, which --json has in base64; it begins with\n{}", body_of(message, 0), lines.join("\n"))
+    format!("{}, which --json has in base64; it begins with\n{}", preview(message, 0), lines.join("\n"))
 }
 
 /// Returns JSON with a member a line, and other text as it is.
 fn readable(body: &str) -> String {
     match serde_json::from_str::<Value>(body) {
         Ok(object) if object.is_object() || object.is_array() => format!("{object:#}"),
-        // Whoever sends a message does not decide what a terminal does.
+        // A message must not control the terminal.
         _ => body.replace(|one: char| one.is_control() && !matches!(one, '\n' | '\t'), " "),
     }
 }

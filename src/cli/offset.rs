@@ -1,17 +1,16 @@
-//! `offset`: how far consumer groups are in each queue, and where they are to go on, of this server or of any cluster.
+//! `offset`: shows and resets the offsets of consumer groups, of this server or of any cluster.
 
 use std::process::ExitCode;
 
-use anyhow::{Context as _, bail};
-use axum::http::Method;
+use anyhow::bail;
 use clap::{Args, Subcommand};
-use serde_json::{Map, Value, json};
+use rmq_lite_admin::list::ListQuery;
+use rmq_lite_admin::model::{MovedOffset, MovedOffsets, ResetOffsetsRequest};
+use rmq_lite_admin::remote::reader::QueuePosition;
+use serde::Serialize;
 
-use super::admin::{Admin, AdminArgs, confirm, in_url, rows, table};
-use super::args::NameServerOf;
-use super::instance;
-use crate::clock::{Clock, parse_span};
-use crate::server::http;
+use super::admin::{AdminArgs, Session, confirm, parse_position};
+use super::table::table;
 
 /// Flags of `offset`.
 #[derive(Clone, Debug, Args)]
@@ -23,12 +22,12 @@ use crate::server::http;
   rmq-lite offset reset billing --topic orders --to 2027-01-01T08:00:00Z --yes
   rmq-lite offset reset billing --topic orders --to 1 --queue 0 --yes")]
 pub struct OffsetArgs {
-    /// Whose.
+    /// Which cluster.
     #[command(flatten)]
     pub admin: AdminArgs,
     /// What to do.
     #[command(subcommand)]
-    pub wish: OffsetCommand,
+    pub command: OffsetCommand,
 }
 
 /// What can be done with the offsets of groups.
@@ -48,7 +47,7 @@ pub enum OffsetCommand {
     Reset(ResetArgs),
 }
 
-/// Where a group is to go on.
+/// Flags of `offset reset`.
 #[derive(Clone, Debug, Args)]
 pub struct ResetArgs {
     /// The group
@@ -70,137 +69,127 @@ pub struct ResetArgs {
     pub yes: bool,
 }
 
+/// A row of `offset list`.
+#[derive(Serialize)]
+struct TopicLag {
+    group: String,
+    topic: String,
+    lag: Option<i64>,
+}
+
 /// `rmq-lite offset …`
 pub(super) async fn offset(args: OffsetArgs) -> anyhow::Result<ExitCode> {
-    let admin = args.admin.open()?;
-    match args.wish {
-        OffsetCommand::List => {
-            let groups = admin.get("/groups").await?;
-            let of_group = |group: &Value| {
-                let name = group["name"].clone();
-                let row =
-                    move |topic: &Value| json!({"group": name, "topic": topic["topic"], "lag": topic["lag"]});
-                rows(&group["topics"]).iter().map(row).collect::<Vec<_>>()
-            };
-            let lags: Value = rows(&groups).iter().flat_map(of_group).collect();
-            let columns = [("group", "group"), ("topic", "topic"), ("lag", "lag")];
-            admin.tell(&lags, |lags| table(rows(lags), &columns, "no group has consumed anything")).await
+    let command = async |session: &Session| match &args.command {
+        OffsetCommand::List => list(session).await,
+        OffsetCommand::Show { group, topic } => show(session, group, topic.as_deref()).await,
+        OffsetCommand::Reset(flags) => {
+            let to = parse_position("--to", &flags.to, &session.name_servers, &args.admin.server).await?;
+            reset(session, flags, to).await
         }
-        OffsetCommand::Show { group, topic } => {
-            let mut queues = admin.get(&format!("/groups/{}", in_url(&group))).await?["queues"].take();
-            if let Some((queues, topic)) = queues.as_array_mut().zip(topic.as_ref()) {
-                queues.retain(|queue| queue["topic"] == **topic);
-            }
-            let columns = [
-                ("topic", "topic"),
-                ("broker", "broker_name"),
-                ("queue", "queue_id"),
-                ("first", "min_offset"),
-                ("end", "max_offset"),
-                ("next", "committed"),
-                ("lag", "lag"),
-            ];
-            let none = format!("{group} has consumed nothing of {}", topic.as_deref().unwrap_or("any topic"));
-            admin.tell(&queues, |queues| table(rows(queues), &columns, &none)).await
-        }
-        OffsetCommand::Reset(wish) => {
-            let to = Place::of("--to", &wish.to, &admin.name_servers, &args.admin.server).await?;
-            reset(&admin, &wish, to).await
-        }
-    }
-}
-
-/// A place in a queue.
-#[derive(Clone, Copy)]
-pub(super) enum Place {
-    Begin,
-    End,
-    /// The first message that was stored then or later.
-    Time(jiff::Timestamp),
-    Offset(i64),
-}
-
-impl Place {
-    /// Reads the value of a flag; a span such as `2h` counts back from the time of the server that is meant.
-    pub(super) async fn of(
-        flag: &str,
-        text: &str,
-        name_servers: &str,
-        server: &NameServerOf,
-    ) -> anyhow::Result<Self> {
-        match (text, text.parse(), text.parse()) {
-            ("begin", ..) => return Ok(Self::Begin),
-            ("end", ..) => return Ok(Self::End),
-            (_, Ok(offset), _) => return Ok(Self::Offset(offset)),
-            (.., Ok(at)) => return Ok(Self::Time(at)),
-            _ => {}
-        }
-        let allowed = "say begin, end, a time such as 2027-01-01T08:00:00Z or 2h, or an offset";
-        let span = parse_span(text).ok().with_context(|| format!("{flag} {text} is no place: {allowed}"))?;
-        // The clock of rmq-lite can be another one than this machine's.
-        let clock = match instance::web_behind(name_servers, server) {
-            Some(web) => http::ask(&web, "/api/v1/clock", None).await.unwrap_or_default(),
-            None => Value::Null,
-        };
-        let now_ms = clock["now_ms"].as_i64().unwrap_or_else(|| Clock::new().now_ms());
-        Ok(Self::Time(jiff::Timestamp::from_millisecond(now_ms - span.as_millis() as i64)?))
-    }
-}
-
-/// Names a queue as a request does.
-fn name(queue: &Value) -> String {
-    let queue_id = &queue["queue_id"];
-    queue["broker_name"]
-        .as_str()
-        .map_or_else(|| queue_id.to_string(), |broker| format!("{broker}:{queue_id}"))
-}
-
-async fn reset(admin: &Admin, wish: &ResetArgs, to: Place) -> anyhow::Result<ExitCode> {
-    let (group, topic) = (&wish.group, &wish.topic);
-    let path = format!("/groups/{}/offsets", in_url(group));
-    let (to, offset) = match to {
-        Place::Begin => ("begin".to_owned(), None),
-        Place::End => ("end".to_owned(), None),
-        Place::Time(at) => (at.to_string(), None),
-        Place::Offset(offset) => ("end".to_owned(), Some(offset)),
     };
-    let asked = json!({"topic": topic, "to": to, "dry_run": true});
-    let mut preview = admin.resources.ask(Method::POST, &path, &asked).await?;
-    if let Some((queues, wanted)) = preview["queues"].as_array_mut().zip(wish.queue.as_ref()) {
-        queues.retain(|queue| {
-            name(queue) == *wanted || wanted.parse::<i64>().is_ok_and(|id| queue["queue_id"] == id)
-        });
+    args.admin.run(command).await
+}
+
+async fn list(session: &Session) -> anyhow::Result<()> {
+    let mut lags = Vec::new();
+    for group in session.admin.groups(ListQuery::default()).await?.into_rows() {
+        lags.extend(group.topics.into_iter().map(|read| TopicLag {
+            group: group.name.clone(),
+            topic: read.topic,
+            lag: read.lag,
+        }));
     }
-    match (rows(&preview["queues"]), offset) {
-        ([], _) => bail!("{topic} has no queue {}", wish.queue.as_deref().unwrap_or_default()),
-        ([queue], Some(offset)) => {
-            let asked = json!({"topic": topic, "offsets": {name(queue): offset}, "dry_run": true});
-            preview = admin.resources.ask(Method::POST, &path, &asked).await?;
+    session.print(&lags, |lags| {
+        table(
+            lags,
+            &[
+                ("group", |row| row.group.as_str().into()),
+                ("topic", |row| row.topic.as_str().into()),
+                ("lag", |row| row.lag.into()),
+            ],
+            "no group has consumed anything",
+        )
+    })
+}
+
+async fn show(session: &Session, group: &str, topic: Option<&str>) -> anyhow::Result<()> {
+    let mut queues = session.admin.group(group).await?.queues;
+    queues.retain(|queue| topic.is_none_or(|topic| topic == queue.topic));
+    let if_empty = format!("{group} has consumed nothing of {}", topic.unwrap_or("any topic"));
+    session.print(&queues, |queues| {
+        table(
+            queues,
+            &[
+                ("topic", |row| row.topic.as_str().into()),
+                ("broker", |row| row.broker_name.as_ref().into()),
+                ("queue", |row| row.queue_id.into()),
+                ("first", |row| row.min_offset.into()),
+                ("end", |row| row.max_offset.into()),
+                ("next", |row| row.committed.into()),
+                ("lag", |row| row.lag.into()),
+            ],
+            &if_empty,
+        )
+    })
+}
+
+async fn reset(session: &Session, flags: &ResetArgs, to: QueuePosition) -> anyhow::Result<()> {
+    let (admin, group, topic) = (&session.admin, &flags.group, &flags.topic);
+    let request =
+        ResetOffsetsRequest { topic: topic.clone(), dry_run: true, ..ResetOffsetsRequest::default() };
+    let target = match to {
+        QueuePosition::Begin => "begin".to_owned(),
+        QueuePosition::End | QueuePosition::Offset(_) => "end".to_owned(),
+        QueuePosition::Time(at) => at.to_string(),
+    };
+    let mut preview =
+        admin.reset_offsets(group, &ResetOffsetsRequest { to: Some(target), ..request.clone() }).await?;
+    if let Some(key) = &flags.queue {
+        preview.queues.retain(|queue| queue.key() == *key || key.parse() == Ok(queue.queue_id));
+    }
+    match (&preview.queues[..], to) {
+        ([], _) => bail!("{topic} has no queue {}", flags.queue.as_deref().unwrap_or_default()),
+        ([queue], QueuePosition::Offset(offset)) => {
+            let offsets = Some([(queue.key(), offset)].into());
+            preview = admin.reset_offsets(group, &ResetOffsetsRequest { offsets, ..request.clone() }).await?;
         }
-        (queues, Some(_)) => {
+        (queues, QueuePosition::Offset(_)) => {
             bail!("{topic} has {} queues, each with offsets of its own; name one with --queue", queues.len())
         }
         _ => {}
     }
-    let columns =
-        [("broker", "broker_name"), ("queue", "queue_id"), ("next now", "before"), ("next then", "after")];
-    let text = |told: &Value| table(rows(&told["queues"]), &columns, "");
-    if wish.dry_run {
-        return admin.tell(&preview, text).await;
+    if flags.dry_run {
+        return session.print(&preview, text);
     }
-    let queues = rows(&preview["queues"]);
+    let queues = admin.topic(topic).await?.queues;
     // Without a committed offset the whole queue counts as not consumed, as in the lag.
-    let bounds = admin.get(&format!("/topics/{}", in_url(topic))).await?["queues"].take();
-    let min_offset =
-        |queue: &Value| rows(&bounds).iter().find(|known| name(known) == name(queue))?["min_offset"].as_i64();
-    let before = |queue: &Value| queue["before"].as_i64().max(min_offset(queue));
-    let moved = |queue: &Value| Some(queue["after"].as_i64()? - before(queue)?);
-    let skipped: i64 = queues.iter().filter_map(moved).filter(|moved| *moved > 0).sum();
-    let again: i64 = queues.iter().filter_map(moved).filter(|moved| *moved < 0).map(i64::abs).sum();
-    confirm(wish.yes, &format!("{group} gets {again} messages of {topic} again, and skips {skipped}"))?;
-    // What was shown, even if more has come since.
-    let offsets: Map<String, Value> =
-        queues.iter().map(|queue| (name(queue), queue["after"].clone())).collect();
-    let asked = json!({"topic": topic, "offsets": offsets});
-    admin.tell(&admin.resources.ask(Method::POST, &path, &asked).await?, text).await
+    let distance = |moved: &MovedOffset| {
+        let queue = queues
+            .iter()
+            .find(|queue| (&queue.broker_name, queue.queue_id) == (&moved.broker_name, moved.queue_id));
+        Some(moved.after - moved.before.max(queue.and_then(|queue| queue.min_offset))?)
+    };
+    let distances = || preview.queues.iter().filter_map(distance);
+    let skipped: i64 = distances().map(|distance| distance.max(0)).sum();
+    let repeated: i64 = distances().map(|distance| (-distance).max(0)).sum();
+    confirm(flags.yes, &format!("{group} gets {repeated} messages of {topic} again, and skips {skipped}"))?;
+    // The offsets that were confirmed, even if more messages have arrived since.
+    let offsets = Some(preview.queues.iter().map(|queue| (queue.key(), queue.after)).collect());
+    session.print(
+        &admin.reset_offsets(group, &ResetOffsetsRequest { offsets, dry_run: false, ..request }).await?,
+        text,
+    )
+}
+
+fn text(moved: &MovedOffsets) -> String {
+    table(
+        &moved.queues,
+        &[
+            ("broker", |row| row.broker_name.as_ref().into()),
+            ("queue", |row| row.queue_id.into()),
+            ("next now", |row| row.before.into()),
+            ("next then", |row| row.after.into()),
+        ],
+        "",
+    )
 }

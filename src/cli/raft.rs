@@ -6,11 +6,12 @@ use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use serde_json::json;
 
-use super::admin::{AdminArgs, table};
+use super::admin::AdminArgs;
 use super::instance;
+use super::table::{Cell, Column, table};
 use crate::broker::dledger::requests::{STEER_GROUP, SteerGroupRequestHeader};
 use crate::config::dledger::PeerAddress;
-use crate::raft::{GroupStatus, Role, Status};
+use crate::raft::{GroupStatus, MemberStatus, Role, Status};
 use crate::wire::command::Request;
 use rmq_lite_client::Cluster;
 
@@ -109,16 +110,16 @@ pub(super) async fn raft(args: RaftArgs) -> anyhow::Result<ExitCode> {
 
 /// Formats a group as a line and a table of its members.
 pub(super) fn text(group: &GroupStatus) -> String {
-    let columns = [
-        ("MEMBER", "id"),
-        ("ADDRESS", "address"),
-        ("ROLE", "role"),
-        ("VOTES", "votes"),
-        ("COMMITTED", "committed_index"),
-        ("APPLIED", "applied_index"),
-        ("ENTRIES BEHIND", "lag_entries"),
-        ("BYTES BEHIND", "lag_bytes"),
-        ("TROUBLE", "trouble"),
+    let columns: &[Column<MemberStatus>] = &[
+        ("MEMBER", |row| row.peer.id.as_str().into()),
+        ("ADDRESS", |row| row.peer.address.as_str().into()),
+        ("ROLE", |row| Cell::name_of(row.role)),
+        ("VOTES", |row| row.peer.votes.into()),
+        ("COMMITTED", |row| row.committed_index.into()),
+        ("APPLIED", |row| row.applied_index.into()),
+        ("ENTRIES BEHIND", |row| row.peer.lag_entries.into()),
+        ("BYTES BEHIND", |row| row.peer.lag_bytes.into()),
+        ("TROUBLE", |row| row.trouble.as_ref().into()),
     ];
     format!(
         "{}: {} leads in term {}; elections so far: {}\n{}",
@@ -126,6 +127,6 @@ pub(super) fn text(group: &GroupStatus) -> String {
         group.leader.as_deref().unwrap_or("nobody"),
         group.term,
         group.elections,
-        table(super::admin::rows(&json!(group.members)), &columns, "no members")
+        table(&group.members, columns, "no members")
     )
 }

@@ -6,18 +6,14 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
-use serde_json::{Value, json};
 
 use super::args::{NameServerOf, key_value};
 use super::{instance, print_line};
 use crate::broker::name::validate_topic;
 use crate::clock::{Clock, parse_span};
-use crate::wire::code::request;
-use crate::wire::command::Request;
-use crate::wire::header::transaction::EndTransactionRequestHeader;
-use crate::wire::message::{parse_offset_message_id, property, property_name, sys_flag};
+use rmq_lite_admin::remote::sender::{SendResult, Sender};
+use rmq_lite_client::Cluster;
 use rmq_lite_client::message::{Decision, NewMessage, parse_time_ms};
-use rmq_lite_client::{Cluster, Queue};
 use rmq_lite_text::suggest::did_you_mean;
 
 mod input;
@@ -90,8 +86,7 @@ pub(super) async fn send(args: SendArgs) -> anyhow::Result<ExitCode> {
     let defaults = args.message()?;
     let with_body = |body: &[u8]| NewMessage { body: body.to_vec().into(), ..defaults.clone() };
     let cluster = Cluster::behind(&instance::name_servers(args.namesrv.clone(), &args.server)?);
-    let queues = cluster.queues_to_write(&args.topic).await?;
-    if queues.is_empty() {
+    let Some(mut sender) = Sender::open(&cluster, &args.topic).await? else {
         let (topic, known) = (&args.topic, cluster.topics().await?);
         let brokers: Vec<_> = cluster.queues(topic).await?.into_iter().map(|queue| queue.address).collect();
         cluster.ensure_masters(&brokers).await?;
@@ -104,12 +99,10 @@ pub(super) async fn send(args: SendArgs) -> anyhow::Result<ExitCode> {
             bail!("there can be no topic {operand}{near}\n{reason}");
         }
         bail!("there is no topic {topic} (rmq-lite topic create {operand} makes it){near}");
-    }
-    let turn = fastrand::usize(..queues.len());
-    let mut sender = Sender { args: &args, cluster, queues, turn, clock: Clock::new() };
+    };
     if let Some(file) = &args.file {
         let body = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
-        sender.send(&with_body(&body)).await?;
+        send_copies(&args, &mut sender, &with_body(&body)).await?;
     } else if args.json_lines || args.body.as_deref() == Some("-") {
         if args.body.as_ref().is_some_and(|body| body != "-") {
             bail!("--json-lines reads standard input, so there is no other body");
@@ -118,19 +111,22 @@ pub(super) async fn send(args: SendArgs) -> anyhow::Result<ExitCode> {
             let mut input = input::Messages::default();
             while let Some(messages) = input.next(&defaults).await? {
                 for message in &messages {
-                    sender.send(message).await.with_context(|| format!("line {}", message.line))?;
+                    send_copies(&args, &mut sender, message)
+                        .await
+                        .with_context(|| format!("line {}", message.line))?;
                 }
             }
         } else {
             while let Some(line) = input::next_line().await? {
                 let line = line.trim_ascii_end();
                 if !line.is_empty() {
-                    sender.send(&with_body(line)).await?;
+                    send_copies(&args, &mut sender, &with_body(line)).await?;
                 }
             }
         }
     } else {
-        sender.send(&with_body(args.body.as_deref().unwrap_or_default().as_bytes())).await?;
+        send_copies(&args, &mut sender, &with_body(args.body.as_deref().unwrap_or_default().as_bytes()))
+            .await?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -160,78 +156,24 @@ impl SendArgs {
     }
 }
 
-struct Sender<'a> {
-    args: &'a SendArgs,
-    cluster: Cluster,
-    queues: Vec<Queue>,
-    /// Index of the last queue that was taken in turn. It begins anywhere, as in `TopicPublishInfo.selectOneMessageQueue`.
-    turn: usize,
-    clock: Clock,
-}
-
-impl Sender<'_> {
-    async fn send(&mut self, message: &NewMessage) -> anyhow::Result<()> {
-        for _ in 0..self.args.count {
-            let sent = self.send_one(message).await?;
-            let (id, topic) = (sent["id"].as_str().unwrap_or_default(), &self.args.topic);
-            let line = match (message.is_transactional(), message.decision()) {
-                _ if self.args.json => sent.to_string(),
-                (true, None) => format!("{id} waits for a decision, and is for {topic}"),
-                (true, Some(false)) => format!("{id} was rolled back, and never comes to {topic}"),
-                _ if message.is_delayed() => format!("{id} waits, and comes to {topic} later"),
-                (true, Some(true)) => format!("{id} is in {topic}"),
-                (false, _) => {
-                    format!("{id} is in {topic}, queue {} at {}", sent["queue_id"], sent["queue_offset"])
-                }
-            };
-            print_line(line)?;
-            if let Some(rate) = self.args.rate {
-                self.clock.sleep(Duration::from_secs_f64((1.0 / rate).min(PAUSE_MAX_SECONDS))).await;
-            }
+/// Sends a message `--count` times, and prints each result.
+async fn send_copies(args: &SendArgs, sender: &mut Sender<'_>, message: &NewMessage) -> anyhow::Result<()> {
+    for _ in 0..args.count {
+        let result = sender.send(message).await?;
+        let SendResult { id, topic, queue_id, queue_offset, .. } = &result;
+        print_line(match (message.is_transactional(), message.decision(), queue_offset) {
+            _ if args.json => serde_json::to_string(&result)?,
+            (true, None, _) => format!("{id} waits for a decision, and is for {topic}"),
+            (true, Some(false), _) => format!("{id} was rolled back, and never comes to {topic}"),
+            _ if message.is_delayed() => format!("{id} waits, and comes to {topic} later"),
+            (.., Some(offset)) => format!("{id} is in {topic}, queue {queue_id} at {offset}"),
+            (.., None) => format!("{id} is in {topic}"),
+        })?;
+        if let Some(rate) = args.rate {
+            Clock::new().sleep(Duration::from_secs_f64((1.0 / rate).min(PAUSE_MAX_SECONDS))).await;
         }
-        Ok(())
     }
-
-    async fn send_one(&mut self, message: &NewMessage) -> anyhow::Result<Value> {
-        let asked = message.request(self.queues.len() as i32, self.clock.now_ms());
-        let (mut header, body) = asked.map_err(anyhow::Error::msg)?;
-        let chosen = usize::try_from(header.queue_id).unwrap_or_else(|_| {
-            self.turn = (self.turn + 1) % self.queues.len();
-            self.turn
-        });
-        let queue = &self.queues[chosen];
-        header.queue_id = queue.queue_id;
-        let properties = header.properties.as_deref().unwrap_or_default();
-        let id = property(properties, property_name::UNIQ_KEY).unwrap_or_default().to_owned();
-        let asked = Request { body, ..Request::new(request::SEND_MESSAGE_V2, &header) };
-        let answer = self.cluster.ask(&queue.address, asked).await?;
-        let queue_offset: i64 = answer.fields.get("queueOffset").unwrap_or_default().parse().unwrap_or(-1);
-        if let Some(commit) = message.decision() {
-            let offset_id = answer.fields.get("msgId").unwrap_or_default();
-            let (_, commit_log_offset) = parse_offset_message_id(offset_id)?;
-            let header = EndTransactionRequestHeader {
-                producer_group: header.producer_group,
-                tran_state_table_offset: queue_offset,
-                commit_log_offset,
-                commit_or_rollback: if commit {
-                    sys_flag::TRANSACTION_COMMIT
-                } else {
-                    sys_flag::TRANSACTION_ROLLBACK
-                },
-                from_transaction_check: false,
-                msg_id: id.as_str().into(),
-                transaction_id: Some(id.as_str().into()),
-            };
-            self.cluster.ask(&queue.address, Request::new(request::END_TRANSACTION, &header)).await?;
-        }
-        // What waits elsewhere first has no place in its topic yet, or not the one that was answered.
-        let is_there = !message.is_transactional() && !message.is_delayed();
-        let queue_offset = is_there.then_some(queue_offset);
-        let Queue { topic, queue_id, broker_name, .. } = queue;
-        Ok(
-            json!({"id": id, "topic": topic, "broker_name": broker_name, "queue_id": queue_id, "queue_offset": queue_offset}),
-        )
-    }
+    Ok(())
 }
 
 fn positive(text: &str) -> Result<f64, &'static str> {

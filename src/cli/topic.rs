@@ -1,13 +1,14 @@
-//! `topic`: lists, shows, makes, changes and deletes topics, of this server or of any cluster.
+//! `topic`: lists, shows, creates, changes and deletes topics, of this server or of any cluster.
 
 use std::process::ExitCode;
 
 use anyhow::bail;
-use axum::http::Method;
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
+use rmq_lite_admin::list::ListQuery;
+use rmq_lite_admin::model::{TopicDetail, TopicKind, TopicRequest};
 
-use super::admin::{Admin, AdminArgs, confirm, facts, in_url, rows, table};
+use super::admin::{AdminArgs, Session, confirm};
+use super::table::{Cell, fields, table};
 
 /// Flags of `topic`.
 #[derive(Clone, Debug, Args)]
@@ -18,12 +19,12 @@ use super::admin::{Admin, AdminArgs, confirm, facts, in_url, rows, table};
   rmq-lite topic set invoices --writable false       nobody can send to it any more
   rmq-lite topic delete invoices --yes")]
 pub struct TopicArgs {
-    /// Whose.
+    /// Which cluster.
     #[command(flatten)]
     pub admin: AdminArgs,
     /// What to do.
     #[command(subcommand)]
-    pub wish: TopicCommand,
+    pub command: TopicCommand,
 }
 
 /// What can be done with topics.
@@ -44,17 +45,17 @@ pub enum TopicCommand {
     Create {
         /// Its name
         topic: String,
-        /// How it is to be.
+        /// Its settings.
         #[command(flatten)]
-        wish: TopicWish,
+        settings: TopicFlags,
     },
     /// Change a topic; what is not given stays
     Set {
         /// The topic
         topic: String,
-        /// How it is to be.
+        /// Its settings.
         #[command(flatten)]
-        wish: TopicWish,
+        settings: TopicFlags,
     },
     /// Delete a topic with its messages
     Delete {
@@ -66,9 +67,9 @@ pub enum TopicCommand {
     },
 }
 
-/// How a topic is to be.
+/// The settings of a topic.
 #[derive(Clone, Debug, Args)]
-pub struct TopicWish {
+pub struct TopicFlags {
     /// Queues on each master [default of a new one: 4]
     #[arg(long, value_name = "NUMBER")]
     pub queues: Option<i32>,
@@ -85,90 +86,106 @@ pub struct TopicWish {
 
 /// `rmq-lite topic …`
 pub(super) async fn topic(args: TopicArgs) -> anyhow::Result<ExitCode> {
-    let admin = args.admin.open()?;
-    match args.wish {
+    args.admin.run(async |session| run(session, args.command).await).await
+}
+
+async fn run(session: &Session, command: TopicCommand) -> anyhow::Result<()> {
+    let admin = &session.admin;
+    let detail = match command {
         TopicCommand::List { all } => {
-            let mut topics = admin.get("/topics").await?;
-            if let Some(topics) = topics.as_array_mut().filter(|_| !all) {
-                topics.retain(|topic| topic["kind"] == "normal");
-            }
-            let columns = [
-                ("topic", "name"),
-                ("type", "message_type"),
-                ("queues", "write_queues"),
-                ("messages", "messages"),
-                ("readable", "readable"),
-                ("writable", "writable"),
-            ];
-            let none = "there is no topic; rmq-lite topic create makes one";
-            admin.tell(&topics, |topics| table(rows(topics), &columns, none)).await
+            let mut topics = admin.topics(ListQuery::default()).await?.into_rows();
+            topics.retain(|topic| all || topic.kind == TopicKind::Normal);
+            return session.print(&topics, |topics| {
+                table(
+                    topics,
+                    &[
+                        ("topic", |row| row.name.as_str().into()),
+                        ("type", |row| row.message_type.as_str().into()),
+                        ("queues", |row| row.write_queues.into()),
+                        ("messages", |row| row.messages.into()),
+                        ("readable", |row| row.readable.into()),
+                        ("writable", |row| row.writable.into()),
+                    ],
+                    "there is no topic; rmq-lite topic create makes one",
+                )
+            });
         }
-        TopicCommand::Show { topic } => admin.tell(&admin.get(&path(&topic)).await?, text).await,
-        TopicCommand::Create { topic, wish } => {
-            if rows(&admin.get("/topics").await?).iter().any(|known| known["name"] == *topic) {
+        TopicCommand::Show { topic } => admin.topic(&topic).await?,
+        TopicCommand::Create { topic, settings } => {
+            let query = ListQuery { name: Some(topic.clone()), ..ListQuery::default() };
+            if !admin.topics(query).await?.into_rows().is_empty() {
                 bail!("there is a topic {topic} already; rmq-lite topic set changes it");
             }
-            put(&admin, &topic, &wish).await
+            admin.put_topic(&topic, &settings.request()?).await?
         }
-        TopicCommand::Set { topic, wish } => {
-            admin.get(&path(&topic)).await?;
-            put(&admin, &topic, &wish).await
+        TopicCommand::Set { topic, settings } => {
+            admin.topic(&topic).await?;
+            admin.put_topic(&topic, &settings.request()?).await?
         }
         TopicCommand::Delete { topic, yes } => {
-            let known = admin.get(&path(&topic)).await?;
-            let groups = rows(&known["groups"]).len();
-            let lost = format!(
-                "{topic} is deleted with its {} messages; groups that read it: {groups}",
-                count(&known["messages"])
-            );
-            confirm(yes, &lost)?;
-            let deleted = admin.resources.ask(Method::DELETE, &path(&topic), &Value::Null).await?;
-            admin
-                .tell(&deleted, |gone| {
-                    format!("{topic} is deleted with {} messages", count(&gone["messages"]))
-                })
-                .await
+            let detail = admin.topic(&topic).await?;
+            let (messages, groups) = (count(detail.topic.messages), detail.groups.len());
+            confirm(
+                yes,
+                &format!("{topic} is deleted with its {messages} messages; groups that read it: {groups}"),
+            )?;
+            let deleted = admin.delete_topic(&topic).await?;
+            return session.print(&deleted, |deleted| {
+                format!("{topic} is deleted with {} messages", count(deleted.messages))
+            });
         }
+    };
+    session.print(&detail, text)
+}
+
+impl TopicFlags {
+    fn request(self) -> anyhow::Result<TopicRequest> {
+        let message_type = serde_json::from_value(self.message_type.map(|name| name.to_uppercase()).into())?;
+        Ok(TopicRequest {
+            queues: self.queues,
+            message_type,
+            readable: self.readable,
+            writable: self.writable,
+        })
     }
 }
 
-/// Writes a number of messages that a broker may not have reported.
-fn count(messages: &Value) -> String {
-    messages.as_i64().map_or_else(|| "(unknown number of)".to_owned(), |count| count.to_string())
+/// Formats a number of messages that a broker may not have reported.
+fn count(messages: Option<i64>) -> String {
+    messages.map_or_else(|| "(unknown number of)".to_owned(), |count| count.to_string())
 }
 
-fn path(topic: &str) -> String {
-    format!("/topics/{}", in_url(topic))
-}
-
-async fn put(admin: &Admin, topic: &str, wish: &TopicWish) -> anyhow::Result<ExitCode> {
-    let wish = json!({
-        "queues": wish.queues,
-        "message_type": wish.message_type.as_ref().map(|kind| kind.to_uppercase()),
-        "readable": wish.readable,
-        "writable": wish.writable,
-    });
-    admin.tell(&admin.resources.ask(Method::PUT, &path(topic), &wish).await?, text).await
-}
-
-fn text(topic: &Value) -> String {
-    let members = [
-        ("topic", "name"),
-        ("type", "message_type"),
-        ("readable", "readable"),
-        ("writable", "writable"),
-        ("messages", "messages"),
-    ];
-    let queues = [
-        ("broker", "broker_name"),
-        ("queue", "queue_id"),
-        ("first", "min_offset"),
-        ("end", "max_offset"),
-        ("messages", "messages"),
-        ("last stored", "last_stored_ms"),
-    ];
-    let groups = [("group", "group"), ("online", "online"), ("lag", "lag")];
-    let queues = table(rows(&topic["queues"]), &queues, "it has no queue");
-    let groups = table(rows(&topic["groups"]), &groups, "no group reads it");
-    format!("{}\n{queues}\n{groups}", facts(topic, &members))
+fn text(detail: &TopicDetail) -> String {
+    let topic = fields(
+        &detail.topic,
+        &[
+            ("topic", |row| row.name.as_str().into()),
+            ("type", |row| row.message_type.as_str().into()),
+            ("readable", |row| row.readable.into()),
+            ("writable", |row| row.writable.into()),
+            ("messages", |row| row.messages.into()),
+        ],
+    );
+    let queues = table(
+        &detail.queues,
+        &[
+            ("broker", |row| row.broker_name.as_ref().into()),
+            ("queue", |row| row.queue_id.into()),
+            ("first", |row| row.min_offset.into()),
+            ("end", |row| row.max_offset.into()),
+            ("messages", |row| row.messages.into()),
+            ("last stored", |row| Cell::time(row.last_stored_ms)),
+        ],
+        "it has no queue",
+    );
+    let groups = table(
+        &detail.groups,
+        &[
+            ("group", |row| row.group.as_str().into()),
+            ("online", |row| row.online.into()),
+            ("lag", |row| row.lag.into()),
+        ],
+        "no group reads it",
+    );
+    format!("{topic}\n{queues}\n{groups}")
 }

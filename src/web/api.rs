@@ -8,26 +8,23 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
-use axum::extract::{Path, Query, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::middleware;
 use axum::routing::get;
-use axum::{Json, Router};
+use axum::{Extension, Json, Router};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
 
-use self::lists::{PartQuery, Rates, Row};
 use super::{AppState, no_broker, read, unknown_method};
 use crate::broker::{Broker, topic};
 use crate::remoting::{Call, Peer};
 use crate::wire::code::LanguageCode;
-use rmq_lite_admin::Problem;
+use rmq_lite_admin::{Admin, Problem};
 use rmq_lite_text::coded;
 
-pub(crate) mod changes;
+mod admin;
+mod changes;
 pub(crate) mod clock;
 mod conditions;
 mod dead_letters;
@@ -35,34 +32,24 @@ pub(crate) mod doctor;
 mod events;
 pub(crate) mod extract;
 mod faults;
-mod groups;
 mod idle;
 pub(crate) mod lesson;
-pub(crate) mod lists;
+mod local;
 mod locks;
-mod members;
-mod messages;
-mod overview;
+pub(crate) mod remote;
 pub(crate) mod replication;
 mod request_body;
 mod requests;
 pub(crate) mod reset;
 pub(crate) mod resource;
+mod server_only;
 mod snapshots;
 mod stored_messages;
 mod timeline;
-mod topics;
 mod waiting;
 
-// For the console of a cluster, which takes the same requests.
-pub(crate) use dead_letters::DeadLetters;
 pub(crate) use faults::{FaultRequest, read_faults};
-pub(crate) use groups::{Group, GroupTopic};
-pub(crate) use messages::read_messages;
-pub(crate) use overview::OverviewQuery;
 pub(super) use request_body::changes_are_json;
-pub(crate) use rmq_lite_client::message::NewMessage;
-pub(crate) use topics::{Topic, TopicKind, TopicWish};
 
 /// Operations that are answered from the state of this process.
 pub(super) type Resource = resource::Resource<Arc<AppState>>;
@@ -70,12 +57,8 @@ pub(super) type Resource = resource::Resource<Arc<AppState>>;
 /// Returns every operation below `/api/v1`, in the order of the reference.
 pub(super) fn all() -> Resource {
     let resources = [
-        overview::resource(),
-        topics::resource(),
-        groups::resource(),
-        members::resource(),
-        dead_letters::resource(),
-        messages::resource(),
+        admin::resource().with_any_state(),
+        server_only::resource(),
         stored_messages::resource(),
         conditions::resource(),
         idle::resource(),
@@ -97,9 +80,9 @@ pub(super) fn all() -> Resource {
 
 type Shared = State<Arc<AppState>>;
 type JsonResult<T> = Result<Json<T>, Problem>;
-pub(crate) type Found<T> = JsonResult<T>;
 
-pub(super) fn router() -> Router<Arc<AppState>> {
+pub(super) fn router(state: Arc<AppState>) -> Router<Arc<AppState>> {
+    let admin = Admin::new(Arc::new(local::LocalBackend(state)));
     // Only for methods that the path knows, so that a wrong method is answered with 405 first.
     let all = all().into_router(|route| route.route_layer(middleware::from_fn(changes_are_json)));
     all.route("/openapi.json", get(async || ([(CONTENT_TYPE, "application/json")], OPENAPI)))
@@ -110,33 +93,12 @@ pub(super) fn router() -> Router<Arc<AppState>> {
             ))
         })
         .method_not_allowed_fallback(unknown_method)
+        .layer(Extension(Arc::new(admin)))
         .layer(middleware::from_fn_with_state(changes::Writes::default(), changes::count_writes))
 }
 
 /// The description of everything that the port answers; `contract.rs` generates it.
 const OPENAPI: &str = include_str!("openapi.json");
-
-/// Looks up the thing of this `kind` whose name is in the path; answers 404 when there is none.
-async fn named<T: Send + 'static>(
-    state: Arc<AppState>,
-    kind: &str,
-    name: String,
-    look: fn(&Broker, &str) -> Option<T>,
-) -> Found<T> {
-    let missing = format!("there is no {kind} {name}");
-    let found = of_broker(state, move |broker| look(broker, &name)).await?.0;
-    found.map(Json).ok_or_else(|| Problem::not_found(missing))
-}
-
-/// Answers with the wanted part of a list, whose rows `all` reads.
-async fn list<R: Row + Serialize + Send>(
-    state: Arc<AppState>,
-    rates: Arc<Rates>,
-    query: PartQuery,
-    all: fn(&Broker) -> Vec<R>,
-) -> Found<Value> {
-    of_broker(state, move |broker| query.part(all(broker), &rates).map(|part| json!(part))).await?.0.map(Json)
-}
 
 /// The address of the client in whose name the broker is asked.
 const HERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
@@ -145,34 +107,6 @@ const HERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 fn inside<H>(broker: &Broker, code: i32, header: H) -> Call<H> {
     let (peer, _) = Peer::inside(HERE, HERE, broker.clock());
     Call::inside(peer, LanguageCode::Http, code, header)
-}
-
-/// Returns the name or names in the path.
-pub(crate) fn in_path<T>(name: Result<Path<T>, PathRejection>) -> Result<T, Problem> {
-    name.map(|Path(name)| name).map_err(|cause| request_body::path_problem(&cause))
-}
-
-/// Returns a time that a request names, milliseconds since 1970.
-pub(crate) fn time_ms(name: &str, text: &str) -> Result<i64, Problem> {
-    let time = text.parse::<jiff::Timestamp>().map(|time| time.as_millisecond().max(0));
-    time.map_err(|_| {
-        Problem::bad_request(coded!(
-            "invalid-time-parameter",
-            "{name} is {text}, not a time such as 2027-01-01T00:00:00Z",
-            name,
-            text
-        ))
-    })
-}
-
-/// Returns what the query says.
-pub(crate) fn in_query<T>(query: Result<Query<T>, QueryRejection>) -> Result<T, Problem> {
-    query.map(|Query(query)| query).map_err(|cause| request_body::query_problem(&cause))
-}
-
-/// Returns what a request says in JSON.
-pub(crate) fn asked<T: DeserializeOwned>(request: Result<Json<T>, JsonRejection>) -> Result<T, Problem> {
-    request.map(|Json(request)| request).map_err(|cause| request_body::json_problem::<T>(&cause))
 }
 
 /// Adds the fields of `evidence` to a problem. The operation declares their type with `Resource::rejects`.
@@ -200,7 +134,7 @@ fn broker_to_change(state: &AppState) -> Result<Arc<Broker>, Problem> {
     Ok(broker)
 }
 
-async fn of_broker<T, F>(state: Arc<AppState>, look: F) -> Found<T>
+async fn of_broker<T, F>(state: Arc<AppState>, look: F) -> JsonResult<T>
 where
     T: Send + 'static,
     F: FnOnce(&Broker) -> T + Send + 'static,

@@ -67,20 +67,7 @@ async fn own(server: &Server, path: &str) -> Value {
     web::json(server, &format!("/api/v1/{path}")).await
 }
 
-/// Leaves out what only the server itself can tell.
-fn without(mut value: Value, members: &[&str]) -> Value {
-    match &mut value {
-        Value::Array(all) => all.iter_mut().for_each(|one| *one = without(one.take(), members)),
-        Value::Object(all) => {
-            all.retain(|name, _| !members.contains(&name.as_str()));
-            all.values_mut().for_each(|one| *one = without(one.take(), members));
-        }
-        _ => {}
-    }
-    value
-}
-
-async fn fill(rig: &Rig) {
+pub async fn fill(rig: &Rig) {
     for number in 0..40 {
         let tag = if number % 2 == 0 { "even" } else { "odd" };
         let properties = format!(
@@ -95,78 +82,14 @@ async fn fill(rig: &Rig) {
     rig.send("%DLQ%billing", 0, "hopeless", "RETRY_TOPIC\u{1}orders\u{2}UNIQ_KEY\u{1}IDdead\u{2}").await;
 }
 
-/// What both consoles tell is the same, name by name and figure by figure.
+/// `backends` compares whole responses; this checks what only the remote backend does.
 #[tokio::test]
-async fn tells_what_the_server_tells() {
+async fn messages_are_paged_backwards_and_have_states_from_offsets() {
     let rig = web::rig().await;
     fill(&rig).await;
     let console = Console::of(rig.server.namesrv()).await;
 
-    let (told, wanted) = (console.get("overview").await, own(&rig.server, "overview").await);
-    let names =
-        |value: &Value| value.as_object().unwrap().keys().cloned().collect::<std::collections::BTreeSet<_>>();
-    assert_eq!(names(&told), names(&wanted));
-    assert_eq!(names(&told["broker"]), names(&wanted["broker"]));
-    assert_eq!(told["server"]["cluster"], rig.server.namesrv());
-    for figure in
-        ["cluster", "name", "id", "address", "messages_in", "messages_out", "consumers", "accepts_messages"]
-    {
-        assert_eq!(told["broker"][figure], wanted["broker"][figure], "{figure}");
-    }
-    let hidden = [
-        "messages_out",
-        "protocol",
-        "messages_in",
-        "in_flight",
-        "delayed",
-        "last_heard_ms",
-        "silent_ms",
-        "subscriptions",
-        "pops",
-        "last_read",
-        "waiting",
-    ];
-    for list in ["brokers", "totals", "topics", "groups", "dead_letters"] {
-        assert_eq!(without(told[list].clone(), &hidden), without(wanted[list].clone(), &hidden), "{list}");
-    }
-    for path in [
-        "topics/orders",
-        "topics/%25DLQ%25billing",
-        "groups/billing",
-        "topics",
-        "groups",
-        "topics?page=true&sort=messages&descending=true&max=2",
-        "groups?own=true&contains=orders",
-        "dead-letters?page=true&name=billing",
-        "dead-letters/billing",
-    ] {
-        let (told, wanted) = (console.get(path).await, own(&rig.server, path).await);
-        assert_eq!(without(told, &hidden), without(wanted, &hidden), "{path}");
-    }
-
-    for query in
-        ["max=50", "max=7", "tag=odd", "key=key3", "key=ID4", "body_contains=body%201", "sql=n%20%3D%20'3'"]
-    {
-        let path = format!("topics/orders/messages?newest=true&{query}");
-        let (told, wanted) = (console.get(&path).await, own(&rig.server, &path).await);
-        let bodies = |answer: &Value| {
-            let messages = answer["messages"].as_array().unwrap().iter();
-            messages.map(|message| message["body"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
-        };
-        assert_eq!(bodies(&told), bodies(&wanted), "{query}");
-        assert_eq!(
-            without(told["messages"].clone(), &["state", "groups"]),
-            without(wanted["messages"].clone(), &["state", "groups"]),
-            "{query}"
-        );
-    }
-    let id = wanted_id(&rig).await;
-    for id in ["ID5", &id] {
-        let (told, wanted) =
-            (console.get(&format!("messages/{id}")).await, own(&rig.server, &format!("messages/{id}")).await);
-        let local = ["state", "groups", "timeline", "history"];
-        assert_eq!(without(told, &local), without(wanted, &local));
-    }
+    assert_eq!(console.get("overview").await["server"]["cluster"], rig.server.namesrv());
     assert_eq!(console.get("messages/ID0").await["state"], "unknown", "an offset does not say why it passed");
     assert_eq!(console.get("messages/ID39").await["state"], "stored");
 
@@ -181,11 +104,6 @@ async fn tells_what_the_server_tells() {
     }
     assert_eq!(seen, (0..40).rev().map(|number| Value::from(format!("ID{number}"))).collect::<Vec<_>>());
     rig.server.stop().await;
-}
-
-async fn wanted_id(rig: &Rig) -> String {
-    let found = own(&rig.server, "messages/ID6").await;
-    found["offset_id"].as_str().unwrap().to_owned()
 }
 
 /// What is changed from there is changed at the broker.

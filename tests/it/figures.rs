@@ -33,7 +33,7 @@ pub async fn http(address: &str, method: &str, path: &str, body: &Value) -> (u16
 }
 
 /// Starts `rmq-lite console -n`, and returns its address.
-async fn console(rig: &Rig) -> (Child, String) {
+pub async fn console(rig: &Rig) -> (Child, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_rmq-lite"));
     command.args(["console", "-n", rig.server.namesrv(), "--port", "0"]);
     let mut process = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
@@ -54,11 +54,14 @@ async fn refusal(rig: &Rig, words: &str) -> String {
     String::from_utf8(output.stderr).unwrap()
 }
 
-/// Asserts that each value that both sides have is equal, null too.
+/// Asserts that each value that both sides have is equal, null too, except three that are always null remotely.
 fn assert_same(remote: &Value, own: &Value, place: &str) {
     match (remote, own) {
         (Value::Object(remote), Value::Object(own)) => {
-            let shared = remote.iter().filter(|(key, _)| own.contains_key(*key) && *key != "last_heard_ms");
+            let shared = remote.iter().filter(|(key, _)| {
+                own.contains_key(*key)
+                    && !["last_heard_ms", "subscriptions", "waiting"].contains(&key.as_str())
+            });
             shared.for_each(|(key, value)| assert_same(value, &own[key], &format!("{place}.{key}")));
         }
         (Value::Array(remote), Value::Array(own)) if remote.len() == own.len() => {

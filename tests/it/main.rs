@@ -3,6 +3,7 @@
 
 mod administration;
 mod assignment;
+mod backends;
 mod broker_slots;
 mod cli;
 mod compatibility;

@@ -1,20 +1,21 @@
-//! What `/topics`, `/groups` and `/dead-letters` share, also in the console of a cluster: filters, order, pages and totals.
+//! Filters, order, pages and totals for the lists of topics, groups and dead-letter queues.
 //!
-//! All rows go in and the wanted ones come out, so the last page costs what the first does.
+//! All rows go in and the requested ones come out, so the last page costs as much as the first.
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use axum::Extension;
-use axum::routing::MethodRouter;
 use parking_lot::Mutex;
+use rmq_lite_protocol::name::BENCHMARK_TOPIC;
+use rmq_lite_protocol::wire::fields::shorten;
+use rmq_lite_system::clock::Clock;
+use rmq_lite_text::coded;
 use serde::{Deserialize, Serialize};
 
-use super::{DeadLetters, Group, Topic, TopicKind};
-use crate::broker::name::BENCHMARK_TOPIC;
-use crate::clock::Clock;
-use rmq_lite_admin::Problem;
+use crate::errors::invalid_cursor;
+use crate::model::{DeadLetters, Group, Topic, TopicKind, Totals};
+use crate::problem::Problem;
 
 /// The shortest time over which rates are measured, so that the pages of one moment have one order.
 const RATE_SPAN_NS: u64 = 900_000_000;
@@ -27,7 +28,7 @@ pub(crate) trait Row: Sized + 'static {
     /// What the list can be sorted by, beside `name` and `rate`.
     const FIGURES: &[(&str, Figure<Self>)];
 
-    /// Returns what no other row is called.
+    /// Returns the row's unique name.
     fn name(&self) -> &str;
 
     /// Returns the further names by which a filter finds it.
@@ -88,9 +89,9 @@ impl Row for Group {
 
 impl Row for DeadLetters {
     const FIGURES: &[(&str, Figure<Self>)] = &[
-        ("messages", |letters| letters.messages),
-        ("open", |letters| letters.open),
-        ("last_stored_ms", |letters| letters.last_stored_ms),
+        ("messages", |queue| queue.messages),
+        ("open", |queue| queue.open),
+        ("last_stored_ms", |queue| queue.last_stored_ms),
     ];
 
     fn name(&self) -> &str {
@@ -106,65 +107,94 @@ impl Row for DeadLetters {
     }
 }
 
-/// Which part of a list is wanted, and in which order.
-#[derive(Default, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct PartQuery {
-    /// The whole name.
-    name: Option<String>,
-    /// Part of the name, whatever the case.
-    contains: String,
-    /// Only what belongs to the users.
-    own: bool,
-    /// `name` unless told. Rows with the same figure are sorted by name.
-    sort: Option<String>,
-    descending: bool,
-    /// The cursor: `next` of the page before.
-    after: Option<String>,
-    /// Rows to pass over, for a scroll bar that jumps.
-    skip: usize,
-    max: Option<usize>,
-    /// Whether the answer is a page and not the bare rows.
-    page: bool,
+/// Which rows of a list to return, and in which order.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[serde(default)]
+pub struct ListQuery {
+    /// Only the row with this name.
+    pub name: Option<String>,
+    /// Only names that contain this, ignoring case; also groups that read such a topic.
+    pub contains: String,
+    /// Leaves out the broker's own topics and groups, and retry and dead-letter topics.
+    pub own: bool,
+    /// `name` (the default) or `rate`; for topics also `write_queues` or `messages`; for groups `members` or `outstanding`; for
+    /// dead letters `messages`, `open` or `last_stored_ms`.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["name", "rate", "write_queues", "messages", "members", "outstanding", "open", "last_stored_ms"])))]
+    pub sort: Option<String>,
+    /// The greatest first; rows with the same figure stay sorted by name.
+    pub descending: bool,
+    /// The `next` of the previous page; when sorted by name, that is its last name.
+    pub after: Option<String>,
+    /// Rows to skip, for a scroll bar that jumps.
+    pub skip: usize,
+    /// The most rows to return; all by default.
+    pub max: Option<usize>,
+    /// Returns a page instead of the bare rows.
+    pub page: bool,
 }
 
-/// A part of a list.
-#[derive(Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+/// The requested rows of a list.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "{R}List"))]
 #[serde(untagged)]
-pub(crate) enum Part<R> {
+pub enum List<R> {
+    /// The bare rows.
     Rows(Vec<R>),
-    Page {
-        rows: Vec<Rated<R>>,
-        /// Rows on all pages.
-        matching: usize,
-        /// The same without `name` and `contains`.
-        total: usize,
-        /// The cursor of the next page, if there is one.
-        next: Option<String>,
-    },
+    /// With `page=true`.
+    Page(Page<R>),
 }
 
-/// A row with its messages per second.
-#[derive(Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct Rated<R> {
+impl<R> List<R> {
+    /// Returns the bare rows.
+    pub fn into_rows(self) -> Vec<R> {
+        match self {
+            Self::Rows(rows) => rows,
+            Self::Page(page) => page.rows.into_iter().map(|rated| rated.row).collect(),
+        }
+    }
+}
+
+/// A page of a list.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "{R}Page"))]
+pub struct Page<R> {
+    /// The rows of this page.
+    pub rows: Vec<Rated<R>>,
+    /// Rows on all pages.
+    pub matching: usize,
+    /// The same without `name` and `contains`.
+    pub total: usize,
+    /// The value for `after`; null on the last page.
+    pub next: Option<String>,
+}
+
+/// A row with its rate.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "Rated{R}"))]
+pub struct Rated<R> {
+    /// The row.
     #[serde(flatten)]
-    row: R,
-    rate: Option<f64>,
+    pub row: R,
+    /// Messages per second since the previous request for a page of this list; null the first time.
+    pub rate: Option<f64>,
 }
 
-impl PartQuery {
-    /// Returns the wanted part of all rows; refuses an order or a cursor that the list does not have.
-    pub(crate) fn part<R: Row>(&self, mut all: Vec<R>, rates: &Rates) -> Result<Part<R>, Problem> {
+impl ListQuery {
+    /// Returns the requested rows; rejects an order or a cursor that the list does not have.
+    pub(crate) fn select<R: Row>(&self, mut all: Vec<R>, rates: &Rates) -> Result<List<R>, Problem> {
         let sort = self.sort.as_deref().unwrap_or("name");
         let figure = R::FIGURES.iter().find(|(name, _)| *name == sort);
         if figure.is_none() && !["name", "rate"].contains(&sort) {
             let known = R::FIGURES.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
-            return Err(Problem::bad_request(format!(
-                "sort is {sort}, and must be one of name, rate, {known}"
-            )));
+            let text = coded!(
+                "invalid-sort",
+                "sort is {sort}, and must be one of name, rate, {known}",
+                sort = shorten(sort),
+                known
+            );
+            return Err(Problem::bad_request(text));
         }
         let after = self.cursor()?;
         let sample = if self.page || sort == "rate" { rates.sample(&all) } else { Arc::default() };
@@ -189,24 +219,24 @@ impl PartQuery {
         });
         let rows = rows.into_iter().skip(first).map(|(_, row)| row);
         if !self.page {
-            return Ok(Part::Rows(rows.collect()));
+            return Ok(List::Rows(rows.collect()));
         }
         let rows = rows.map(|row| Rated { rate: sample.rate(&row), row }).collect();
-        Ok(Part::Page { rows, matching, total, next })
+        Ok(List::Page(Page { rows, matching, total, next }))
     }
 
     fn is_by_name(&self) -> bool {
         self.sort.as_deref().is_none_or(|sort| sort == "name")
     }
 
-    /// Returns the figure and the name behind which the part begins. No row needs to have them any more.
+    /// Returns the figure and the name after which the page begins. Their row may be gone.
     fn cursor(&self) -> Result<Option<(i64, &str)>, Problem> {
         let Some(after) = self.after.as_deref() else { return Ok(None) };
         if self.is_by_name() {
             return Ok(Some((0, after)));
         }
-        let place = after.split_once(':').and_then(|(figure, name)| Some((figure.parse().ok()?, name)));
-        place.map(Some).ok_or_else(|| Problem::bad_request("after is not the cursor of an answer"))
+        let cursor = after.split_once(':').and_then(|(figure, name)| Some((figure.parse().ok()?, name)));
+        cursor.map(Some).ok_or_else(|| invalid_cursor("after"))
     }
 
     fn matches(&self, row: &impl Row) -> bool {
@@ -222,7 +252,7 @@ impl PartQuery {
     }
 }
 
-/// Measures the rates of one list from request to request, so that nothing is done while nobody asks. The lock is a leaf.
+/// Measures the rates of one list from request to request, so that an idle server does no work for them. The lock is a leaf.
 #[derive(Default)]
 pub(crate) struct Rates {
     latest: Mutex<Option<Arc<Sample>>>,
@@ -237,11 +267,6 @@ struct Sample {
 }
 
 impl Rates {
-    /// Gives the handler of a list rates of its own.
-    pub(crate) fn around<S: Clone + Send + Sync + 'static>(list: MethodRouter<S>) -> MethodRouter<S> {
-        list.route_layer(Extension(Arc::new(Self::default())))
-    }
-
     fn sample(&self, rows: &[impl Row]) -> Arc<Sample> {
         let mut latest = self.latest.lock();
         let at_ns = self.clock.elapsed_ns();
@@ -263,20 +288,6 @@ impl Sample {
     fn rate(&self, row: &impl Row) -> Option<f64> {
         self.rows.get(row.name())?.1
     }
-}
-
-/// Sums over the topics and groups of the users.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct Totals {
-    topics: usize,
-    groups: usize,
-    /// With retries and dead letters.
-    messages: i64,
-    outstanding: i64,
-    /// Those outstanding that have failed before.
-    failed: i64,
-    groups_behind: usize,
 }
 
 impl Totals {

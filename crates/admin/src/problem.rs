@@ -6,7 +6,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde_json::{Map, Value};
 
-use rmq_lite_client::Refused;
+use rmq_lite_client::{Refused, error_text};
 use rmq_lite_protocol::wire::code::response;
 use rmq_lite_remoting::{CodedRefusal, Refusal};
 use rmq_lite_text::CodedText;
@@ -93,7 +93,7 @@ impl From<anyhow::Error> for Problem {
     fn from(cause: anyhow::Error) -> Self {
         match cause.downcast::<Refused>() {
             Ok(refused) => refused.refusal.into(),
-            Err(cause) => Self::new(StatusCode::BAD_GATEWAY, format!("{cause:#}")),
+            Err(cause) => Self::new(StatusCode::BAD_GATEWAY, error_text(&cause)),
         }
     }
 }

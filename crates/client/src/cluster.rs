@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
 use rmq_lite_protocol::name::TOOLS_CONSUMER_GROUP;
+use rmq_lite_protocol::wire::body::connection::ConsumerConnection;
 use rmq_lite_protocol::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupWrapper};
 use rmq_lite_protocol::wire::body::route::{ClusterInfo, QueueData, TopicRouteData};
 use rmq_lite_protocol::wire::body::topic::TopicList;
@@ -22,6 +23,7 @@ use rmq_lite_protocol::wire::code::{request, response};
 use rmq_lite_protocol::wire::command::{Command, Request};
 use rmq_lite_protocol::wire::fastjson;
 use rmq_lite_protocol::wire::fields::{Header, NoHeader};
+use rmq_lite_protocol::wire::header::client::GetConsumerConnectionListRequestHeader;
 use rmq_lite_protocol::wire::header::offset::{
     GetMaxOffsetRequestHeader, GetMaxOffsetResponseHeader, GetMinOffsetRequestHeader,
     QueryConsumerOffsetRequestHeader, QueryConsumerOffsetResponseHeader, SearchOffsetRequestHeader,
@@ -31,11 +33,12 @@ use rmq_lite_protocol::wire::header::route::{
     DeleteTopicFromNamesrvRequestHeader, GetRouteInfoRequestHeader,
 };
 use rmq_lite_protocol::wire::header::topic::DeleteTopicRequestHeader;
-use rmq_lite_remoting::Refusal;
 use rmq_lite_remoting::client::Client;
+use rmq_lite_remoting::{CodedRefusal, Refusal};
 use rmq_lite_system::clock::Clock;
 use rmq_lite_system::lifecycle::Lifecycle;
 use rmq_lite_text::suggest::did_you_mean;
+use rmq_lite_text::{CodedText, coded};
 
 pub mod requests;
 
@@ -87,7 +90,14 @@ impl Cluster {
             return Ok(client.clone());
         }
         let client = Client::connect(address, &self.clock, &self.life).await;
-        let client = Arc::new(client.with_context(|| format!("cannot connect to {address}"))?);
+        let client = Arc::new(client.map_err(|cause| {
+            coded!(
+                "cluster-connect-failed",
+                "cannot connect to {address}: {cause}",
+                address,
+                cause = cause_text(cause)
+            )
+        })?);
         clients().insert(address.to_owned(), client.clone());
         Ok(client)
     }
@@ -95,7 +105,15 @@ impl Cluster {
     /// Calls a server and returns its answer, whatever its code.
     pub async fn call(&self, address: &str, request: Request) -> anyhow::Result<Command> {
         let client = self.client(address).await?;
-        client.call(request, CALL_LIMIT).await.with_context(|| format!("no answer of {address}"))
+        client.call(request, CALL_LIMIT).await.map_err(|cause| {
+            coded!(
+                "cluster-no-response",
+                "no answer of {address}: {cause}",
+                address,
+                cause = cause_text(cause)
+            )
+            .into()
+        })
     }
 
     /// Calls a server; any other code than success is an error.
@@ -115,20 +133,33 @@ impl Cluster {
         header: &impl Header,
     ) -> anyhow::Result<T> {
         let answer = self.ask(address, Request::new(code, header)).await?;
-        fastjson::from_slice(&answer.body)
-            .with_context(|| format!("the answer of {address} to request {code} cannot be read"))
+        fastjson::from_slice(&answer.body).map_err(|cause| {
+            let cause = cause_text(cause);
+            coded!(
+                "cluster-response-invalid",
+                "the answer of {address} to request {code} cannot be read: {cause}",
+                address,
+                code,
+                cause
+            )
+            .into()
+        })
     }
 
     /// Asks the first NameServer that answers.
     pub async fn ask_name_server(&self, code: i32, header: &impl Header) -> anyhow::Result<Command> {
-        let mut last = anyhow::anyhow!("no NameServer is named");
+        let mut last = coded!("name-server-not-named", "no NameServer is named");
         for address in self.name_servers.clone() {
             match self.call(&address, Request::new(code, header)).await {
                 Ok(answer) => return Ok(answer),
-                Err(cause) => last = cause,
+                Err(cause) => last = error_text(&cause),
             }
         }
-        Err(last.context("no NameServer answers; name one with -n"))
+        bail!(coded!(
+            "name-server-unreachable",
+            "no NameServer answers; name one with -n: {cause}",
+            cause = last
+        ))
     }
 
     /// Sends a request to every NameServer; stops at the first that refuses it.
@@ -142,7 +173,7 @@ impl Cluster {
     /// Returns every broker that is registered, by cluster.
     pub async fn brokers(&self) -> anyhow::Result<ClusterInfo> {
         let answer = self.ask_name_server(request::GET_BROKER_CLUSTER_INFO, &NoHeader).await?;
-        fastjson::from_slice(&answer.body).context("the NameServer's cluster cannot be read")
+        name_server_body(&answer)
     }
 
     /// Returns the addresses of the masters in a cluster; none when it is unknown.
@@ -170,14 +201,18 @@ impl Cluster {
         Ok(groups)
     }
 
+    /// Returns the consumers of a group that are connected to a broker; `None` if there are none.
+    pub async fn consumers(&self, address: &str, group: &str) -> anyhow::Result<Option<ConsumerConnection>> {
+        let header = GetConsumerConnectionListRequestHeader { consumer_group: group.into() };
+        let response =
+            self.call(address, Request::new(request::GET_CONSUMER_CONNECTION_LIST, &header)).await?;
+        Ok((response.code == response::SUCCESS).then(|| fastjson::from_slice(&response.body)).transpose()?)
+    }
+
     /// Returns the names of all topics.
     pub async fn topics(&self) -> anyhow::Result<Vec<String>> {
         let answer = self.ask_name_server(request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER, &NoHeader).await?;
-        if answer.code != response::SUCCESS {
-            bail!("the NameServer answers {}: {}", answer.code, answer.remark.as_deref().unwrap_or_default());
-        }
-        let list: TopicList =
-            fastjson::from_slice(&answer.body).context("the NameServer's list cannot be read")?;
+        let list: TopicList = name_server_body(&answer)?;
         Ok(list.topic_list.into_iter().collect())
     }
 
@@ -196,9 +231,11 @@ impl Cluster {
     pub async fn ensure_masters(&self, addresses: &[String]) -> anyhow::Result<()> {
         for (name, broker) in self.brokers().await?.broker_addr_table {
             if broker.broker_addrs.iter().any(|(id, address)| *id != 0 && addresses.contains(address)) {
-                bail!(
-                    "the master of {name} is not running, and its slave can only be read; start the master first"
-                );
+                bail!(coded!(
+                    "master-not-running",
+                    "the master of {name} is not running, and its slave can only be read; start the master first",
+                    name
+                ));
             }
         }
         Ok(())
@@ -207,7 +244,10 @@ impl Cluster {
     /// Returns the addresses of all masters, for making something new; fails if there is none.
     pub async fn running_masters(&self) -> anyhow::Result<Vec<String>> {
         let masters = self.all_masters().await?;
-        anyhow::ensure!(!masters.is_empty(), "no master is running; start the master first");
+        anyhow::ensure!(
+            !masters.is_empty(),
+            coded!("no-master-running", "no master is running; start the master first")
+        );
         Ok(masters)
     }
 
@@ -253,12 +293,10 @@ impl Cluster {
             zone_name: None,
         };
         let answer = self.ask_name_server(request::GET_ROUTEINFO_BY_TOPIC, &header).await?;
-        match answer.code {
-            response::SUCCESS => {}
-            response::TOPIC_NOT_EXIST => return Ok(None),
-            code => bail!("the NameServer answers {code}: {}", answer.remark.as_deref().unwrap_or_default()),
+        if answer.code == response::TOPIC_NOT_EXIST {
+            return Ok(None);
         }
-        fastjson::from_slice(&answer.body).map(Some).context("the NameServer's route cannot be read")
+        name_server_body(&answer).map(Some)
     }
 
     /// Returns of each broker as many queues as `count` says, given the id of its member that is asked.
@@ -390,6 +428,35 @@ impl Cluster {
             _ => Err(refused(&queue.address, &answer)),
         }
     }
+}
+
+/// Decodes the body of a NameServer's response; a rejection is an error.
+fn name_server_body<T: DeserializeOwned>(response: &Command) -> anyhow::Result<T> {
+    if response.code != response::SUCCESS {
+        let (code, remark) = (response.code, response.remark.as_deref().unwrap_or_default());
+        bail!(coded!("name-server-rejected", "the NameServer answers {code}: {remark}", code, remark));
+    }
+    fastjson::from_slice(&response.body).map_err(|cause| {
+        coded!(
+            "name-server-response-invalid",
+            "the NameServer's answer cannot be read: {cause}",
+            cause = cause_text(cause)
+        )
+        .into()
+    })
+}
+
+/// Returns an error of a [`Cluster`] as a sentence with a code.
+pub fn error_text(error: &anyhow::Error) -> CodedText {
+    if let Some(Refused { address, refusal }) = error.downcast_ref() {
+        let CodedRefusal { code, remark } = refusal.clone().into();
+        return coded!("cluster-rejected", "{address} answers {code}: {remark}", address, code, remark);
+    }
+    error.downcast_ref().cloned().unwrap_or_else(|| CodedText::of_error(format_args!("{error:#}")))
+}
+
+fn cause_text(cause: impl Into<anyhow::Error>) -> CodedText {
+    error_text(&cause.into())
 }
 
 fn offset_of(answer: &Command) -> anyhow::Result<i64> {

@@ -7,4 +7,4 @@ pub mod connection;
 pub mod http;
 pub mod message;
 
-pub use cluster::{Cluster, Pulled, Queue, Refused, requests};
+pub use cluster::{Cluster, Pulled, Queue, Refused, error_text, requests};

@@ -12,8 +12,6 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub use self::wanted::Wanted;
-use self::wanted::keys;
 pub(crate) use super::body::BODY_BYTES_MAX;
 use super::body::{Body, Extent, Unpacker};
 use super::log_order::LogOrder;
@@ -27,9 +25,8 @@ use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::fields::shorten;
 use crate::wire::message::{MessageRecord, properties, property_name};
-
-mod json_path;
-mod wanted;
+pub use rmq_lite_admin::filter::Wanted;
+use rmq_lite_admin::model::keys_of;
 
 /// Messages that are remembered although they are not wanted.
 const OTHERS_MAX: usize = 5;
@@ -45,7 +42,6 @@ const STRING_OVERHEAD: usize = 64;
 /// What can have become of a message for a consumer group, or for its producer. A message that is filtered out, skipped or
 /// in an unknown state counts as [`MessageState::Stored`] here; its JSON form tells them apart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum MessageState {
     /// It can be consumed.
@@ -89,7 +85,6 @@ impl MessageState {
 
 /// A stored message.
 #[derive(Clone, Debug, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Message"))]
 pub struct FoundMessage {
     /// The message ID; the offset message ID if it has none.
     pub id: String,
@@ -114,7 +109,6 @@ pub struct FoundMessage {
     /// Its body, inflated if it was compressed.
     pub body: String,
     /// `base64` if the body is not text.
-    #[cfg_attr(test, schemars(extend("enum" = ["text", "base64"])))]
     pub body_encoding: &'static str,
     /// Present and true if `body` is only the beginning.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -552,7 +546,7 @@ impl FoundMessage {
             born_ms: record.born_timestamp,
             stored_ms: record.store_timestamp,
             tag: record.property(property_name::TAGS).map(str::to_owned),
-            keys: keys(record).map(str::to_owned).collect(),
+            keys: keys_of(record).map(str::to_owned).collect(),
             properties: all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
             body: text.map_or_else(|| STANDARD.encode(body), str::to_owned),
             body_encoding: if text.is_some() { "text" } else { "base64" },

@@ -26,7 +26,6 @@ const GROUPS_SHOWN_MAX: usize = 100;
 
 /// The state of a message, from the best to the worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ConsumptionState"))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum State {
     /// The group's subscription excluded it. That is intended as a rule, so it does not hide another group's state.
@@ -77,29 +76,10 @@ impl State {
     }
 }
 
-/// The state of a message.
-#[cfg(test)]
-#[derive(schemars::JsonSchema)]
-#[schemars(rename = "MessageState", rename_all = "snake_case")]
-#[allow(dead_code, reason = "only describes the values of `State::message_name`")]
-enum MessageStateName {
-    Stored,
-    Delivered,
-    Retried,
-    Consumed,
-    Dead,
-    RolledBack,
-    Filtered,
-    Skipped,
-    Unknown,
-}
-
 /// The state of a message for one group.
 #[derive(Clone, Debug, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct GroupState {
     #[serde(serialize_with = "serialize_name")]
-    #[cfg_attr(test, schemars(with = "String"))]
     pub(crate) group: Arc<str>,
     pub(crate) state: State,
     /// Whether the group's application has had it, whatever came of that.
@@ -161,11 +141,9 @@ impl GroupState {
 
 /// The states of one message.
 #[derive(Clone, Debug, Default, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct MessageStates {
     /// The state for the requested group, or else the worst state of any group. `stored` means pending, `delivered` in flight,
     /// and `retried` retrying.
-    #[cfg_attr(test, schemars(with = "MessageStateName"))]
     #[serde(serialize_with = "State::serialize_for_message")]
     pub(crate) state: State,
     /// The state for each consumer group that reads the topic, worst first; at most 100.

@@ -10,6 +10,7 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
+pub(crate) use rmq_lite_admin::model::{HIDDEN, meant_for};
 use serde::Serialize;
 
 use super::state::{MessageStates, StateReader};
@@ -22,9 +23,6 @@ use crate::broker::{Broker, transaction};
 use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::message::{self, MessageRecord, property_name};
 
-/// Topics in which messages for other topics wait.
-pub(super) const HIDDEN: [&str; 4] =
-    [SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC];
 /// Prefix of the topics that take the traces of one region.
 const TRACE_DATA_PREFIX: &str = "rmq_sys_TRACE_DATA_";
 /// Most messages of one answer.
@@ -38,7 +36,6 @@ const STEPS_MAX: usize = 1_000;
 
 /// What happened to one message.
 #[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "TimelineSteps"))]
 pub struct Timeline {
     /// The message ID; the offset message ID if it has none.
     pub id: String,
@@ -61,7 +58,6 @@ pub struct Timeline {
 
 /// How complete the steps of a timeline are. Steps that are records in the store are never missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum History {
     /// No step is missing.
@@ -74,7 +70,6 @@ pub(crate) enum History {
 
 /// A timeline with the states of its message.
 #[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Timeline"))]
 pub(crate) struct TimelineReport {
     #[serde(flatten)]
     pub(crate) timeline: Timeline,
@@ -87,18 +82,12 @@ pub(crate) struct TimelineReport {
 
 /// One thing that happened to a message.
 #[derive(Clone, Debug, Default, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Step {
     /// When, milliseconds since 1970.
     pub at_ms: i64,
     /// The kind of step. `filtered`: the group's subscription excluded the message. `skipped`: an offset reset passed it.
     /// `offset passed`: the group committed an offset past it, which alone does not mean that it was consumed. Only events have
     /// the kinds for clients that join and leave, and `stopping` for the broker.
-    #[cfg_attr(test, schemars(extend("enum" = [
-        "sent", "half", "checked", "committed", "rolled back", "given up", "delayed", "stored", "delivered", "filtered", "skipped",
-        "consumed", "offset passed", "failed", "retry", "dead", "consumer joined", "consumer left", "producer joined",
-        "producer left", "stopping",
-    ])))]
     pub what: &'static str,
     /// The topic that the step is about; empty for an event without a message.
     pub topic: String,
@@ -467,16 +456,6 @@ fn beginning(bytes: &[u8]) -> Option<String> {
     };
     let is_text = |c: char| !c.is_control() || c.is_ascii_whitespace();
     text.chars().all(is_text).then(|| text.to_owned())
-}
-
-/// Returns the topic that a record's message is meant for, where it may wait or be retried under another one.
-pub(crate) fn meant_for<'a>(record: &MessageRecord<'a>) -> &'a str {
-    let real = HIDDEN.contains(&record.topic).then(|| record.property(property_name::REAL_TOPIC)).flatten();
-    let topic = real.unwrap_or(record.topic);
-    if topic.starts_with(RETRY_PREFIX) || topic.starts_with(DLQ_PREFIX) {
-        return record.property(property_name::RETRY_TOPIC).unwrap_or(topic);
-    }
-    topic
 }
 
 #[cfg(test)]

@@ -20,6 +20,8 @@ use crate::store::{PhysicalOffset, QueueOffset, ReadLimits};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::response;
 use crate::wire::message::{MessageRecord, property_name, sys_flag};
+use rmq_lite_admin::backend::Bounds;
+use rmq_lite_admin::errors::without_origin;
 use rmq_lite_protocol::dead_letter::properties_of_resent;
 use rmq_lite_text::{CodedText, coded};
 
@@ -37,12 +39,20 @@ pub(crate) struct Resent {
     pub(crate) stopped: Option<CodedRefusal>,
 }
 
+/// The open dead letters of a queue.
+#[derive(Clone, Copy)]
+pub(crate) struct DeadLetterMarks {
+    pub(crate) first_open: QueueOffset,
+    /// The max offset.
+    pub(crate) end: QueueOffset,
+}
+
 impl Broker {
-    /// Returns where the dead letters of a queue begin, where the open ones do, and where they end.
-    pub(crate) fn dead_letter_marks(&self, topic: &str, queue_id: i32) -> (i64, i64, i64) {
-        let (begin, end) = self.queue_bounds(topic, queue_id);
-        let mark = self.offsets.query(TOOLS_CONSUMER_GROUP, topic, queue_id).map_or(begin, |mark| mark.0);
-        (begin, mark.clamp(begin, end), end)
+    /// Returns where the open dead letters of a queue begin and end.
+    pub(crate) fn dead_letter_marks(&self, topic: &str, queue_id: i32) -> DeadLetterMarks {
+        let (min, max) = self.queue_bounds(topic, queue_id);
+        let mark = self.offsets.query(TOOLS_CONSUMER_GROUP, topic, queue_id).map(|mark| mark.0);
+        DeadLetterMarks { first_open: QueueOffset(Bounds { min, max }.next(mark)), end: QueueOffset(max) }
     }
 
     /// Returns where the first open dead letter of a topic is in the log, or the log's end.
@@ -50,8 +60,8 @@ impl Broker {
         let config = self.topics.get(topic);
         let queues = config.iter().flat_map(|config| queue_ids(config));
         let firsts = queues.filter_map(|queue_id| {
-            let (_, mark, _) = self.dead_letter_marks(topic, queue_id);
-            let first = self.store.queue_entries(topic, queue_id, QueueOffset(mark), 1);
+            let first_open = self.dead_letter_marks(topic, queue_id).first_open;
+            let first = self.store.queue_entries(topic, queue_id, first_open, 1);
             first.first().map(|entry| entry.physical_offset)
         });
         firsts.min().unwrap_or_else(|| self.store.max_physical_offset())
@@ -62,7 +72,7 @@ impl Broker {
         self.topics.get(&name::dlq_topic(group)).map_or(0, |config| {
             let marks =
                 queue_ids(&config).map(|queue_id| self.dead_letter_marks(&config.topic_name, queue_id));
-            marks.map(|(_, open, end)| end - open).sum()
+            marks.map(|marks| marks.end.0 - marks.first_open.0).sum()
         })
     }
 
@@ -71,7 +81,8 @@ impl Broker {
         let (topic, mut origins) = (name::dlq_topic(group), BTreeMap::new());
         let Some(config) = self.topics.get(&topic) else { return origins };
         for queue_id in queue_ids(&config) {
-            let (_, mark, end) = self.dead_letter_marks(&topic, queue_id);
+            let DeadLetterMarks { first_open: QueueOffset(mark), end: QueueOffset(end) } =
+                self.dead_letter_marks(&topic, queue_id);
             let batch = |from: i64| {
                 self.store.queue_entries(
                     &topic,
@@ -98,7 +109,8 @@ impl Broker {
         let _guard = self.resending.lock();
         let mut count = 0;
         for queue_id in queue_ids(&config) {
-            let (_, mark, end) = self.dead_letter_marks(&topic, queue_id);
+            let DeadLetterMarks { first_open: QueueOffset(mark), end: QueueOffset(end) } =
+                self.dead_letter_marks(&topic, queue_id);
             self.offsets.commit(TOOLS_CONSUMER_GROUP, &topic, queue_id, QueueOffset(end));
             count += end - mark;
         }
@@ -123,7 +135,8 @@ impl Broker {
         let _guard = self.resending.lock();
         let mut resent = Resent { count: 0, open: 0, stopped: None };
         for queue_id in queue_ids(&config) {
-            let (_, mark, end) = self.dead_letter_marks(&topic, queue_id);
+            let DeadLetterMarks { first_open: QueueOffset(mark), end: QueueOffset(end) } =
+                self.dead_letter_marks(&topic, queue_id);
             let mut at = mark;
             while at < end && resent.count < max && resent.stopped.is_none() {
                 let before = at;
@@ -250,14 +263,7 @@ impl Broker {
 
     fn resend(&self, mut message: InnerMessage, queue_offset: i64) -> Result<(), CodedRefusal> {
         let Some(origin) = message.property(property_name::RETRY_TOPIC).map(str::to_owned) else {
-            let dlq = &message.topic;
-            let remark = coded!(
-                "dead-letter-without-origin",
-                "letter {queue_offset} of {dlq} does not say where it came from; rmq-lite dlq resend --to \
-                 names a topic",
-                queue_offset,
-                dlq
-            );
+            let remark = without_origin(&message.topic, queue_offset);
             return Err(CodedRefusal::new(response::MESSAGE_ILLEGAL, remark));
         };
         if name::is_sending_forbidden(&origin) {

@@ -33,7 +33,7 @@ mod caseless;
 /// Most topics of one broker; beyond it none is created.
 pub const TOPICS_MAX: usize = 100_000;
 /// Most queues of one topic.
-pub const QUEUES_MAX: i32 = 16_384;
+pub const QUEUES_MAX: i32 = rmq_lite_admin::Admin::QUEUES_MAX;
 /// Most provisional topics at one time.
 const PROVISIONAL_MAX: usize = 1_000;
 /// How long a provisional topic waits for its first use.

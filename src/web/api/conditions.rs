@@ -44,7 +44,8 @@ use crate::web::{read, unavailable};
 use crate::wire::fields::shorten;
 use crate::wire::message::MessageRecord;
 use rmq_lite_admin::Problem;
-use rmq_lite_text::{CodedText, coded};
+use rmq_lite_admin::errors::{invalid_cursor, invalid_sql};
+use rmq_lite_text::coded;
 
 /// Most messages of one answer.
 const MESSAGES_MAX: usize = 1_000;
@@ -228,10 +229,7 @@ async fn until(State(state): Shared, JsonBody(request): JsonBody<AwaitRequest>) 
 
 /// Returns the place in the log that an earlier answer gave; `name` is the field in which it comes back.
 pub(super) fn cursor(name: &str, text: Option<&str>) -> Result<i64, Problem> {
-    let foreign = |_| {
-        Problem::bad_request(coded!("invalid-message-cursor", "{name} is not the cursor of an answer", name))
-    };
-    text.map_or(Ok(0), str::parse).map_err(foreign)
+    text.map_or(Ok(0), str::parse).map_err(|_| invalid_cursor(name))
 }
 
 /// Begins a search; refuses conditions that no message can meet.
@@ -251,9 +249,7 @@ pub(super) fn search_for(
         return Err(Problem::bad_request(text));
     }
     let sql = wanted.sql.as_ref().map(|sql| broker.compile_sql(sql)).transpose();
-    let sql = sql.map_err(|cause| {
-        Problem::bad_request(coded!("invalid-sql-filter", "sql: {cause}", cause = CodedText::from(cause)))
-    })?;
+    let sql = sql.map_err(invalid_sql)?;
     let mut search = Search::new(wanted, state, group, since);
     if let Some(sql) = sql {
         search.filter_by(sql);

@@ -14,9 +14,5 @@ pub(super) fn resource() -> Resource {
 }
 
 async fn locks(State(state): Shared) -> JsonResult<Vec<QueueLock>> {
-    of_broker(state, queue_locks).await
-}
-
-pub(super) fn queue_locks(broker: &Broker) -> Vec<QueueLock> {
-    broker.queue_locks()
+    of_broker(state, Broker::queue_locks).await
 }

@@ -166,6 +166,19 @@ impl<S: Clone + Send + Sync + 'static> Resource<S> {
     }
 }
 
+impl Resource<()> {
+    /// Converts operations that need no state, so that their handlers are compiled once for all routers.
+    pub(crate) fn with_any_state<S>(self) -> Resource<S> {
+        Resource {
+            operations: self
+                .operations
+                .into_iter()
+                .map(|(operation, route)| (operation, route.with_state(())))
+                .collect(),
+        }
+    }
+}
+
 /// An argument or the result of a handler.
 pub(crate) trait Part {
     /// Adds what the type says about the operation, if anything.

@@ -27,20 +27,27 @@ pub(super) fn resource() -> Resource {
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
-struct TimelineQuery {
+pub(super) struct TimelineQuery {
     /// A key, a message ID, or an offset message ID.
-    key: String,
+    pub(super) key: String,
     /// The topic to search. Default: all except those of message traces.
-    topic: Option<String>,
+    pub(super) topic: Option<String>,
+}
+
+impl TimelineQuery {
+    pub(super) fn check(&self) -> Result<(), Problem> {
+        if self.key.trim().is_empty() {
+            return Err(Problem::bad_request(coded!(
+                "timeline-key-empty",
+                "the key is empty; say which message, by a key or an id: ?key=…"
+            )));
+        }
+        Ok(())
+    }
 }
 
 async fn timeline(State(state): Shared, InQuery(query): InQuery<TimelineQuery>) -> Result<Response, Problem> {
-    if query.key.trim().is_empty() {
-        return Err(Problem::bad_request(coded!(
-            "timeline-key-empty",
-            "the key is empty; say which message, by a key or an id: ?key=…"
-        )));
-    }
+    query.check()?;
     let broker = running_broker(&state)?;
     respond(move |output| output.write(&broker.timeline_reports(query.topic.as_deref(), &query.key))).await
 }

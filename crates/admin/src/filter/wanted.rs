@@ -3,18 +3,19 @@
 use std::collections::BTreeMap;
 
 use memchr::memmem;
+use rmq_lite_protocol::wire::fields::shorten;
+use rmq_lite_protocol::wire::message::{MessageRecord, property_name};
 use serde::Deserialize;
 
 use super::json_path;
-use crate::wire::fields::shorten;
-use crate::wire::message::{MessageRecord, property_name};
+use crate::model::keys_of;
 
 /// Most keys of a message that an explanation lists.
 const KEYS_SHOWN_MAX: usize = 8;
 
 /// Which messages are wanted: those of a topic for which all holds that is given.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Wanted {
     /// The topic. In a search, empty means all topics of applications.
     pub topic: String,
@@ -35,17 +36,20 @@ pub struct Wanted {
 
 impl Wanted {
     /// Says what a message lacks to be wanted, in words.
-    pub(crate) fn difference(&self, record: &MessageRecord<'_>, body: &[u8]) -> Option<String> {
+    #[doc(hidden)] // for the broker
+    pub fn difference(&self, record: &MessageRecord<'_>, body: &[u8]) -> Option<String> {
         self.property_difference(record).or_else(|| self.body_difference(body))
     }
 
     /// Says whether any condition is about the body.
-    pub(crate) fn needs_body(&self) -> bool {
+    #[doc(hidden)] // for the broker
+    pub fn needs_body(&self) -> bool {
         self.body_contains.is_some() || self.json.is_some()
     }
 
     /// Checks the tag, the key and the properties.
-    pub(super) fn property_difference(&self, record: &MessageRecord<'_>) -> Option<String> {
+    #[doc(hidden)] // for the broker
+    pub fn property_difference(&self, record: &MessageRecord<'_>) -> Option<String> {
         let has = |name: &str| record.property(name);
         let shown = |value: Option<&str>| value.map_or("missing".to_owned(), quoted);
         if let Some(tag) = &self.tag
@@ -54,10 +58,10 @@ impl Wanted {
             return Some(format!("its tag is {}, not {}", shown(has(property_name::TAGS)), quoted(tag)));
         }
         if let Some(key) = &self.key
-            && !keys(record).any(|own| own == key)
+            && !keys_of(record).any(|own| own == key)
             && has(property_name::UNIQ_KEY) != Some(key)
         {
-            let mut own: Vec<String> = keys(record).take(KEYS_SHOWN_MAX + 1).map(quoted).collect();
+            let mut own: Vec<String> = keys_of(record).take(KEYS_SHOWN_MAX + 1).map(quoted).collect();
             if let Some(last) = own.get_mut(KEYS_SHOWN_MAX) {
                 "…".clone_into(last);
             }
@@ -68,7 +72,8 @@ impl Wanted {
         Some(format!("its property {} is {}, not {}", shorten(name), shown(has(name)), quoted(value)))
     }
 
-    pub(super) fn body_difference(&self, body: &[u8]) -> Option<String> {
+    #[doc(hidden)] // for the broker
+    pub fn body_difference(&self, body: &[u8]) -> Option<String> {
         if let Some(text) = &self.body_contains
             && (text.len() > body.len() || memmem::find(body, text.as_bytes()).is_none())
         {
@@ -95,11 +100,6 @@ fn json_difference(body: &[u8], wanted: &str) -> Option<String> {
     let value = value?.trim();
     let shown = json_path::text(found);
     (shown != value).then(|| format!("{place} in its body is {}, not {}", shorten(&shown), shorten(value)))
-}
-
-/// Returns the keys of a message.
-pub(super) fn keys<'a>(record: &MessageRecord<'a>) -> impl Iterator<Item = &'a str> {
-    record.property(property_name::KEYS).unwrap_or_default().split_whitespace()
 }
 
 #[cfg(test)]

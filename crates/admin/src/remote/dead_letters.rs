@@ -1,118 +1,363 @@
-//! `/dead-letters/{group}`: where the open dead letters of a group came from, and how they are sent again or set aside, as `dlq`
-//! does it.
+//! Reads, resends and purges the dead letters of a cluster. No consumer needs to be online.
+//!
+//! A dead letter stays in its topic until it expires. Those from a certain offset on are *open*; the broker stores that offset
+//! as the progress of the group `TOOLS_CONSUMER`. Resending and purging move it forward.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use axum::extract::rejection::{JsonRejection, PathRejection};
-use axum::extract::{Path, State};
+use anyhow::{Context as _, bail};
 use axum::http::StatusCode;
-use axum::routing::{get, post};
-use axum::{Json, Router};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use bytes::Bytes;
+use rmq_lite_client::message::NEW_TOPIC_QUEUES;
+use rmq_lite_client::{Cluster, Queue, error_text};
+use rmq_lite_protocol::dead_letter::properties_of_resent;
+use rmq_lite_protocol::name::{self, AUTO_CREATE_TOPIC, DLQ_PREFIX, RETRY_PREFIX};
+use rmq_lite_protocol::wire::code::request;
+use rmq_lite_protocol::wire::command::Request;
+use rmq_lite_protocol::wire::header::send::SendMessageRequestHeader;
+use rmq_lite_protocol::wire::message::{MessageRecord, append_property, property_name, sys_flag};
+use rmq_lite_text::suggest::did_you_mean;
+use rmq_lite_text::{CodedText, coded};
+use serde::Serialize;
 
-use super::picture::Picture;
-use super::{Remote, Shared};
-use crate::broker::name;
-use crate::cli::args::{LettersArgs, ResendArgs};
-use crate::cli::dlq;
-use crate::web::api::{Found, asked, in_path};
-use crate::wire::message::property_name;
-use rmq_lite_admin::Problem;
+use super::{RemoteBackend, retry_topic};
+use crate::backend::{Bounds, OriginCounts, ResendProgress};
+use crate::errors::without_origin;
+use crate::model::ResendRequest;
+use crate::problem::Problem;
 
-/// Open letters that are read to find the topics they came from.
-const LOOKED_AT_MAX: usize = 10_000;
+/// The most dead letters that are read to find their original topics.
+const ORIGINS_READ_MAX: usize = 10_000;
 
-pub(super) fn routes() -> Router<Arc<Remote>> {
-    Router::new()
-        .route("/dead-letters/{group}", get(origins))
-        .route("/dead-letters/{group}/resend", post(resend))
-        .route("/dead-letters/{group}/purge", post(purge))
+/// The size of a dead-letter queue, or the reason why it is unknown.
+#[derive(Debug, Serialize)]
+#[allow(missing_docs)] // fields that their names explain
+pub struct DeadLetterCount {
+    pub group: String,
+    pub topic: String,
+    pub messages: Option<i64>,
+    pub open: Option<i64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
 }
 
-/// Returns what is known of the cluster; refuses a group without dead letters.
-async fn picture_with_letters(remote: &Remote, group: &str) -> Result<Arc<Picture>, Problem> {
-    let topic = name::dlq_topic(group);
-    let has_letters = |picture: &Picture| picture.masters_of(&topic).next().is_some();
-    let picture = remote.picture_with(has_letters).await?;
-    let missing = || Problem::not_found(format!("the group {group} has no dead letters"));
-    has_letters(&picture).then_some(picture).ok_or_else(missing)
+/// Counts the dead letters of every group that the NameServer knows, also on brokers that are down.
+pub async fn count_all(cluster: &Cluster) -> anyhow::Result<Vec<DeadLetterCount>> {
+    let mut counts = Vec::new();
+    for topic in cluster.topics().await? {
+        let Some(group) = topic.strip_prefix(DLQ_PREFIX) else { continue };
+        let (messages, open, problem) = match DeadLetterQueue::locate(cluster, group, None, |_| ()).await {
+            Ok(queue) => (Some(queue.count(true)), Some(queue.count(false)), None),
+            Err(cause) => (None, None, Some(format!("{cause:#}"))),
+        };
+        counts.push(DeadLetterCount { group: group.to_owned(), topic, messages, open, problem });
+    }
+    Ok(counts)
 }
 
-/// GET /dead-letters/{group}
-async fn origins(State(remote): Shared, group: Result<Path<String>, PathRejection>) -> Found<Value> {
-    let group = in_path(group)?;
-    let picture = picture_with_letters(&remote, &group).await?;
-    let wish =
-        LettersArgs { group: group.clone(), all: false, max: LOOKED_AT_MAX, broker: None, json: false };
-    let mut letters: BTreeMap<Option<String>, usize> = BTreeMap::new();
-    dlq::for_each_letter(&remote.cluster, &wish, |_, record| {
-        *letters.entry(record.property(property_name::RETRY_TOPIC).map(str::to_owned)).or_default() += 1;
+/// The dead letters of one group, as they were when it was opened.
+pub struct DeadLetterQueue<'a> {
+    cluster: &'a Cluster,
+    group: String,
+    partitions: Vec<Partition>,
+    warn: fn(&str),
+}
+
+/// One queue of a dead-letter topic.
+struct Partition {
+    queue: Queue,
+    bounds: Bounds,
+    first_open: i64,
+}
+
+impl Partition {
+    fn first(&self, all: bool) -> i64 {
+        if all { self.bounds.min } else { self.first_open }
+    }
+}
+
+/// Which dead letters a job covers.
+#[derive(Clone, Copy)]
+pub struct DeadLetterRange {
+    /// Whether it includes those that are no longer open.
+    pub all: bool,
+    /// The most dead letters.
+    pub max: usize,
+}
+
+impl<'a> DeadLetterQueue<'a> {
+    /// Finds a group's dead letters, on one broker or on all; damaged ones are later reported to `warn` and skipped.
+    pub async fn open(
+        cluster: &'a Cluster,
+        group: &str,
+        broker: Option<&str>,
+        warn: fn(&str),
+    ) -> anyhow::Result<Self> {
+        let group = group.strip_prefix(DLQ_PREFIX).unwrap_or(group);
+        // The route is requested only when the topic is known, because the request itself may create a topic.
+        let (topic, known) = (name::dlq_topic(group), cluster.topics().await?);
+        if !known.contains(&topic) {
+            let suggestion =
+                did_you_mean(group, known.iter().filter_map(|topic| topic.strip_prefix(DLQ_PREFIX)));
+            bail!(coded!(
+                "dead-letter-topic-unregistered",
+                "group {group} has no dead letters: nobody knows a topic {topic}{suggestion}",
+                group,
+                topic,
+                suggestion
+            ));
+        }
+        Self::locate(cluster, group, broker, warn).await
+    }
+
+    async fn locate(
+        cluster: &'a Cluster,
+        group: &str,
+        broker: Option<&str>,
+        warn: fn(&str),
+    ) -> anyhow::Result<Self> {
+        let (topic, mut partitions) = (name::dlq_topic(group), Vec::new());
+        for queue in cluster.queues(&topic).await? {
+            if broker.is_none_or(|broker| broker == queue.broker_name) {
+                let (min, max) = cluster.bounds(&queue).await?;
+                let bounds = Bounds::new(min, max);
+                partitions.push(Partition {
+                    first_open: bounds.next(cluster.mark(&queue).await?),
+                    queue,
+                    bounds,
+                });
+            }
+        }
+        match broker {
+            _ if !partitions.is_empty() => Ok(Self { cluster, group: group.to_owned(), partitions, warn }),
+            Some(broker) => bail!("no broker called {broker} that has {topic} is registered"),
+            None => bail!(coded!("topic-without-broker", "no broker that has {topic} is registered", topic)),
+        }
+    }
+
+    /// Counts the open dead letters, or all.
+    pub fn count(&self, all: bool) -> i64 {
+        self.partitions.iter().map(|partition| partition.bounds.max - partition.first(all)).sum()
+    }
+
+    /// Calls `each` with every dead letter of a range, in order.
+    pub async fn for_each(
+        &self,
+        range: DeadLetterRange,
+        mut each: impl FnMut(&Queue, &MessageRecord<'_>) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let mut left = range.max;
+        for partition in &self.partitions {
+            let mut at = partition.first(range.all);
+            while at < partition.bounds.max && left > 0 {
+                let pulled = self.cluster.pull(&partition.queue, at).await?;
+                for record in self.decode(&pulled.records, &partition.queue).into_iter().take(left) {
+                    each(&partition.queue, &record)?;
+                    left -= 1;
+                }
+                if pulled.next_offset <= at {
+                    break;
+                }
+                at = pulled.next_offset;
+            }
+        }
         Ok(())
-    })
-    .await?;
-    let readers = |topic: &str| {
-        let all = picture.readers(topic).into_iter();
-        all.filter(|group| !name::is_system_group(group)).collect::<Vec<_>>()
-    };
-    let open = dlq::open(&remote.cluster, &group).await?;
-    let unread = open - letters.values().sum::<usize>() as i64;
-    let origins = letters.iter().map(|(topic, letters)| {
-        let groups = topic.as_deref().map(readers).unwrap_or_default();
-        json!({"topic": topic, "letters": letters, "groups": groups})
-    });
-    let mut response = json!({"group": group, "open": open, "origins": origins.collect::<Value>()});
-    if unread > 0 {
-        response["unread"] = unread.into();
     }
-    Ok(Json(response))
+
+    pub(super) async fn count_origins(&self) -> anyhow::Result<OriginCounts> {
+        let mut counts = BTreeMap::new();
+        self.for_each(DeadLetterRange { all: false, max: ORIGINS_READ_MAX }, |_, record| {
+            *counts.entry(record.property(property_name::RETRY_TOPIC).map(str::to_owned)).or_default() += 1;
+            Ok(())
+        })
+        .await?;
+        Ok(OriginCounts { counts, is_partial: self.count(false) > ORIGINS_READ_MAX as i64 })
+    }
+
+    /// Returns why nothing may be resent to the topic `to`: it is the group's retry topic, and the group does not read it.
+    pub async fn why_undeliverable(&self, to: Option<&str>) -> anyhow::Result<Option<CodedText>> {
+        let (group, topic) = (&self.group, name::retry_topic(&self.group));
+        if to != Some(&topic) {
+            return Ok(None);
+        }
+        for partition in &self.partitions {
+            let retries = Queue { topic: topic.clone(), queue_id: 0, ..partition.queue.clone() };
+            if !retry_topic::is_read(self.cluster, group, &retries).await? {
+                return Ok(Some(coded!(
+                    "retry-topic-not-read",
+                    "group \"{group}\" does not read {topic} (POP and gRPC consumers never do), so nothing was resent; \
+                     resend to the original topic, or use the console of the rmq-lite server itself",
+                    group,
+                    topic
+                )));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Resends a range to the topic `to`, or to the original topics, and closes it batch by batch. `resent` counts also when
+    /// this fails, and `progress` gets that count after each batch.
+    pub async fn resend(
+        &self,
+        range: DeadLetterRange,
+        to: Option<&str>,
+        resent: &mut usize,
+        progress: impl Fn(usize),
+    ) -> anyhow::Result<()> {
+        for partition in &self.partitions {
+            let (queue, mut at) = (&partition.queue, partition.first(range.all));
+            while at < partition.bounds.max && *resent < range.max {
+                let pulled = self.cluster.pull(queue, at).await?;
+                let (mut result, mut next) = (Ok(()), pulled.next_offset);
+                for record in self.decode(&pulled.records, queue) {
+                    let is_in_range = *resent < range.max && record.queue_offset < partition.bounds.max;
+                    if is_in_range {
+                        result = self.send(queue, &pulled.records, &record, to).await;
+                    }
+                    if !is_in_range || result.is_err() {
+                        next = record.queue_offset;
+                        break;
+                    }
+                    *resent += 1;
+                }
+                // With `all` the range begins before the first open dead letter, whose offset must not move back.
+                if next > partition.first_open {
+                    self.cluster.set_mark(queue, next).await?;
+                }
+                result?;
+                if next <= at {
+                    break;
+                }
+                at = next;
+                progress(*resent);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the number of queues; [`Self::resend_one`] needs exactly one.
+    pub fn queue_count(&self) -> usize {
+        self.partitions.len()
+    }
+
+    /// Resends the dead letter at an offset of the first queue, and leaves it open.
+    pub async fn resend_one(&self, offset: i64, to: Option<&str>) -> anyhow::Result<()> {
+        let Partition { queue, bounds: Bounds { min, max }, .. } = &self.partitions[0];
+        let pulled = self.cluster.pull(queue, offset).await?;
+        let record = MessageRecord::decode_all(&pulled.records).next().transpose()?;
+        let missing =
+            || format!("there is no letter {offset}; those of {} go from {min} to before {max}", queue.topic);
+        let record = record.filter(|record| record.queue_offset == offset).with_context(missing)?;
+        self.send(queue, &pulled.records, &record, to).await
+    }
+
+    /// Closes the open dead letters, and returns their number.
+    pub async fn purge(&self) -> anyhow::Result<i64> {
+        for partition in &self.partitions {
+            self.cluster.set_mark(&partition.queue, partition.bounds.max).await?;
+        }
+        Ok(self.count(false))
+    }
+
+    /// Deletes the dead-letter topic.
+    pub async fn delete(&self) -> anyhow::Result<()> {
+        let mut addresses: Vec<_> =
+            self.partitions.iter().map(|partition| partition.queue.address.clone()).collect();
+        addresses.dedup();
+        self.cluster.delete_topic(&name::dlq_topic(&self.group), &addresses, None).await
+    }
+
+    fn decode<'r>(&self, records: &'r Bytes, queue: &Queue) -> Vec<MessageRecord<'r>> {
+        let report = |cause| {
+            (self.warn)(&format!(
+                "a dead letter of {}, queue {}, is damaged: {cause}",
+                queue.topic, queue.queue_id
+            ))
+        };
+        MessageRecord::decode_all(records).filter_map(|record| record.map_err(report).ok()).collect()
+    }
+
+    async fn send(
+        &self,
+        queue: &Queue,
+        records: &Bytes,
+        record: &MessageRecord<'_>,
+        to: Option<&str>,
+    ) -> anyhow::Result<()> {
+        let (origin, queue_offset) = (record.property(property_name::RETRY_TOPIC), record.queue_offset);
+        let topic = to.or(origin).ok_or_else(|| without_origin(&queue.topic, queue_offset))?;
+        let mut properties = properties_of_resent(record.properties_str()?);
+        if let Some((group, origin)) = topic.strip_prefix(RETRY_PREFIX).zip(origin) {
+            // Clients show the message to the application under this topic.
+            append_property(&mut properties, property_name::RETRY_TOPIC, name::normal_topic(origin, group));
+        }
+        let cleared = sys_flag::BORN_HOST_V6 | sys_flag::STORE_HOST_V6 | sys_flag::TRANSACTION_ROLLBACK;
+        let header = SendMessageRequestHeader {
+            producer_group: "rmq-lite-dlq".into(),
+            topic: topic.into(),
+            default_topic: AUTO_CREATE_TOPIC.into(),
+            default_topic_queue_nums: NEW_TOPIC_QUEUES,
+            queue_id: -1,
+            sys_flag: record.sys_flag & !cleared,
+            born_timestamp: record.born_timestamp,
+            flag: record.flag,
+            properties: Some(properties.into()),
+            reconsume_times: Some(0),
+            unit_mode: Some(false),
+            max_reconsume_times: None,
+            batch: Some(false),
+            broker_name: Some(queue.broker_name.as_str().into()),
+        };
+        let request = Request {
+            body: records.slice_ref(record.body),
+            ..Request::new(request::SEND_MESSAGE_V2, &header)
+        };
+        self.cluster.ask(&queue.address, request).await.map(drop).map_err(|cause| {
+            let cause = error_text(&cause);
+            coded!(
+                "dead-letter-not-sent",
+                "letter {queue_offset} cannot be sent to {topic}: {cause}",
+                queue_offset,
+                topic,
+                cause
+            )
+            .into()
+        })
+    }
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ResendRequest {
-    max: Option<usize>,
-    #[serde(default)]
-    only_to_group: bool,
-}
-
-/// POST /dead-letters/{group}/resend
-async fn resend(
-    State(remote): Shared,
-    group: Result<Path<String>, PathRejection>,
-    request: Result<Json<ResendRequest>, JsonRejection>,
-) -> Found<Value> {
-    let (group, request) = (in_path(group)?, asked(request)?);
-    picture_with_letters(&remote, &group).await?;
-    let wish = ResendArgs {
-        group: group.clone(),
-        offset: Vec::new(),
-        all: false,
-        max: request.max.unwrap_or(usize::MAX),
-        to: request.only_to_group.then(|| name::retry_topic(&group)),
-        broker: None,
-        json: true,
-    };
-    if let Some(reason) = dlq::why_undeliverable(&remote.cluster, &wish).await? {
-        return Err(Problem::new(StatusCode::CONFLICT, reason));
+impl RemoteBackend {
+    pub(super) async fn dead_letter_queue(&self, group: &str) -> anyhow::Result<DeadLetterQueue<'_>> {
+        DeadLetterQueue::open(&self.cluster, group, None, |damage| tracing::warn!("{damage}")).await
     }
-    let mut resent = 0;
-    let outcome = dlq::resend_open(&remote.cluster, &wish, &mut resent).await;
-    remote.pictures.changed();
-    let open = dlq::open(&remote.cluster, &group).await?;
-    let mut answer = json!({"group": group, "resent": resent, "open": open});
-    if let Err(cause) = outcome {
-        answer["problem"] = format!("{cause:#}").into();
-    }
-    Ok(Json(answer))
-}
 
-/// POST /dead-letters/{group}/purge
-async fn purge(State(remote): Shared, group: Result<Path<String>, PathRejection>) -> Found<Value> {
-    let group = in_path(group)?;
-    picture_with_letters(&remote, &group).await?;
-    let purged = dlq::set_aside(&remote.cluster, &group).await?;
-    remote.pictures.changed();
-    Ok(Json(json!({"group": group, "purged": purged})))
+    pub(super) async fn resend_open(
+        &self,
+        group: &str,
+        request: ResendRequest,
+    ) -> Result<ResendProgress, Problem> {
+        if request.like.is_some() {
+            return Err(Problem::bad_request(coded!(
+                "remote-resend-filter",
+                "a console of a cluster cannot filter dead letters; leave out `like`"
+            )));
+        }
+        let queue = self.dead_letter_queue(group).await?;
+        let to = request.only_to_group.then(|| name::retry_topic(group));
+        if let Some(reason) = queue.why_undeliverable(to.as_deref()).await? {
+            return Err(Problem::new(StatusCode::CONFLICT, reason));
+        }
+        let (range, mut resent) = (DeadLetterRange { all: false, max: request.max.unwrap_or(usize::MAX) }, 0);
+        let problem = queue
+            .resend(range, to.as_deref(), &mut resent, |_| ())
+            .await
+            .err()
+            .map(|cause| error_text(&cause));
+        Ok(ResendProgress {
+            resent,
+            open: self.dead_letter_queue(group).await?.count(false),
+            next: None,
+            problem,
+        })
+    }
 }

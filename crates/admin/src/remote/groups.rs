@@ -1,343 +1,218 @@
-//! `/groups/{group}`: one consumer group with its members and its progress, where it is to go on, and what a member says.
+//! Changes of consumer groups on all masters of a cluster, and requests that a broker passes on to a consumer.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use axum::extract::rejection::{JsonRejection, PathRejection};
-use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use axum::routing::{get, post};
-use axum::{Json, Router};
-use serde::Deserialize;
-use serde_json::{Value, json};
-
-use super::messages::find_one;
-use super::picture::{Master, Picture, QueueState, addresses};
-use super::topics::{broker_name, known};
-use super::{Remote, Shared, overview};
-use crate::broker::name;
-use crate::web::api::{Found, asked, in_path, time_ms};
-use crate::wire::body::running::{CMResult, ConsumeMessageDirectlyResult, ConsumerRunningInfo};
-use crate::wire::code::{request, version_name};
-use crate::wire::command::Request;
-use crate::wire::header::client::{
+use rmq_lite_protocol::wire::body::group::SubscriptionGroupConfig;
+use rmq_lite_protocol::wire::body::running::{ConsumeMessageDirectlyResult, ConsumerRunningInfo};
+use rmq_lite_protocol::wire::code::request;
+use rmq_lite_protocol::wire::command::Request;
+use rmq_lite_protocol::wire::header::client::{
     ConsumeMessageDirectlyResultRequestHeader, GetConsumerRunningInfoRequestHeader,
 };
-use crate::wire::header::group::DeleteSubscriptionGroupRequestHeader;
-use crate::wire::header::offset::{ResetOffsetRequestHeader, UpdateConsumerOffsetRequestHeader};
-use crate::wire::message::parse_offset_message_id;
-use rmq_lite_admin::Problem;
-use rmq_lite_text::suggest::did_you_mean;
+use rmq_lite_protocol::wire::header::group::DeleteSubscriptionGroupRequestHeader;
+use rmq_lite_protocol::wire::header::offset::ResetOffsetRequestHeader;
+use rmq_lite_text::coded;
 
-pub(super) fn routes() -> Router<Arc<Remote>> {
-    Router::new()
-        .route("/groups/{group}", get(one).delete(delete))
-        .route("/groups/{group}/offsets", post(move_offsets))
-        .route("/groups/{group}/clients/{client}", get(running))
-        .route("/groups/{group}/clients/{client}/consume", post(consume))
-}
+use super::RemoteBackend;
+use super::snapshot::{BrokerSnapshot, ClusterSnapshot, addresses};
+use crate::backend::{Access, Bounds, QueueState, Seek, View as _};
+use crate::errors::client_not_found;
+use crate::model::GroupSettings;
+use crate::problem::Problem;
 
-async fn one(State(remote): Shared, name: Result<Path<String>, PathRejection>) -> Found<Value> {
-    let name = in_path(name)?;
-    remote.pictures.look_at(&name);
-    let picture = remote.picture_with(|picture| exists(picture, &name).is_ok()).await?;
-    detail(&remote, &picture, &name).map(Json)
-}
+impl RemoteBackend {
+    /// Returns the settings of a group on its first broker; `None` if there is no such group.
+    pub async fn group_settings(&self, group: &str) -> anyhow::Result<Option<GroupSettings>> {
+        let snapshot = self.snapshot(Access::Cached).await?;
+        Ok(snapshot.brokers.iter().find_map(|broker| broker.groups.get(group)).map(|config| GroupSettings {
+            retries: Some(config.retry_max_times),
+            enabled: Some(config.consume_enable),
+            ordered: Some(config.consume_message_orderly),
+        }))
+    }
 
-fn detail(remote: &Remote, picture: &Picture, name: &str) -> Result<Value, Problem> {
-    exists(picture, name)?;
-    let members = picture.members(name);
-    let read = picture.topics_read_by(name, members.as_ref());
-    let shared = Picture::keeps_offsets(members.as_ref());
-    let mut queues = Vec::new();
-    for topic in read.keys() {
-        remote.pictures.look_at(topic);
-        for queue in picture.queues(topic) {
-            let mut object = json!({
-                "topic": topic,
-                "queue_id": queue.queue_id,
-                "min_offset": queue.bounds.map(|bounds| bounds.min_offset),
-                "max_offset": queue.bounds.map(|bounds| bounds.max_offset),
-                "committed": queue.committed(name, topic),
-                "lag": queue.lag(name, topic).filter(|_| shared),
-            });
-            if let Some(broker) = broker_name(picture, &queue, topic) {
-                object["broker_name"] = broker.into();
+    /// Changes a group on the masters that have it, or creates it on all masters.
+    pub async fn put_group(&self, group: &str, settings: &GroupSettings) -> Result<(), Problem> {
+        let change = async {
+            let snapshot = self.snapshot(Access::Cached).await?;
+            let masters = self.masters_with_group(&snapshot, group).await?;
+            let mut configs: Vec<_> =
+                masters.iter().map(|master| (master.address.clone(), master.groups[group].clone())).collect();
+            if configs.is_empty() {
+                let masters = self.cluster.running_masters().await?.into_iter();
+                configs = masters.map(|address| (address, SubscriptionGroupConfig::new(group))).collect();
             }
-            queues.push(object);
-        }
+            for (address, mut config) in configs {
+                config.retry_max_times = settings.retries.unwrap_or(config.retry_max_times);
+                config.consume_enable = settings.enabled.unwrap_or(config.consume_enable);
+                config.consume_message_orderly = settings.ordered.unwrap_or(config.consume_message_orderly);
+                self.cluster.put_group(&address, &config).await?;
+            }
+            anyhow::Ok(())
+        };
+        self.change(change).await
     }
-    let clients = members.into_iter().flat_map(|members| members.connection_set).map(|member| {
-        json!({
-            "client_id": member.client_id,
-            "address": member.client_addr,
-            "language": member.language,
-            "version": version_name(member.version),
-            // Brokers keep it to themselves.
-            "last_heard_ms": null,
-        })
-    });
-    let clients: Value = clients.collect();
-    let mut group = json!(overview::group(picture, name));
-    group["clients"] = clients;
-    group["queues"] = queues.into();
-    Ok(group)
-}
 
-fn exists(picture: &Picture, group: &str) -> Result<(), Problem> {
-    let missing = || {
-        let near = did_you_mean(group, picture.groups().into_iter());
-        Problem::not_found(format!("there is no consumer group {group}{near}"))
-            .with("missing", "group".into())
-    };
-    picture.groups().contains(group).then_some(()).ok_or_else(missing)
-}
+    /// Returns the brokers that have a group; fails if one of them is a slave.
+    async fn masters_with_group<'a>(
+        &self,
+        snapshot: &'a ClusterSnapshot,
+        group: &str,
+    ) -> anyhow::Result<Vec<&'a BrokerSnapshot>> {
+        let brokers: Vec<_> =
+            snapshot.brokers.iter().filter(|broker| broker.groups.contains_key(group)).collect();
+        let addresses = addresses(brokers.iter().copied());
+        self.cluster.ensure_masters(&addresses).await?;
+        Ok(brokers)
+    }
 
-fn refuse_system_group(group: &str) -> Result<(), Problem> {
-    let refusal = || Problem::bad_request(format!("{group} belongs to the broker"));
-    (!name::is_system_group(group)).then_some(()).ok_or_else(refusal)
-}
-
-/// DELETE /groups/{group}: with its offsets. A group whose members are connected would be back at once.
-async fn delete(State(remote): Shared, name: Result<Path<String>, PathRejection>) -> Found<Value> {
-    let name = in_path(name)?;
-    refuse_system_group(&name)?;
-    remote.pictures.look_at(&name);
-    let picture = remote.latest().await?;
-    let deleted = detail(&remote, &picture, &name)?;
-    if deleted["online"] == true {
-        let text =
-            format!("{name} has {} consumers; it can be deleted when they have gone", deleted["members"]);
-        return Err(Problem::new(StatusCode::CONFLICT, text));
-    }
-    let masters = addresses(picture.masters.iter().filter(|master| master.groups.contains(&name)));
-    remote.cluster.ensure_masters(&masters).await?;
-    for address in &masters {
-        let header =
-            DeleteSubscriptionGroupRequestHeader { group_name: name.as_str().into(), clean_offset: true };
-        let asked = Request::new(request::DELETE_SUBSCRIPTIONGROUP, &header);
-        remote.cluster.ask(address, asked).await?;
-    }
-    remote.pictures.changed();
-    Ok(Json(deleted))
-}
-
-/// Where a group is to go on in a topic.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct OffsetsWish {
-    topic: String,
-    /// `begin`, `end`, or a time: the first message stored then or later.
-    to: Option<String>,
-    /// The queue that is meant, on every master; all unless told.
-    queue_id: Option<i32>,
-    /// The next message of each queue, instead of `to`: `3`, or `broker-a:3` where several masters have the topic.
-    offsets: Option<BTreeMap<String, i64>>,
-    #[serde(default)]
-    dry_run: bool,
-}
-
-/// POST /groups/{group}/offsets
-async fn move_offsets(
-    State(remote): Shared,
-    group: Result<Path<String>, PathRejection>,
-    wish: Result<Json<OffsetsWish>, JsonRejection>,
-) -> Found<Value> {
-    let (group, wish) = (in_path(group)?, asked(wish)?);
-    refuse_system_group(&group)?;
-    let topic = &wish.topic;
-    for name in [&group, topic] {
-        remote.pictures.look_at(name);
-    }
-    let picture = remote.latest().await?;
-    exists(&picture, &group)?;
-    known(&picture, topic)?;
-    let members = picture.members(&group);
-    if !Picture::keeps_offsets(members.as_ref()) {
-        let text = format!("each consumer of {group} keeps its own offsets, because it wants every message");
-        return Err(Problem::new(StatusCode::CONFLICT, text));
-    }
-    // Where a group has never been it has nothing to go on from.
-    let mut queues = picture.queues(topic);
-    queues.retain(|queue| queue.master.groups.contains(&group));
-    if let Some(unknown) = wish
-        .offsets
-        .iter()
-        .flat_map(BTreeMap::keys)
-        .find(|name| !queues.iter().any(|queue| queue.is_called(name)))
-    {
-        return Err(Problem::bad_request(format!("{topic} has no queue {unknown}")));
-    }
-    let mut moved = Vec::new();
-    for queue in &queues {
-        let Some(after) = wish.after(&remote, queue).await? else { continue };
-        moved.push((queue, after));
-    }
-    if moved.is_empty() {
-        return Err(Problem::bad_request(format!("{topic} has no such queue")));
-    }
-    if !wish.dry_run {
-        remote.cluster.ensure_masters(&addresses(moved.iter().map(|(queue, _)| queue.master))).await?;
-    }
-    let mut answer = Vec::new();
-    for (queue, after) in moved {
-        if !wish.dry_run {
-            let moved = go_on_at(&remote, &group, topic, queue, after, members.is_some()).await;
-            remote.pictures.changed();
-            moved?;
-        }
-        let before = queue.committed(&group, topic);
-        let mut object = json!({"queue_id": queue.queue_id, "before": before, "after": after});
-        if let Some(name) = broker_name(&picture, queue, topic) {
-            object["broker_name"] = name.into();
-        }
-        answer.push(object);
-    }
-    Ok(Json(json!({"group": group, "topic": topic, "dry_run": wish.dry_run, "queues": answer})))
-}
-
-impl OffsetsWish {
-    /// Returns the next message of a queue, if the queue is meant.
-    async fn after(&self, remote: &Remote, queue: &QueueState<'_>) -> Result<Option<i64>, Problem> {
-        let (begin, end) = remote.cluster.bounds(&queue.named(&self.topic)).await?;
-        // Brokers may say -1 of a queue that never had a message.
-        let end = end.max(0);
-        let begin = begin.clamp(0, end);
-        if let Some(offsets) = &self.offsets {
-            let given = offsets.iter().find(|(name, _)| queue.is_called(name)).map(|(_, offset)| *offset);
-            return match given {
-                Some(given) if given > end => {
-                    let (topic, queue_id) = (&self.topic, queue.queue_id);
-                    let text = format!("queue {queue_id} of {topic} ends at {end}, before {given}");
-                    Err(Problem::bad_request(text))
+    pub(super) async fn copy_group_on_masters(
+        &self,
+        source: &str,
+        target: &str,
+        topics: &[String],
+    ) -> anyhow::Result<()> {
+        let snapshot = self.checked_snapshot().await?;
+        for master in self.masters_with_group(&snapshot, source).await? {
+            let config =
+                SubscriptionGroupConfig { group_name: target.to_owned(), ..master.groups[source].clone() };
+            self.cluster.put_group(&master.address, &config).await?;
+            for topic in topics {
+                for queue in snapshot.queues(topic) {
+                    if let Some(offset) =
+                        snapshot.committed(source, topic, &queue).filter(|_| queue.broker == master.name)
+                    {
+                        self.cluster.commit(&snapshot.locate(topic, &queue)?, target, offset).await?;
+                    }
                 }
-                // What was before may have expired since.
-                given => Ok(given.map(|given| given.max(begin))),
-            };
-        }
-        if self.queue_id.is_some_and(|queue_id| queue_id != queue.queue_id) {
-            return Ok(None);
-        }
-        match self.to.as_deref() {
-            Some("begin") => Ok(Some(begin)),
-            Some("end") => Ok(Some(end)),
-            Some(at) => {
-                let at = remote.cluster.offset_at(&queue.named(&self.topic), time_ms("to", at)?).await?;
-                Ok(Some(at.clamp(begin, end)))
             }
-            None => Err(Problem::bad_request("say to where: to begin, end or a time, or offsets")),
         }
+        Ok(())
     }
-}
 
-/// Has a group go on at an offset. Brokers before 5.2 can do that only while it has no members.
-async fn go_on_at(
-    remote: &Remote,
-    group: &str,
-    topic: &str,
-    queue: &QueueState<'_>,
-    offset: i64,
-    is_online: bool,
-) -> Result<(), Problem> {
-    let (address, queue_id) = (&queue.master.address, queue.queue_id);
-    let version = queue.master.told("brokerVersionDesc");
-    let is_old = ["V3", "V4", "V5_0", "V5_1"].iter().any(|old| version.starts_with(old));
-    let asked = match (is_old, is_online) {
-        (true, true) => {
-            let text = format!("{version} moves a group only while it has no consumers");
-            return Err(Problem::new(StatusCode::CONFLICT, text));
-        }
-        (true, false) => {
-            let (consumer_group, topic) = (group.into(), topic.into());
+    pub(super) async fn delete_group_on_masters(&self, group: &str) -> anyhow::Result<()> {
+        let snapshot = self.checked_snapshot().await?;
+        for master in self.masters_with_group(&snapshot, group).await? {
             let header =
-                UpdateConsumerOffsetRequestHeader { consumer_group, topic, queue_id, commit_offset: offset };
-            Request::new(request::UPDATE_CONSUMER_OFFSET, &header)
+                DeleteSubscriptionGroupRequestHeader { group_name: group.into(), clean_offset: true };
+            self.cluster
+                .ask(&master.address, Request::new(request::DELETE_SUBSCRIPTIONGROUP, &header))
+                .await?;
         }
-        (false, _) => {
+        Ok(())
+    }
+
+    pub(super) async fn seek_queues(
+        &self,
+        topic: &str,
+        queues: &[QueueState],
+        time_ms: Option<i64>,
+    ) -> anyhow::Result<Vec<Seek>> {
+        let (snapshot, mut seeks) = (self.checked_snapshot().await?, Vec::new());
+        for queue in queues {
+            let queue = snapshot.locate(topic, queue)?;
+            let (min, max) = self.cluster.bounds(&queue).await?;
+            let at_time = match time_ms {
+                Some(time_ms) => Some(self.cluster.offset_at(&queue, time_ms).await?),
+                None => None,
+            };
+            seeks.push(Seek { bounds: Bounds::new(min, max), at_time });
+        }
+        Ok(seeks)
+    }
+
+    /// Brokers before 5.2 cannot reset single queues, so there the offset is committed, which needs the group to be offline.
+    pub(super) async fn reset_offsets_on_masters(
+        &self,
+        group: &str,
+        topic: &str,
+        offsets: &[(QueueState, i64)],
+    ) -> Result<(), Problem> {
+        let snapshot = self.checked_snapshot().await?;
+        let masters = addresses(offsets.iter().filter_map(|(queue, _)| snapshot.broker_of(queue)));
+        self.cluster.ensure_masters(&masters).await?;
+        for (state, offset) in offsets {
+            let queue = snapshot.locate(topic, state).map_err(anyhow::Error::from)?;
+            let version =
+                snapshot.broker_of(state).and_then(|broker| broker.runtime.get("brokerVersionDesc"));
+            let is_old =
+                |version: &&String| ["V3", "V4", "V5_0", "V5_1"].iter().any(|old| version.starts_with(old));
+            if let Some(version) = version.filter(is_old) {
+                if snapshot.consumers(group).is_some() {
+                    let text = coded!(
+                        "reset-needs-offline-group",
+                        "{version} resets offsets only while the group has no consumers",
+                        version
+                    );
+                    return Err(Problem::new(StatusCode::CONFLICT, text));
+                }
+                self.cluster.commit(&queue, group, *offset).await?;
+                continue;
+            }
             let header = ResetOffsetRequestHeader {
                 group: group.into(),
                 topic: topic.into(),
-                queue_id,
-                offset: Some(offset),
+                queue_id: queue.queue_id,
+                offset: Some(*offset),
                 timestamp: -1,
                 is_force: true,
             };
-            Request::new(request::INVOKE_BROKER_TO_RESET_OFFSET, &header)
+            self.cluster
+                .ask(&queue.address, Request::new(request::INVOKE_BROKER_TO_RESET_OFFSET, &header))
+                .await?;
         }
+        Ok(())
+    }
+
+    pub(super) async fn request_running_info(
+        &self,
+        group: &str,
+        client: &str,
+    ) -> Result<ConsumerRunningInfo, Problem> {
+        let snapshot =
+            self.snapshot_with(|snapshot| broker_of_client(snapshot, group, client).is_ok()).await?;
+        let address = &broker_of_client(&snapshot, group, client)?.address;
+        let header = GetConsumerRunningInfoRequestHeader {
+            consumer_group: group.into(),
+            client_id: client.into(),
+            jstack_enable: true,
+        };
+        Ok(self.cluster.read(address, request::GET_CONSUMER_RUNNING_INFO, &header).await?)
+    }
+
+    /// The request goes to the broker that stores the message.
+    pub(super) async fn request_consumption(
+        &self,
+        group: &str,
+        client: &str,
+        id: &str,
+    ) -> Result<ConsumeMessageDirectlyResult, Problem> {
+        let snapshot =
+            self.snapshot_with(|snapshot| broker_of_client(snapshot, group, client).is_ok()).await?;
+        let connected = broker_of_client(&snapshot, group, client)?;
+        let message = self.find_by_id(&snapshot, id).await?;
+        let broker = snapshot.broker_storing(&message.offset_id).unwrap_or(connected);
+        let header = ConsumeMessageDirectlyResultRequestHeader {
+            consumer_group: group.into(),
+            client_id: Some(client.into()),
+            msg_id: Some(message.offset_id.into()),
+            broker_name: Some((*broker.name).into()),
+            topic: Some(message.topic.into()),
+            topic_sys_flag: None,
+            group_sys_flag: None,
+        };
+        Ok(self.cluster.read(&broker.address, request::CONSUME_MESSAGE_DIRECTLY, &header).await?)
+    }
+}
+
+fn broker_of_client<'a>(
+    snapshot: &'a ClusterSnapshot,
+    group: &str,
+    client: &str,
+) -> Result<&'a BrokerSnapshot, Problem> {
+    let is_connected = |broker: &&BrokerSnapshot| {
+        broker
+            .consumers(group)
+            .is_some_and(|all| all.connection_set.iter().any(|one| one.client_id == client))
     };
-    remote.cluster.ask(address, asked).await?;
-    Ok(())
-}
-
-/// Returns a broker to which a consumer is connected.
-fn master_of<'a>(picture: &'a Picture, group: &str, client: &str) -> Result<&'a Master, Problem> {
-    let missing = || Problem::not_found(format!("{group} has no client {client}"));
-    picture.masters.iter().find(|master| master.has_member(group, client)).ok_or_else(missing)
-}
-
-/// GET /groups/{group}/clients/{client}: a broker passes the question on.
-async fn running(
-    State(remote): Shared,
-    names: Result<Path<(String, String)>, PathRejection>,
-) -> Found<Value> {
-    let (group, client) = in_path(names)?;
-    let header = GetConsumerRunningInfoRequestHeader {
-        consumer_group: group.as_str().into(),
-        client_id: client.as_str().into(),
-        jstack_enable: true,
-    };
-    let picture = remote.picture_with(|picture| master_of(picture, &group, &client).is_ok()).await?;
-    let master = master_of(&picture, &group, &client)?;
-    let info: ConsumerRunningInfo =
-        remote.cluster.read(&master.address, request::GET_CONSUMER_RUNNING_INFO, &header).await?;
-    let queues = info.mq_table.into_iter().map(|(queue, state)| {
-        json!({
-            "topic": queue.topic,
-            "queue_id": queue.queue_id,
-            "messages": state.cached_msg_count,
-            "locked": state.locked,
-        })
-    });
-    let queues: Value = queues.collect();
-    let threads = info.jstack.filter(|threads| !threads.is_empty());
-    Ok(Json(
-        json!({"client_id": client, "properties": info.properties, "queues": queues, "threads": threads}),
-    ))
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ConsumeWish {
-    id: String,
-}
-
-/// POST /groups/{group}/clients/{client}/consume: the broker that has the message passes it to the consumer.
-async fn consume(
-    State(remote): Shared,
-    names: Result<Path<(String, String)>, PathRejection>,
-    wish: Result<Json<ConsumeWish>, JsonRejection>,
-) -> Found<Value> {
-    let ((group, client), ConsumeWish { id }) = (in_path(names)?, asked(wish)?);
-    let picture = remote.picture_with(|picture| master_of(picture, &group, &client).is_ok()).await?;
-    let master = master_of(&picture, &group, &client)?;
-    let message = find_one(&remote, &picture, &id).await?;
-    let host = parse_offset_message_id(&message.offset_id).map(|(host, _)| host.to_string());
-    let owner = picture.masters.iter().find(|master| host.as_ref() == Ok(&master.address)).unwrap_or(master);
-    let header = ConsumeMessageDirectlyResultRequestHeader {
-        consumer_group: group.as_str().into(),
-        client_id: Some(client.as_str().into()),
-        msg_id: Some(message.offset_id.as_str().into()),
-        broker_name: Some(owner.name.as_str().into()),
-        topic: Some(message.topic.as_str().into()),
-        topic_sys_flag: None,
-        group_sys_flag: None,
-    };
-    let done: ConsumeMessageDirectlyResult =
-        remote.cluster.read(&owner.address, request::CONSUME_MESSAGE_DIRECTLY, &header).await?;
-    Ok(Json(json!({
-        "consumed": matches!(done.consume_result, Some(CMResult::CrSuccess | CMResult::CrCommit)),
-        "result": done.consume_result,
-        "remark": done.remark,
-        "took_ms": done.spent_time_mills,
-    })))
+    snapshot.brokers.iter().find(is_connected).ok_or_else(|| client_not_found(group, client))
 }

@@ -1,244 +1,352 @@
-//! `/topics/{topic}/messages`, `/messages` and `/timeline`: messages read from the newest one back, found by key or id, and sent.
+//! Finds the messages of a cluster: from the newest one backwards, or by key or ID.
+//!
+//! A server reads its own store and its record of deliveries instead, so these operations are not part of the `Backend`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::rejection::{PathRejection, QueryRejection};
-use axum::extract::{Path, Query, State};
-use axum::routing::{get, post};
-use axum::{Json, Router};
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::future::try_join_all;
 use futures_util::stream::{self, StreamExt as _};
 use parking_lot::Mutex;
-use serde::Deserialize;
-use serde_json::{Value, json};
-
-use super::overview::kind;
-use super::picture::{Picture, QueueState};
-use super::topics::{broker_name, picture_with_topic};
-use super::{Remote, Shared};
-use crate::broker::filter::Filter;
-use crate::broker::message::search::{FoundMessage, Wanted};
-use crate::broker::message::state::{self, GroupState, MessageStates};
-use crate::broker::message::timeline::{History, Step};
-use crate::broker::name::{DLQ_PREFIX, TOOLS_CONSUMER_GROUP, dlq_topic, is_system_group};
-use crate::broker::topic::perm;
-use crate::cli::read::Filters;
-use crate::clock::Clock;
-use crate::web::api::{Found, NewMessage, TopicKind, in_path, in_query, read_messages, time_ms};
-use crate::wire::code::{request, response};
-use crate::wire::command::Request;
-use crate::wire::header::pull::{QueryMessageRequestHeader, ViewMessageRequestHeader};
-use crate::wire::message::{MessageRecord, parse_offset_message_id, property, property_name};
-use rmq_lite_admin::Problem;
 use rmq_lite_client::{Cluster, Queue};
+use rmq_lite_protocol::name::{
+    DLQ_PREFIX, TOOLS_CONSUMER_GROUP, dlq_topic, is_system_group, is_system_topic,
+};
+use rmq_lite_protocol::wire::code::{request, response};
+use rmq_lite_protocol::wire::command::Request;
+use rmq_lite_protocol::wire::header::pull::{QueryMessageRequestHeader, ViewMessageRequestHeader};
+use rmq_lite_protocol::wire::message::{MessageRecord, parse_offset_message_id};
+use rmq_lite_system::clock::Clock;
+use rmq_lite_text::coded;
 
-/// Most messages of one answer, and how many there are unless told.
-const MESSAGES_MAX: usize = 1_000;
-const MESSAGES_USUALLY: usize = 100;
-/// Most messages that one request looks at, and the time that it may take; the page waits for 5 s.
-const LOOKED_AT_MAX: usize = 5_000;
-const LOOK_LIMIT: Duration = Duration::from_secs(3);
-/// Messages that are read at a time from each queue.
-const STEP: i64 = 16;
-/// Most messages with one key in one topic.
-const SAME_KEY_MAX: i32 = 64;
-/// Questions on their way at a time.
-const AT_ONCE_MAX: usize = 32;
-/// Queues that a new topic has.
-const NEW_TOPIC_QUEUES: i32 = 4;
+use super::RemoteBackend;
+use super::snapshot::{BrokerSnapshot, CONCURRENT_MAX, ClusterSnapshot};
+use crate::backend::{Access, QueueState, View as _};
+use crate::errors::{invalid_cursor, invalid_sql, message_not_found, time_ms};
+use crate::filter::MessageFilter;
+use crate::model::{
+    BodyEncoding, ConsumptionState, GroupState, History, Message, MessageCursors, MessageState,
+    MessageWithTimeline, Messages, MessagesQuery, Step, Timeline,
+};
+use crate::problem::Problem;
+use crate::report::require_topic;
 
-pub(super) fn routes() -> Router<Arc<Remote>> {
-    Router::new()
-        .route("/topics/{topic}/messages", get(list))
-        .route("/messages", post(send))
-        .route("/messages/{id}", get(one))
-        .route("/timeline", get(timeline))
-}
+/// The most messages that one request reads, and the time that it may take; the console's page waits for 5 s.
+const SCANNED_MAX: usize = 5_000;
+const SCAN_LIMIT: Duration = Duration::from_secs(3);
+/// Messages that are read from a queue at a time.
+const BATCH: i64 = 16;
+/// The most messages with one key that are requested from a topic's index.
+const SAME_KEY_MAX: usize = 64;
+/// The most groups that are listed for one message.
+const GROUPS_MAX: usize = 100;
 
-/// In which topics messages were seen: brokers find an id only together with its topic.
+/// The topics of messages that were seen, by ID: brokers find an ID only together with its topic.
 #[derive(Default)]
-pub(super) struct Places(Mutex<HashMap<String, String>>);
+pub(super) struct MessageTopics(Mutex<HashMap<String, String>>);
 
-impl Places {
+impl MessageTopics {
     const MAX: usize = 100_000;
 
-    fn remember(&self, id: &str, topic: &str) {
-        let mut places = self.0.lock();
-        if places.len() >= Self::MAX {
-            places.clear();
+    pub(super) fn remember(&self, id: &str, topic: &str) {
+        let mut topics = self.0.lock();
+        if topics.len() >= Self::MAX {
+            topics.clear();
         }
-        places.insert(id.to_owned(), topic.to_owned());
-    }
-
-    fn topic(&self, id: &str) -> Option<String> {
-        self.0.lock().get(id).cloned()
+        topics.insert(id.to_owned(), topic.to_owned());
     }
 }
 
-/// Which messages of a topic are asked for, as a server takes it; always the newest of them.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct MessagesQuery {
-    tag: Option<String>,
-    key: Option<String>,
-    body_contains: Option<String>,
-    json: Option<String>,
-    sql: Option<String>,
-    max: Option<usize>,
-    #[serde(default)]
-    newest: bool,
-    /// `older` of an earlier answer.
-    before: Option<String>,
-    until: Option<String>,
+impl ClusterSnapshot {
+    /// Returns the broker whose address is in an offset message ID.
+    pub(super) fn broker_storing(&self, offset_id: &str) -> Option<&BrokerSnapshot> {
+        let address = parse_offset_message_id(offset_id).ok()?.0.to_string();
+        self.brokers.iter().find(|broker| broker.address == address)
+    }
 }
 
-/// GET /topics/{topic}/messages
-async fn list(
-    State(remote): Shared,
-    topic: Result<Path<String>, PathRejection>,
-    query: Result<Query<MessagesQuery>, QueryRejection>,
-) -> Found<Value> {
-    let (topic, query) = (in_path(topic)?, in_query(query)?);
-    let max = query.max.unwrap_or(MESSAGES_USUALLY);
-    if !(1..=MESSAGES_MAX).contains(&max) {
-        return Err(Problem::bad_request(format!("max is {max}, and must be 1 to {MESSAGES_MAX}")));
-    }
-    if !query.newest && query.before.is_none() && query.until.is_none() {
-        return Err(Problem::bad_request(
-            "a console of a cluster lists the newest messages: say newest=true",
-        ));
-    }
-    let sql = query.sql.as_deref().map(|sql| Filter::compile("SQL92", sql)).transpose();
-    let sql = sql.map_err(|cause| Problem::bad_request(format!("sql: {cause}")))?;
-    let until_ms = query.until.as_deref().map(|until| time_ms("until", until)).transpose()?;
-    let before = query.before.as_deref().map(places).transpose()?;
-    let key = query.key.clone();
-    let wanted = Wanted {
-        topic: topic.clone(),
-        tag: query.tag,
-        key: query.key,
-        body_contains: query.body_contains,
-        json: query.json,
-        sql: query.sql,
-        ..Wanted::default()
-    };
-    let filters = Filters { wanted, sql };
-    let picture = picture_with_topic(&remote, &topic).await?;
-    // Brokers have an index of keys, but return only the newest messages from it. When it has more, the queues are read.
-    let indexed = match key.filter(|_| before.is_none()) {
-        Some(key) => Some(by_key(&remote.cluster, &picture, &topic, &key).await?),
-        None => None,
-    };
-    let (mut messages, older) = if let Some(records) = indexed.filter(|all| all.len() < SAME_KEY_MAX as usize)
-    {
-        let mut found: Vec<FoundMessage> = records.iter().filter_map(|bytes| filters.take(bytes)).collect();
-        found.retain(|message| until_ms.is_none_or(|until_ms| message.stored_ms < until_ms));
-        found.sort_by_key(|message| Reverse((message.stored_ms, message.physical_offset)));
-        found.truncate(max);
-        (found, None)
-    } else {
-        let lane = async |queue: QueueState<'_>| -> anyhow::Result<Lane> {
-            let named = queue.named(&topic);
-            let (min, mut end) = remote.cluster.bounds(&named).await?;
-            if let Some(until_ms) = until_ms {
-                end = end.min(remote.cluster.offset_at(&named, until_ms).await?);
-            }
-            if let Some(before) = &before {
-                let of_queue = before.get(&(named.broker_name.clone(), named.queue_id));
-                end = end.min(of_queue.copied().unwrap_or(min));
-            }
-            Ok(Lane { queue: named, min: min.max(0), from: end, records: Vec::new() })
+impl RemoteBackend {
+    /// Returns the newest messages of a topic that match, the oldest first.
+    pub async fn messages(&self, topic: &str, query: &MessagesQuery) -> Result<Messages, Problem> {
+        let max = query.page_size()?;
+        let is_backwards = query.newest == Some(true) || query.before.is_some() || query.until.is_some();
+        if !is_backwards || query.since.is_some() || query.from.is_some() || query.wait.is_some() {
+            let text = coded!(
+                "remote-newest-only",
+                "a console of a cluster lists only the newest messages: give newest=true, without since, from or wait"
+            );
+            return Err(Problem::bad_request(text));
+        }
+        let filter = MessageFilter::new(query.conditions(), None).map_err(invalid_sql)?;
+        let until_ms = query.until.as_deref().map(|until| time_ms("until", until)).transpose()?;
+        let before = query.before.as_deref().map(parse_cursor).transpose()?;
+        self.snapshots.watch(topic);
+        let snapshot = self.snapshot_with(|snapshot| snapshot.topic(topic).is_some()).await?;
+        require_topic(&*snapshot, topic)?;
+        // The index returns only the newest messages with a key. When it may have more, the queues are read instead.
+        let indexed = match query.key.as_deref().filter(|_| before.is_none()) {
+            Some(key) => Some(self.query_index(&snapshot, topic, key).await?),
+            None => None,
         };
-        let lanes = join_all(picture.queues(&topic).into_iter().map(lane)).await;
-        let lanes = lanes.into_iter().collect::<anyhow::Result<Vec<Lane>>>()?;
-        look_back(&remote.cluster, lanes, &filters, max).await?
-    };
-    messages.reverse();
-    let shown: Value = messages.into_iter().map(|message| shown(&remote, &picture, message, &[])).collect();
-    Ok(Json(json!({"messages": shown, "cursor": "", "older": older})))
-}
+        let (mut messages, older) = if let Some(records) = indexed.filter(|all| all.len() < SAME_KEY_MAX) {
+            let mut found: Vec<Message> = records.iter().filter_map(|bytes| filter.apply(bytes)).collect();
+            found.retain(|message| until_ms.is_none_or(|until_ms| message.stored_ms < until_ms));
+            found.sort_by_key(|message| Reverse((message.stored_ms, message.physical_offset)));
+            found.truncate(max);
+            (found, None)
+        } else {
+            let open = async |queue: QueueState| -> anyhow::Result<BackwardReader> {
+                let queue = snapshot.locate(topic, &queue)?;
+                let (min, mut end) = self.cluster.bounds(&queue).await?;
+                if let Some(until_ms) = until_ms {
+                    end = end.min(self.cluster.offset_at(&queue, until_ms).await?);
+                }
+                if let Some(before) = &before {
+                    end = end.min(
+                        before.get(&(queue.broker_name.clone(), queue.queue_id)).copied().unwrap_or(min),
+                    );
+                }
+                Ok(BackwardReader { queue, min: min.max(0), from: end, records: Vec::new() })
+            };
+            let readers = try_join_all(snapshot.queues(topic).into_iter().map(open)).await?;
+            scan_backwards(&self.cluster, readers, &filter, max).await?
+        };
+        messages.reverse();
+        for message in &mut messages {
+            self.add_states(&snapshot, message, &[]);
+        }
+        Ok(Messages {
+            messages,
+            cursors: MessageCursors { cursor: String::new(), older, newer: None, unchecked: None },
+        })
+    }
 
-/// Returns a message with the states that offsets can tell. It is a dead letter of the groups `dead_in`.
-fn shown(remote: &Remote, picture: &Picture, mut message: FoundMessage, dead_in: &[&str]) -> Value {
-    remote.places.remember(&message.id, &message.topic);
-    let topic = message.topic.clone();
-    let host = parse_offset_message_id(&message.offset_id).map(|(host, _)| host.to_string());
-    let queues = picture.queues(&topic);
-    let own = queues.iter().find(|queue| {
-        let is_there = picture.masters.len() == 1 || host.as_ref() == Ok(&queue.master.address);
-        queue.queue_id == message.queue_id && is_there
-    });
-    let mut groups: BTreeMap<&str, state::State> = BTreeMap::new();
-    for group in picture.readers(&topic).into_iter().filter(|group| !is_system_group(group)) {
-        let state = own.map_or(state::State::Unknown, |queue| {
-            state::State::from_offsets(queue.committed(group, &topic), message.queue_offset)
+    /// Returns the message with an ID or an offset message ID.
+    pub async fn message(&self, id: &str) -> Result<MessageWithTimeline, Problem> {
+        let snapshot = self.snapshot(Access::Cached).await?;
+        let mut message = self.find_by_id(&snapshot, id).await?;
+        let dead_in = self.groups_with_open_dead_letter(&snapshot, &message).await?;
+        self.add_states(&snapshot, &mut message, &dead_in);
+        Ok(MessageWithTimeline { timeline: steps(&message), message, history: History::NotRecorded })
+    }
+
+    /// Returns the timelines of the messages with a key or an ID, in one topic or in all.
+    pub async fn timelines(&self, topic: Option<&str>, key: &str) -> Result<Vec<Timeline>, Problem> {
+        let snapshot = self.snapshot(Access::Cached).await?;
+        let mut found = self.find_anywhere(&snapshot, key.trim()).await?;
+        let truncated = found.len() >= SAME_KEY_MAX;
+        found.retain(|message| topic.is_none_or(|topic| topic == message.topic));
+        let timeline = |mut message: Message| {
+            self.add_states(&snapshot, &mut message, &[]);
+            Timeline {
+                steps: steps(&message),
+                id: message.id,
+                topic: message.topic,
+                tag: message.tag,
+                keys: (!message.keys.is_empty()).then(|| message.keys.join(" ")),
+                body_bytes: message.body.len(),
+                body: (message.body_encoding == BodyEncoding::Text).then_some(message.body),
+                state: message.state,
+                groups: message.groups,
+                history: History::NotRecorded,
+                truncated,
+            }
+        };
+        Ok(found.into_iter().map(timeline).collect())
+    }
+
+    /// Adds the states that follow from committed offsets. An offset that has passed a message does not say that it was consumed.
+    fn add_states(&self, snapshot: &ClusterSnapshot, message: &mut Message, dead_in: &[String]) {
+        let topic = &message.topic;
+        self.message_topics.remember(&message.id, topic);
+        let broker = snapshot.broker_storing(&message.offset_id);
+        let queue = snapshot.queues(topic).into_iter().find(|queue| {
+            queue.queue_id == message.queue_id
+                && (snapshot.brokers.len() == 1 || broker.is_some_and(|broker| broker.name == queue.broker))
         });
-        groups.insert(group, state);
+        let mut states = BTreeMap::new();
+        for group in snapshot.readers(topic).into_iter().filter(|group| !is_system_group(group)) {
+            let is_pending = queue
+                .as_ref()
+                .is_some_and(|queue| snapshot.committed(&group, topic, queue) <= Some(message.queue_offset));
+            states.insert(
+                group,
+                if is_pending { ConsumptionState::Pending } else { ConsumptionState::Unknown },
+            );
+        }
+        let dead_in = dead_in.iter().map(String::as_str).chain(topic.strip_prefix(DLQ_PREFIX));
+        states.extend(dead_in.map(|group| (group.to_owned(), ConsumptionState::Dead)));
+        let mut groups: Vec<_> =
+            states.into_iter().map(|(group, state)| GroupState { group, state }).collect();
+        // The variants are declared worst first.
+        groups.sort_by_key(|group| group.state as u8);
+        groups.truncate(GROUPS_MAX);
+        message.state = match groups.first().map(|worst| worst.state) {
+            Some(ConsumptionState::Dead) => MessageState::Dead,
+            Some(ConsumptionState::Unknown) => MessageState::Unknown,
+            _ => MessageState::Stored,
+        };
+        message.groups = Some(groups);
+        message.broker_name = queue.and_then(|queue| queue.broker_name());
     }
-    groups.extend(
-        dead_in
-            .iter()
-            .copied()
-            .chain(topic.strip_prefix(DLQ_PREFIX))
-            .map(|group| (group, state::State::Dead)),
-    );
-    let groups = groups.into_iter().map(|(group, state)| GroupState::new(group.into(), state));
-    message.set_states(MessageStates::of_groups(groups.collect()));
-    let mut shown = json!(message);
-    if let Some(broker) = own.and_then(|queue| broker_name(picture, queue, &topic)) {
-        shown["broker_name"] = broker.into();
+
+    async fn groups_with_open_dead_letter(
+        &self,
+        snapshot: &ClusterSnapshot,
+        message: &Message,
+    ) -> anyhow::Result<Vec<String>> {
+        let mut groups = Vec::new();
+        for group in snapshot.readers(&message.topic) {
+            let topic = dlq_topic(&group);
+            let queues = snapshot.queues(&topic);
+            let first_open = queues
+                .iter()
+                .filter_map(|queue| snapshot.committed(TOOLS_CONSUMER_GROUP, &topic, queue))
+                .max();
+            let is_open = |bytes: &Bytes| {
+                MessageRecord::decode(bytes).is_ok_and(|record| {
+                    record.message_id() == message.id && Some(record.queue_offset) >= first_open
+                })
+            };
+            if self.query_index(snapshot, &topic, &message.id).await?.iter().any(is_open) {
+                groups.push(group);
+            }
+        }
+        Ok(groups)
     }
-    shown
+
+    pub(super) async fn find_by_id(&self, snapshot: &ClusterSnapshot, id: &str) -> Result<Message, Problem> {
+        let has_id = |message: &Message| message.id == id || message.offset_id.eq_ignore_ascii_case(id);
+        let seen_in = self.message_topics.0.lock().get(id).cloned();
+        if let Some(message) =
+            self.find_in(snapshot, seen_in.into_iter().collect(), id).await?.into_iter().find(has_id)
+        {
+            return Ok(message);
+        }
+        self.find_anywhere(snapshot, id).await?.into_iter().find(has_id).ok_or_else(|| message_not_found(id))
+    }
+
+    /// Finds messages by a key, an ID or an offset message ID.
+    async fn find_anywhere(&self, snapshot: &ClusterSnapshot, key: &str) -> anyhow::Result<Vec<Message>> {
+        if let Ok((_, offset)) = parse_offset_message_id(key)
+            && let Some(broker) = snapshot.broker_storing(key)
+        {
+            let header = ViewMessageRequestHeader { topic: None, offset };
+            let response = self
+                .cluster
+                .call(&broker.address, Request::new(request::VIEW_MESSAGE_BY_ID, &header))
+                .await?;
+            let found = MessageFilter::default().apply(&response.body);
+            return Ok(found.into_iter().filter(|found| found.offset_id.eq_ignore_ascii_case(key)).collect());
+        }
+        let mut topics = snapshot.topic_names();
+        topics.retain(|topic| !is_system_topic(topic));
+        self.find_in(snapshot, topics, key).await
+    }
+
+    async fn find_in(
+        &self,
+        snapshot: &ClusterSnapshot,
+        topics: Vec<String>,
+        key: &str,
+    ) -> anyhow::Result<Vec<Message>> {
+        let query = async |topic: String| self.query_index(snapshot, &topic, key).await;
+        let responses: Vec<_> =
+            stream::iter(topics).map(query).buffer_unordered(CONCURRENT_MAX).collect().await;
+        let (filter, mut found) = (MessageFilter::by_key(key), Vec::new());
+        for records in responses {
+            found.extend(records?.iter().filter_map(|bytes| filter.apply(bytes)));
+        }
+        found.sort_by_key(|message| (message.stored_ms, message.physical_offset));
+        Ok(found)
+    }
+
+    /// Returns the records that the brokers' indexes have for a key or an ID in a topic.
+    async fn query_index(
+        &self,
+        snapshot: &ClusterSnapshot,
+        topic: &str,
+        key: &str,
+    ) -> anyhow::Result<Vec<Bytes>> {
+        let header = QueryMessageRequestHeader {
+            topic: topic.into(),
+            key: key.into(),
+            max_num: SAME_KEY_MAX as i32,
+            begin_timestamp: 0,
+            end_timestamp: i64::MAX,
+            unique_key_query: false,
+        };
+        let mut records = Vec::new();
+        for broker in snapshot.brokers_of(topic) {
+            let response =
+                self.cluster.call(&broker.address, Request::new(request::QUERY_MESSAGE, &header)).await?;
+            if response.code == response::SUCCESS {
+                let found =
+                    MessageRecord::decode_with_bytes(&response.body).filter(|(_, record)| record.is_ok());
+                records.extend(found.map(|(bytes, _)| response.body.slice_ref(bytes)));
+            }
+        }
+        Ok(records)
+    }
 }
 
-/// Where each queue has been looked at: `broker:queue:offset`, separated by commas.
-type Position = BTreeMap<(String, i32), i64>;
+/// Returns the steps that a record itself proves.
+fn steps(message: &Message) -> Vec<Step> {
+    let step = |what: &str, at_ms| Step {
+        at_ms,
+        what: what.to_owned(),
+        topic: message.topic.clone(),
+        queue_id: message.queue_id,
+        queue_offset: message.queue_offset,
+        ..Step::default()
+    };
+    vec![step("sent", message.born_ms), step("stored", message.stored_ms)]
+}
 
-fn places(text: &str) -> Result<Position, Problem> {
-    let place = |part: &str| {
+/// Parses `broker:queue:offset`, separated by commas: where the unread part of each queue ends.
+fn parse_cursor(text: &str) -> Result<BTreeMap<(String, i32), i64>, Problem> {
+    let parse = |part: &str| {
         let mut parts = part.rsplitn(3, ':');
         let (offset, queue_id, broker) = (parts.next()?, parts.next()?, parts.next()?);
         Some(((broker.to_owned(), queue_id.parse().ok()?), offset.parse().ok()?))
     };
-    let places: Option<Position> = text.split(',').map(place).collect();
-    places.ok_or_else(|| Problem::bad_request("before is not the cursor of an answer"))
+    text.split(',').map(parse).collect::<Option<_>>().ok_or_else(|| invalid_cursor("before"))
 }
 
-/// A queue that is read from its end.
-struct Lane {
+/// Reads a queue from its end.
+struct BackwardReader {
     queue: Queue,
     min: i64,
-    /// Where the part begins that was read.
+    /// The first offset that was pulled.
     from: i64,
-    /// Records that were read and not looked at, the oldest first.
-    records: Vec<Record>,
+    /// Records that were pulled and not taken yet, the oldest first.
+    records: Vec<PulledRecord>,
 }
 
-struct Record {
-    /// When and where in the log it was stored.
-    stored: (i64, i64),
+struct PulledRecord {
+    /// The store time and the physical offset.
+    order: (i64, i64),
     queue_offset: i64,
     bytes: Bytes,
 }
 
-impl Lane {
-    /// Reads further back until there is a message.
+impl BackwardReader {
+    /// Pulls further back until there is a record.
     async fn fill(&mut self, cluster: &Cluster) -> anyhow::Result<()> {
         while self.records.is_empty() && self.from > self.min {
             let end = self.from;
-            self.from = (end - STEP).max(self.min);
+            self.from = (end - BATCH).max(self.min);
             let mut at = self.from;
             while at < end {
                 let pulled = cluster.pull(&self.queue, at).await?;
                 for (bytes, record) in MessageRecord::decode_with_bytes(&pulled.records) {
-                    let Ok(record) = record else { continue };
-                    if (at..end).contains(&record.queue_offset) {
-                        self.records.push(Record {
-                            stored: (record.store_timestamp, record.physical_offset),
+                    if let Some(record) =
+                        record.ok().filter(|record| (at..end).contains(&record.queue_offset))
+                    {
+                        self.records.push(PulledRecord {
+                            order: (record.store_timestamp, record.physical_offset),
                             queue_offset: record.queue_offset,
                             bytes: pulled.records.slice_ref(bytes),
                         });
@@ -253,234 +361,32 @@ impl Lane {
         Ok(())
     }
 
-    /// Returns the end of what was not looked at.
+    /// Returns the end of the part that was not taken.
     fn end(&self) -> i64 {
         self.records.last().map_or(self.from, |record| record.queue_offset + 1)
     }
 }
 
-/// Returns the newest wanted messages, the newest first, and where to go on if there are older ones.
-async fn look_back(
+/// Returns the newest messages that match, the newest first, and a cursor if there are older ones.
+async fn scan_backwards(
     cluster: &Cluster,
-    mut lanes: Vec<Lane>,
-    filters: &Filters,
+    mut readers: Vec<BackwardReader>,
+    filter: &MessageFilter,
     max: usize,
-) -> anyhow::Result<(Vec<FoundMessage>, Option<String>)> {
+) -> anyhow::Result<(Vec<Message>, Option<String>)> {
     let (clock, mut found) = (Clock::new(), Vec::new());
-    for _ in 0..LOOKED_AT_MAX {
-        if found.len() >= max || clock.elapsed_ns() as u128 >= LOOK_LIMIT.as_nanos() {
+    for _ in 0..SCANNED_MAX {
+        if found.len() >= max || Duration::from_nanos(clock.elapsed_ns()) >= SCAN_LIMIT {
             break;
         }
-        for filled in join_all(lanes.iter_mut().map(|lane| lane.fill(cluster))).await {
-            filled?;
-        }
-        let latest = lanes.iter_mut().max_by_key(|lane| lane.records.last().map(|record| record.stored));
-        let Some(record) = latest.and_then(|lane| lane.records.pop()) else { break };
-        found.extend(filters.take(&record.bytes));
+        try_join_all(readers.iter_mut().map(|reader| reader.fill(cluster))).await?;
+        let newest = readers.iter_mut().max_by_key(|reader| reader.records.last().map(|record| record.order));
+        let Some(record) = newest.and_then(|reader| reader.records.pop()) else { break };
+        found.extend(filter.apply(&record.bytes));
     }
-    let is_over = lanes.iter().all(|lane| lane.end() <= lane.min);
-    let place = |lane: &Lane| format!("{}:{}:{}", lane.queue.broker_name, lane.queue.queue_id, lane.end());
-    let older = (!is_over).then(|| lanes.iter().map(place).collect::<Vec<_>>().join(","));
-    Ok((found, older))
-}
-
-/// Returns the records that brokers find in a topic by a key or by the id that a producer gave.
-async fn by_key(cluster: &Cluster, picture: &Picture, topic: &str, key: &str) -> anyhow::Result<Vec<Bytes>> {
-    let header = QueryMessageRequestHeader {
-        topic: topic.into(),
-        key: key.into(),
-        max_num: SAME_KEY_MAX,
-        begin_timestamp: 0,
-        end_timestamp: i64::MAX,
-        unique_key_query: false,
+    let has_older = readers.iter().any(|reader| reader.end() > reader.min);
+    let cursor = |reader: &BackwardReader| {
+        format!("{}:{}:{}", reader.queue.broker_name, reader.queue.queue_id, reader.end())
     };
-    let mut records = Vec::new();
-    for master in picture.masters_of(topic) {
-        let answer = cluster.call(&master.address, Request::new(request::QUERY_MESSAGE, &header)).await?;
-        if answer.code == response::SUCCESS {
-            let found = MessageRecord::decode_with_bytes(&answer.body).filter(|(_, record)| record.is_ok());
-            records.extend(found.map(|(bytes, _)| answer.body.slice_ref(bytes)));
-        }
-    }
-    Ok(records)
-}
-
-/// Finds the messages with a key or an id in these topics.
-async fn find_in(
-    remote: &Remote,
-    picture: &Picture,
-    topics: Vec<String>,
-    key: &str,
-) -> anyhow::Result<Vec<FoundMessage>> {
-    let wanted = Wanted { key: Some(key.to_owned()), ..Wanted::default() };
-    let filters = Filters { wanted, sql: None };
-    let ask = async |topic: String| by_key(&remote.cluster, picture, &topic, key).await;
-    let answers: Vec<_> = stream::iter(topics).map(ask).buffer_unordered(AT_ONCE_MAX).collect().await;
-    let mut found = Vec::new();
-    for records in answers {
-        found.extend(records?.iter().filter_map(|bytes| filters.take(bytes)));
-    }
-    found.sort_by_key(|message| (message.stored_ms, message.physical_offset));
-    Ok(found)
-}
-
-/// Finds messages by a key or an id, whatever their topic.
-async fn find(remote: &Remote, picture: &Picture, key: &str) -> anyhow::Result<Vec<FoundMessage>> {
-    if let Ok((host, offset)) = parse_offset_message_id(key)
-        && let Some(master) = picture.masters.iter().find(|master| master.address == host.to_string())
-    {
-        let header = ViewMessageRequestHeader { topic: None, offset };
-        let asked = Request::new(request::VIEW_MESSAGE_BY_ID, &header);
-        let answer = remote.cluster.call(&master.address, asked).await?;
-        let all = Filters { wanted: Wanted::default(), sql: None };
-        let found = all.take(&answer.body).filter(|found| found.offset_id.eq_ignore_ascii_case(key));
-        return Ok(found.into_iter().collect());
-    }
-    let topics = picture.topics().into_keys().filter(|topic| kind(None, topic) != TopicKind::System);
-    find_in(remote, picture, topics.map(str::to_owned).collect(), key).await
-}
-
-/// Finds the message with an id.
-pub(super) async fn find_one(remote: &Remote, picture: &Picture, id: &str) -> Result<FoundMessage, Problem> {
-    let is_meant = |message: &FoundMessage| message.id == id || message.offset_id.eq_ignore_ascii_case(id);
-    let known = remote.places.topic(id).into_iter().collect();
-    let found = find_in(remote, picture, known, id).await?.into_iter().find(is_meant);
-    let found = match found {
-        Some(found) => Some(found),
-        None => find(remote, picture, id).await?.into_iter().find(is_meant),
-    };
-    found.ok_or_else(|| Problem::not_found(format!("there is no message {id}")))
-}
-
-/// Returns what is known of a message's way: when it was sent and when it was stored.
-fn steps(message: &FoundMessage) -> Vec<Step> {
-    let step = |what, at_ms| Step {
-        at_ms,
-        what,
-        topic: message.topic.clone(),
-        queue_id: message.queue_id,
-        queue_offset: message.queue_offset,
-        ..Step::default()
-    };
-    vec![step("sent", message.born_ms), step("stored", message.stored_ms)]
-}
-
-/// Returns the groups whose dead-letter queue has a message, unless it was resent or discarded since.
-async fn groups_with_dead_letter<'a>(
-    remote: &Remote,
-    picture: &'a Picture,
-    message: &FoundMessage,
-) -> anyhow::Result<Vec<&'a str>> {
-    let mut groups = Vec::new();
-    for group in picture.readers(&message.topic) {
-        let topic = dlq_topic(group);
-        let queues = picture.queues(&topic);
-        let open_from = queues.iter().filter_map(|queue| queue.committed(TOOLS_CONSUMER_GROUP, &topic)).max();
-        let is_open = |bytes: &Bytes| {
-            MessageRecord::decode(bytes).is_ok_and(|letter| {
-                letter.message_id() == message.id && letter.queue_offset >= open_from.unwrap_or(0)
-            })
-        };
-        if by_key(&remote.cluster, picture, &topic, &message.id).await?.iter().any(is_open) {
-            groups.push(group);
-        }
-    }
-    Ok(groups)
-}
-
-/// GET /messages/{id}
-async fn one(State(remote): Shared, id: Result<Path<String>, PathRejection>) -> Found<Value> {
-    let id = in_path(id)?;
-    let picture = remote.picture().await?;
-    let message = find_one(&remote, &picture, &id).await?;
-    let steps = steps(&message);
-    let dead_in = groups_with_dead_letter(&remote, &picture, &message).await?;
-    let mut answer = shown(&remote, &picture, message, &dead_in);
-    answer["history"] = json!(History::NotRecorded);
-    answer["timeline"] = json!(steps);
-    Ok(Json(answer))
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct TimelineQuery {
-    key: String,
-}
-
-/// GET /timeline
-async fn timeline(
-    State(remote): Shared,
-    query: Result<Query<TimelineQuery>, QueryRejection>,
-) -> Found<Value> {
-    let TimelineQuery { key } = in_query(query)?;
-    let key = key.trim();
-    if key.is_empty() {
-        return Err(Problem::bad_request("key is empty"));
-    }
-    let picture = remote.picture().await?;
-    let found = find(&remote, &picture, key).await?;
-    let truncated = found.len() >= SAME_KEY_MAX as usize;
-    let timelines = found.into_iter().map(|message| {
-        let is_text = message.body_encoding == "text";
-        let states = shown(&remote, &picture, message.clone(), &[]);
-        json!({
-            "state": states["state"],
-            "groups": states["groups"],
-            "history": History::NotRecorded,
-            "truncated": truncated,
-            "id": message.id,
-            "topic": message.topic,
-            "tag": message.tag,
-            "keys": (!message.keys.is_empty()).then(|| message.keys.join(" ")),
-            "steps": steps(&message),
-            "body_bytes": message.body.len(),
-            "body": is_text.then_some(message.body),
-        })
-    });
-    Ok(Json(timelines.collect()))
-}
-
-/// POST /messages
-async fn send(State(remote): Shared, body: Bytes) -> Found<Value> {
-    let messages = read_messages(&body)?;
-    if messages.iter().any(NewMessage::is_transactional) {
-        return Err(Problem::bad_request("a console of a cluster sends no transactions"));
-    }
-    let picture = remote.latest().await?;
-    let mut sent: Vec<Value> = Vec::new();
-    for message in messages {
-        match send_one(&remote, &picture, &message).await {
-            Ok(message) => sent.push(message),
-            Err(problem) => return Err(problem.with("sent", json!(sent))),
-        }
-    }
-    remote.pictures.changed();
-    Ok(Json(json!({"messages": sent})))
-}
-
-async fn send_one(remote: &Remote, picture: &Picture, message: &NewMessage) -> Result<Value, Problem> {
-    let topic = &message.topic;
-    let is_new = picture.masters_of(topic).next().is_none();
-    // The queues of a topic that does not exist yet come with its first message.
-    let mut queues: Vec<(&str, i32)> = Vec::new();
-    for master in picture.masters.iter().filter(|master| !master.is_slave) {
-        let config = master.topics.get(topic).filter(|config| config.perm & perm::WRITE != 0);
-        let count =
-            if is_new { NEW_TOPIC_QUEUES } else { config.map_or(0, |config| config.write_queue_nums) };
-        queues.extend((0..count).map(|queue_id| (&*master.address, queue_id)));
-    }
-    let (mut header, body) =
-        message.request(queues.len() as i32, Clock::new().now_ms()).map_err(Problem::bad_request)?;
-    let chosen =
-        if header.queue_id < 0 { fastrand::usize(..queues.len().max(1)) } else { header.queue_id as usize };
-    let closed = || Problem::bad_request(format!("no broker takes messages for {topic}"));
-    let (address, queue_id) = queues.get(chosen).ok_or_else(closed)?;
-    header.queue_id = if is_new && header.queue_id < 0 { -1 } else { *queue_id };
-    let properties = header.properties.as_deref().unwrap_or_default();
-    let id = property(properties, property_name::UNIQ_KEY).unwrap_or_default().to_owned();
-    let asked = Request { body, ..Request::new(request::SEND_MESSAGE_V2, &header) };
-    let answer = remote.cluster.ask(address, asked).await?;
-    let queue_offset = answer.fields.get("queueOffset").and_then(|offset| offset.parse::<i64>().ok());
-    remote.places.remember(&id, topic);
-    Ok(json!({"id": id, "topic": topic, "queue_offset": queue_offset}))
+    Ok((found, has_older.then(|| readers.iter().map(cursor).collect::<Vec<_>>().join(","))))
 }

@@ -1,330 +1,222 @@
-//! `/overview`, `/cluster`, `/topics`, `/groups`, `/dead-letters` and `/events`: the cluster with all that is in it.
+//! The facts of a [`ClusterSnapshot`], as the rules read them.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::time::Duration;
 
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, RawQuery, State};
-use axum::response::Response;
-use axum::routing::{MethodRouter, get};
-use axum::{Extension, Json, Router};
-use futures_util::stream;
-use serde::Serialize;
-use serde_json::{Value, json};
-
-use super::picture::{Master, Picture, QueueState};
-use super::{Remote, Shared};
-use crate::broker::name;
-use crate::broker::topic::perm;
-use crate::clock::{Clock, parse_span};
-use crate::web::api::changes::{Changed, fingerprint};
-use crate::web::api::lists::{PartQuery, Rates, Row, Totals};
-use crate::web::api::{DeadLetters, Found, Group, GroupTopic, OverviewQuery, Topic, TopicKind, in_query};
-use crate::wire::body::topic::TopicConfig;
-use rmq_lite_admin::Problem;
+use rmq_lite_client::message::NEW_TOPIC_QUEUES;
 use rmq_lite_protocol::extension::progress::GroupProgress;
+use rmq_lite_protocol::name::{is_system_topic, own_topics};
+use rmq_lite_protocol::wire::body::connection::Connection;
+use rmq_lite_protocol::wire::body::topic::perm;
+use rmq_lite_protocol::wire::code::version_name;
+use rmq_lite_system::clock::Clock;
 
-/// How old a picture may be for somebody who asks just now.
-const FRESH: Duration = Duration::from_secs(1);
-/// How often a page that is open gets a new one.
-const PERIOD: Duration = Duration::from_secs(3);
+use super::snapshot::{BrokerSnapshot, ClusterSnapshot};
+use crate::backend::{Bounds, CountedLag, OnlineGroup, PendingCounts, QueueState, TopicState, View};
+use crate::model::{Client, ClientRole, FirstPendingMessage, GroupMember, Membership};
 
-pub(super) fn routes() -> Router<Arc<Remote>> {
-    Router::new()
-        .route("/overview", get(overview))
-        .route("/cluster", get(cluster))
-        .route("/topics", list(topics))
-        .route("/groups", list(groups))
-        .route("/dead-letters", list(dead_letters))
-        .route("/events", get(events))
-}
-
-/// Makes the route of a list, whose rows `all` reads.
-fn list<R: Row + Serialize + Send>(all: fn(&Picture) -> Vec<R>) -> MethodRouter<Arc<Remote>> {
-    Rates::around(get(move |State(remote): Shared, rates: Extension<Arc<Rates>>, query| async move {
-        let query: PartQuery = in_query(query)?;
-        query.part(all(&*remote.picture().await?), &rates).map(Json)
-    }))
-}
-
-/// GET /events?changes=true: brokers do not tell that something has happened, so pictures are compared.
-async fn events(State(remote): Shared, RawQuery(query): RawQuery) -> Result<Response, Problem> {
-    if query.as_deref() != Some("changes=true") {
-        return Err(Problem::not_found("a console of a cluster has only /events?changes=true"));
+impl ClusterSnapshot {
+    /// Returns the address and ID of each queue that takes messages. A new topic gets its queues with its first message.
+    pub(super) fn write_queues(&self, topic: &str) -> Vec<(&str, i32)> {
+        let is_new = self.brokers_of(topic).next().is_none();
+        let mut queues = Vec::new();
+        for master in self.brokers.iter().filter(|broker| !broker.is_slave) {
+            let config = master.topics.get(topic).filter(|config| config.perm & perm::WRITE != 0);
+            let count =
+                if is_new { NEW_TOPIC_QUEUES } else { config.map_or(0, |config| config.write_queue_nums) };
+            queues.extend((0..count).map(|queue_id| (&*master.address, queue_id)));
+        }
+        queues
     }
-    Ok(Changed::answer(stream::unfold((remote, None), async |(remote, before)| {
-        loop {
-            if before.is_some() {
-                tokio::time::sleep(PERIOD).await;
-            }
-            let picture = remote.pictures.get(&remote.cluster, PERIOD).await;
-            let now = Some(picture.map_or(0, |picture| figures(&picture)));
-            if now != before {
-                return Some((Changed::figures(PERIOD), (remote, now)));
+
+    /// Returns each broker's report on a group; `None` unless every broker that may have the group gave one.
+    fn reports(&self, group: &str) -> Option<Vec<&GroupProgress>> {
+        let brokers = self.brokers.iter().filter(|broker| broker.groups.contains_key(group));
+        let reports = brokers.map(|broker| broker.report.as_ref()?.groups.get(group));
+        self.unreachable.is_empty().then(|| reports.collect())?
+    }
+}
+
+impl View for ClusterSnapshot {
+    fn topic_names(&self) -> Vec<String> {
+        distinct(self.brokers.iter().flat_map(|broker| broker.topics.keys()))
+    }
+
+    fn topic(&self, topic: &str) -> Option<TopicState> {
+        let first = self.brokers_of(topic).next()?;
+        Some(TopicState {
+            configs: self.brokers_of(topic).map(|broker| broker.topics[topic].clone()).collect(),
+            is_system: is_system_topic(topic)
+                || own_topics(&first.cluster, &first.name).iter().any(|own| own == topic),
+            is_provisional: false,
+        })
+    }
+
+    fn queues(&self, topic: &str) -> Vec<QueueState> {
+        let has_other_brokers = self.brokers_of(topic).count() > 1;
+        let mut queues = Vec::new();
+        for broker in self.brokers_of(topic) {
+            let config = &broker.topics[topic];
+            queues.extend((0..config.read_queue_nums.max(config.write_queue_nums)).map(|queue_id| {
+                QueueState {
+                    broker: broker.name.clone(),
+                    has_other_brokers,
+                    queue_id,
+                    is_read_queue: queue_id < config.read_queue_nums,
+                    bounds: broker
+                        .bounds(topic, queue_id)
+                        .map(|bounds| Bounds::new(bounds.min_offset, bounds.max_offset)),
+                }
+            }));
+        }
+        queues
+    }
+
+    fn last_stored_ms(&self, topic: &str, queue: &QueueState) -> Option<i64> {
+        Some(self.broker_of(queue)?.bounds(topic, queue.queue_id)?.last_update_timestamp)
+            .filter(|at_ms| *at_ms > 0)
+    }
+
+    fn message_at(&self, _: &str, _: &QueueState, _: i64) -> Option<FirstPendingMessage> {
+        None
+    }
+
+    fn stored_in(&self, topic: &str) -> Option<u64> {
+        let reported = |broker: &BrokerSnapshot| {
+            Some(broker.report.as_ref()?.messages_in.get(topic).copied().unwrap_or(0))
+        };
+        self.brokers_of(topic).map(reported).sum()
+    }
+
+    fn delivered_from(&self, _: &str) -> Option<u64> {
+        None
+    }
+
+    fn writable_queues(&self, topic: &str) -> i32 {
+        self.write_queues(topic).len() as i32
+    }
+
+    fn born_ms(&self) -> i64 {
+        Clock::new().now_ms()
+    }
+
+    fn group_names(&self) -> Vec<String> {
+        distinct(self.brokers.iter().flat_map(|broker| broker.groups.keys()))
+    }
+
+    fn has_group(&self, group: &str, name: Option<&str>) -> bool {
+        self.brokers
+            .iter()
+            .any(|broker| name.is_none_or(|name| name == &*broker.name) && broker.groups.contains_key(group))
+    }
+
+    fn online_group(&self, group: &str) -> Option<OnlineGroup> {
+        let consumers = self.consumers(group)?;
+        let subscriptions = consumers.subscription_table.into_iter();
+        Some(OnlineGroup {
+            members: consumers.connection_set.len(),
+            consume_type: consumers.consume_type,
+            message_model: consumers.message_model,
+            subscriptions: subscriptions
+                .map(|(topic, subscription)| (topic, subscription.sub_string))
+                .collect(),
+        })
+    }
+
+    fn members(&self, group: &str) -> Vec<GroupMember> {
+        let connections = self.consumers(group).into_iter().flat_map(|consumers| consumers.connection_set);
+        connections
+            .map(|one| GroupMember { client: client(one), subscriptions: None, pops: None, last_read: None })
+            .collect()
+    }
+
+    fn memberships(&self) -> Vec<Membership> {
+        let mut all = Vec::new();
+        for group in self.group_names() {
+            let members = self.members(&group).into_iter();
+            all.extend(members.map(|member| Membership {
+                client: member.client,
+                group: group.clone(),
+                role: ClientRole::Consumer,
+            }));
+        }
+        // A producer is connected to every master to which it sends.
+        let mut seen = BTreeSet::new();
+        for (group, producers) in self.brokers.iter().flat_map(|broker| &broker.producers) {
+            for producer in producers.iter().filter(|producer| seen.insert((group, &producer.client_id))) {
+                let client = client(Connection {
+                    client_addr: producer.remote_ip.trim_start_matches('/').to_owned(),
+                    client_id: producer.client_id.clone(),
+                    language: producer.language.clone(),
+                    version: producer.version,
+                });
+                all.push(Membership { client, group: group.clone(), role: ClientRole::Producer });
             }
         }
-    })))
-}
-
-/// Returns a fingerprint of what pages show.
-fn figures(picture: &Picture) -> u64 {
-    let mut broker = broker(picture);
-    // Other programs write to the disk, too.
-    broker["store"]["disk_free_bytes"] = Value::Null;
-    let shown = (broker, &picture.registered, topics(picture), groups(picture), dead_letters(picture));
-    fingerprint((serde_json::to_vec(&shown).ok(), consumers(picture)))
-}
-
-impl Remote {
-    /// Returns what is known of the cluster now.
-    pub(super) async fn picture(&self) -> anyhow::Result<Arc<Picture>> {
-        self.pictures.get(&self.cluster, FRESH).await
+        all
     }
 
-    /// Does the same after asking the brokers, for a change.
-    pub(super) async fn latest(&self) -> anyhow::Result<Arc<Picture>> {
-        self.pictures.get(&self.cluster, Duration::ZERO).await
+    fn readers(&self, topic: &str) -> BTreeSet<String> {
+        let mut readers = BTreeSet::new();
+        for broker in &self.brokers {
+            let committed = broker.offsets.iter().filter(|(_, topics)| topics.contains_key(topic));
+            let subscribes = |group: &&String| {
+                broker.consumers(group).is_some_and(|all| all.subscription_table.contains_key(topic))
+            };
+            readers.extend(
+                committed.map(|(group, _)| group).chain(broker.groups.keys().filter(subscribes)).cloned(),
+            );
+        }
+        readers
     }
 
-    /// Returns what is known of the cluster, asking the brokers once more if something is not there: it may be quite new.
-    pub(super) async fn picture_with(
-        &self,
-        is_there: impl Fn(&Picture) -> bool,
-    ) -> anyhow::Result<Arc<Picture>> {
-        let picture = self.picture().await?;
-        if is_there(&picture) { Ok(picture) } else { self.latest().await }
+    fn committed_topics(&self, group: &str) -> Vec<String> {
+        distinct(
+            self.brokers
+                .iter()
+                .filter_map(|broker| broker.offsets.get(group))
+                .flat_map(|topics| topics.keys()),
+        )
     }
-}
 
-/// GET /overview: whoever knows one waits for the next, since brokers do not tell that something has happened.
-async fn overview(
-    State(remote): Shared,
-    query: Result<Query<OverviewQuery>, QueryRejection>,
-) -> Found<Value> {
-    let query = in_query(query)?;
-    let wait = query.wait.as_deref().map(parse_span).transpose();
-    let wait = wait.map_err(|cause| Problem::bad_request(format!("wait: {cause}")))?.unwrap_or_default();
-    if let Some(since) = query.since {
-        let since =
-            since.parse().map_err(|_| Problem::bad_request("since is not the position of an answer"))?;
-        remote.pictures.outlast(since, PERIOD.min(wait)).await;
+    fn committed(&self, group: &str, topic: &str, queue: &QueueState) -> Option<i64> {
+        self.broker_of(queue)?.offsets.get(group)?.get(topic)?.get(&queue.queue_id).copied()
     }
-    let picture = remote.picture().await?;
-    let mut answer = about(&remote, &picture);
-    answer["position"] = picture.number.to_string().into();
-    let (topics, groups) = (topics(&picture), groups(&picture));
-    answer["totals"] = json!(Totals::of(&topics, &groups));
-    if query.lists.unwrap_or(true) {
-        answer["topics"] = json!(topics);
-        answer["groups"] = json!(groups);
-        answer["dead_letters"] = json!(dead_letters(&picture));
+
+    fn counted_lag(&self, group: &str, topic: &str, queue: &QueueState) -> Option<CountedLag> {
+        let lags = self.broker_of(queue)?.report.as_ref()?.groups.get(group)?.lags.get(topic)?;
+        // A report leaves out queues without lag.
+        Some(CountedLag { messages: lags.get(&queue.queue_id).copied().unwrap_or(0), first: None })
     }
-    Ok(Json(answer))
-}
 
-/// GET /cluster
-async fn cluster(State(remote): Shared) -> Found<Value> {
-    let picture = remote.picture().await?;
-    Ok(Json(about(&remote, &picture)))
-}
+    fn pending(&self, groups: &[&str]) -> Vec<Option<PendingCounts>> {
+        let add = |sum: PendingCounts, report: &GroupProgress| PendingCounts {
+            messages: sum.messages + report.messages,
+            in_flight: sum.in_flight + report.in_flight,
+            retrying: sum.retrying + report.retrying,
+            delayed: sum.delayed + report.delayed,
+        };
+        groups
+            .iter()
+            .map(|group| Some(self.reports(group)?.into_iter().fold(PendingCounts::default(), add)))
+            .collect()
+    }
 
-fn about(remote: &Remote, picture: &Picture) -> Value {
-    let report = picture.masters.first().and_then(|master| master.report.as_ref());
-    let (skew_ms, scale) = report.map_or((0, 1.0), |report| (report.skew_ms, report.scale));
-    json!({
-        "server": {
-            "version": env!("CARGO_PKG_VERSION"),
-            "now_ms": Clock::new().now_ms().saturating_add(skew_ms),
-            "skew_ms": skew_ms,
-            "scale": scale,
-            "namesrv": remote.name_servers,
-            "cluster": remote.name_servers,
-        },
-        "broker": broker(picture),
-        "brokers": picture.registered,
-    })
-}
-
-/// Returns the masters as if they were one broker: what they count is added up.
-fn broker(picture: &Picture) -> Value {
-    let Some(first) = picture.masters.first() else { return Value::Null };
-    let all = || picture.masters.iter();
-    let sum = |key: &str| all().filter_map(|master| master.figure(key)).sum::<i64>();
-    let disk =
-        |word: &str| all().map(|master| capacity(master.told("commitLogDirCapacity"), word)).sum::<u64>();
-    let producers: BTreeSet<&String> = all().flat_map(|master| &master.producers).collect();
-    json!({
-        "cluster": first.cluster,
-        "name": first.name,
-        "id": 0,
-        "address": first.address,
-        // A broker that was started again counts from 0.
-        "started_ms": all().filter_map(|master| master.figure("bootTimestamp")).max(),
-        "accepts_messages": picture.silent.is_empty(),
-        "refusal": (!picture.silent.is_empty()).then(|| picture.silent.join("; ")),
-        "producers": producers.len(),
-        "consumers": consumers(picture).len(),
-        "held_pulls": null,
-        "messages_in": sum("msgPutTotalTodayNow"),
-        "messages_out": sum("msgGetTotalTodayNow"),
-        "bytes_in": null,
-        "bytes_out": null,
-        "store": {
-            "path": "",
-            "log_bytes": sum("commitLogMaxOffset") - sum("commitLogMinOffset"),
-            "flush_behind_bytes": null,
-            "dispatch_behind_bytes": sum("dispatchBehindBytes"),
-            "disk_total_bytes": disk("Total"),
-            "disk_free_bytes": disk("Free"),
-            "oldest_message_ms": all().filter_map(|master| master.figure("earliestMessageTimeStamp")).min(),
-        },
-    })
-}
-
-/// Returns the ids of the clients that consume.
-fn consumers(picture: &Picture) -> BTreeSet<String> {
-    let members = picture.groups().into_iter().filter_map(|group| picture.members(group));
-    members.flat_map(|members| members.connection_set).map(|member| member.client_id).collect()
-}
-
-/// Reads a number of bytes out of `Total : 97.9 GiB, Free : 48.9 GiB.`; 0 if it is not there.
-fn capacity(text: &str, word: &str) -> u64 {
-    let mut parts = text.split(word).nth(1).unwrap_or_default().trim_matches([' ', ':']).split([' ', ',']);
-    let number: f64 = parts.next().and_then(|number| number.parse().ok()).unwrap_or(0.0);
-    let unit = parts.next().and_then(|unit| "BKMGTPE".find(unit.get(..1)?)).unwrap_or(0);
-    (number * 1024f64.powi(unit as i32)) as u64
-}
-
-fn topics(picture: &Picture) -> Vec<Topic> {
-    picture.topics().values().map(|configs| topic(picture, configs)).collect()
-}
-
-/// Returns a topic. Its messages on all masters count together; of its queues each master has so many, and so it is configured.
-pub(super) fn topic(picture: &Picture, configs: &[&TopicConfig]) -> Topic {
-    let name = &configs[0].topic_name;
-    let queues = picture.queues(name);
-    let allows = |bit: i32| configs.iter().any(|config| config.perm & bit != 0);
-    let message_type = configs[0].attributes.get("message.type");
-    let stored = |master: &Master| Some(master.report.as_ref()?.messages_in.get(name).copied().unwrap_or(0));
-    let reported_in: Option<u64> = picture.masters_of(name).map(stored).sum();
-    Topic {
-        name: name.to_owned(),
-        kind: kind(picture.masters_of(name).next(), name),
-        message_type: message_type.map_or("NORMAL", String::as_str).to_owned(),
-        order: configs.iter().any(|config| config.order),
-        readable: allows(perm::READ),
-        writable: allows(perm::WRITE),
-        read_queues: configs.iter().map(|config| config.read_queue_nums).max().unwrap_or(0),
-        write_queues: configs.iter().map(|config| config.write_queue_nums).max().unwrap_or(0),
-        messages: queues.iter().map(QueueState::messages).sum(),
-        // Without a report all that ever were; the page needs only the difference.
-        messages_in: reported_in
-            .or_else(|| queues.iter().map(|queue| Some(queue.bounds?.max_offset as u64)).sum()),
+    fn delivered_to(&self, group: &str, _: &[&str]) -> Option<u64> {
+        Some(self.reports(group)?.iter().map(|report| report.messages_out).sum())
     }
 }
 
-pub(super) fn kind(master: Option<&Master>, topic: &str) -> TopicKind {
-    let is_own =
-        |master: &Master| name::own_topics(&master.cluster, &master.name).iter().any(|own| own == topic);
-    if topic.starts_with(name::RETRY_PREFIX) {
-        TopicKind::Retry
-    } else if topic.starts_with(name::DLQ_PREFIX) {
-        TopicKind::DeadLetter
-    } else if name::is_system_topic(topic) || master.is_some_and(is_own) {
-        TopicKind::System
-    } else {
-        TopicKind::Normal
-    }
+fn distinct<'a>(names: impl Iterator<Item = &'a String>) -> Vec<String> {
+    names.collect::<BTreeSet<_>>().into_iter().cloned().collect()
 }
 
-fn groups(picture: &Picture) -> Vec<Group> {
-    picture.groups().into_iter().map(|name| group(picture, name)).collect()
-}
-
-/// Returns a group. Its messages in flight and its waiting retries are known only from the reports of rmq-lite brokers.
-pub(super) fn group(picture: &Picture, name: &str) -> Group {
-    let members = picture.members(name);
-    let members = members.as_ref();
-    let shared = Picture::keeps_offsets(members);
-    let read = picture.topics_read_by(name, members);
-    let lag = |topic: &str| if shared { picture.lag(name, topic) } else { None };
-    let topics = read
-        .iter()
-        .map(|(topic, subscription)| {
-            let kind = kind(picture.masters_of(topic).next(), topic);
-            GroupTopic { topic: topic.clone(), kind, subscription: subscription.clone(), lag: lag(topic) }
-        })
-        .collect();
-    let sum: Option<i64> = read.keys().map(|topic| lag(topic)).sum();
-    let progress = picture.progress(name);
-    let reported = |figure: fn(&GroupProgress) -> i64| {
-        if shared { Some(progress.as_ref()?.iter().copied().map(figure).sum::<i64>()) } else { Some(0) }
-    };
-    let delayed = reported(|progress| progress.delayed);
-    // Only the lag has the queues that the group has never read.
-    let outstanding = reported(|progress| progress.messages).zip(sum).zip(delayed);
-    let (_, open, _) = letters(picture, &name::dlq_topic(name));
-    Group {
-        name: name.to_owned(),
-        system: name::is_system_group(name),
-        online: members.is_some(),
-        members: members.map_or(0, |members| members.connection_set.len()),
-        consume_type: members.map(|members| members.consume_type),
-        message_model: members.map(|members| members.message_model),
-        lag: sum.filter(|_| shared),
-        outstanding: outstanding
-            .filter(|_| shared)
-            .map(|((messages, lag), delayed)| messages.max(lag + delayed)),
-        in_flight: reported(|progress| progress.in_flight),
-        retrying: reported(|progress| progress.retrying).or_else(|| retrying(picture, name, read.keys())),
-        delayed,
-        dead_letters: open,
-        messages_out: progress.map(|progress| progress.iter().map(|progress| progress.messages_out).sum()),
-        topics,
-    }
-}
-
-/// Counts the retries that a group has not consumed; all of them are for it, also before its first commit.
-fn retrying<'a>(picture: &Picture, group: &str, topics: impl Iterator<Item = &'a String>) -> Option<i64> {
-    let of_pops = topics.flat_map(|topic| name::retry_topics(topic, group));
-    of_pops.chain([name::retry_topic(group)]).map(|topic| picture.lag(group, &topic)).sum()
-}
-
-fn dead_letters(picture: &Picture) -> Vec<DeadLetters> {
-    let topics = picture.topics();
-    let found = topics.keys().filter_map(|topic| {
-        let group = topic.strip_prefix(name::DLQ_PREFIX)?.to_owned();
-        let (messages, open, last_stored_ms) = letters(picture, topic);
-        Some(DeadLetters { topic: (*topic).to_owned(), group, messages, open, last_stored_ms })
-    });
-    found.collect()
-}
-
-/// Returns how many dead letters there are, how many of them are open, and when the last one came; `None` while the bounds of
-/// a queue are not known.
-fn letters(picture: &Picture, topic: &str) -> (Option<i64>, Option<i64>, Option<i64>) {
-    let (mut messages, mut open, mut last) = (0, 0, None);
-    for queue in picture.queues(topic) {
-        let Some(bounds) = queue.bounds else { return (None, None, None) };
-        let mark = queue.committed(name::TOOLS_CONSUMER_GROUP, topic).unwrap_or(bounds.min_offset);
-        messages += bounds.max_offset - bounds.min_offset;
-        open += bounds.max_offset - mark.max(bounds.min_offset).min(bounds.max_offset);
-        last = last.max(Some(bounds.last_update_timestamp).filter(|last| *last > 0));
-    }
-    (Some(messages), Some(open), last)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Disk space is told for people, with one digit after the point.
-    #[test]
-    fn disk_space() {
-        let text = "Total : 97.5 GiB, Free : 512.0 MiB.";
-        assert_eq!((capacity(text, "Total"), capacity(text, "Free")), (104_689_827_840, 536_870_912));
-        assert_eq!(capacity("Total : 5 B, Free : 0 B.", "Total"), 5);
-        assert_eq!(capacity("", "Total"), 0);
+fn client(connection: Connection) -> Client {
+    Client {
+        client_id: connection.client_id,
+        address: connection.client_addr,
+        language: connection.language,
+        version: version_name(connection.version),
+        protocol: None,
+        last_heard_ms: None,
     }
 }

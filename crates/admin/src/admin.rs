@@ -1,0 +1,195 @@
+//! [`Admin`]: the operations of the admin interface. This file has the overview, topics and clients.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use rmq_lite_system::lifecycle::spawn_blocking;
+use rmq_lite_text::coded;
+
+use crate::backend::{Access, Backend, QueueState, View};
+use crate::errors::check_count;
+use crate::list::{List, ListQuery, Rates, Row};
+use crate::model::{
+    ClientRole, ClusterState, ConnectedClient, ConsumeResult, DeletedTopic, Membership, Overview,
+    RunningClient, Topic, TopicDetail, TopicRequest, Totals,
+};
+use crate::problem::Problem;
+use crate::report;
+
+mod dead_letters;
+mod groups;
+mod messages;
+
+pub use messages::parse_messages;
+
+/// Applies one set of rules to any backend. The figures of one response may be a few messages apart.
+pub struct Admin {
+    backend: Arc<dyn Backend>,
+    topic_rates: Arc<Rates>,
+    group_rates: Arc<Rates>,
+    dead_letter_rates: Arc<Rates>,
+}
+
+impl Admin {
+    /// The most queues of a topic on one broker.
+    pub const QUEUES_MAX: i32 = 16_384;
+
+    /// Creates the interface to a backend.
+    pub fn new(backend: Arc<dyn Backend>) -> Self {
+        Self {
+            backend,
+            topic_rates: Arc::default(),
+            group_rates: Arc::default(),
+            dead_letter_rates: Arc::default(),
+        }
+    }
+
+    /// Returns the server and its brokers.
+    pub async fn cluster(&self) -> Result<ClusterState, Problem> {
+        self.backend.cluster_state().await
+    }
+
+    /// Returns the overview, after waiting at most `wait` for a change after the position `since`.
+    pub async fn overview(
+        &self,
+        since: Option<&str>,
+        wait: Duration,
+        with_lists: bool,
+    ) -> Result<Overview, Problem> {
+        // The position comes first, so that the next response reports what happens while this one is read.
+        let position = self.backend.position(since, wait).await?;
+        let cluster = self.cluster().await?;
+        let lists = self.read(Access::Cached, move |view| {
+            Ok((report::topics(view), report::groups(view), with_lists.then(|| report::dead_letters(view))))
+        });
+        let (topics, groups, dead_letters) = match lists.await {
+            // No broker runs.
+            Err(problem) if problem.status() == StatusCode::NOT_FOUND => {
+                (Vec::new(), Vec::new(), with_lists.then(Vec::new))
+            }
+            lists => lists?,
+        };
+        Ok(Overview {
+            position,
+            cluster,
+            totals: Totals::of(&topics, &groups),
+            topics: with_lists.then_some(topics),
+            groups: with_lists.then_some(groups),
+            dead_letters,
+        })
+    }
+
+    /// Lists topics.
+    pub async fn topics(&self, query: ListQuery) -> Result<List<Topic>, Problem> {
+        self.list(query, self.topic_rates.clone(), report::topics).await
+    }
+
+    /// Returns a topic with its queues and the groups that read it.
+    pub async fn topic(&self, topic: &str) -> Result<TopicDetail, Problem> {
+        self.find(topic, report::topic_detail).await
+    }
+
+    /// Creates or changes a topic, and returns when a NameServer knows of it.
+    pub async fn put_topic(&self, topic: &str, request: &TopicRequest) -> Result<TopicDetail, Problem> {
+        if let Some(queues) = request.queues {
+            check_count("queues", queues.into(), Self::QUEUES_MAX as usize)?;
+        }
+        self.backend.view(Access::Change).await?;
+        self.backend.put_topic(topic, request).await?;
+        self.topic(topic).await
+    }
+
+    /// Deletes a topic with its messages and the offsets of groups in it.
+    pub async fn delete_topic(&self, topic: &str) -> Result<DeletedTopic, Problem> {
+        let messages = self.read_named(Access::Change, topic, |view, topic| {
+            report::require_topic(view, topic)?;
+            Ok(view.queues(topic).iter().map(QueueState::messages).sum())
+        });
+        let messages = messages.await?;
+        self.backend.delete_topic(topic).await?;
+        Ok(DeletedTopic { topic: topic.to_owned(), messages })
+    }
+
+    /// Returns every consumer and then every producer, once for each of its groups.
+    pub async fn memberships(&self) -> Result<Vec<Membership>, Problem> {
+        self.read(Access::Cached, |view| Ok(view.memberships())).await
+    }
+
+    /// Returns every connected client with its groups, sorted by ID.
+    pub async fn clients(&self) -> Result<Vec<ConnectedClient>, Problem> {
+        let (mut memberships, mut clients) = (self.memberships().await?, BTreeMap::new());
+        memberships.sort_by(|one, other| one.group.cmp(&other.group));
+        for Membership { client, group, role } in memberships {
+            let key = (client.client_id.clone(), client.address.clone());
+            let entry = clients.entry(key).or_insert(ConnectedClient {
+                client,
+                produces: Vec::new(),
+                consumes: Vec::new(),
+            });
+            if role == ClientRole::Producer { &mut entry.produces } else { &mut entry.consumes }.push(group);
+        }
+        Ok(clients.into_values().collect())
+    }
+
+    /// Returns the state of a consumer, as it reports it.
+    pub async fn running_client(&self, group: &str, client: &str) -> Result<RunningClient, Problem> {
+        Ok(RunningClient::new(client, self.backend.running_info(group, client).await?))
+    }
+
+    /// Delivers a message to one consumer now; the offsets of its group do not change.
+    pub async fn consume(&self, group: &str, client: &str, id: &str) -> Result<ConsumeResult, Problem> {
+        Ok(self.backend.consume_directly(group, client, id).await?.into())
+    }
+
+    async fn list<R: Row + Send>(
+        &self,
+        query: ListQuery,
+        rates: Arc<Rates>,
+        rows: fn(&dyn View) -> Vec<R>,
+    ) -> Result<List<R>, Problem> {
+        self.read(Access::Cached, move |view| query.select(rows(view), &rates)).await
+    }
+
+    /// Reads one topic or group. A name that a cached view lacks may be new, so it is looked up once more.
+    async fn find<T: Send + 'static>(
+        &self,
+        name: &str,
+        read: fn(&dyn View, &str) -> Result<T, Problem>,
+    ) -> Result<T, Problem> {
+        match self.read_named(Access::Cached, name, read).await {
+            Err(problem) if problem.status() == StatusCode::NOT_FOUND => {
+                self.read_named(Access::Fresh, name, read).await
+            }
+            result => result,
+        }
+    }
+
+    async fn read_named<T: Send + 'static>(
+        &self,
+        access: Access,
+        name: &str,
+        read: fn(&dyn View, &str) -> Result<T, Problem>,
+    ) -> Result<T, Problem> {
+        self.backend.watch(name);
+        let name = name.to_owned();
+        self.read(access, move |view| read(view, &name)).await
+    }
+
+    /// Reads a view on a thread that may block, so that a server with many topics keeps serving its clients.
+    async fn read<T: Send + 'static>(
+        &self,
+        access: Access,
+        read: impl FnOnce(&dyn View) -> Result<T, Problem> + Send + 'static,
+    ) -> Result<T, Problem> {
+        let view = self.backend.view(access).await?;
+        spawn_blocking(move || read(&*view)).await.map_err(|cause| {
+            tracing::error!("reading for the console failed: {cause}");
+            Problem::new(
+                StatusCode::INTERNAL_SERVER_ERROR,
+                coded!("handler-failed", "reading failed; the server's log says more"),
+            )
+        })?
+    }
+}

@@ -1,0 +1,202 @@
+//! The rules for listing, deleting and cloning consumer groups, and for resetting their offsets.
+
+use std::collections::BTreeMap;
+
+use axum::http::StatusCode;
+use rmq_lite_protocol::name::{RETRY_PREFIX, check_group, is_system_group};
+use rmq_lite_protocol::wire::fields::shorten;
+use rmq_lite_text::coded;
+
+use super::Admin;
+use crate::backend::{Access, QueueState, Seek, View};
+use crate::errors::time_ms;
+use crate::list::{List, ListQuery};
+use crate::model::{Group, GroupDetail, MovedOffset, MovedOffsets, ResetOffsetsRequest};
+use crate::problem::Problem;
+use crate::report::{self, keeps_offsets, require_group, require_topic};
+
+impl Admin {
+    /// Lists consumer groups.
+    pub async fn groups(&self, query: ListQuery) -> Result<List<Group>, Problem> {
+        self.list(query, self.group_rates.clone(), report::groups).await
+    }
+
+    /// Returns a group with its clients and its progress in each queue.
+    pub async fn group(&self, group: &str) -> Result<GroupDetail, Problem> {
+        let detail = self.find(group, report::group_detail).await?;
+        for read in &detail.group.topics {
+            self.backend.watch(&read.topic);
+        }
+        Ok(detail)
+    }
+
+    /// Deletes a group with its offsets, and returns its last state. Rejects an online group, which would be back at once.
+    pub async fn delete_group(&self, group: &str) -> Result<GroupDetail, Problem> {
+        reject_system_group(group)?;
+        let detail = self.read_named(Access::Change, group, report::group_detail).await?;
+        if detail.group.online {
+            let text = coded!(
+                "group-online",
+                "{group} has {members} consumers; it can be deleted when they have gone",
+                group,
+                members = detail.group.members
+            );
+            return Err(Problem::new(StatusCode::CONFLICT, text));
+        }
+        self.backend.delete_group(group).await?;
+        Ok(detail)
+    }
+
+    /// Creates a group with the settings and offsets of another one, but without its retries.
+    pub async fn clone_group(&self, source: &str, target: &str) -> Result<GroupDetail, Problem> {
+        reject_system_group(source)?;
+        reject_system_group(target)?;
+        let names = (source.to_owned(), target.to_owned());
+        let topics = self.read(Access::Change, move |view| {
+            let (source, group) = names;
+            require_group(view, &source)?;
+            if view.has_group(&group, None) {
+                let text = coded!("group-exists", "there is a group {group} already", group);
+                return Err(Problem::new(StatusCode::CONFLICT, text));
+            }
+            check_group(&group).map_err(Problem::bad_request)?;
+            let mut topics = view.committed_topics(&source);
+            topics.retain(|topic| !topic.starts_with(RETRY_PREFIX));
+            Ok(topics)
+        });
+        let topics = topics.await?;
+        self.backend.copy_group(source, target, &topics).await?;
+        self.group(target).await
+    }
+
+    /// Resets a group's offsets in a topic, whether the group is online or not.
+    pub async fn reset_offsets(
+        &self,
+        group: &str,
+        request: &ResetOffsetsRequest,
+    ) -> Result<MovedOffsets, Problem> {
+        reject_system_group(group)?;
+        let topic = &request.topic;
+        self.backend.watch(group);
+        self.backend.watch(topic);
+        let owned = (group.to_owned(), request.clone());
+        let selected = self.read(Access::Change, move |view| select_queues(view, &owned.0, &owned.1)).await?;
+        let time_ms = match (&request.offsets, request.to.as_deref()) {
+            (Some(_), _) | (None, Some("begin" | "end")) => None,
+            (None, Some(time)) => Some(time_ms("to", time)?),
+            (None, None) => {
+                return Err(Problem::bad_request(coded!(
+                    "reset-target-missing",
+                    "give `to` (begin, end or a time) or `offsets`"
+                )));
+            }
+        };
+        let queues: Vec<QueueState> = selected.iter().map(|selected| selected.queue.clone()).collect();
+        let seeks = self.backend.seek(topic, &queues, time_ms).await?;
+        let (mut offsets, mut moved) = (Vec::new(), Vec::new());
+        for (SelectedQueue { queue, committed, offset }, Seek { bounds, at_time }) in
+            selected.into_iter().zip(seeks)
+        {
+            let queue_id = queue.queue_id;
+            if let Some(offset) = offset.filter(|offset| *offset > bounds.max) {
+                let text = coded!(
+                    "reset-beyond-max-offset",
+                    "queue {queue_id} of {topic} ends at {max_offset}, before {offset}",
+                    queue_id,
+                    topic,
+                    max_offset = bounds.max,
+                    offset
+                );
+                return Err(Problem::bad_request(text));
+            }
+            // An offset below the min offset is accepted: it may undo a reset, and its message may have expired since.
+            let end = (request.to.as_deref() == Some("end")).then_some(bounds.max);
+            let after = bounds.next(offset.or(at_time).or(end));
+            moved.push(MovedOffset { queue_id, before: committed, after, broker_name: queue.broker_name() });
+            offsets.push((queue, after));
+        }
+        if !request.dry_run {
+            self.backend.reset_offsets(group, topic, &offsets).await?;
+        }
+        Ok(MovedOffsets {
+            group: group.to_owned(),
+            topic: topic.clone(),
+            dry_run: request.dry_run,
+            queues: moved,
+        })
+    }
+}
+
+/// Rejects the broker's own groups, whose offsets mark the open dead letters, among other things.
+fn reject_system_group(group: &str) -> Result<(), Problem> {
+    if is_system_group(group) {
+        return Err(Problem::bad_request(coded!("system-group", "{group} belongs to the broker", group)));
+    }
+    Ok(())
+}
+
+/// A queue whose offset is to be reset.
+struct SelectedQueue {
+    queue: QueueState,
+    committed: Option<i64>,
+    /// Its entry in the request's `offsets`.
+    offset: Option<i64>,
+}
+
+fn select_queues(
+    view: &dyn View,
+    group: &str,
+    request: &ResetOffsetsRequest,
+) -> Result<Vec<SelectedQueue>, Problem> {
+    let topic = &request.topic;
+    require_group(view, group)?;
+    if !keeps_offsets(view.online_group(group).as_ref()) {
+        let text = coded!(
+            "group-broadcasts",
+            "{group} uses broadcasting, so each consumer keeps its own offsets",
+            group
+        );
+        return Err(Problem::new(StatusCode::CONFLICT, text));
+    }
+    require_topic(view, topic)?;
+    let mut queues = view.queues(topic);
+    // Skip brokers that do not know the group.
+    queues.retain(|queue| queue.is_read_queue && view.has_group(group, Some(&queue.broker)));
+    if queues.is_empty() {
+        let text = coded!(
+            "no-queue-for-group",
+            "no broker that knows {group} has a read queue of {topic}",
+            group,
+            topic
+        );
+        return Err(Problem::bad_request(text));
+    }
+    // Queues are sorted by broker and ID, so each key takes one lookup per broker.
+    let brokers: Vec<&[QueueState]> = queues.chunk_by(|one, next| one.broker == next.broker).collect();
+    let mut offsets = BTreeMap::new();
+    let only_queue = request.queue_id.map(|queue_id| (queue_id.to_string(), None));
+    let keys: Vec<(String, Option<i64>)> = match &request.offsets {
+        Some(offsets) => offsets.iter().map(|(key, offset)| (key.clone(), Some(*offset))).collect(),
+        None => only_queue.into_iter().collect(),
+    };
+    for (key, offset) in keys {
+        let (broker, queue_id) =
+            key.rsplit_once(':').map_or((None, &*key), |(broker, id)| (Some(broker), id));
+        let named = brokers.iter().filter_map(|queues| queues.get(queue_id.parse::<usize>().ok()?));
+        let named: Vec<_> =
+            named.filter(|queue| broker.is_none_or(|broker| broker == &*queue.broker)).collect();
+        if named.is_empty() {
+            let text =
+                coded!("queue-not-found", "{topic} has no queue {queue}", topic, queue = shorten(&key));
+            return Err(Problem::bad_request(text));
+        }
+        offsets.extend(named.into_iter().map(|queue| ((queue.broker.clone(), queue.queue_id), offset)));
+    }
+    let selects_all = request.offsets.is_none() && request.queue_id.is_none();
+    let select = |queue: QueueState| {
+        let offset =
+            if selects_all { None } else { *offsets.get(&(queue.broker.clone(), queue.queue_id))? };
+        Some(SelectedQueue { committed: view.committed(group, topic, &queue), offset, queue })
+    };
+    Ok(queues.into_iter().filter_map(select).collect())
+}

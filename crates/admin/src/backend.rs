@@ -1,0 +1,309 @@
+//! The primitives that a backend provides: [`View`] reads facts, and [`Backend`] makes changes. Neither applies rules.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use rmq_lite_client::message::{NEW_TOPIC_QUEUES, NewMessage};
+use rmq_lite_protocol::name::AUTO_CREATE_TOPIC;
+use rmq_lite_protocol::wire::body::heartbeat::{ConsumeType, MessageModel};
+use rmq_lite_protocol::wire::body::running::{ConsumeMessageDirectlyResult, ConsumerRunningInfo};
+use rmq_lite_protocol::wire::body::topic::{TopicConfig, perm};
+use rmq_lite_protocol::wire::header::send::SendMessageRequestHeader;
+use rmq_lite_protocol::wire::header::topic::CreateTopicRequestHeader;
+use rmq_lite_protocol::wire::message::{property, property_name};
+use rmq_lite_text::CodedText;
+
+use crate::model::{ClusterState, FirstPendingMessage, GroupMember, Membership, ResendRequest, TopicRequest};
+use crate::problem::Problem;
+
+/// The result of a primitive that may wait.
+pub type Reply<'a, T> = BoxFuture<'a, Result<T, Problem>>;
+
+/// A server's own broker, or a remote cluster. [`Admin`](crate::Admin) has checked each change against a [`View`] before it
+/// calls the primitive. A change is durable when its reply resolves.
+pub trait Backend: Send + Sync {
+    /// Returns the present facts.
+    fn view(&self, access: Access) -> Reply<'_, Arc<dyn View>>;
+    /// Asks a backend that caches to keep this topic or group up to date.
+    fn watch(&self, _name: &str) {}
+    /// Returns the state of the server and its brokers.
+    fn cluster_state(&self) -> Reply<'_, ClusterState>;
+    /// Waits at most `wait` for a change after the position `since`, and returns the present position.
+    fn position<'a>(&'a self, since: Option<&'a str>, wait: Duration) -> Reply<'a, Option<String>>;
+
+    /// Sends [`TopicRequest::header`] to the masters that have the topic, or to all masters if it is new.
+    fn put_topic<'a>(&'a self, topic: &'a str, request: &'a TopicRequest) -> Reply<'a, ()>;
+    /// Deletes a topic and its route.
+    fn delete_topic<'a>(&'a self, topic: &'a str) -> Reply<'a, ()>;
+
+    /// Creates `target` with the settings of `source`, and with its offsets in these topics.
+    fn copy_group<'a>(&'a self, source: &'a str, target: &'a str, topics: &'a [String]) -> Reply<'a, ()>;
+    /// Deletes a group with its offsets.
+    fn delete_group<'a>(&'a self, group: &'a str) -> Reply<'a, ()>;
+    /// Returns the present bounds of each queue, and its offset at a time if one is given.
+    fn seek<'a>(
+        &'a self,
+        topic: &'a str,
+        queues: &'a [QueueState],
+        time_ms: Option<i64>,
+    ) -> Reply<'a, Vec<Seek>>;
+    /// Sets a group's offset in each queue, also for consumers that are online.
+    fn reset_offsets<'a>(
+        &'a self,
+        group: &'a str,
+        topic: &'a str,
+        offsets: &'a [(QueueState, i64)],
+    ) -> Reply<'a, ()>;
+
+    /// Requests a consumer's state from the consumer itself.
+    fn running_info<'a>(&'a self, group: &'a str, client: &'a str) -> Reply<'a, ConsumerRunningInfo>;
+    /// Delivers the message with this ID to one consumer.
+    fn consume_directly<'a>(
+        &'a self,
+        group: &'a str,
+        client: &'a str,
+        id: &'a str,
+    ) -> Reply<'a, ConsumeMessageDirectlyResult>;
+
+    /// Counts a group's open dead letters by their original topic.
+    fn count_origins<'a>(&'a self, group: &'a str) -> Reply<'a, OriginCounts>;
+    /// Resends open dead letters.
+    fn resend<'a>(&'a self, group: &'a str, request: ResendRequest) -> Reply<'a, ResendProgress>;
+    /// Closes all open dead letters of a group, and returns their number.
+    fn purge<'a>(&'a self, group: &'a str) -> Reply<'a, i64>;
+
+    /// Rejects a kind of message that this backend does not send.
+    fn check_message(&self, _message: &NewMessage) -> Result<(), Problem> {
+        Ok(())
+    }
+    /// Sends one message, and returns its queue offset.
+    fn send(&self, message: PreparedMessage) -> Reply<'_, Option<i64>>;
+}
+
+/// What a [`View`] is needed for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// A read that may be a second old.
+    Cached,
+    /// A read that must be up to date.
+    Fresh,
+    /// A change of topics, groups or offsets, which a slave rejects.
+    Change,
+}
+
+/// Facts about topics and groups. Methods that read messages or progress may block. `None` means unknown, unless stated.
+pub trait View: Send + Sync {
+    /// Returns the names of all topics except provisional ones, sorted.
+    fn topic_names(&self) -> Vec<String>;
+    /// Returns a topic; `None` if there is none.
+    fn topic(&self, topic: &str) -> Option<TopicState>;
+    /// Returns the queues of a topic, sorted by broker and ID; none if there is no such topic.
+    fn queues(&self, topic: &str) -> Vec<QueueState>;
+    /// Returns the store time of a queue's last message.
+    fn last_stored_ms(&self, topic: &str, queue: &QueueState) -> Option<i64>;
+    /// Returns the ID and store time of a message.
+    fn message_at(&self, topic: &str, queue: &QueueState, offset: i64) -> Option<FirstPendingMessage>;
+    /// Returns how many messages were stored in a topic since the start.
+    fn stored_in(&self, topic: &str) -> Option<u64>;
+    /// Returns how many messages of a topic were delivered since the start.
+    fn delivered_from(&self, topic: &str) -> Option<u64>;
+    /// Returns how many queues a message can be sent to, also if that creates the topic.
+    fn writable_queues(&self, topic: &str) -> i32;
+    /// Returns the born time for a message that is sent now.
+    fn born_ms(&self) -> i64;
+
+    /// Returns the names of all groups that are configured or online, sorted.
+    fn group_names(&self) -> Vec<String>;
+    /// Says whether a group is configured or online: anywhere, or on one broker.
+    fn has_group(&self, group: &str, broker: Option<&str>) -> bool;
+    /// Returns what the consumers of a group have registered; `None` if it is offline.
+    fn online_group(&self, group: &str) -> Option<OnlineGroup>;
+    /// Returns the consumers of a group.
+    fn members(&self, group: &str) -> Vec<GroupMember>;
+    /// Returns every consumer and then every producer, once for each of its groups.
+    fn memberships(&self) -> Vec<Membership>;
+    /// Returns the groups that subscribe to a topic or have committed offsets in it.
+    fn readers(&self, topic: &str) -> BTreeSet<String>;
+    /// Returns the topics in which a group has committed offsets.
+    fn committed_topics(&self, group: &str) -> Vec<String>;
+    /// Returns a group's committed offset; `None` before its first commit.
+    fn committed(&self, group: &str, topic: &str, queue: &QueueState) -> Option<i64>;
+    /// Returns the lag as the broker counts it, with unacknowledged pops.
+    fn counted_lag(&self, group: &str, topic: &str, queue: &QueueState) -> Option<CountedLag>;
+    /// Returns the pending messages of each of these groups.
+    fn pending(&self, groups: &[&str]) -> Vec<Option<PendingCounts>>;
+    /// Returns how many messages of the topics that it reads were delivered to a group since the start.
+    fn delivered_to(&self, group: &str, topics: &[&str]) -> Option<u64>;
+}
+
+/// A topic on all brokers that have it.
+pub struct TopicState {
+    /// One for each broker; never empty.
+    pub configs: Vec<Arc<TopicConfig>>,
+    /// Whether it belongs to a broker.
+    pub is_system: bool,
+    /// Whether it was created by a route request and not used yet.
+    pub is_provisional: bool,
+}
+
+/// A queue of a topic.
+#[derive(Clone, Debug)]
+pub struct QueueState {
+    /// The name of its broker.
+    pub broker: Arc<str>,
+    /// Whether other brokers have the topic too.
+    pub has_other_brokers: bool,
+    /// Its ID on that broker.
+    pub queue_id: i32,
+    /// Whether it is among the topic's read queues.
+    pub is_read_queue: bool,
+    /// `None` until its broker has reported them.
+    pub bounds: Option<Bounds>,
+}
+
+impl QueueState {
+    /// Returns the name of its broker, if the queue ID alone is ambiguous.
+    pub(crate) fn broker_name(&self) -> Option<String> {
+        self.has_other_brokers.then(|| self.broker.to_string())
+    }
+
+    pub(crate) fn messages(&self) -> Option<i64> {
+        self.bounds.map(|bounds| bounds.max - bounds.min)
+    }
+}
+
+/// The offsets of a queue's messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Bounds {
+    /// The min offset.
+    pub min: i64,
+    /// The max offset, one past the last message.
+    pub max: i64,
+}
+
+impl Bounds {
+    /// Takes offsets as a broker reports them, which may be -1 for a queue that never had a message.
+    pub fn new(min: i64, max: i64) -> Self {
+        let max = max.max(0);
+        Self { min: min.clamp(0, max), max }
+    }
+
+    /// Returns where a group continues: at its committed offset within the bounds, or else at the min offset.
+    pub fn next(self, committed: Option<i64>) -> i64 {
+        committed.unwrap_or(self.min).clamp(self.min, self.max)
+    }
+}
+
+/// The result of [`Backend::seek`] for one queue.
+pub struct Seek {
+    /// The present bounds.
+    pub bounds: Bounds,
+    /// The first message that was stored at the requested time or later.
+    pub at_time: Option<i64>,
+}
+
+/// What the consumers of a group have registered.
+pub struct OnlineGroup {
+    /// How many are connected.
+    pub members: usize,
+    /// Push, pull or POP.
+    pub consume_type: ConsumeType,
+    /// Clustering or broadcasting.
+    pub message_model: MessageModel,
+    /// The filter for each topic.
+    pub subscriptions: BTreeMap<String, String>,
+}
+
+/// A group's lag in one queue.
+pub struct CountedLag {
+    /// Messages that are not consumed.
+    pub messages: i64,
+    /// The offset of the first of them.
+    pub first: Option<i64>,
+}
+
+/// The pending messages of a group.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PendingCounts {
+    /// All of them, in the queues that the group has read from.
+    pub messages: i64,
+    /// Delivered, but neither committed nor acknowledged.
+    pub in_flight: i64,
+    /// Failed before, and can be consumed again now.
+    pub retrying: i64,
+    /// Failed before, and waiting for the next retry.
+    pub delayed: i64,
+}
+
+/// The result of [`Backend::count_origins`].
+pub struct OriginCounts {
+    /// By topic; `None` for dead letters that do not name one.
+    pub counts: BTreeMap<Option<String>, usize>,
+    /// Whether the backend stopped at a limit.
+    pub is_partial: bool,
+}
+
+/// The result of [`Backend::resend`].
+pub struct ResendProgress {
+    /// Dead letters that were resent.
+    pub resent: usize,
+    /// Dead letters that are still open.
+    pub open: i64,
+    /// The cursor of further matches.
+    pub next: Option<String>,
+    /// Why it stopped early, or was not saved.
+    pub problem: Option<CodedText>,
+}
+
+/// A message as a producer sends it.
+pub struct PreparedMessage {
+    /// Its `queue_id` is an index among [`View::writable_queues`], or negative for any queue.
+    pub header: SendMessageRequestHeader,
+    /// The body.
+    pub body: Bytes,
+    /// Whether to commit or to roll back its transaction at once.
+    pub commit: Option<bool>,
+}
+
+impl PreparedMessage {
+    /// Returns the message ID.
+    pub fn id(&self) -> String {
+        let properties = self.header.properties.as_deref().unwrap_or_default();
+        property(properties, property_name::UNIQ_KEY).unwrap_or_default().to_owned()
+    }
+}
+
+impl TopicRequest {
+    /// Returns the request for a broker on which the topic has the configuration `current`.
+    pub fn header(&self, topic: &str, current: Option<&TopicConfig>) -> CreateTopicRequestHeader {
+        let permission = |requested: Option<bool>, bit: i32| {
+            let is_set = requested.unwrap_or_else(|| current.is_none_or(|current| current.perm & bit != 0));
+            if is_set { bit } else { 0 }
+        };
+        let queues = self
+            .queues
+            .unwrap_or_else(|| current.map_or(NEW_TOPIC_QUEUES, |current| current.write_queue_nums));
+        let message_type = self.message_type.map(|name| format!("{name:?}").to_uppercase());
+        CreateTopicRequestHeader {
+            topic: topic.into(),
+            default_topic: AUTO_CREATE_TOPIC.into(),
+            read_queue_nums: current.map_or(queues, |current| current.read_queue_nums.max(queues)),
+            write_queue_nums: queues,
+            perm: current.map_or(0, |current| current.perm & !(perm::READ | perm::WRITE))
+                | permission(self.readable, perm::READ)
+                | permission(self.writable, perm::WRITE),
+            topic_filter_type: current
+                .map(|current| current.topic_filter_type)
+                .unwrap_or_default()
+                .name()
+                .into(),
+            topic_sys_flag: current.map(|current| current.topic_sys_flag),
+            order: current.is_some_and(|current| current.order),
+            attributes: message_type.map(|name| format!("+message.type={name}").into()),
+            force: false,
+        }
+    }
+}

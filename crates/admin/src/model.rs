@@ -1,0 +1,19 @@
+//! Requests and responses. Their doc comments are the reference of the HTTP API.
+//!
+//! A figure that a backend cannot know is `None`, never 0.
+
+#![allow(missing_docs)] // fields that their names explain
+
+mod client;
+mod dead_letter;
+mod group;
+mod message;
+mod overview;
+mod topic;
+
+pub use client::*;
+pub use dead_letter::*;
+pub use group::*;
+pub use message::*;
+pub use overview::*;
+pub use topic::*;

@@ -1,0 +1,223 @@
+//! Derives the figures of topics, groups and dead-letter queues from a [`View`]. Every function may block.
+
+use std::collections::BTreeMap;
+
+use rmq_lite_protocol::name::{self, DLQ_PREFIX, RETRY_PREFIX, TOOLS_CONSUMER_GROUP};
+use rmq_lite_protocol::wire::body::heartbeat::MessageModel;
+use rmq_lite_protocol::wire::body::topic::{TopicConfig, perm};
+
+use crate::backend::{CountedLag, OnlineGroup, PendingCounts, QueueState, TopicState, View};
+use crate::errors::{group_not_found, topic_not_found};
+use crate::model::{
+    DeadLetters, Group, GroupDetail, GroupQueue, GroupTopic, Queue, Reader, Topic, TopicDetail, TopicKind,
+};
+use crate::problem::Problem;
+
+impl TopicKind {
+    /// Classifies a topic; `is_system` says whether its broker regards it as its own.
+    pub fn of(topic: &str, is_system: bool) -> Self {
+        if topic.starts_with(RETRY_PREFIX) {
+            Self::Retry
+        } else if topic.starts_with(DLQ_PREFIX) {
+            Self::DeadLetter
+        } else if is_system {
+            Self::System
+        } else {
+            Self::Normal
+        }
+    }
+}
+
+/// Returns the topics that a group reads, each with its filter: those that its consumers subscribe to, or without
+/// subscriptions those in which it has committed offsets.
+pub fn read_topics(
+    group: &str,
+    subscriptions: BTreeMap<String, String>,
+    committed: Vec<String>,
+) -> BTreeMap<String, Option<String>> {
+    if subscriptions.is_empty() {
+        return committed.into_iter().map(|topic| (topic, None)).collect();
+    }
+    let mut topics: BTreeMap<_, _> =
+        subscriptions.into_iter().map(|(topic, filter)| (topic, Some(filter))).collect();
+    // Groups do not subscribe to the retry topics of popped messages, but every pop reads them.
+    for retries in committed {
+        if topics.contains_key(name::normal_topic(&retries, group)) {
+            topics.entry(retries).or_insert_with(|| Some("*".to_owned()));
+        }
+    }
+    topics
+}
+
+/// Returns a topic that is not provisional, or a 404.
+pub(crate) fn require_topic(view: &dyn View, topic: &str) -> Result<TopicState, Problem> {
+    view.topic(topic)
+        .filter(|state| !state.is_provisional)
+        .ok_or_else(|| topic_not_found(topic, &view.topic_names()))
+}
+
+pub(crate) fn require_group(view: &dyn View, group: &str) -> Result<(), Problem> {
+    if view.has_group(group, None) { Ok(()) } else { Err(group_not_found(group, &view.group_names())) }
+}
+
+/// Says whether brokers keep a group's offsets; broadcasting consumers keep their own.
+pub(crate) fn keeps_offsets(online: Option<&OnlineGroup>) -> bool {
+    online.is_none_or(|online| online.message_model == MessageModel::Clustering)
+}
+
+pub(crate) fn topics(view: &dyn View) -> Vec<Topic> {
+    let describe = |name: String| {
+        let (state, queues) = (view.topic(&name)?, view.queues(&name));
+        Some(topic(view, name, &state, &queues))
+    };
+    view.topic_names().into_iter().filter_map(describe).collect()
+}
+
+fn topic(view: &dyn View, name: String, state: &TopicState, queues: &[QueueState]) -> Topic {
+    let configs = || state.configs.iter().map(|config| &**config);
+    let allows = |bit: i32| configs().any(|config| config.perm & bit != 0);
+    let most = |count: fn(&TopicConfig) -> i32| configs().map(count).max().unwrap_or(0);
+    // Rates need only the growth of this counter, so the max offsets can stand in for it.
+    let max_offsets = || queues.iter().map(|queue| Some(queue.bounds?.max as u64)).sum();
+    Topic {
+        kind: TopicKind::of(&name, state.is_system),
+        message_type: state.configs[0]
+            .attributes
+            .get("message.type")
+            .map_or("NORMAL", String::as_str)
+            .to_owned(),
+        order: configs().any(|config| config.order),
+        readable: allows(perm::READ),
+        writable: allows(perm::WRITE),
+        read_queues: most(|config| config.read_queue_nums),
+        write_queues: most(|config| config.write_queue_nums),
+        messages: queues.iter().map(QueueState::messages).sum(),
+        messages_in: view.stored_in(&name).or_else(max_offsets),
+        name,
+    }
+}
+
+pub(crate) fn topic_detail(view: &dyn View, name: &str) -> Result<TopicDetail, Problem> {
+    let state = view.topic(name).ok_or_else(|| topic_not_found(name, &view.topic_names()))?;
+    let queues = view.queues(name);
+    let queue = |queue: &QueueState| Queue {
+        queue_id: queue.queue_id,
+        min_offset: queue.bounds.map(|bounds| bounds.min),
+        max_offset: queue.bounds.map(|bounds| bounds.max),
+        messages: queue.messages(),
+        last_stored_ms: view.last_stored_ms(name, queue),
+        broker_name: queue.broker_name(),
+    };
+    let reader = |group: String| {
+        let online = view.online_group(&group);
+        let lag = if keeps_offsets(online.as_ref()) { lag(view, &group, name) } else { None };
+        Reader { online: online.is_some(), lag, group }
+    };
+    Ok(TopicDetail {
+        topic: topic(view, name.to_owned(), &state, &queues),
+        provisional: state.is_provisional,
+        messages_out: view.delivered_from(name),
+        queues: queues.iter().map(queue).collect(),
+        groups: view.readers(name).into_iter().map(reader).collect(),
+    })
+}
+
+/// Returns the lag as the broker counts it, or else the messages behind the committed offset.
+fn queue_lag(view: &dyn View, group: &str, topic: &str, queue: &QueueState) -> Option<CountedLag> {
+    view.counted_lag(group, topic, queue)
+        .or_else(|| Some(CountedLag { messages: behind_commit(view, group, topic, queue)?, first: None }))
+}
+
+fn behind_commit(view: &dyn View, group: &str, topic: &str, queue: &QueueState) -> Option<i64> {
+    queue.bounds.map(|bounds| bounds.max - bounds.next(view.committed(group, topic, queue)))
+}
+
+fn lag(view: &dyn View, group: &str, topic: &str) -> Option<i64> {
+    view.queues(topic).iter().map(|queue| Some(queue_lag(view, group, topic, queue)?.messages)).sum()
+}
+
+pub(crate) fn groups(view: &dyn View) -> Vec<Group> {
+    let names = view.group_names();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    names.iter().zip(view.pending(&names)).map(|(name, pending)| group(view, name, pending)).collect()
+}
+
+fn group(view: &dyn View, name: &str, pending: Option<PendingCounts>) -> Group {
+    let mut online = view.online_group(name);
+    let has_offsets = keeps_offsets(online.as_ref());
+    let subscriptions = online.as_mut().map(|online| std::mem::take(&mut online.subscriptions));
+    let describe = |(topic, subscription): (String, _)| {
+        let kind = TopicKind::of(&topic, view.topic(&topic)?.is_system);
+        let lag = if has_offsets { lag(view, name, &topic) } else { None };
+        Some(GroupTopic { topic, kind, subscription, lag })
+    };
+    let read = read_topics(name, subscriptions.unwrap_or_default(), view.committed_topics(name));
+    let topics: Vec<GroupTopic> = read.into_iter().filter_map(describe).collect();
+    let topic_names: Vec<&str> = topics.iter().map(|read| &*read.topic).collect();
+    let total_lag = topics.iter().map(|read| read.lag).sum::<Option<i64>>().filter(|_| has_offsets);
+    let pending = if has_offsets { pending } else { Some(PendingCounts::default()) };
+    let in_retry_topics = || {
+        let of_pops = topic_names.iter().flat_map(|topic| name::retry_topics(topic, name));
+        of_pops.chain([name::retry_topic(name)]).map(|topic| lag(view, name, &topic)).sum()
+    };
+    Group {
+        name: name.to_owned(),
+        system: name::is_system_group(name),
+        online: online.is_some(),
+        members: online.as_ref().map_or(0, |online| online.members),
+        consume_type: online.as_ref().map(|online| online.consume_type),
+        message_model: online.as_ref().map(|online| online.message_model),
+        lag: total_lag,
+        // Only the lag includes queues that the group has never read.
+        outstanding: pending.zip(total_lag).map(|(pending, lag)| pending.messages.max(lag + pending.delayed)),
+        in_flight: pending.map(|pending| pending.in_flight),
+        retrying: pending.map(|pending| pending.retrying).or_else(in_retry_topics),
+        delayed: pending.map(|pending| pending.delayed),
+        dead_letters: open_dead_letters(view, &name::dlq_topic(name)),
+        messages_out: view.delivered_to(name, &topic_names),
+        topics,
+    }
+}
+
+pub(crate) fn group_detail(view: &dyn View, name: &str) -> Result<GroupDetail, Problem> {
+    require_group(view, name)?;
+    let group = group(view, name, view.pending(&[name]).remove(0));
+    let has_offsets = group.message_model != Some(MessageModel::Broadcasting);
+    let mut queues = Vec::new();
+    for GroupTopic { topic, .. } in &group.topics {
+        for queue in view.queues(topic) {
+            let lag = queue_lag(view, name, topic, &queue).filter(|_| has_offsets);
+            queues.push(GroupQueue {
+                topic: topic.clone(),
+                queue_id: queue.queue_id,
+                min_offset: queue.bounds.map(|bounds| bounds.min),
+                max_offset: queue.bounds.map(|bounds| bounds.max),
+                committed: view.committed(name, topic, &queue),
+                lag: lag.as_ref().map(|lag| lag.messages),
+                waiting: lag.and_then(|lag| view.message_at(topic, &queue, lag.first?)),
+                broker_name: queue.broker_name(),
+            });
+        }
+    }
+    Ok(GroupDetail { group, clients: view.members(name), queues })
+}
+
+pub(crate) fn dead_letters(view: &dyn View) -> Vec<DeadLetters> {
+    let describe = |topic: String| {
+        let group = topic.strip_prefix(DLQ_PREFIX)?.to_owned();
+        let queues = view.queues(&topic);
+        Some(DeadLetters {
+            group,
+            messages: queues.iter().map(QueueState::messages).sum(),
+            open: open_dead_letters(view, &topic),
+            last_stored_ms: queues.iter().filter_map(|queue| view.last_stored_ms(&topic, queue)).max(),
+            topic,
+        })
+    };
+    view.topic_names().into_iter().filter_map(describe).collect()
+}
+
+/// Counts the open dead letters of a topic: those behind the offset of the tools' group.
+pub(crate) fn open_dead_letters(view: &dyn View, topic: &str) -> Option<i64> {
+    view.queues(topic).iter().map(|queue| behind_commit(view, TOOLS_CONSUMER_GROUP, topic, queue)).sum()
+}

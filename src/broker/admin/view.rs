@@ -1,0 +1,203 @@
+//! The broker's facts, as the rules of the admin interface read them.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
+
+use rmq_lite_admin::backend::{Bounds, CountedLag, OnlineGroup, PendingCounts, QueueState, TopicState, View};
+use rmq_lite_admin::model::{
+    Client, ClientProtocol, ClientRole, FirstPendingMessage, GroupMember, Membership,
+};
+use rmq_lite_client::message::NEW_TOPIC_QUEUES;
+
+use crate::broker::Broker;
+use crate::broker::client::Member;
+use crate::broker::lag::{InvisibleMessages, filters_of};
+use crate::broker::name::INNER_PRODUCERS;
+use crate::broker::outstanding::Outstanding;
+use crate::broker::topic::queue_ids;
+use crate::remoting::Protocol;
+use crate::store::QueueOffset;
+use crate::wire::code::version_name;
+use crate::wire::message::MessageRecord;
+
+/// Reads the live tables, except for popped messages, which are expensive to collect and so are read once.
+struct BrokerView {
+    broker: Arc<Broker>,
+    name: Arc<str>,
+    popped: OnceLock<InvisibleMessages>,
+}
+
+impl Broker {
+    /// Returns a view for one request.
+    pub(crate) fn admin_view(self: Arc<Self>) -> Arc<dyn View> {
+        Arc::new(BrokerView { name: self.name().into(), broker: self, popped: OnceLock::new() })
+    }
+}
+
+impl BrokerView {
+    fn consumers(&self, group: &str) -> impl Iterator<Item = Member> + use<> {
+        self.broker.consumers.group(group).into_iter().flat_map(|online| online.members.into_values())
+    }
+
+    fn client(&self, member: &Member) -> Client {
+        let clock = &self.broker.clock;
+        let is_grpc = member.peer.protocol() == Protocol::Grpc;
+        Client {
+            client_id: member.client_id.clone(),
+            address: member.peer.address().to_string(),
+            language: member.language.name().to_owned(),
+            version: version_name(member.version),
+            protocol: Some(if is_grpc { ClientProtocol::Grpc } else { ClientProtocol::Remoting }),
+            last_heard_ms: Some(clock.unskewed_ms_of_liveness(member.last_update_ms) + clock.skew_ms()),
+        }
+    }
+}
+
+impl View for BrokerView {
+    fn topic_names(&self) -> Vec<String> {
+        self.broker.topics.all().iter().map(|config| config.topic_name.clone()).collect()
+    }
+
+    fn topic(&self, topic: &str) -> Option<TopicState> {
+        let topics = &self.broker.topics;
+        Some(TopicState {
+            configs: vec![topics.get(topic)?],
+            is_system: topics.is_system(topic),
+            is_provisional: topics.is_provisional(topic),
+        })
+    }
+
+    fn queues(&self, topic: &str) -> Vec<QueueState> {
+        let Some(config) = self.broker.topics.get(topic) else { return Vec::new() };
+        let queue = |queue_id| {
+            let (min, max) = self.broker.queue_bounds(topic, queue_id);
+            QueueState {
+                broker: self.name.clone(),
+                has_other_brokers: false,
+                queue_id,
+                is_read_queue: queue_id < config.read_queue_nums,
+                bounds: Some(Bounds { min, max }),
+            }
+        };
+        queue_ids(&config).map(queue).collect()
+    }
+
+    fn last_stored_ms(&self, topic: &str, queue: &QueueState) -> Option<i64> {
+        self.broker.last_stored_ms(topic, queue.queue_id, QueueOffset(queue.bounds?.max))
+    }
+
+    fn message_at(&self, topic: &str, queue: &QueueState, offset: i64) -> Option<FirstPendingMessage> {
+        let entry = self.broker.store.queue_entries(topic, queue.queue_id, QueueOffset(offset), 1).pop()?;
+        let bytes = self.broker.store.read_record(entry.physical_offset).ok()??;
+        let record = MessageRecord::decode(&bytes).ok()?;
+        Some(FirstPendingMessage { id: record.message_id(), stored_ms: record.store_timestamp })
+    }
+
+    fn stored_in(&self, topic: &str) -> Option<u64> {
+        Some(self.broker.stats.find_topic(topic).map_or(0, |stats| stats.stored().0))
+    }
+
+    fn delivered_from(&self, topic: &str) -> Option<u64> {
+        let stats = self.broker.stats.find_topic(topic);
+        Some(stats.map_or(0, |stats| stats.groups().values().map(|group| group.handed_out().0).sum()))
+    }
+
+    fn writable_queues(&self, topic: &str) -> i32 {
+        self.broker.topics.get(topic).map_or(NEW_TOPIC_QUEUES, |config| config.write_queue_nums)
+    }
+
+    fn born_ms(&self) -> i64 {
+        self.broker.clock.unskewed_ms()
+    }
+
+    fn group_names(&self) -> Vec<String> {
+        self.broker.group_names().into_iter().collect()
+    }
+
+    fn has_group(&self, group: &str, _: Option<&str>) -> bool {
+        self.broker.groups.get(group).is_some() || self.broker.consumers.with_group(group, |_| ()).is_some()
+    }
+
+    fn online_group(&self, group: &str) -> Option<OnlineGroup> {
+        self.broker.consumers.with_group(group, |online| OnlineGroup {
+            members: online.members.len(),
+            consume_type: online.consume_type,
+            message_model: online.message_model,
+            subscriptions: filters_of(online),
+        })
+    }
+
+    fn members(&self, group: &str) -> Vec<GroupMember> {
+        let reads = self.broker.reads_of(group);
+        let describe = |member: Member| {
+            let reads = reads.get(&member.peer.address()).cloned().unwrap_or_default();
+            GroupMember {
+                client: self.client(&member),
+                pops: Some(reads.pops || member.peer.protocol() == Protocol::Grpc),
+                subscriptions: member.wish.map(|summary| summary.subscriptions.clone()),
+                last_read: Some(reads.queues),
+            }
+        };
+        self.consumers(group).map(describe).collect()
+    }
+
+    fn memberships(&self) -> Vec<Membership> {
+        let membership = |member: Member, group: &String, role| Membership {
+            client: self.client(&member),
+            group: group.clone(),
+            role,
+        };
+        let mut all = Vec::new();
+        for group in self.broker.consumers.names() {
+            all.extend(self.consumers(&group).map(|member| membership(member, &group, ClientRole::Consumer)));
+        }
+        // Consumers use the inner group to send messages back.
+        for (group, members) in
+            self.broker.producers.all().into_iter().filter(|(group, _)| group != INNER_PRODUCERS)
+        {
+            all.extend(members.into_iter().map(|member| membership(member, &group, ClientRole::Producer)));
+        }
+        all
+    }
+
+    fn readers(&self, topic: &str) -> BTreeSet<String> {
+        self.broker
+            .offsets
+            .groups_of_topic(topic)
+            .into_iter()
+            .chain(self.broker.consumers.groups_of_topic(topic))
+            .collect()
+    }
+
+    fn committed_topics(&self, group: &str) -> Vec<String> {
+        self.broker.offsets.topics_of_group(group)
+    }
+
+    fn committed(&self, group: &str, topic: &str, queue: &QueueState) -> Option<i64> {
+        self.broker.offsets.query(group, topic, queue.queue_id).map(|offset| offset.0)
+    }
+
+    fn counted_lag(&self, group: &str, topic: &str, queue: &QueueState) -> Option<CountedLag> {
+        let (Bounds { min, max }, popped) = (queue.bounds?, self.popped.get_or_init(|| self.broker.popped()));
+        let lag = self.broker.lag_in_queue(
+            popped,
+            group,
+            topic,
+            queue.queue_id,
+            QueueOffset(min)..QueueOffset(max),
+        );
+        Some(CountedLag { messages: lag.messages, first: lag.first })
+    }
+
+    fn pending(&self, groups: &[&str]) -> Vec<Option<PendingCounts>> {
+        let counts = |Outstanding { messages, in_flight, retrying, delayed }| {
+            Some(PendingCounts { messages, in_flight, retrying, delayed })
+        };
+        self.broker.outstanding(groups).into_iter().map(counts).collect()
+    }
+
+    fn delivered_to(&self, group: &str, topics: &[&str]) -> Option<u64> {
+        let stats = topics.iter().filter_map(|topic| self.broker.stats.known_group(group, topic));
+        Some(stats.map(|stats| stats.handed_out().0).sum())
+    }
+}
