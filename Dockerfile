@@ -6,6 +6,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends musl-tools pyth
  && rustup target add "$(uname -m)-unknown-linux-musl"
 WORKDIR /src
 COPY Cargo.toml Cargo.lock build.rs LICENSE NOTICE ./
+COPY crates crates
 COPY examples examples
 COPY packaging packaging
 COPY proto proto

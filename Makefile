@@ -40,7 +40,7 @@ steps:
 	@echo $(COMPILING)
 
 format:
-	$(CARGO) fmt --check
+	$(CARGO) fmt --all --check
 
 lints:
 	$(CARGO) clippy --all-targets --quiet -- -D warnings

@@ -5,6 +5,9 @@
 //!
 //! The default feature `cli` adds the command line. Tests that only need [`testing::TestServer`] can turn it off.
 
+// Some crate-private items have only the command line as their user.
+#![cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports))]
+
 // Its macros shadow `println!` and its kin.
 #[cfg(feature = "cli")]
 #[macro_use]

@@ -27,6 +27,12 @@ cargo fetch --quiet --locked || echo "some crates cannot be fetched"
 with deny --offline check bans licenses sources
 with machete
 
+if cargo tree --quiet --locked --package rmq-lite --no-default-features --edges normal --prefix none |
+    grep -E '^(clap|indicatif|rmq-lite-(terminal|mqadmin|bench|lessons)) '; then
+    echo "the library needs these without the feature cli"
+    failed="$failed cli"
+fi
+
 # Fuzzing needs a nightly compiler and libFuzzer; to look whether the targets compile needs neither, for nothing is linked.
 fuzz() {
     local fetched=0

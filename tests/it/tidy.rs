@@ -1,30 +1,13 @@
 //! Rules of the project that the compiler does not check, checked on the source text.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The top-level modules ("rooms") by layer ("floor"), the lowest first; modules of one layer do not use each other.
-const FLOORS: &[&[&str]] = &[
-    &["os"],
-    &["clock", "descriptors", "dial", "escape", "faults", "lifecycle"],
-    &["document"],
-    &["config"],
-    &["wire"],
-    &["remoting", "store"],
-    &["ha", "raft"],
-    &["namesrv"],
-    &["broker"],
-    &["inspect", "proxy"],
-    &["metrics"],
-    &["web"],
-    &["server"],
-    &["testing"],
-    &["cli", "deprecated"],
-];
+mod imports;
 
+/// Returns the Rust files of all packages of the workspace.
 fn sources() -> Vec<(PathBuf, String)> {
-    rust_files("src")
+    [rust_files("src"), rust_files("crates")].concat()
 }
 
 fn rust_files(folder: &str) -> Vec<(PathBuf, String)> {
@@ -44,22 +27,29 @@ fn rust_files(folder: &str) -> Vec<(PathBuf, String)> {
     found
 }
 
-/// Returns the top-level module of a file: the first part of its path below `src`.
-fn room(path: &Path) -> String {
-    let below = path.strip_prefix(Path::new(env!("CARGO_MANIFEST_DIR")).join("src")).unwrap();
-    let first = below.components().next().unwrap().as_os_str().to_str().unwrap();
-    first.trim_end_matches(".rs").to_owned()
+/// Returns the module of a source file, beginning with its package: `["root", "broker", "pop"]`, `["system", "os"]`.
+fn module_of(path: &Path) -> Vec<String> {
+    let below = path.strip_prefix(env!("CARGO_MANIFEST_DIR")).unwrap().with_extension("");
+    let parts: Vec<&str> = below.iter().map(|part| part.to_str().unwrap()).collect();
+    let (package, module) = match &parts[..] {
+        ["crates", package, "src", module @ ..] => (*package, module),
+        ["src", module @ ..] => ("root", module),
+        _ => panic!("{} is outside `src`", path.display()),
+    };
+    let module = if module == ["lib"] { &[] } else { module };
+    [&[package], module].concat().into_iter().map(str::to_owned).collect()
 }
 
-fn floor(room: &str) -> Option<usize> {
-    FLOORS.iter().position(|floor| floor.contains(&room))
+/// Says whether a file is in a package or module, such as `system/os`.
+fn is_in(path: &Path, place: &str) -> bool {
+    module_of(path).starts_with(&place.split('/').map(str::to_owned).collect::<Vec<_>>())
 }
 
 /// Returns the lines of product code with their numbers: those before a file's own tests.
 fn product_lines<'a>(path: &Path, text: &'a str) -> Vec<(usize, &'a str)> {
     let is_test_file = path.components().any(|part| {
         let name = part.as_os_str().to_str().unwrap_or_default();
-        name == "tests" || name == "tests.rs" || name == "docs.rs"
+        ["tests", "tests.rs", "docs.rs", "contract", "contract.rs"].contains(&name)
     });
     if is_test_file {
         return Vec::new();
@@ -68,98 +58,47 @@ fn product_lines<'a>(path: &Path, text: &'a str) -> Vec<(usize, &'a str)> {
     text[..end].lines().enumerate().map(|(at, line)| (at + 1, line)).collect()
 }
 
-/// A top-level module uses only modules of lower layers.
-#[test]
-fn imports_point_downwards() {
-    let mut wrong = Vec::new();
-    for (path, text) in sources() {
-        let room = room(&path);
-        if ["lib", "main"].contains(&&*room) {
-            continue;
-        }
-        let own = floor(&room).unwrap_or_else(|| panic!("the room {room} is on no floor"));
-        for (number, line) in product_lines(&path, &text) {
-            if line.trim_start().starts_with("//") {
-                continue;
-            }
-            for part in line.split("crate::").skip(1) {
-                let used: String = part.chars().take_while(|c| c.is_ascii_lowercase() || *c == '_').collect();
-                let Some(other) = floor(&used) else { continue };
-                if other > own || (other == own && used != room) {
-                    wrong.push(format!("{}:{number} uses {used}", path.display()));
-                }
-            }
-        }
-    }
-    assert!(wrong.is_empty(), "imports to the right:\n{}", wrong.join("\n"));
-}
-
-/// The broker's modules import each other without cycles; calls through `Broker` are not imports.
-#[test]
-fn rooms_of_the_broker_have_an_order() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/broker");
-    let no_name = |c: char| c != '_' && !c.is_ascii_lowercase();
-    let mut imports = BTreeMap::<String, BTreeSet<String>>::new();
-    for (path, text) in sources() {
-        let Ok(below) = path.strip_prefix(&root) else { continue };
-        let parts: Vec<_> = below.iter().map(|part| part.to_str().unwrap()).collect();
-        let of_the_broker = "super::".repeat(parts.len());
-        let lines = product_lines(&path, &text);
-        let code: Vec<_> =
-            lines.iter().map(|(_, line)| line.split("//").next().unwrap_or_default()).collect();
-        let code = code.join("\n");
-        let used = imports.entry(parts[0].trim_end_matches(".rs").to_owned()).or_default();
-        for prefix in ["crate::broker::", &of_the_broker] {
-            for (at, _) in code.match_indices(prefix).filter(|(at, _)| !code[..*at].ends_with("super::")) {
-                let names = &code[at + prefix.len()..];
-                let end = if names.starts_with('{') { names.find('}') } else { names.find(no_name) };
-                let names = names[..end.unwrap_or(names.len())].split(no_name);
-                used.extend(names.map(str::to_owned));
-            }
-        }
-    }
-    let mut rooms: BTreeSet<String> = imports.keys().cloned().collect();
-    let is_lowest = |room: &String, rooms: &BTreeSet<String>| {
-        imports[room].iter().all(|used| used == room || !rooms.contains(used))
-    };
-    while let Some(lowest) = rooms.iter().find(|room| is_lowest(room, &rooms)).cloned() {
-        rooms.remove(&lowest);
-    }
-    assert!(rooms.is_empty(), "these import each other in circles, or what does: {rooms:?}");
-}
-
 /// Time, tasks, printing and the operating system each have one place.
 #[test]
 fn each_thing_has_its_place() {
     let banned: &[(&str, &[&str])] = &[
-        ("SystemTime::now", &["clock"]),
-        ("Instant::now", &["clock", "cli"]),
-        ("tokio::spawn", &["lifecycle"]),
-        ("task::spawn_blocking", &["lifecycle"]),
-        ("println!", &["cli"]),
-        ("rustix", &["os"]),
-        ("libc::", &["os"]),
-        ("windows_sys", &["os"]),
-        ("std::os", &["os"]),
-        ("signal::unix", &["os"]),
-        ("/proc", &["os"]),
+        ("SystemTime::now", &["system/clock"]),
+        ("Instant::now", &["system/clock", "root/cli", "terminal", "mqadmin", "bench", "lessons"]),
+        ("tokio::spawn", &["system/lifecycle"]),
+        ("task::spawn_blocking", &["system/lifecycle"]),
+        // These packages shadow it with the macro that escapes control characters.
+        ("println!", &["root/cli", "terminal", "bench", "lessons"]),
+        ("rustix", &["system/os"]),
+        ("libc::", &["system/os"]),
+        ("windows_sys", &["system/os"]),
+        ("std::os", &["system/os"]),
+        ("signal::unix", &["system/os"]),
+        ("/proc", &["system/os"]),
         ("todo!", &[]),
         ("dbg!", &[]),
         ("unimplemented!", &[]),
     ];
     let mut wrong = Vec::new();
     for (path, text) in sources() {
-        let room = room(&path);
         for (number, line) in product_lines(&path, &text) {
             let code = line.split("//").next().unwrap_or_default();
             for (word, allowed) in banned {
-                if code.contains(word) && !allowed.contains(&room.as_str()) {
+                if code.contains(word) && !allowed.iter().any(|place| is_in(&path, place)) {
                     wrong.push(format!("{}:{number} {word}", path.display()));
                 }
             }
         }
     }
     assert!(wrong.is_empty(), "out of place:\n{}", wrong.join("\n"));
+}
+
+/// A package that prints imports the macros that escape control characters.
+#[test]
+fn printing_escapes() {
+    for lib in ["src/lib.rs", "crates/bench/src/lib.rs", "crates/lessons/src/lib.rs"] {
+        let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(lib)).unwrap();
+        assert!(text.contains("#[macro_use]\nextern crate rmq_lite_terminal;"), "{lib}");
+    }
 }
 
 /// Unsafe code is in one file and in `os`, and each use has a comment that says why it is sound.
@@ -174,7 +113,7 @@ fn unsafe_is_explained() {
                 continue;
             }
             let explained = lines[at.saturating_sub(8)..=at].iter().any(|near| near.contains("SAFETY:"));
-            if !(path.ends_with("store/mapped_file.rs") || room(&path) == "os") || !explained {
+            if !(path.ends_with("store/mapped_file.rs") || is_in(&path, "system/os")) || !explained {
                 wrong.push(format!("{}:{}", path.display(), at + 1));
             }
         }
@@ -224,7 +163,8 @@ fn keys_that_work_are_read() {
 fn documentation_holds() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut pages = vec![root.join("README.md")];
-    let listed = fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().path());
+    let listed = ["docs", "docs/reference"].into_iter().flat_map(|dir| fs::read_dir(root.join(dir)).unwrap());
+    let listed = listed.map(|entry| entry.unwrap().path());
     pages.extend(listed.filter(|path| path.extension().is_some_and(|extension| extension == "md")));
     let mut examples = 0;
     for page in pages {

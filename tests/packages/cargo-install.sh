@@ -20,9 +20,19 @@ install_from() {
 cd "$root"
 install_from git --git "$(python3 -c 'import pathlib; print(pathlib.Path.cwd().as_uri())')"
 
-cargo package --quiet --allow-dirty --no-verify --target-dir "$work/packaged"
-mkdir "$work/unpacked"
-tar -xzf "$work"/packaged/package/rmq-lite-*.crate -C "$work/unpacked" --strip-components 1
-cmp LICENSE "$work/unpacked/LICENSE"
-cmp NOTICE "$work/unpacked/NOTICE"
-install_from package --path "$work/unpacked"
+cargo package --quiet --workspace --allow-dirty --no-verify --target-dir "$work/packaged"
+mkdir -p "$work/unpacked/.cargo"
+cd "$work/unpacked"
+# The packages name each other as crates of a registry, which their unpacked copies stand in for.
+echo '[patch.crates-io]' > .cargo/config.toml
+for package in "$work"/packaged/package/*.crate; do
+    name=$(basename "${package%-*}")
+    mkdir "$name"
+    tar -xzf "$package" -C "$name" --strip-components 1
+    [ "$name" = rmq-lite ] || echo "$name.path = '$name'" >> .cargo/config.toml
+done
+cmp "$root/LICENSE" rmq-lite/LICENSE
+cmp "$root/NOTICE" rmq-lite/NOTICE
+# Records the stand-ins in the lock file, and keeps every other version.
+(cd rmq-lite && cargo metadata --quiet --format-version 1 > /dev/null)
+install_from package --path rmq-lite
