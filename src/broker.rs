@@ -156,15 +156,15 @@ pub struct BrokerOptions {
 pub struct Broker {
     clock: Clock,
     faults: Faults,
-    pub(crate) store: Arc<MessageStore>,
-    pub(crate) topics: TopicTable,
-    pub(crate) groups: SubscriptionGroupTable,
-    pub(crate) offsets: ConsumerOffsets,
+    store: Arc<MessageStore>,
+    topics: TopicTable,
+    groups: SubscriptionGroupTable,
+    offsets: ConsumerOffsets,
     delayed_retries: outstanding::DelayedRetries,
-    pub(crate) consumers: Consumers,
+    consumers: Consumers,
     consumer_filters: ConsumerFilters,
     filter_cache: FilterCache,
-    pub(crate) producers: Producers,
+    producers: Producers,
     hold: Arc<PullHold>,
     locks: QueueLocks,
     pop: Arc<Pop>,
@@ -172,8 +172,8 @@ pub struct Broker {
     timers: Arc<Timers>,
     transactions: Transactions,
     due: unanswered::Due,
-    pub(crate) stats: Stats,
-    pub(crate) events: Arc<event::Events>,
+    stats: Stats,
+    events: Arc<event::Events>,
     doctor: doctor::Records,
     requests: requests::Requests,
     snapshots: snapshot::Snapshots,
@@ -181,7 +181,7 @@ pub struct Broker {
     /// Writes only `topics.json`, because senders wait for that file.
     topics_saving: Saving,
     /// Writes all other configuration files.
-    pub(crate) saving: Saving,
+    saving: Saving,
     /// Held while those are written: by their thread, or by a reset.
     writing_files: Mutex<()>,
     /// Held while dead letters are sent again, so that none is sent twice.

@@ -165,12 +165,17 @@ pub(crate) struct CodedFinding {
     #[serde(flatten)]
     pub(crate) finding: Finding,
     /// Identifies the sentence in `detail`; stable across releases. One `id` may have several.
+    // The defaults let `rmq-lite doctor` read a running server of an earlier release.
+    #[serde(default)]
     code: String,
     /// The values in `detail`.
+    #[serde(default)]
     params: Map<String, Value>,
     /// `subject` with its code.
+    #[serde(default)]
     subject_text: CodedText,
     /// `remedy` with its code.
+    #[serde(default)]
     remedy_text: CodedText,
 }
 

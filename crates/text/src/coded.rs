@@ -136,19 +136,6 @@ impl From<CodedText> for String {
     }
 }
 
-// TRANSITION: remove both when every sentence has a code.
-impl From<String> for CodedText {
-    fn from(detail: String) -> Self {
-        Self(Box::new(Parts { code: "uncoded".into(), params: Map::new(), detail }))
-    }
-}
-
-impl From<&str> for CodedText {
-    fn from(detail: &str) -> Self {
-        detail.to_owned().into()
-    }
-}
-
 /// A value in a template. Convert other types with `to_string`.
 pub trait Param {
     /// Returns the value as it appears in `params`.

@@ -23,7 +23,7 @@ pub(super) fn resource() -> Resource {
 
 async fn empty(State(state): Shared, InPath(topic): InPath<String>) -> JsonResult<DeletedTopic> {
     broker_to_change(&state)?.real_topic(&topic).ok_or_else(|| topic_not_found(&topic, &[]))?;
-    let emptied = state.brokers.clone().empty(topic.clone()).await;
+    let emptied = state.control().empty_topic(topic.clone()).await;
     let messages = emptied.map_err(|cause| Problem::new(StatusCode::CONFLICT, cause))?;
     Ok(Json(DeletedTopic { topic, messages: Some(messages) }))
 }
