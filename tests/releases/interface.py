@@ -92,17 +92,18 @@ def routes(document: dict[str, Any]) -> Iterator[str]:
         _, _, section, name = node["$ref"].split("/")
         return resolve(document["components"][section][name])
 
-    def schema_keys(node: dict[str, Any], prefix: str, open_refs: tuple[str, ...]) -> Iterator[str]:
-        if node.get("$ref") in open_refs:
+    def schema_keys(node: dict[str, Any] | bool, prefix: str, open_refs: tuple[str, ...]) -> Iterator[str]:
+        if isinstance(node, bool) or node.get("$ref") in open_refs:
             return
-        open_refs += (node["$ref"],) if "$ref" in node else ()
-        schema = resolve(node)
-        yield from (f"{prefix}={value}" for value in schema.get("enum", []) if value is not None)
-        for name, child in schema.get("properties", {}).items():
+        if "$ref" in node:
+            yield from schema_keys(resolve(node), prefix, (*open_refs, node["$ref"]))
+        values = [*node.get("enum", []), node.get("const")]
+        yield from (f"{prefix}={value}" for value in values if value is not None)
+        for name, child in node.get("properties", {}).items():
             yield f"{prefix}.{name}"
             yield from schema_keys(child, f"{prefix}.{name}", open_refs)
-        children = [child for kind in ("oneOf", "anyOf", "allOf") for child in schema.get(kind, [])]
-        for child in [*children, schema.get("items")]:
+        children = [child for kind in ("oneOf", "anyOf", "allOf") for child in node.get(kind, [])]
+        for child in [*children, node.get("items")]:
             if child:
                 yield from schema_keys(child, prefix, open_refs)
 

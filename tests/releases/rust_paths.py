@@ -2,12 +2,14 @@
 """Prints Rust code that names everything the crate exports: `rust_paths.py target/doc/rmq_lite.json`.
 
 The code compiles as long as these modules, items, variants, fields and methods exist. It leaves out the fields and methods of
-generic types, and generic methods, which cannot be named without their type arguments.
+generic types, and generic methods, which cannot be named without their type arguments. Re-exports are followed into
+the workspace's other crates, whose documents must be in the same directory; their hidden items are not released.
 """
 
 import json
 import sys
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -28,33 +30,46 @@ def is_generic(inner: Item) -> bool:
 
 
 class Crate:
-    def __init__(self, document: Item) -> None:
+    def __init__(self, file: Path) -> None:
+        document = json.loads(file.read_text())
+        self.file = file
         self.index: dict[str, Item] = document["index"]
+        self.paths: dict[str, Item] = document["paths"]
         self.root = self.index[str(document["root"])]
 
     def items(self, ids: list[int]) -> list[Item]:
-        return [self.index[str(it)] for it in ids if str(it) in self.index]
+        items = [self.index[str(it)] for it in ids if str(it) in self.index]
+        return [it for it in items if self.file.stem == "rmq_lite" or "doc(hidden)" not in str(it["attrs"])]
 
-    def exports(self, module: Item) -> Iterator[tuple[str, Item | None]]:
-        """Yields the names in a module, each with its item unless that is another crate's."""
+    def target(self, item_id: int) -> tuple["Crate", Item | None]:
+        """Returns the item that a `use` names and its crate; no item if that is outside the workspace."""
+        wanted = self.paths.get(str(item_id))
+        if str(item_id) in self.index or not wanted or not wanted["path"][0].startswith("rmq_lite"):
+            return self, self.index.get(str(item_id))
+        crate = load(self.file.with_name(f"{wanted['path'][0]}.json"))
+        same = (key for key, it in crate.paths.items() if (it["path"], it["kind"]) == (wanted["path"], wanted["kind"]))
+        return crate, crate.index.get(next(same, ""))
+
+    def exports(self, module: Item) -> Iterator[tuple[str, "Crate", Item | None]]:
+        """Yields the names in a module, each with its item and that item's crate."""
         for item in self.items(module["inner"]["module"]["items"]):
             if item["visibility"] != "public" or "impl" in item["inner"]:
                 continue
             use = item["inner"].get("use")
-            target = self.index.get(str(use["id"])) if use else item
+            crate, target = self.target(use["id"]) if use else (self, item)
             if use and use["is_glob"] and target:
-                yield from self.exports(target)
+                yield from crate.exports(target)
             else:
-                yield name_of(item), target
+                yield name_of(item), crate, target
 
     def module_lines(self, module: Item, path: str) -> Iterator[str]:
         exports = sorted(self.exports(module), key=lambda export: export[0])
-        yield from (f"use {path}::{name} as _;" for name, _ in exports)
-        for name, item in exports:
+        yield from (f"use {path}::{name} as _;" for name, _, _ in exports)
+        for name, crate, item in exports:
             if item and "module" in item["inner"]:
-                yield from self.module_lines(item, f"{path}::{name}")
+                yield from crate.module_lines(item, f"{path}::{name}")
             elif item and (inner := item["inner"].get("struct") or item["inner"].get("enum")):
-                yield from self.type_lines(inner, f"{path}::{name}")
+                yield from crate.type_lines(inner, f"{path}::{name}")
 
     def type_lines(self, inner: Item, path: str) -> Iterator[str]:
         if variants := self.items(inner.get("variants", [])):
@@ -71,8 +86,13 @@ class Crate:
                 yield f"let _ = {path}::{name_of(member)};"
 
 
+@cache
+def load(file: Path) -> Crate:
+    return Crate(file)
+
+
 def main(document: Path) -> None:
-    crate = Crate(json.loads(document.read_text()))
+    crate = load(document)
     print(HEADER)
     print("fn paths() {")
     for line in crate.module_lines(crate.root, "rmq_lite"):
