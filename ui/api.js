@@ -1,76 +1,12 @@
-// The part of /api/v1 that this page uses. Shapes as in /api/v1/openapi.json.
+// The part of /api/v1 that this page uses. Its types are generated into api-types.d.ts.
 
 import {say, sayCoded} from './words.js';
 
-/** @typedef {{version: string, now_ms: number, skew_ms: number, scale: number, namesrv: string | null,
- *   cluster?: string}} ServerState `cluster`: the NameServers of a cluster elsewhere, of which less is known */
-/** @typedef {{path: string, log_bytes: number, flush_behind_bytes: number, dispatch_behind_bytes: number,
- *   disk_total_bytes: number, disk_free_bytes: number, oldest_message_ms: number | null}} StoreState */
-/** @typedef {{cluster: string, name: string, id: number, address: string, started_ms: number,
- *   accepts_messages: boolean, refusal: string | null, producers: number, consumers: number, held_pulls: number,
- *   messages_in: number, messages_out: number, bytes_in: number, bytes_out: number, store: StoreState}} BrokerState */
-/** @typedef {{cluster: string, name: string, id: number | null, address: string, silent_ms: number}} RegisteredBroker */
-/** @typedef {'normal' | 'retry' | 'dead_letter' | 'system'} TopicKind */
-/** @typedef {{name: string, kind: TopicKind, message_type: string, order: boolean,
- *   readable: boolean, writable: boolean, read_queues: number, write_queues: number, messages: number,
- *   messages_in: number}} Topic */
-/** @typedef {{broker_name?: string, queue_id: number, min_offset: number, max_offset: number, messages: number,
- *   last_stored_ms: number | null}} Queue */
-/** @typedef {{group: string, online: boolean, lag: number | null}} Reader */
-/** @typedef {Topic & {provisional: boolean, messages_out?: number, queues: Queue[], groups: Reader[]}} TopicDetail */
-/** @typedef {{queues?: number, message_type?: string, readable?: boolean, writable?: boolean}} TopicWish */
-/** @typedef {{topic: string, kind: TopicKind, subscription: string | null, lag: number | null}} GroupTopic */
-/** @typedef {{name: string, system: boolean, online: boolean, members: number, consume_type: string | null,
- *   message_model: string | null, lag: number | null, outstanding: number | null, in_flight: number, retrying: number,
- *   delayed: number, dead_letters: number, messages_out?: number, topics: GroupTopic[]}} Group */
-/** @typedef {{client_id: string, address: string, language: string, version: string, last_heard_ms: number,
- *   protocol?: string, subscriptions?: string | null, pops?: boolean, last_read?: Record<string, number[]>}} Member */
-/** @typedef {Member & {produces: string[], consumes: string[]}} ConnectedClient */
-/** @typedef {{topic: string, broker_name?: string, queue_id: number, min_offset: number, max_offset: number, committed: number | null,
- *   lag: number | null, waiting?: {id: string, stored_ms: number} | null}} GroupQueue */
-/** @typedef {Group & {clients: Member[], queues: GroupQueue[]}} GroupDetail */
-/** @typedef {{topic: string, to?: string, queue_id?: number, offsets?: Record<string, number>, dry_run?: boolean}} OffsetsWish */
-/** @typedef {{client_id: string, properties: Record<string, string>, threads: string | null,
- *   queues: {topic: string, queue_id: number, messages: number, locked: boolean}[]}} RunningClient */
-/** @typedef {{group: string, topic: string, queue_id: number, client_id: string | null, expires_ms: number}} QueueLock */
-/** @typedef {{running: boolean, role?: string, paused?: boolean, in_sync?: number, wanted?: number,
- *   slaves?: {address: string, in_sync: boolean, lag_bytes: number, lag_ms: number}[]}} MasterSlot */
-/** @typedef {{id: string, address: string, votes: boolean, role: string, committed_index: number | null, applied_index: number | null,
- *   lag_bytes: number | null, trouble: string | null}} RaftMember */
-/** @typedef {{group: string, term: number, leader: string | null, elections: number, members: RaftMember[]}} RaftGroup */
-/** @typedef {{raft?: RaftGroup, master: MasterSlot | null, slave: {running: boolean, connected?: boolean} | null}} Replication */
-/** @typedef {{broker_name?: string, queue_id: number, before: number | null, after: number}} MovedOffset */
-/** @typedef {{topic: string, group: string, messages: number, open: number, last_stored_ms: number | null}} DeadLetters */
-/** @typedef {{topic: string | null, letters: number, groups: string[]}} Origin */
-/** @typedef {{group: string, open: number, origins: Origin[]}} Letters */
-/** @typedef {{group: string, resent: number, open: number, next?: string, problem?: string}} Resent */
-/** @typedef {{at_ms: number, what: string, topic: string, queue_id: number, queue_offset: number, group: string | null,
- *   client: string | null, due_ms: number | null, times: number | null}} Step */
-/** @typedef {Step & {id: string | null, meant_for: string | null, messages: number | null}} Happening */
-/** @typedef {{id: string, topic: string, tag: string | null, keys: string | null, body: string | null, body_bytes: number,
- *   steps: Step[], state: string, groups: GroupState[], history: string, truncated: boolean}} Timeline */
-/** @typedef {{group: string, state: string}} GroupState */
-/** @typedef {{id: string, offset_id: string, topic: string, broker_name?: string, queue_id: number, queue_offset: number, born_ms: number,
- *   stored_ms: number, tag: string | null, keys: string[], properties: Record<string, string>, body: string,
- *   body_encoding: 'text' | 'base64', reconsume_times: number, state: string, groups?: GroupState[]}} Message */
-/** @typedef {{messages: Message[], cursor: string, older: string | null, newer?: string | null}} Messages */
-/** @typedef {{topic: string, body: string, body_encoding?: 'text' | 'base64', tag?: string, keys?: string[],
- *   properties?: Record<string, string>, delay?: string, sharding_key?: string, transaction?: string}} NewMessage */
-/** @typedef {{id: string, topic: string, keys: string | null, stored_ms: number, due_ms: number}} Waiting */
-/** @typedef {Waiting & {group: string, checks: number, parked: boolean}} Half */
-/** @typedef {Waiting & {level: number | null, group: string | null, times: number, popped: boolean}} Delayed */
-/** @typedef {{now_ms: number, skew_ms: number, scale: number, stops?: number, deliveries?: number, checks?: number}} Clock */
-/** @typedef {{name: string, at: object, when: object, then: object, hits: number}} Fault */
-/** @typedef {{answers: number, client: string, code?: string, remark?: string, took_ms: number}} Answered */
-/** @typedef {{at_ms: number, client: string, request: string, number: number, fields: Record<string, string>, lost?: number,
- *   answer?: Answered}} Frame */
-/** @typedef {{id: string, severity: 'error' | 'warning' | 'note', subject: string, detail: string, remedy: string}} Finding */
-/** @typedef {{topics: number, groups: number, messages: number, outstanding: number, failed: number, groups_behind: number}} Totals */
-/** @typedef {{server: ServerState, broker: BrokerState | null, brokers: RegisteredBroker[], totals: Totals}} Overview */
-/** @template R @typedef {R & {rate: number | null}} Rated */
-/** @template R @typedef {{rows: Rated<R>[], matching: number, total: number}} Page */
-/** @typedef {{at_ms: number, what: 'made' | 'deleted' | 'members' | 'dead', name: string, count: number}} News */
-/** @typedef {{what: ('figures' | 'clients' | 'findings')[], news: News[], pause_ms: number}} Changed */
+/** @import {Clock, ClockRequest, ConnectedClient, ConsumeResult, DeadLetterOrigins, DeadLettersPage} from './api-types.js' */
+/** @import {DelayedMessage, DelayedMessagePage, DeletedTopic, FaultList, Findings, GroupDetail, GroupPage} from './api-types.js' */
+/** @import {HalfMessage, HalfMessagePage, LostLines, MessageWithTimeline, Messages, MovedOffsets, NewMessage} from './api-types.js' */
+/** @import {Overview, QueueLock, RecordedAnswer, RecordedRequest, Replication, ReplicationRequest, Resent} from './api-types.js' */
+/** @import {ResetOffsetsRequest, RunningClient, SentMessages, Timeline, TopicDetail, TopicPage, TopicRequest} from './api-types.js' */
 
 /** How long an answer may take that waits for nothing. */
 const LIMIT_MS = 15_000;
@@ -141,25 +77,25 @@ export const query = (wish) => new URLSearchParams(Object.entries(wish).flatMap(
 /** @returns {Promise<Overview>} */
 export const overview = () => read('overview?lists=false');
 
-/** @param {Record<string, string>} wish @returns {Promise<Page<Topic>>} */
+/** @param {Record<string, string>} wish @returns {Promise<TopicPage>} */
 export const topics = (wish) => read(`topics?page=true&${query(wish)}`);
 
-/** @param {Record<string, string>} wish @returns {Promise<Page<Group>>} */
+/** @param {Record<string, string>} wish @returns {Promise<GroupPage>} */
 export const groups = (wish) => read(`groups?page=true&${query(wish)}`);
 
-/** @param {Record<string, string>} wish @returns {Promise<Page<DeadLetters>>} */
+/** @param {Record<string, string>} wish @returns {Promise<DeadLettersPage>} */
 export const deadLetters = (wish) => read(`dead-letters?page=true&${query(wish)}`);
 
 /** @param {string} name @returns {Promise<TopicDetail>} */
 export const topic = (name) => read(`topics/${part(name)}`);
 
-/** @param {string} name @param {TopicWish} wish @returns {Promise<TopicDetail>} */
+/** @param {string} name @param {TopicRequest} wish @returns {Promise<TopicDetail>} */
 export const putTopic = (name, wish) => change('PUT', `topics/${part(name)}`, wish);
 
-/** @param {string} name @returns {Promise<{messages: number}>} */
+/** @param {string} name @returns {Promise<DeletedTopic>} */
 export const deleteTopic = (name) => change('DELETE', `topics/${part(name)}`);
 
-/** Deletes a topic's messages. @param {string} name @returns {Promise<{messages: number}>} */
+/** Deletes a topic's messages. @param {string} name @returns {Promise<DeletedTopic>} */
 export const emptyTopic = (name) => change('POST', `topics/${part(name)}/empty`, {});
 
 /** A page of the messages of a topic or of all, the newest one last. @param {string} topic @param {Record<string, string>} wish
@@ -167,13 +103,13 @@ export const emptyTopic = (name) => change('POST', `topics/${part(name)}/empty`,
 export const messages = (topic, wish, overview) =>
   read(overview?.server.cluster ? `topics/${part(topic)}/messages?${query(wish)}` : `messages?${query({...wish, topic})}`);
 
-/** @param {string} id @returns {Promise<Message & {timeline: Step[], history: string}>} */
+/** @param {string} id @returns {Promise<MessageWithTimeline>} */
 export const message = (id) => read(`messages/${part(id)}`);
 
 /** Where a message is to be had as it is in the log. @param {string} id */
 export const record = (id) => `/api/v1/messages/${part(id)}/record`;
 
-/** @param {NewMessage} message @returns {Promise<{messages: {id: string}[]}>} */
+/** @param {NewMessage} message @returns {Promise<SentMessages>} */
 export const send = (message) => change('POST', 'messages', message);
 
 /** @param {string} name @returns {Promise<GroupDetail>} */
@@ -192,7 +128,7 @@ export const running = (group, client) => ask(`groups/${part(group)}/clients/${p
 export const disconnect = (group, client) => change('DELETE', `groups/${part(group)}/clients/${part(client)}`);
 
 /** Has a consumer consume a message now. @param {string} group @param {string} client @param {string} id
- * @returns {Promise<{consumed: boolean, result: string | null, remark: string | null, took_ms: number}>} */
+ * @returns {Promise<ConsumeResult>} */
 export const consume = (group, client, id) => change('POST', `groups/${part(group)}/clients/${part(client)}/consume`, {id});
 
 /** Tells which queues are consumed in order; brokers elsewhere do not say. @param {Overview | null} overview @returns {Promise<QueueLock[]>} */
@@ -204,19 +140,19 @@ export const replication = () => read('replication');
 /** Who is connected. @returns {Promise<ConnectedClient[]>} */
 export const clients = () => read('clients');
 
-/** Holds replication back or lets it go, stops and starts brokers. @param {object} wish @returns {Promise<Replication>} */
+/** Holds replication back or lets it go, stops and starts brokers. @param {ReplicationRequest} wish @returns {Promise<Replication>} */
 export const steer = (wish) => change('POST', 'replication', wish);
 
-/** Says where a group is to go on. @param {string} name @param {OffsetsWish} wish @returns {Promise<{queues: MovedOffset[]}>} */
+/** Says where a group is to go on. @param {string} name @param {ResetOffsetsRequest} wish @returns {Promise<MovedOffsets>} */
 export const moveOffsets = (name, wish) => change('POST', `groups/${part(name)}/offsets`, wish);
 
 /** @param {string} key a key or an id @returns {Promise<Timeline[]>} */
 export const timeline = (key) => read(`timeline?${query({key})}`);
 
-/** @returns {Promise<{findings: Finding[]}>} the worst first */
+/** @returns {Promise<Findings>} the worst first */
 export const doctor = () => read('doctor');
 
-/** Tells where the open dead letters of a group came from. @param {string} group @returns {Promise<Letters>} */
+/** Tells where the open dead letters of a group came from. @param {string} group @returns {Promise<DeadLetterOrigins>} */
 export const letters = (group) => read(`dead-letters/${part(group)}`);
 
 /** Sends the open dead letters of a group again, or only those like this, which stay open. @param {string} group
@@ -226,25 +162,24 @@ export const resend = (group, alone, like, max) => change('POST', `dead-letters/
 /** Sets the open dead letters of a group aside. @param {string} group */
 export const purge = (group) => change('POST', `dead-letters/${part(group)}/purge`, {});
 
-/** @template T @typedef {{total: number, messages: T[], next: string | null}} Pending */
 /** @typedef {{topic?: string, after?: string, max?: string}} Part */
 
-/** @param {Part} part @returns {Promise<Pending<Half>>} */
+/** @param {Part} part @returns {Promise<HalfMessagePage>} */
 export const transactions = (part) => read(`transactions?${query(part)}`);
 
-/** @param {Half} half @param {'commit' | 'rollback' | 'ask'} decision */
+/** @param {HalfMessage} half @param {'commit' | 'rollback' | 'ask'} decision */
 export const decide = ({id, topic}, decision) => change('POST', `transactions/${part(id)}`, {topic, decision});
 
-/** @param {Part} part @returns {Promise<Pending<Delayed>>} */
+/** @param {Part} part @returns {Promise<DelayedMessagePage>} */
 export const delayed = (part) => read(`delayed?${query(part)}`);
 
-/** Ends the wait of a delayed message or a retry. @param {Delayed} message @param {'deliver' | 'cancel'} end */
+/** Ends the wait of a delayed message or a retry. @param {DelayedMessage} message @param {'deliver' | 'cancel'} end */
 export const endWait = ({id, topic, group}, end) => change('POST', `delayed/${part(id)}`, {topic, group, end});
 
-/** Moves the clock, or changes how fast it runs. @param {object} wish @returns {Promise<Clock>} */
+/** Moves the clock, or changes how fast it runs. @param {ClockRequest} wish @returns {Promise<Clock>} */
 export const moveClock = (wish) => change('POST', 'clock', wish);
 
-/** @returns {Promise<{faults: Fault[]}>} */
+/** @returns {Promise<FaultList>} */
 export const faults = () => read('faults');
 
 /** @param {object} fault */
@@ -254,7 +189,7 @@ export const orderFault = (fault) => change('POST', 'faults', fault);
 export const removeFault = (name) => change('DELETE', `faults/${part(name)}`);
 
 /** Calls `tell` with each request that clients make, and with each answer, until `signal` ends it.
- * @param {(line: Frame | Answered) => void} tell @param {AbortSignal} signal */
+ * @param {(line: RecordedRequest | RecordedAnswer | LostLines) => void} tell @param {AbortSignal} signal */
 export async function requests(tell, signal) {
   const answer = await request('requests', {signal});
   const reader = answer.body?.pipeThrough(new TextDecoderStream()).getReader();

@@ -19,7 +19,7 @@ import {TopicPage} from './topics.js';
 import {WaitingPage} from './waiting.js';
 import {language, say, sayCoded, translate} from './words.js';
 
-/** @typedef {import('./api.js').Overview} Overview */
+/** @import {Overview} from './api-types.js' */
 /** @typedef {import('./live.js').Live} Live */
 /** @typedef {import('./route.js').Route} Route */
 
@@ -136,7 +136,7 @@ function Header({overview, error, address, connecting, onConnect}) {
     <div class="who">
       <span class=${`dot ${error ? 'bad pulse' : 'good'}`} role="img" aria-label=${error ? say`no answer` : say`live`}></span>
       ${broker ? html`<span>${broker.cluster} <span class="quiet">/</span> <b>${broker.name}</b></span>
-        <span class="quiet up">${say`up ${span(overview.server.now_ms - broker.started_ms)}`}</span>`
+        ${broker.started_ms !== null && html`<span class="quiet up">${say`up ${span(overview.server.now_ms - broker.started_ms)}`}</span>`}`
         : html`<span>${brokers.length === 0 ? say`NameServer without brokers` : say`NameServer with ${brokers.length} brokers`}</span>`}
       ${overview.server.skew_ms > 0 && html`<a class="quiet" href=${to('lab')}>${say`clock ${span(overview.server.skew_ms)} ahead`}</a>`}
       ${broker && others > 0 && html`<span class="quiet">${others === 1 ? say`and 1 more broker` : say`and ${others} more brokers`}</span>`}

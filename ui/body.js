@@ -5,19 +5,21 @@ import {useFresh} from './live.js';
 import {Folded, html, Nothing, Tabs} from './parts.js';
 import {say} from './words.js';
 
+/** @import {Message} from './api-types.js' */
+
 /** Bytes that are unpacked at most: a small body can unpack to more than a browser holds. */
 const UNPACKED_MAX = 4 << 20;
 /** JSON is unfolded to this depth at first, where it has no more than so many parts. */
 const [OPEN_DEPTH, OPEN_PARTS] = [2, 50];
 
-/** @param {{message: import('./api.js').Message}} props */
+/** @param {{message: Message}} props */
 export function Body({message}) {
   const {value, error} = useFresh(() => examine(message), message.body);
   if (!value || !message.body) return html`<${Nothing} error=${error}>${value && say`It has none.`}<//>`;
   return html`<div class="inside"><${Tabs} id="view" label=${say`View`} texts=${value.views} /><p class="quiet">${value.facts.join(', ')}</p></div>`;
 }
 
-/** Finds out in which ways a body can be shown. @param {import('./api.js').Message} message */
+/** Finds out in which ways a body can be shown. @param {Message} message */
 async function examine({body, body_encoding}) {
   const raw = body_encoding === 'text' ? new TextEncoder().encode(body) : Uint8Array.from(atob(body), (letter) => letter.charCodeAt(0));
   const unpacked = raw[0] === 0x1f && raw[1] === 0x8b ? await gunzip(raw).catch(() => null) : null;

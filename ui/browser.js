@@ -12,7 +12,7 @@ import {State, Steps} from './timeline.js';
 import {backward, forward, useScrolling} from './trail.js';
 import {say} from './words.js';
 
-/** @typedef {import('./api.js').Message} Message */
+/** @import {Message, Overview} from './api-types.js' */
 /** @typedef {import('./trail.js').Page} Page */
 /** @typedef {import('./trail.js').Trail} Trail */
 
@@ -30,7 +30,7 @@ export const conditions = (query) => Object.fromEntries(Object.entries(FIELDS).m
 
 /**
  * The newest messages come by themselves; what is looked for stands in the address.
- * @param {{topic: string, query: URLSearchParams, page: (wish: Record<string, string>) => string, overview: api.Overview | null,
+ * @param {{topic: string, query: URLSearchParams, page: (wish: Record<string, string>) => string, overview: Overview | null,
  *   now: number, tools?: any}} props `topic` is empty for all; `page` makes the link to this page with other wishes
  */
 export function Browser({topic, query, page, overview, now, tools}) {

@@ -9,7 +9,8 @@ import {html, Narrow, Nothing, Panel, save, useAction} from './parts.js';
 import {to} from './route.js';
 import {say} from './words.js';
 
-/** @typedef {import('./api.js').Frame} Frame */
+/** @import {LostLines, RecordedAnswer, RecordedRequest} from './api-types.js' */
+/** @typedef {RecordedRequest & Partial<LostLines> & {answer?: RecordedAnswer}} Frame a row: a request, or a gap */
 /** @typedef {import('./live.js').Live} Live */
 
 /** Requests that are shown at a time. */
@@ -52,10 +53,10 @@ function Frames({now}) {
   useEffect(() => {
     if (!isOn) return undefined;
     const ending = new AbortController();
-    const take = (/** @type {Frame | api.Answered} */ line) => {
+    const take = (/** @type {RecordedRequest | RecordedAnswer | LostLines} */ line) => {
       came.current = 'answers' in line
         ? came.current.map((frame) => (frame.number === line.answers && frame.client === line.client && !frame.answer ? {...frame, answer: line} : frame))
-        : [line, ...came.current].slice(0, FRAMES_MAX);
+        : [/** @type {Frame} */ (line), ...came.current].slice(0, FRAMES_MAX);
     };
     run(() => api.requests(take, ending.signal)
       .catch((cause) => { if (!ending.signal.aborted) throw cause; })).then(() => { if (!ending.signal.aborted) setOn(false); });
@@ -66,7 +67,7 @@ function Frames({now}) {
       clearInterval(timer);
     };
   }, [isOn]);
-  const has = (/** @type {Frame} */ frame) => JSON.stringify(frame).toLowerCase().includes(part.toLowerCase());
+  const has = (/** @type {RecordedRequest} */ frame) => JSON.stringify(frame).toLowerCase().includes(part.toLowerCase());
   const shown = frames.filter((frame) => frame.request && has(frame));
   return html`<${Panel} id="frames" title=${say`What clients ask`} tally=${shown.length || ''}
     tools=${html`<button type="button" class="plain" aria-pressed=${isOn} onClick=${() => setOn(!isOn)}>${isOn ? say`Pause` : say`Listen`}</button>`}>

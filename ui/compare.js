@@ -6,7 +6,7 @@ import {html, Nothing, Panel, typed} from './parts.js';
 import {to} from './route.js';
 import {say} from './words.js';
 
-/** @typedef {import('./api.js').Message} Message */
+/** @import {Message} from './api-types.js' */
 
 /** Properties that no two messages have alike. */
 const OWN = new Set(['UNIQ_KEY']);

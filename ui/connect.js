@@ -3,7 +3,9 @@
 import {Copy, html, Nothing, Tabs} from './parts.js';
 import {say} from './words.js';
 
-/** @param {import('./api.js').Overview} overview @returns {string | null} the NameServer's address as this browser's machine would dial it */
+/** @import {Overview} from './api-types.js' */
+
+/** @param {Overview} overview @returns {string | null} the NameServer's address as this browser's machine would dial it */
 export function clientAddress({server}) {
   const port = server.namesrv?.match(/:(\d+)$/)?.[1];
   if (!server.namesrv || !port) return null;
@@ -39,7 +41,7 @@ export const Connect = ({address, first}) => html`<section class="connect" aria-
 </section>`;
 
 /** Says that there is nothing yet, and which command changes that; without one, how clients find the server.
- * @param {{overview: import('./api.js').Overview | null, command?: string, children?: any}} props */
+ * @param {{overview: Overview | null, command?: string, children?: any}} props */
 export function NothingYet({overview, command, children}) {
   const address = overview && clientAddress(overview);
   return html`<${Nothing}><span>${children}</span>${address && html`<span class="next">${say`Try:`}

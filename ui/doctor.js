@@ -5,7 +5,7 @@ import {useFresh} from './live.js';
 import {Badge, Folded, html} from './parts.js';
 import {say, sayCoded} from './words.js';
 
-/** @typedef {import('./api.js').Finding} Finding */
+/** @import {Finding} from './api-types.js' */
 
 /** Findings that are shown before one asks for the others. */
 const SHOWN = 5;

@@ -2,21 +2,27 @@
 
 import {language, say} from './words.js';
 
+/** @import {ConnectedClient, GroupMember, QueueLock} from './api-types.js' */
+
 const whole = new Intl.NumberFormat(language);
 const tenths = new Intl.NumberFormat(language, {maximumFractionDigits: 1});
 const short = new Intl.NumberFormat(language, {notation: 'compact', maximumSignificantDigits: 3});
 
-/** @param {number} number */
-export const count = (number) => whole.format(number);
+/** Stands for a figure that the brokers of a remote cluster do not report. */
+const UNKNOWN = '–';
 
-/** Short beyond a million; for places without room. @param {number} number */
-export const brief = (number) => (Math.abs(number) < 1e6 ? whole.format(number) : short.format(number));
+/** @param {number | null} number */
+export const count = (number) => (number === null ? UNKNOWN : whole.format(number));
+
+/** Short beyond a million; for places without room. @param {number | null} number */
+export const brief = (number) => (number === null || Math.abs(number) < 1e6 ? count(number) : short.format(number));
 
 /** @param {number} perSecond */
 export const rate = (perSecond) => (perSecond < 10 ? tenths.format(perSecond) : brief(Math.round(perSecond)));
 
-/** @param {number} number */
+/** @param {number | null} number */
 export function bytes(number) {
+  if (number === null) return UNKNOWN;
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
   let at = 0;
   while (number >= 1024 && at < units.length - 1) {
@@ -26,7 +32,7 @@ export function bytes(number) {
   return `${number < 10 && at > 0 ? tenths.format(number) : whole.format(Math.round(number))} ${units[at]}`;
 }
 
-/** Names a queue, with its broker where several have the topic. @param {{broker_name?: string, queue_id: number}} queue */
+/** Names a queue, with its broker where several have the topic. @param {{broker_name?: string | null, queue_id: number}} queue */
 export const queueName = ({broker_name, queue_id}) => (broker_name ? `${broker_name}:${queue_id}` : `${queue_id}`);
 
 /** @param {number} ms a length of time */
@@ -50,9 +56,9 @@ const day = new Intl.DateTimeFormat(language, {month: 'short', day: 'numeric'});
 /** The time of day to the millisecond, with the day if it is another one. @param {number} at @param {number} now both in milliseconds since 1970 */
 export const clock = (at, now) => (day.format(at) === day.format(now) ? time.format(at) : `${day.format(at)}, ${time.format(at)}`);
 
-/** What kind of client it is, and where. @param {import('./api.js').Member} client */
+/** What kind of client it is, and where. @param {GroupMember | ConnectedClient} client */
 export const clientKind = ({language, version, protocol, address}) => [`${language.toLowerCase()} ${version.replace(/^V(\d+)_(\d+)_/, '$1.$2.')}`, protocol, address].filter(Boolean).join(', ');
 
-/** Who holds a queue, and until when. @param {import('./api.js').QueueLock} lock @param {number} now */
+/** Who holds a queue, and until when. @param {QueueLock} lock @param {number} now */
 export const heldBy = ({client_id, expires_ms}, now) =>
   (client_id ? say`in order, by ${client_id} until ${clock(expires_ms, now)}` : say`in order, held until ${clock(expires_ms, now)}`);

@@ -11,9 +11,7 @@ import {Badge, Dialog, html, Nothing, Online, Panel, Problem, Sure, typed, useAc
 import {to} from './route.js';
 import {say} from './words.js';
 
-/** @typedef {import('./api.js').Group} Group */
-/** @typedef {import('./api.js').GroupDetail} GroupDetail */
-/** @typedef {import('./api.js').MovedOffset} MovedOffset */
+/** @import {Group, GroupDetail, GroupMember, GroupQueue, MovedOffset, QueueLock, ResetOffsetsRequest} from './api-types.js' */
 /** @typedef {import('./live.js').Live} Live */
 
 /** Lag from which it is shown in red, not just in amber. */
@@ -49,9 +47,9 @@ export function Groups({filter, live: {overview, rates}}) {
 
 /** Says what of a group's outstanding messages is more than a plain lag. @param {Group} group */
 const parts = ({in_flight, retrying, delayed}) => [
-  in_flight > 0 && say`${brief(in_flight)} in flight`,
-  retrying > 0 && say`${brief(retrying)} to retry`,
-  delayed > 0 && say`${brief(delayed)} waiting for a retry`,
+  Boolean(in_flight) && say`${brief(in_flight)} in flight`,
+  Boolean(retrying) && say`${brief(retrying)} to retry`,
+  Boolean(delayed) && say`${brief(delayed)} waiting for a retry`,
 ].filter(Boolean);
 
 /** @param {{group: Group, alone?: boolean}} props `alone`: without the topics */
@@ -60,7 +58,7 @@ function Marks({group, alone}) {
   return html`${group.system && html`<${Badge}>${say`system`}<//>`}
     ${group.message_model === 'BROADCASTING' && html`<${Badge} tone="info" title=${say`Every client gets every message`}>${say`broadcasting`}<//>`}
     ${!group.online && html`<${Badge} small=${!alone}>${say`offline`}<//>`}
-    ${group.dead_letters > 0 && html`<${Badge} tone="bad" title=${say`Dead letters that were neither sent again nor set aside`}>${say`${brief(group.dead_letters)} dead`}<//>`}
+    ${Boolean(group.dead_letters) && html`<${Badge} tone="bad" title=${say`Dead letters that were neither sent again nor set aside`}>${say`${brief(group.dead_letters)} dead`}<//>`}
     ${!alone && topics.length > 0 && html`<span class="under">${topics.slice(0, 3).join(', ')}${topics.length > 3 && say` and ${topics.length - 3} more`}</span>`}`;
 }
 
@@ -73,7 +71,7 @@ export function GroupPage({name, live: {overview, now}}) {
   const outstanding = value?.outstanding ?? value?.lag ?? null;
   const trend = -useRate(value, outstanding);
   const [open, setOpen] = useState('');
-  const [undo, setUndo] = useState(/** @type {api.OffsetsWish | null} */ (null));
+  const [undo, setUndo] = useState(/** @type {ResetOffsetsRequest | null} */ (null));
   const {busy, problem, run} = useAction();
   if (!value) return html`<${Panel} id="group" title=${name}><${Nothing} error=${error} /><//>`;
   const close = () => {
@@ -93,7 +91,7 @@ export function GroupPage({name, live: {overview, now}}) {
   const wishes = new Set(value.clients.flatMap(({subscriptions}) => subscriptions ?? []));
   return html`<div class="title"><${Online} online=${value.online} /><h2>${name}</h2><${Marks} group=${value} alone />
       <p class="choices">${canMove && html`<button type="button" class="plain" onClick=${() => setOpen('move')}>${say`Reset offsets`}</button>`}
-        ${value.dead_letters > 0 && html`<a class="plain" href=${to('letters', name)}>${say`Dead letters`}</a>`}
+        ${Boolean(value.dead_letters) && html`<a class="plain" href=${to('letters', name)}>${say`Dead letters`}</a>`}
         ${!overview?.server.cluster && !value.system && html`<button type="button" class="plain" onClick=${() => setOpen('copy')}>${say`Copy`}</button>`}
         ${!value.online && html`<button type="button" class="plain" onClick=${() => setOpen('delete')}>${say`Delete`}</button>`}</p></div>
     ${open === 'move' && html`<${Move} group=${value} onClose=${close} onMoved=${setUndo} />`}
@@ -121,7 +119,7 @@ export function GroupPage({name, live: {overview, now}}) {
     </div>`;
 }
 
-/** The queues from which a member last got messages; brokers elsewhere do not tell. @param {{member: api.Member}} props */
+/** The queues from which a member last got messages; brokers elsewhere do not tell. @param {{member: GroupMember}} props */
 function Reads({member: {pops, last_read}}) {
   if (!last_read) return null;
   const lines = Object.entries(last_read).map(([topic, ids]) => {
@@ -148,9 +146,9 @@ function CopyGroup({group, onClose}) {
       <button type="button" class="plain" onClick=${onClose}>${say`Cancel`}</button></p></form><//>`;
 }
 
-/** @param {{group: GroupDetail, locks: api.QueueLock[], now: number}} props */
+/** @param {{group: GroupDetail, locks: QueueLock[], now: number}} props */
 function Progress({group, locks, now}) {
-  const held = (/** @type {api.GroupQueue} */ {topic, queue_id}) => {
+  const held = (/** @type {GroupQueue} */ {topic, queue_id}) => {
     const lock = locks.find((lock) => lock.group === group.name && lock.topic === topic && lock.queue_id === queue_id);
     return lock && heldBy(lock, now);
   };
@@ -203,7 +201,7 @@ function Client({group, client, outside, onClose}) {
 }
 
 /** Asks where a group is to go on, and shows beforehand what that means. */
-/** @param {{group: GroupDetail, onClose: () => void, onMoved: (undo: api.OffsetsWish) => void}} props */
+/** @param {{group: GroupDetail, onClose: () => void, onMoved: (undo: ResetOffsetsRequest) => void}} props */
 function Move({group, onClose, onMoved}) {
   const [topic, setTopic] = useState((group.topics.find(({kind}) => kind !== 'retry') ?? group.topics[0]).topic);
   const [queue, setQueue] = useState('');

@@ -9,6 +9,7 @@ import {Raft} from './raft.js';
 import {to} from './route.js';
 import {say} from './words.js';
 
+/** @import {DelayedMessage, HalfMessage} from './api-types.js' */
 /** @typedef {import('./live.js').Live} Live */
 
 /** Faults to begin with. @type {Record<string, object>} */
@@ -28,7 +29,7 @@ function Time({live: {overview, now}}) {
   const [told, setTold] = useState('');
   const {busy, problem, run} = useAction();
   const waiting = useFresh(() => Promise.all([api.delayed({max: '1'}), api.transactions({max: '1'})]), overview);
-  const [due] = (waiting.value ?? []).flatMap(({messages}) => /** @type {api.Waiting[]} */ (messages)).sort((one, other) => one.due_ms - other.due_ms);
+  const [due] = (waiting.value ?? []).flatMap(({messages}) => /** @type {(HalfMessage | DelayedMessage)[]} */ (messages)).sort((one, other) => one.due_ms - other.due_ms);
   const {skew_ms, scale} = overview?.server ?? {skew_ms: 0, scale: 1};
   const move = (/** @type {object} */ wish) => run(async () => {
     const {stops, deliveries = 0, checks = 0} = await api.moveClock(wish);

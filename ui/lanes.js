@@ -7,7 +7,7 @@ import {html} from './parts.js';
 import {to} from './route.js';
 import {say} from './words.js';
 
-/** @typedef {import('./api.js').Message} Message */
+/** @import {Message, Overview} from './api-types.js' */
 
 /** Characters of a message that stand in its lane. */
 const LABEL = 24;
@@ -18,7 +18,7 @@ const orderedBy = ({properties, keys}) => properties.__SHARDINGKEY ?? keys[0] ??
 /** A colour for each text, the same everywhere; names that hardly differ get colours that do. @param {string} text */
 export const hue = (text) => ([...text].reduce((sum, letter) => (sum * 31 + (letter.codePointAt(0) ?? 0)) % 9973, 7) * 137) % 360;
 
-/** The locks on the queues of a topic, each with the message that its group has to finish first. @param {string} topic @param {api.Overview | null} overview */
+/** The locks on the queues of a topic, each with the message that its group has to finish first. @param {string} topic @param {Overview | null} overview */
 async function locksOf(topic, overview) {
   const locks = (await api.locks(overview)).filter((lock) => lock.topic === topic);
   const groups = await Promise.all([...new Set(locks.map((lock) => lock.group))].map(api.group));
@@ -26,7 +26,7 @@ async function locksOf(topic, overview) {
     .find((queue) => queue.topic === topic && queue.queue_id === lock.queue_id)?.waiting}));
 }
 
-/** @param {{messages: Message[], topic: string, overview: api.Overview | null, now: number}} props the newest message first */
+/** @param {{messages: Message[], topic: string, overview: Overview | null, now: number}} props the newest message first */
 export function Lanes({messages, topic, overview, now}) {
   const locks = useFresh(() => locksOf(topic, overview), overview, topic, 'clients');
   /** @type {Map<string, Message[]>} */

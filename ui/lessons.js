@@ -6,12 +6,7 @@ import {Copy, html, Nothing, Panel, Tabs} from './parts.js';
 import {to} from './route.js';
 import {say} from './words.js';
 
-/** @typedef {{name: string, items: string[]}} Lane */
-/** @typedef {[from: number, to: number, text: string]} Row the same number twice is a note */
-/** @typedef {{kind: 'text', label: string, tone: string, text: string} | {kind: 'command', label: string, text: string}
- *   | {kind: 'listing', label: string, lines: string[]} | {kind: 'code', snippets: [string, string][]} | {kind: 'lanes', lanes: Lane[]}
- *   | {kind: 'sequence', actors: string[], rows: Row[]}} Part */
-/** @typedef {{name: string, title: string, language: string, steps: string[], parts: Part[]}} Slide */
+/** @import {Slide, SlidePart} from './api-types.js' */
 
 /** Going back a step starts the server anew, which may refuse the first try; a browser would give up then. */
 const AGAIN_MS = 500;
@@ -55,7 +50,7 @@ export function LessonPage({name}) {
       ${parts.map((part, at) => html`<div class="part" key=${at}>${shown(part, `part-${at}`)}</div>`)}</div><//>`}</div>`;
 }
 
-/** Returns what stands in the two columns of a part. @param {Part} part @param {string} id */
+/** Returns what stands in the two columns of a part. @param {SlidePart} part @param {string} id */
 function shown(part, id) {
   switch (part.kind) {
     case 'text': return html`<span>${part.label}</span><p data-tone=${part.tone}>${part.text}</p>`;
@@ -68,7 +63,7 @@ function shown(part, id) {
   }
 }
 
-/** @param {{actors: string[], rows: Row[]}} props */
+/** @param {Extract<SlidePart, {kind: 'sequence'}>} props a row from an actor to itself is a note */
 const Sequence = ({actors, rows}) => html`<div class="sequence" style=${{gridTemplateColumns: `repeat(${2 * actors.length}, minmax(0, 1fr))`}}>
   ${actors.map((actor, at) => html`<b style=${{gridArea: `1 / ${2 * at + 1} / 2 / span 2`}}>${actor}</b>
     <i style=${{gridArea: `2 / ${2 * at + 2} / span ${rows.length}`}}></i>`)}

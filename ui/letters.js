@@ -10,7 +10,7 @@ import {Dialog, html, Nothing, Panel, Problem, Sure, useAction} from './parts.js
 import {to} from './route.js';
 import {say, sayCoded} from './words.js';
 
-/** @typedef {import('./api.js').DeadLetters} DeadLetters */
+/** @import {DeadLetterOrigins, DeadLetters} from './api-types.js' */
 /** @typedef {import('./live.js').Live} Live */
 
 /** @param {{filter: import('./list.js').Filter, live: Live}} props */
@@ -57,7 +57,7 @@ export function LettersPage({group, query, live: {overview, now}}) {
   if (!queue) return html`<${Panel} id="letters" title=${say`Dead letters of ${group}`}><${Nothing} error=${error}>${value && say`None. No group has given up on a message.`}<//><//>`;
   const like = conditions(query);
   // Letters cannot be chosen by their time.
-  const canChoose = queue.open > 0 && !like.from && !like.until && Object.keys(like).length > 0 && !overview?.server.cluster;
+  const canChoose = Boolean(queue.open) && !like.from && !like.until && Object.keys(like).length > 0 && !overview?.server.cluster;
   const letters = queue.open === 1 ? say`the open letter` : say`the ${count(queue.open)} open letters`;
   const end = (/** @type {string} */ why) => {
     setOpen('');
@@ -65,7 +65,7 @@ export function LettersPage({group, query, live: {overview, now}}) {
   };
   return html`<div class="title"><h2>${say`Dead letters of ${html`<a href=${to('groups', group)}>${group}</a>`}`}</h2>
       <span class="tally">${say`${count(queue.open)} open of ${count(queue.messages)}`}</span>
-      ${queue.open > 0 && html`<p class="choices"><button type="button" class="plain" onClick=${() => setOpen('again')}>${say`Send again`}</button>
+      ${Boolean(queue.open) && html`<p class="choices"><button type="button" class="plain" onClick=${() => setOpen('again')}>${say`Send again`}</button>
         <button type="button" class="plain" onClick=${() => setOpen('aside')}>${say`Set aside`}</button>
         ${canChoose && html`<button type="button" class="plain" onClick=${() => setOpen('some')}>${say`Send those looked for`}</button>`}</p>`}</div>
     <${Problem} problem=${problem} />
@@ -81,7 +81,7 @@ export function LettersPage({group, query, live: {overview, now}}) {
 /** @param {{group: string, letters: string, open: number, onEnd: (problem: string) => void}} props */
 function SendAgain({group, letters, open, onEnd}) {
   const total = useRef(open);
-  const [found, setFound] = useState(/** @type {api.Letters | null} */ (null));
+  const [found, setFound] = useState(/** @type {DeadLetterOrigins | null} */ (null));
   const [sent, setSent] = useState(0);
   const {busy, run} = useAction();
   if (!busy) total.current = open;

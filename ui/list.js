@@ -6,6 +6,9 @@ import {useFresh} from './live.js';
 import {html, Nothing, Panel} from './parts.js';
 import {say} from './words.js';
 
+/** @import {Overview} from './api-types.js' */
+/** @template R @typedef {R & {rate: number | null}} Rated */
+
 /** Rows shown before one has to ask for more, and the step in which a long list moves. */
 const STEP = 50;
 /** Rows that a long list has at a time. */
@@ -13,14 +16,14 @@ const WINDOW = 3 * STEP;
 
 /**
  * @template R
- * @typedef {{label: string, sort: string, cell: (row: api.Rated<R>) => any, wide?: boolean, title?: string}} Column `sort` is what the API calls it
+ * @typedef {{label: string, sort: string, cell: (row: Rated<R>) => any, wide?: boolean, title?: string}} Column `sort` is what the API calls it
  */
 /** @typedef {{contains: string, own: string}} Filter */
 
 /**
  * @template R
- * @param {{id: string, title: string, tools?: any, load: (wish: Record<string, string>) => Promise<api.Page<R>>, name: (row: R) => string,
- *   columns: Column<R>[], sort: string, filter: Filter, overview: api.Overview, empty: any, noMatch: string, children?: any}} props
+ * @param {{id: string, title: string, tools?: any, load: (wish: Record<string, string>) => Promise<{rows: Rated<R>[], matching: number, total: number}>, name: (row: R) => string,
+ *   columns: Column<R>[], sort: string, filter: Filter, overview: Overview, empty: any, noMatch: string, children?: any}} props
  *   the first column has the names, the others have numbers
  */
 export function List({id, title, tools, load, name, columns, sort, filter, overview, empty, noMatch, children}) {

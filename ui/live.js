@@ -4,8 +4,9 @@ import {useEffect, useLayoutEffect, useRef, useState} from 'preact/hooks';
 import * as api from './api.js';
 import {say} from './words.js';
 
+/** @import {Changed, News, Overview} from './api-types.js' */
 /** @typedef {{in: number, out: number}} Rates messages per second */
-/** @typedef {{overview: api.Overview | null, error: string | null, rates: Rates, history: Rates[], news: api.News[], now: number}} Live
+/** @typedef {{overview: Overview | null, error: string | null, rates: Rates, history: Rates[], news: News[], now: number}} Live
  *   `overview` is another object after each change; `now` is the server's clock, and goes on between two answers */
 
 /** How often times and the chart move on, and a server that does not answer is tried again. */
@@ -26,7 +27,7 @@ const stream = {since: 0, pause: INTERVAL_MS};
 /** @returns {Live} */
 export function useLive() {
   const {value, error, again} = useFresh(look, null, '', 'figures');
-  const [news, setNews] = useState(/** @type {api.News[]} */ ([]));
+  const [news, setNews] = useState(/** @type {News[]} */ ([]));
   const [history, setHistory] = useState(/** @type {Rates[]} */ ([]));
   const overview = value?.overview ?? null;
   const broker = overview?.broker;
@@ -47,12 +48,12 @@ export function useLive() {
       source = new EventSource('/api/v1/events?changes=true');
       let isFirst = true;
       source.addEventListener('changed', ({data}) => {
-        const changed = /** @type {api.Changed} */ (JSON.parse(data));
+        const changed = /** @type {Changed} */ (JSON.parse(data));
         stream.pause = changed.pause_ms;
         // A stream begins with the last minute, of which an earlier one may have told.
         const retold = isFirst ? changed.news : [];
         isFirst = false;
-        const stays = (/** @type {api.News} */ old) => !retold.some(({what, name}) => what === old.what && name === old.name);
+        const stays = (/** @type {News} */ old) => !retold.some(({what, name}) => what === old.what && name === old.name);
         setNews((before) => [...changed.news, ...before.filter(stays)].slice(0, NEWS_MAX));
         for (const what of changed.what) changes.dispatchEvent(new Event(what));
       });
@@ -117,7 +118,7 @@ export function useRate(answer, count) {
  * @param {() => Promise<T>} load
  * @param {unknown} tick
  * @param {string} [key]
- * @param {api.Changed['what'][0]} [subject] it is also read again when the server calls this old
+ * @param {Changed['what'][0]} [subject] it is also read again when the server calls this old
  * @returns {{value: T | null, error: string | null, again: () => void}}
  */
 export function useFresh(load, tick, key = '', subject) {

@@ -14,8 +14,7 @@ import {ownProperties, Send} from './send.js';
 import {GroupStates, State, Steps} from './timeline.js';
 import {say} from './words.js';
 
-/** @typedef {import('./api.js').Message} Message */
-/** @typedef {import('./api.js').Overview} Overview */
+/** @import {Message, Overview} from './api-types.js' */
 /** @typedef {import('./live.js').Live} Live */
 
 /** The page on which one chooses a topic. @param {{query: URLSearchParams, live: Live}} props */

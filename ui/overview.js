@@ -16,7 +16,7 @@ import {GroupStates, Steps} from './timeline.js';
 import {Topics} from './topics.js';
 import {say} from './words.js';
 
-/** @typedef {import('./api.js').Overview} Overview */
+/** @import {News, Overview, RegisteredBroker} from './api-types.js' */
 /** @typedef {import('./live.js').Live} Live */
 
 /** Says whether nobody has used the server yet. @param {Overview} overview */
@@ -38,7 +38,7 @@ export function OverviewPage({live, address}) {
     <${Lists} live=${live} part="" />`;
 }
 
-/** Every broker that the NameServer knows. @param {{brokers: api.RegisteredBroker[]}} props */
+/** Every broker that the NameServer knows. @param {{brokers: RegisteredBroker[]}} props */
 const Brokers = ({brokers}) => html`<${Panel} id="brokers" title=${say`Brokers`} tally=${brokers.length}><table>
   <thead><tr><th scope="col">${say`Name`}</th><th scope="col" class="number">${say`Role`}</th></tr></thead>
   <tbody>${brokers.map(({cluster, name, id, address}) => html`<tr key=${address}><td title=${cluster}>${name}<span class="under">${address}</span></td>
@@ -54,7 +54,7 @@ export function ListPage({page, query, live}) {
 /** What has changed in the last minute. @param {{live: Live}} props */
 function Recently({live: {news, now}}) {
   const recent = news.filter(({at_ms}) => Math.abs(now - at_ms) < NEWS_MS).sort((one, other) => other.at_ms - one.at_ms);
-  const told = (/** @type {api.News} */ {what, name, count: number}) => {
+  const told = (/** @type {News} */ {what, name, count: number}) => {
     const link = html`<a href=${to({made: 'topics', deleted: 'find', members: 'groups', dead: 'letters'}[what], name)}>${name}</a>`;
     if (what === 'made') return say`Topic ${link} is new.`;
     if (what === 'deleted') return say`Topic ${link} was deleted.`;

@@ -5,7 +5,9 @@ import {bytes, count} from './format.js';
 import {Badge, html, Panel, Problem, useAction} from './parts.js';
 import {say, sayCoded} from './words.js';
 
-/** @param {api.RaftGroup & {troubles?: Record<string, import('./sentences.js').Sentence>}} props */
+/** @import {RaftGroup} from './api-types.js' */
+
+/** @param {RaftGroup & {troubles?: Record<string, import('./sentences.js').Sentence>}} props */
 export function Raft({group, term, leader, elections, members, troubles = {}}) {
   const {busy, problem, run} = useAction();
   const button = (/** @type {string} */ label, /** @type {object} */ wish) => html`<button type="button" class="plain" disabled=${busy}

@@ -6,7 +6,7 @@ import {Dialog, html, Problem, typed, useAction} from './parts.js';
 import {to} from './route.js';
 import {say} from './words.js';
 
-/** @typedef {import('./api.js').Message} Message */
+/** @import {Message, NewMessage} from './api-types.js' */
 
 /** Properties that clients or the broker give to a message, and that have no place in a new one. */
 const NOT_OWN = /^(1ST_POP_TIME|CLUSTER|CONSUME_START_TIME|DELAY|DLQ_.*|INSTANCE_ID|KEYS|MAX_OFFSET|MAX_RECONSUME_TIMES|MIN_OFFSET|MSG_REGION|ORIGIN_MESSAGE_ID|PGROUP|REAL_QID|REAL_TOPIC|RECONSUME_TIME|RETRY_TOPIC|TAGS|TIMER_.*|TRACE_ON|TRAN_MSG|TRANSACTION_.*|UNIQ_KEY|WAIT|__.*)$/;
@@ -35,7 +35,7 @@ export function Send({topic, message, onClose}) {
       const {messages} = await api.send({
         topic: wish.topic.trim(), body: wish.body, body_encoding: isBinary ? 'base64' : 'text', tag: wish.tag || undefined,
         keys: wish.keys.split(/\s+/).filter(Boolean), delay: wish.delay || undefined, sharding_key: wish.sharding_key || undefined,
-        transaction: wish.transaction || undefined, properties: Object.fromEntries(properties),
+        transaction: /** @type {NewMessage['transaction']} */ (wish.transaction || undefined), properties: Object.fromEntries(properties),
       });
       setSent(messages[0].id);
     });

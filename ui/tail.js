@@ -9,7 +9,7 @@ import {to} from './route.js';
 import {about, named, TONES} from './timeline.js';
 import {say} from './words.js';
 
-/** @typedef {import('./api.js').Happening} Happening */
+/** @import {Happening} from './api-types.js' */
 
 /** Lines that are kept. */
 const LINES_MAX = 200;

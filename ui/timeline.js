@@ -5,7 +5,7 @@ import {Badge, html} from './parts.js';
 import {to} from './route.js';
 import {say} from './words.js';
 
-/** @typedef {import('./api.js').Step} Step */
+/** @import {GroupState, Step} from './api-types.js' */
 
 /** How a step is coloured; the others are neither good nor bad. @type {Record<string, string>} */
 export const TONES = {
@@ -45,7 +45,7 @@ export function State({state}) {
   return html`<${Badge} tone=${tone} title=${hints()[name]}>${text}<//>`;
 }
 
-/** The state of a message for each of its groups. @param {{groups?: import('./api.js').GroupState[]}} props */
+/** The state of a message for each of its groups. @param {{groups?: GroupState[]}} props */
 export const GroupStates = ({groups = []}) => groups.length > 0 && html`<p class="states">${groups.map(({group, state}) =>
   html`<span key=${group}><a href=${to('groups', group)}>${group}</a><${State} state=${state} /></span>`)}</p>`;
 

@@ -14,7 +14,7 @@ import {to} from './route.js';
 import {Send} from './send.js';
 import {say} from './words.js';
 
-/** @typedef {import('./api.js').Topic} Topic */
+/** @import {Topic, TopicRequest} from './api-types.js' */
 /** @typedef {import('./live.js').Live} Live */
 
 const TYPES = ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION', 'MIXED'];
@@ -69,7 +69,7 @@ export function TopicPage({name, query, live: {overview, now}}) {
     html`<button type="button" class="plain" onClick=${() => setOpen(what)}>${label}</button>`;
   return html`<div class="title"><h2>${name}</h2><${Marks} topic=${value} />
       <p class="choices">${isOwn && [button('send', say`Send a message`), button('settings', say`Settings`)]}
-        ${value.kind !== 'system' && value.messages > 0 && !overview?.server.cluster && button('empty', say`Empty`)}
+        ${value.kind !== 'system' && Boolean(value.messages) && !overview?.server.cluster && button('empty', say`Empty`)}
         ${value.kind !== 'system' && button('delete', say`Delete`)}</p></div>
     <${Problem} problem=${error ?? ''} />
     ${!overview?.server.cluster && html`<${Doctor} about=${name} />`}
@@ -114,7 +114,7 @@ function Settings({topic, onClose}) {
     event.preventDefault();
     run(async () => {
       if (!topic && await api.topic(name.trim()).then(({provisional}) => !provisional, () => false)) throw new Error(say`There is such a topic already.`);
-      await api.putTopic(topic?.name ?? name.trim(), wish);
+      await api.putTopic(topic?.name ?? name.trim(), /** @type {TopicRequest} */ (wish));
       onClose();
       if (!topic) location.hash = to('topics', name.trim());
     });

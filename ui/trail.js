@@ -2,7 +2,8 @@
 
 import {useEffect, useLayoutEffect, useRef} from 'preact/hooks';
 
-/** @typedef {{from: string, messages: import('./api.js').Message[], next?: string | null}} Page `from` is its cursor, empty for the first */
+/** @import {Message} from './api-types.js' */
+/** @typedef {{from: string, messages: Message[], next?: string | null}} Page `from` is its cursor, empty for the first */
 /** @typedef {{page: Page, earlier: Passed} | null} Passed */
 /** @typedef {{pages: Page[], passed: Passed, isBack?: boolean}} Trail `isBack`: the last step was towards the first page */
 

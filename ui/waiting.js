@@ -9,8 +9,7 @@ import {Badge, html, Narrow, Nothing, Panel, Problem, Sure, useAction} from './p
 import {to} from './route.js';
 import {say} from './words.js';
 
-/** @typedef {import('./api.js').Half} Half */
-/** @typedef {import('./api.js').Delayed} Delayed */
+/** @import {DelayedMessage, HalfMessage} from './api-types.js' */
 /** @typedef {import('./live.js').Live} Live */
 
 /** @param {{query: URLSearchParams, live: Live}} props */
@@ -18,10 +17,10 @@ export function WaitingPage({query, live: {overview, now}}) {
   const topic = query.get('topic') ?? '';
   const halves = useFresh(() => api.transactions({topic, after: query.get('halves') ?? ''}), overview, `${query}`);
   const delayed = useFresh(() => api.delayed({topic, after: query.get('delayed') ?? ''}), overview, `${query}`);
-  const [dropping, setDropping] = useState(/** @type {Half | null} */ (null));
-  const [cancelling, setCancelling] = useState(/** @type {Delayed | null} */ (null));
+  const [dropping, setDropping] = useState(/** @type {HalfMessage | null} */ (null));
+  const [cancelling, setCancelling] = useState(/** @type {DelayedMessage | null} */ (null));
   const {busy, problem, run} = useAction();
-  const decide = (/** @type {Half} */ half, /** @type {'commit' | 'ask'} */ decision) => run(async () => {
+  const decide = (/** @type {HalfMessage} */ half, /** @type {'commit' | 'ask'} */ decision) => run(async () => {
     await api.decide(half, decision);
     halves.again();
   });
@@ -29,11 +28,11 @@ export function WaitingPage({query, live: {overview, now}}) {
     await api.moveClock({to: new Date(at_ms).toISOString()});
     delayed.again();
   });
-  const end = async (/** @type {Delayed} */ one, /** @type {'deliver' | 'cancel'} */ how) => {
+  const end = async (/** @type {DelayedMessage} */ one, /** @type {'deliver' | 'cancel'} */ how) => {
     await api.endWait(one, how);
     delayed.again();
   };
-  const message = (/** @type {api.Waiting} */ {id, topic, keys, stored_ms}) => html`<td><a href=${to('messages', id)}>${keys || id}</a>
+  const message = (/** @type {HalfMessage | DelayedMessage} */ {id, topic, keys, stored_ms}) => html`<td><a href=${to('messages', id)}>${keys || id}</a>
     <span class="under">${say`for ${topic}, stored ${ago(stored_ms, now)}`}</span></td>`;
   const link = (/** @type {string} */ list, /** @type {string} */ after, /** @type {string} */ label) =>
     html`<a class="plain more" href=${to('waiting', '', {...Object.fromEntries(query), [list]: after})}>${label}</a>`;

@@ -3,8 +3,9 @@
 use rmq_lite::wire::code::{request, response};
 use serde_json::{Value, json};
 
+use crate::contract::schema::assert_valid;
 use crate::kit::{Rig, present, pull_request, request};
-use crate::web::{Lists, change, conforms, get, json, rig};
+use crate::web::{change, get, json, rig};
 
 /// Sends a request that must be answered with this status, and returns the answer.
 async fn ask(rig: &Rig, method: &str, path: &str, wish: &Value, status: u16) -> Value {
@@ -95,13 +96,7 @@ async fn offsets() {
     let moved = ask(&rig, "POST", path, &json!({"topic": "orders", "to": "begin"}), 200).await;
     assert_eq!(moved["queues"].as_array().unwrap().len(), 4);
     let document = json(&rig.server, "/api/v1/openapi.json").await;
-    conforms(
-        &document,
-        &document["components"]["schemas"]["MovedOffsets"],
-        &moved,
-        path,
-        &mut Lists::default(),
-    );
+    assert_valid(&document, "/components/schemas/MovedOffsets", &moved);
     assert_eq!(left().await, 3);
     ask(&rig, "POST", path, &json!({"topic": "orders", "offsets": {"1": 3}}), 200).await;
     assert_eq!(left().await, 0);

@@ -6,9 +6,10 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
+use crate::contract::schema::assert_valid;
 use crate::dlq::make_letters;
 use crate::kit::{LIMIT, present, pull_request, request};
-use crate::web::{Lists, commit, conforms, connect, get, join, json, post, rig};
+use crate::web::{commit, connect, get, join, json, post, rig};
 
 /// A client of `/events`.
 struct Listener {
@@ -74,9 +75,8 @@ async fn told_as_they_happen() {
     let delivered = listener.next().await;
     assert_eq!((&delivered.data["what"], &delivered.data["messages"]), (&"delivered".into(), &1.into()));
     let document = json(&rig.server, "/api/v1/openapi.json").await;
-    let schema = &document["components"]["schemas"]["Happening"];
     for told in [&stored, &delivered] {
-        conforms(&document, schema, &told.data, "event", &mut Lists::default());
+        assert_valid(&document, "/components/schemas/Happening", &told.data);
     }
     drop(listener);
     rig.send("T", 0, "two", "UNIQ_KEY\u{1}ID2\u{2}").await;
@@ -117,7 +117,7 @@ async fn changes_are_told() {
     let told = listener.next().await.data;
     assert_eq!([&told["news"][0]["what"], &told["news"][0]["name"]], ["deleted", "T"]);
     let document = json(&rig.server, "/api/v1/openapi.json").await;
-    conforms(&document, &document["components"]["schemas"]["Changed"], &told, "event", &mut Lists::default());
+    assert_valid(&document, "/components/schemas/Changed", &told);
     rig.server.stop().await;
 }
 

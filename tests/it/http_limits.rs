@@ -154,8 +154,8 @@ fn resolved<'a>(document: &'a Value, part: &'a Value) -> &'a Value {
 fn members(document: &Value, schema: &Value) -> BTreeSet<String> {
     let schema = resolved(document, schema);
     let own = schema["properties"].as_object().into_iter().flat_map(|members| members.keys().cloned());
-    own.chain(schema["oneOf"].as_array().into_iter().flatten().flat_map(|one| members(document, one)))
-        .collect()
+    let choices = ["oneOf", "anyOf"].into_iter().filter_map(|key| schema[key].as_array()).flatten();
+    own.chain(choices.flat_map(|one| members(document, one))).collect()
 }
 
 /// Fills the names into a path. The client does not exist, so that the server does not wait for it.

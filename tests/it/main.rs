@@ -8,6 +8,7 @@ mod broker_slots;
 mod cli;
 mod compatibility;
 mod console;
+mod contract;
 mod dledger;
 mod dlq;
 mod durability;

@@ -26,7 +26,7 @@ pub(super) fn document() -> Value {
         let method = operation.method.as_str().to_lowercase();
         paths[format!("/api/v1{}", operation.path)][method] = describe(&operation, &mut schemas);
     }
-    for operation in operations(&mut paths) {
+    for operation in operations_mut(&mut paths) {
         operation["responses"]["default"] = json!({"$ref": "#/components/responses/Problem"});
     }
     let schemas = schemas.merge(&mut paths);
@@ -68,7 +68,15 @@ fn paths_without_types() -> Value {
     })
 }
 
-fn operations(paths: &mut Value) -> impl Iterator<Item = &mut Value> {
+/// Returns the path, the method and the description of each operation.
+pub(super) fn operations(document: &Value) -> impl Iterator<Item = (&str, String, &Value)> {
+    document["paths"].as_object().unwrap().iter().flat_map(|(path, methods)| {
+        let methods = methods.as_object().unwrap().iter();
+        methods.map(move |(method, operation)| (&**path, method.to_uppercase(), operation))
+    })
+}
+
+fn operations_mut(paths: &mut Value) -> impl Iterator<Item = &mut Value> {
     paths
         .as_object_mut()
         .unwrap()
@@ -160,7 +168,7 @@ impl Schemas {
         {
             let schema = requests.shift_remove(&name).unwrap();
             requests.insert(format!("{name}Input"), schema);
-            let bodies = operations(paths).filter_map(|operation| operation.get_mut("requestBody"));
+            let bodies = operations_mut(paths).filter_map(|operation| operation.get_mut("requestBody"));
             for value in requests.values_mut().chain(bodies) {
                 let renamed = value
                     .to_string()

@@ -88,7 +88,9 @@ fn graph(code: &BTreeMap<Module, String>) -> Graph {
     };
     let imports: BTreeMap<&Module, Vec<Module>> = code
         .iter()
-        .map(|(module, code)| (module, paths(code).iter().filter_map(|path| absolute(module, path)).collect()))
+        .map(|(module, code)| {
+            (module, paths(code).iter().filter_map(|path| absolute(module, path)).collect())
+        })
         .collect();
     let mut graph = Graph::new();
     for (user, paths) in &imports {
@@ -106,8 +108,9 @@ fn graph(code: &BTreeMap<Module, String>) -> Graph {
 fn defining_module<'a>(path: &'a [String], imports: &'a BTreeMap<&Module, Vec<Module>>) -> &'a [String] {
     let length = (1..=path.len()).rfind(|length| imports.contains_key(&path[..*length].to_vec())).unwrap();
     let module = &path[..length];
-    let is_source =
-        |other: &&Module| other.starts_with(module) && other.len() > length + 1 && other.last() == path.get(length);
+    let is_source = |other: &&Module| {
+        other.starts_with(module) && other.len() > length + 1 && other.last() == path.get(length)
+    };
     match imports[&module.to_vec()].iter().find(is_source) {
         Some(source) if source != path => defining_module(source, imports),
         _ => module,
