@@ -88,9 +88,9 @@ impl Broker {
                 pending.messages -= pending.retrying + pending.delayed;
             }
             if pending.messages > 0 {
-                work.groups.push((group, pending))
+                work.groups.push((group, pending));
             } else {
-                work.idle_groups.push(group)
+                work.idle_groups.push(group);
             }
         }
         work

@@ -76,7 +76,7 @@ impl Session {
 /// Names the command that lists topics or groups, when a name is unknown and no other one is similar.
 fn with_list_command(error: anyhow::Error) -> anyhow::Error {
     let text = error.downcast_ref().map(Problem::text).filter(|text| !text.as_str().ends_with('?'));
-    let noun = match text.map(|text| text.code()) {
+    let noun = match text.map(rmq_lite_text::CodedText::code) {
         Some("topic-not-found") => "topic",
         Some("group-not-found") => "group",
         _ => return error,

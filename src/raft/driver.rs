@@ -269,7 +269,7 @@ impl<H: Host> Driver<'_, H> {
                 }
                 (Ok(Some(frame)), Some(from), _) => self.node.receive(from, frame)?,
                 (Ok(Some(_)), None, _) => {
-                    self.refuse(at, &coded!("raft-peer-unidentified", "it has not said who it is"))
+                    self.refuse(at, &coded!("raft-peer-unidentified", "it has not said who it is"));
                 }
                 (Err(why), ..) => self.refuse(at, &why),
             }

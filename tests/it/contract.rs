@@ -125,10 +125,10 @@ fn pointer(operation: &str, part: &str, media_type: &str) -> String {
 async fn consumer(rig: &Rig) -> Client {
     fn running(_: &Arc<Nothing>, _: Call<NoHeader>) -> Answer {
         let queue = r#"{"brokerName":"broker-a","queueId":0,"topic":"T"}:{"cachedMsgCount":1}"#;
-        Ok(Reply::success().with_body(format!(r#"{{"properties":{{"a":"b"}},"mqTable":{{{queue}}}}}"#)))
+        Ok(Reply::success().body(format!(r#"{{"properties":{{"a":"b"}},"mqTable":{{{queue}}}}}"#)))
     }
     fn consume(_: &Arc<Nothing>, _: Call<NoHeader>) -> Answer {
-        Ok(Reply::success().with_body(r#"{"consumeResult":"CR_SUCCESS","spentTimeMills":1}"#))
+        Ok(Reply::success().body(r#"{"consumeResult":"CR_SUCCESS","spentTimeMills":1}"#))
     }
     let routes = Routes::new().on(request::GET_CONSUMER_RUNNING_INFO, Lane::Client, running);
     let routes = Arc::new(routes.on(request::CONSUME_MESSAGE_DIRECTLY, Lane::Client, consume));

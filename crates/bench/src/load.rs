@@ -170,7 +170,7 @@ where
     std::thread::scope(|scope| {
         for job in jobs {
             let sender = sender.clone();
-            scope.spawn(move || sender.send(job()));
+            scope.spawn(move || drop(sender.send(job())));
         }
         drop(sender);
         let mut total = Outcome::new();

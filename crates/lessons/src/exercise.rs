@@ -146,7 +146,7 @@ impl Exercise {
                         self.paragraph([&format!("hint {number}"), &format!("提示 {number}")], *hint)?;
                     }
                     None => {
-                        self.paragraph(["hint", "提示"], ["There are no more hints.", "没有更多提示了。"])?
+                        self.paragraph(["hint", "提示"], ["There are no more hints.", "没有更多提示了。"])?;
                     }
                 },
                 Some("r") => {

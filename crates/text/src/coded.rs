@@ -89,7 +89,7 @@ impl CodedText {
             match value {
                 Value::String(text) => truncate(text, bytes_max),
                 Value::Object(members) => {
-                    members.values_mut().for_each(|value| truncate_value(value, bytes_max))
+                    members.values_mut().for_each(|value| truncate_value(value, bytes_max));
                 }
                 _ => {}
             }

@@ -272,7 +272,7 @@ impl<'a> DeadLetterQueue<'a> {
             (self.warn)(&format!(
                 "a dead letter of {}, queue {}, is damaged: {cause}",
                 queue.topic, queue.queue_id
-            ))
+            ));
         };
         MessageRecord::decode_all(records).filter_map(|record| record.map_err(report).ok()).collect()
     }
