@@ -102,6 +102,14 @@ pub trait View: Send + Sync {
     fn topic(&self, topic: &str) -> Option<TopicState>;
     /// Returns the queues of a topic, sorted by broker and ID; none if there is no such topic.
     fn queues(&self, topic: &str) -> Vec<QueueState>;
+    /// Visits the topics of [`View::topic_names`] with their queues. A backend may do that without a lookup for each.
+    fn each_topic(&self, visit: &mut dyn FnMut(&str, &TopicState, &[QueueState])) {
+        for name in self.topic_names() {
+            if let Some(state) = self.topic(&name) {
+                visit(&name, &state, &self.queues(&name));
+            }
+        }
+    }
     /// Returns the store time of a queue's last message.
     fn last_stored_ms(&self, topic: &str, queue: &QueueState) -> Option<i64>;
     /// Returns the ID and store time of a message.

@@ -66,11 +66,9 @@ pub(crate) fn keeps_offsets(online: Option<&OnlineGroup>) -> bool {
 }
 
 pub(crate) fn topics(view: &dyn View) -> Vec<Topic> {
-    let describe = |name: String| {
-        let (state, queues) = (view.topic(&name)?, view.queues(&name));
-        Some(topic(view, name, &state, &queues))
-    };
-    view.topic_names().into_iter().filter_map(describe).collect()
+    let mut topics = Vec::new();
+    view.each_topic(&mut |name, state, queues| topics.push(topic(view, name.to_owned(), state, queues)));
+    topics
 }
 
 fn topic(view: &dyn View, name: String, state: &TopicState, queues: &[QueueState]) -> Topic {

@@ -17,6 +17,7 @@ use crate::broker::outstanding::Outstanding;
 use crate::broker::topic::queue_ids;
 use crate::remoting::Protocol;
 use crate::store::QueueOffset;
+use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::version_name;
 use crate::wire::message::MessageRecord;
 
@@ -35,6 +36,20 @@ impl Broker {
 }
 
 impl BrokerView {
+    fn queues_of(&self, config: &TopicConfig) -> Vec<QueueState> {
+        let queue = |queue_id| {
+            let (min, max) = self.broker.queue_bounds(&config.topic_name, queue_id);
+            QueueState {
+                broker: self.name.clone(),
+                has_other_brokers: false,
+                queue_id,
+                is_read_queue: queue_id < config.read_queue_nums,
+                bounds: Some(Bounds { min, max }),
+            }
+        };
+        queue_ids(config).map(queue).collect()
+    }
+
     fn consumers(&self, group: &str) -> impl Iterator<Item = Member> + use<> {
         self.broker.consumers.group(group).into_iter().flat_map(|online| online.members.into_values())
     }
@@ -68,18 +83,19 @@ impl View for BrokerView {
     }
 
     fn queues(&self, topic: &str) -> Vec<QueueState> {
-        let Some(config) = self.broker.topics.get(topic) else { return Vec::new() };
-        let queue = |queue_id| {
-            let (min, max) = self.broker.queue_bounds(topic, queue_id);
-            QueueState {
-                broker: self.name.clone(),
-                has_other_brokers: false,
-                queue_id,
-                is_read_queue: queue_id < config.read_queue_nums,
-                bounds: Some(Bounds { min, max }),
-            }
-        };
-        queue_ids(&config).map(queue).collect()
+        self.broker.topics.get(topic).map(|config| self.queues_of(&config)).unwrap_or_default()
+    }
+
+    fn each_topic(&self, visit: &mut dyn FnMut(&str, &TopicState, &[QueueState])) {
+        for config in self.broker.topics.all() {
+            let (name, queues) = (&config.topic_name, self.queues_of(&config));
+            let is_system = self.broker.topics.is_system(name);
+            visit(
+                name,
+                &TopicState { configs: vec![config.clone()], is_system, is_provisional: false },
+                &queues,
+            );
+        }
     }
 
     fn last_stored_ms(&self, topic: &str, queue: &QueueState) -> Option<i64> {
