@@ -13,6 +13,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use rmq_lite_terminal::{OutputClosed, print_line, screen as terminal};
 
 use crate::config::{Settings, SettingsError};
+use crate::runner::evidence::Evidence;
 use crate::{descriptors, escape};
 
 mod admin;
@@ -39,7 +40,6 @@ mod record;
 mod replication;
 mod run;
 pub mod send;
-mod server_file;
 mod shell;
 mod start;
 pub mod store;
@@ -291,7 +291,7 @@ pub fn main() -> ExitCode {
 }
 
 fn run_around(args: RunArgs) -> ExitCode {
-    let evidence = args.keep_on_fail.as_deref().map(run::Evidence::in_directory).transpose();
+    let evidence = args.keep_on_fail.as_deref().map(Evidence::in_directory).transpose();
     let evidence = match evidence {
         Ok(evidence) => evidence,
         Err(cause) => {
@@ -302,7 +302,7 @@ fn run_around(args: RunArgs) -> ExitCode {
             ));
         }
     };
-    match args.settings(evidence.as_ref().map(run::Evidence::data_dir)) {
+    match args.settings(evidence.as_ref().map(Evidence::data_dir)) {
         Ok(settings) => {
             let log = evidence.as_ref().and_then(|evidence| evidence.log().ok());
             runtime(&settings, log, |settings| run::run(settings, args, evidence))

@@ -38,7 +38,12 @@ pub mod web;
 
 pub mod server;
 
+#[cfg(feature = "cli")]
+mod server_file;
 pub mod testing;
+
+#[cfg(feature = "cli")]
+mod runner;
 
 #[cfg(feature = "cli")]
 pub mod cli;

@@ -1,6 +1,6 @@
 //! `ready`, `status`, `stop` and `env`: commands for a server that runs on this machine, and how others find it.
 //!
-//! The server is found by the file that it keeps while it runs ([`super::server_file`]), and asked over the wire, so
+//! The server is found by the file that it keeps while it runs ([`crate::server_file`]), and asked over the wire, so
 //! the answer is what a client would get.
 
 use std::path::Path;
@@ -10,13 +10,13 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 
 use super::args::{Instance, InstanceArgs, NameServerOf, ReadyArgs, StopArgs};
-use super::server_file::{self, find};
 use crate::broker::REFUSAL_KEY;
 use crate::clock::Clock;
 use crate::config;
 use crate::lifecycle::Lifecycle;
 use crate::remoting::client::Client;
 use crate::server::Endpoints;
+use crate::server_file::{self, find};
 use crate::wire::body::kv::KVTable;
 use crate::wire::code::{request, response};
 use crate::wire::command::Request;

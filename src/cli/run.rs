@@ -1,9 +1,4 @@
 //! `run`: starts a server, runs a command against it, and reports what the server saw if the command fails.
-//!
-//! While the command runs, test libraries lease servers and report failed tests over a [`control`] port. [`pool`] has
-//! the servers, [`failures`] collects the [`report`] of failed tests, and [`evidence`] is the directory of
-//! `--keep-on-fail`, whose store [`small_store`] keeps small. [`stderr`], [`github`] and [`junit`] each
-//! write one output format, and escape users' text for it.
 
 use std::fs;
 use std::path::Path;
@@ -16,26 +11,14 @@ use super::args::RunArgs;
 use super::start::Running;
 use crate::config::Settings;
 use crate::os::Signals;
+use crate::runner::control::Control;
+use crate::runner::evidence::Evidence;
+use crate::runner::failures::Failures;
+use crate::runner::pool::{self, Pool};
+use crate::runner::small_store::SmallStore;
+use crate::runner::{child, github, junit, report, seed, stderr};
 use crate::testing::protocol;
 use crate::web::api::{FaultRequest, read_faults};
-
-mod child;
-mod control;
-mod evidence;
-mod failures;
-mod github;
-mod junit;
-mod pool;
-mod report;
-mod seed;
-mod small_store;
-mod stderr;
-
-use control::Control;
-pub(super) use evidence::Evidence;
-use failures::Failures;
-use pool::Pool;
-use small_store::SmallStore;
 
 /// Runs a server around a command and returns the command's exit code.
 pub(super) async fn run(settings: Settings, args: RunArgs, evidence: Option<Evidence>) -> ExitCode {

@@ -14,13 +14,13 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Layer as _, fmt};
 
-use super::server_file::{self, Listening, OwnFiles};
 use super::terminal::{self, AboveBars, Progress};
 use super::{log, misused};
 use crate::config::{self, Role, Settings};
 use crate::escape;
 use crate::os::{self, Signals};
 use crate::server::{Endpoints, Server, StartError};
+use crate::server_file::{self, Listening, OwnFiles};
 
 /// Runs a server until a signal ends it, or the end of standard input if that counts.
 pub(super) async fn serve(settings: Settings, until_stdin_closes: bool) -> ExitCode {

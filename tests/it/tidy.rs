@@ -63,11 +63,14 @@ fn product_lines<'a>(path: &Path, text: &'a str) -> Vec<(usize, &'a str)> {
 fn each_thing_has_its_place() {
     let banned: &[(&str, &[&str])] = &[
         ("SystemTime::now", &["system/clock"]),
-        ("Instant::now", &["system/clock", "root/cli", "terminal", "mqadmin", "bench", "lessons"]),
+        (
+            "Instant::now",
+            &["system/clock", "root/cli", "root/runner", "terminal", "mqadmin", "bench", "lessons"],
+        ),
         ("tokio::spawn", &["system/lifecycle"]),
         ("task::spawn_blocking", &["system/lifecycle"]),
         // These packages shadow it with the macro that escapes control characters.
-        ("println!", &["root/cli", "terminal", "bench", "lessons"]),
+        ("println!", &["root/cli", "root/runner", "terminal", "bench", "lessons"]),
         ("rustix", &["system/os"]),
         ("libc::", &["system/os"]),
         ("windows_sys", &["system/os"]),

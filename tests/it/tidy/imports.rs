@@ -17,7 +17,8 @@ const LAYERS: &[&[&str]] = &[
     &["metrics"],
     &["web"],
     &["server"],
-    &["testing"],
+    &["server_file", "testing"],
+    &["runner"],
     &["cli", "deprecated"],
     &["main"],
 ];

@@ -20,18 +20,18 @@ const NAME_CHARS_MAX: usize = 1_000;
 const FINDINGS_PER_TEST_MAX: usize = 20;
 
 /// Collects the report while the command runs.
-pub(super) struct Failures<'a> {
+pub(crate) struct Failures<'a> {
     evidence: Option<&'a Evidence>,
     report: RefCell<Report>,
 }
 
 impl<'a> Failures<'a> {
-    pub(super) fn new(evidence: Option<&'a Evidence>) -> Self {
+    pub(crate) fn new(evidence: Option<&'a Evidence>) -> Self {
         Self { evidence, report: RefCell::default() }
     }
 
     /// Records a failed test, and writes its evidence. Errors are printed: they must not hide the test's own failure.
-    pub(super) async fn record(&self, test: &str, broker: Arc<Broker>) {
+    pub(crate) async fn record(&self, test: &str, broker: Arc<Broker>) {
         let Some((index, directory)) = self.add(test) else { return };
         let examined = spawn_blocking(move || {
             let findings = broker.findings_at_the_end();
@@ -49,12 +49,12 @@ impl<'a> Failures<'a> {
     }
 
     /// Records a failed test whose server is in its own process, and returns the directory for its evidence.
-    pub(super) fn reserve(&self, test: &str) -> Option<PathBuf> {
+    pub(crate) fn reserve(&self, test: &str) -> Option<PathBuf> {
         self.add(test)?.1
     }
 
     /// Completes the report with the findings of `run`'s own server after the command.
-    pub(super) fn into_report(self, at_the_end: &[Finding]) -> Report {
+    pub(crate) fn into_report(self, at_the_end: &[Finding]) -> Report {
         let mut report = self.report.into_inner();
         let is_new = |found: &&Finding| report.findings().all(|(_, known)| known.detail != found.detail);
         let new = at_the_end.iter().filter(is_new).cloned().collect();

@@ -29,10 +29,10 @@ const KEPT: [&str; 3] = ["HOME", "XDG_DATA_HOME", "LOCALAPPDATA"];
 
 /// What [`SERVER_FILE`] holds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct ServerFile {
+pub(crate) struct ServerFile {
     /// Where the server listens.
     #[serde(flatten)]
-    pub(super) endpoints: Endpoints,
+    pub(crate) endpoints: Endpoints,
     /// Start time of the process, which distinguishes it from others with the same id.
     #[serde(default)]
     process_start: String,
@@ -40,7 +40,7 @@ pub(super) struct ServerFile {
 
 impl ServerFile {
     /// Says whether the server's process still runs.
-    pub(super) fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         is_running(self.endpoints.pid, &self.process_start)
     }
 }
@@ -56,7 +56,7 @@ struct Starting {
 }
 
 /// Writes the progress of this start to the data directory, for other commands; a [`Role`] alone writes nothing.
-pub(super) fn tell_start(settings: &Settings, doing: &str) {
+pub(crate) fn tell_start(settings: &Settings, doing: &str) {
     if settings.role != Role::Everything {
         return;
     }
@@ -68,7 +68,7 @@ pub(super) fn tell_start(settings: &Settings, doing: &str) {
 }
 
 /// Removes what [`tell_start`] wrote.
-pub(super) fn end_start(settings: &Settings) {
+pub(crate) fn end_start(settings: &Settings) {
     if settings.role == Role::Everything {
         let _ = std::fs::remove_file(settings.data_dir.join(STARTING_FILE));
     }
@@ -76,7 +76,7 @@ pub(super) fn end_start(settings: &Settings) {
 
 /// The files by which the server of this process is found; they are removed when this is dropped.
 #[derive(Debug, Default)]
-pub(super) struct OwnFiles {
+pub(crate) struct OwnFiles {
     /// Each file with what it holds.
     files: Vec<(PathBuf, String)>,
     /// The directory that may have been made for one of them.
@@ -86,7 +86,7 @@ pub(super) struct OwnFiles {
 impl OwnFiles {
     /// Writes the files. Fails, with a line for a person, when the data directory cannot be written. Only logs it when
     /// the file under the server's name cannot be written, because the server works without it.
-    pub(super) fn write(endpoints: &Endpoints, settings: &Settings) -> anyhow::Result<Self> {
+    pub(crate) fn write(endpoints: &Endpoints, settings: &Settings) -> anyhow::Result<Self> {
         let mut own_files = Self::default();
         let own = ServerFile { endpoints: endpoints.clone(), process_start: own_start() };
         let text = serde_json::to_string(&own).expect("addresses are always JSON") + "\n";
@@ -152,17 +152,17 @@ impl Drop for OwnFiles {
 }
 
 /// A server that already listens on a wanted address.
-pub(super) struct Listening {
+pub(crate) struct Listening {
     /// Its name.
-    pub(super) name: String,
+    pub(crate) name: String,
     /// Its process.
-    pub(super) pid: u32,
+    pub(crate) pid: u32,
     /// When it was ready.
-    pub(super) since: SystemTime,
+    pub(crate) since: SystemTime,
 }
 
 /// Finds the server, among those that are found by a name, that listens on an address which is in use.
-pub(super) fn listening_on(address: SocketAddr) -> Option<Listening> {
+pub(crate) fn listening_on(address: SocketAddr) -> Option<Listening> {
     all().into_iter().find_map(|directory| {
         let Endpoints { name, pid, namesrv, broker, broker_fast, broker_ha, slave, web, .. } =
             read(&directory).ok()??.endpoints;
@@ -182,7 +182,7 @@ fn is_in_the_way(listed: &str, wanted: SocketAddr) -> bool {
 }
 
 /// Finds the server of a directory; when it is only starting, fails with the progress of the start.
-pub(super) fn find(directory: &Path) -> anyhow::Result<ServerFile> {
+pub(crate) fn find(directory: &Path) -> anyhow::Result<ServerFile> {
     let left = read(directory);
     let runs = matches!(&left, Ok(Some(found)) if found.is_running());
     if !runs && let Some(Starting { pid, doing, .. }) = find_starting(directory) {
@@ -207,7 +207,7 @@ pub(super) fn find(directory: &Path) -> anyhow::Result<ServerFile> {
 }
 
 /// Returns the directories below the user's data directory that have a running or starting server.
-pub(super) fn all() -> Vec<PathBuf> {
+pub(crate) fn all() -> Vec<PathBuf> {
     let usual = config::data_dir(None, None).ok();
     let entries = usual.as_deref().and_then(Path::parent).and_then(|home| std::fs::read_dir(home).ok());
     let paths = entries.into_iter().flatten().flatten().map(|entry| entry.path());
@@ -264,7 +264,7 @@ fn write_whole(path: &Path, text: &str) -> io::Result<()> {
 
 /// Makes an empty temporary file that can replace another one, and is removed when it does not. Fails if the other one
 /// could not be written either.
-pub(super) fn beside(path: &Path) -> io::Result<NamedTempFile> {
+pub(crate) fn beside(path: &Path) -> io::Result<NamedTempFile> {
     if path.is_dir() {
         return Err(io::ErrorKind::IsADirectory.into());
     }

@@ -7,25 +7,25 @@ use super::report::{Report, TESTS_MAX};
 use crate::escape;
 
 /// Most findings, and most directories of failed tests, that are printed.
-pub(super) const SHOWN_MAX: usize = 20;
+pub(crate) const SHOWN_MAX: usize = 20;
 
-pub(super) fn note(text: &str) {
+pub(crate) fn note(text: &str) {
     print(&format!("rmq-lite: {text}"));
 }
 
-pub(super) fn error(cause: &anyhow::Error) {
+pub(crate) fn error(cause: &anyhow::Error) {
     note(&format!("{cause:#}"));
 }
 
 /// Prints an error that does not change the exit code.
-pub(super) fn if_error(result: anyhow::Result<()>) {
+pub(crate) fn if_error(result: anyhow::Result<()>) {
     if let Err(cause) = result {
         error(&cause);
     }
 }
 
 /// Prints the doctor's findings, which often explain why the command failed.
-pub(super) fn findings(report: &Report) {
+pub(crate) fn findings(report: &Report) {
     let mut heading = None;
     for (test, finding) in report.findings().take(SHOWN_MAX) {
         if heading.is_none() {
@@ -50,7 +50,7 @@ pub(super) fn findings(report: &Report) {
 }
 
 /// Prints where the evidence is.
-pub(super) fn evidence(report: &Report, directory: &Path) {
+pub(crate) fn evidence(report: &Report, directory: &Path) {
     let kept = report.tests.iter().filter_map(|test| Some((&test.name, test.directory.as_ref()?)));
     for (test, directory) in kept.take(SHOWN_MAX) {
         note(&format!("the evidence of {test} is in {}", directory.display()));

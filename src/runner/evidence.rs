@@ -27,30 +27,30 @@ const WORKERS_MAX: usize = 100;
 /// Longest directory name made of a test's name, without the number that makes it unique.
 const NAME_BYTES_MAX: usize = 120;
 
-pub(in crate::cli) struct Evidence {
+pub(crate) struct Evidence {
     dir: TempDir,
     workers: Cell<usize>,
 }
 
 impl Evidence {
     /// Creates a new directory in `parent`, and `parent` too if it is missing.
-    pub(in crate::cli) fn in_directory(parent: &Path) -> io::Result<Self> {
+    pub(crate) fn in_directory(parent: &Path) -> io::Result<Self> {
         fs::create_dir_all(parent)?;
         Ok(Self { dir: tempfile::Builder::new().prefix("run-").tempdir_in(parent)?, workers: Cell::new(0) })
     }
 
     /// Returns the directory for the server's data.
-    pub(in crate::cli) fn data_dir(&self) -> PathBuf {
+    pub(crate) fn data_dir(&self) -> PathBuf {
         self.dir.path().join("data")
     }
 
     /// Creates the file for the server's log.
-    pub(in crate::cli) fn log(&self) -> io::Result<File> {
+    pub(crate) fn log(&self) -> io::Result<File> {
         File::create(self.dir.path().join("server.log"))
     }
 
     /// Creates a directory named after a failed test. Tests whose names look alike get a number each.
-    pub(super) fn create_test_directory(&self, test: &str) -> io::Result<PathBuf> {
+    pub(crate) fn create_test_directory(&self, test: &str) -> io::Result<PathBuf> {
         let (parent, name) = (self.dir.path().join("tests"), directory_name(test));
         fs::create_dir_all(&parent)?;
         let (mut directory, mut number) = (parent.join(&name), 1);
@@ -66,7 +66,7 @@ impl Evidence {
     }
 
     /// Writes the state of a server that a worker has released.
-    pub(super) async fn keep_worker(&self, broker: Arc<Broker>) -> anyhow::Result<()> {
+    pub(crate) async fn keep_worker(&self, broker: Arc<Broker>) -> anyhow::Result<()> {
         let number = self.workers.get() + 1;
         self.workers.set(number);
         let parent = self.dir.path().join("workers");
@@ -80,7 +80,7 @@ impl Evidence {
     }
 
     /// Keeps the directory, adds the last state of `run`'s own broker if it still runs, and returns the path.
-    pub(super) fn keep(self, broker: Option<&Broker>, findings: &[Finding]) -> anyhow::Result<PathBuf> {
+    pub(crate) fn keep(self, broker: Option<&Broker>, findings: &[Finding]) -> anyhow::Result<PathBuf> {
         let directory = self.dir.keep();
         if let Some(broker) = broker {
             write_state(broker, findings, &directory)?;

@@ -5,28 +5,28 @@ use std::path::PathBuf;
 use crate::broker::doctor::Finding;
 
 /// Most failed tests that are recorded; further ones are only counted.
-pub(super) const TESTS_MAX: usize = 1_000;
+pub(crate) const TESTS_MAX: usize = 1_000;
 
 /// Everything that `run` reports after a failed command.
 #[derive(Default)]
-pub(super) struct Report {
-    pub(super) tests: Vec<FailedTest>,
+pub(crate) struct Report {
+    pub(crate) tests: Vec<FailedTest>,
     /// Failed tests beyond [`TESTS_MAX`].
-    pub(super) tests_left_out: usize,
+    pub(crate) tests_left_out: usize,
     /// Findings of `run`'s own server at the end that no failed test has.
-    pub(super) at_the_end: Vec<Finding>,
+    pub(crate) at_the_end: Vec<Finding>,
 }
 
-pub(super) struct FailedTest {
-    pub(super) name: String,
-    pub(super) findings: Vec<Finding>,
+pub(crate) struct FailedTest {
+    pub(crate) name: String,
+    pub(crate) findings: Vec<Finding>,
     /// Its evidence, with `--keep-on-fail`.
-    pub(super) directory: Option<PathBuf>,
+    pub(crate) directory: Option<PathBuf>,
 }
 
 impl Report {
     /// Returns every finding, with the name of its test if it has one.
-    pub(super) fn findings(&self) -> impl Iterator<Item = (Option<&str>, &Finding)> {
+    pub(crate) fn findings(&self) -> impl Iterator<Item = (Option<&str>, &Finding)> {
         let of_tests =
             self.tests.iter().flat_map(|test| test.findings.iter().map(|found| (Some(&*test.name), found)));
         of_tests.chain(self.at_the_end.iter().map(|found| (None, found)))
@@ -36,7 +36,7 @@ impl Report {
 #[cfg(test)]
 impl Report {
     /// Returns a report with one finding of one failed test.
-    pub(super) fn example(test: &str, detail: &str) -> Self {
+    pub(crate) fn example(test: &str, detail: &str) -> Self {
         let finding = Finding {
             id: "misspelt-topic",
             severity: crate::broker::doctor::Severity::Error,

@@ -11,7 +11,7 @@ use super::report::Report;
 use crate::escape;
 
 /// Returns the whole XML document.
-pub(super) fn suite(command: &[OsString], status: ExitStatus, report: &Report) -> String {
+pub(crate) fn suite(command: &[OsString], status: ExitStatus, report: &Report) -> String {
     let mut xml = Writer::new_with_indent(Vec::new(), ' ', 2);
     write_suite(&mut xml, command, status, report).expect("writing to memory cannot fail");
     String::from_utf8(xml.into_inner()).expect("the document is written from strings") + "\n"

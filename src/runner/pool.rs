@@ -29,7 +29,7 @@ const COPIES_MAX: usize = 256;
 type BrokerList = Box<dyn Fn() -> Vec<Arc<Broker>>>;
 
 /// `run`'s own server and its copies.
-pub(super) struct Pool<'a> {
+pub(crate) struct Pool<'a> {
     own: &'a Server,
     own_state: Cell<OwnState>,
     /// Whether the store of `own` is older than this run. No fixture may reset it then.
@@ -52,18 +52,18 @@ enum OwnState {
 }
 
 /// A server that one worker has for itself until [`Pool::release`].
-pub(super) enum Lease<'a> {
+pub(crate) enum Lease<'a> {
     Own,
     Copy { server: Box<Server>, _permit: SemaphorePermit<'a> },
 }
 
 /// Says whether a server with these settings would open an existing store.
-pub(super) fn has_data(settings: &Settings) -> bool {
+pub(crate) fn has_data(settings: &Settings) -> bool {
     settings.broker.commit_log_dir().exists()
 }
 
 impl<'a> Pool<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         own: &'a Server,
         had_data: bool,
         settings: &'a Settings,
@@ -86,7 +86,7 @@ impl<'a> Pool<'a> {
     }
 
     /// Leases `run`'s own server if it is free, or else a copy. `None` means that the worker must start a server itself.
-    pub(super) async fn join(&self) -> anyhow::Result<Option<Lease<'_>>> {
+    pub(crate) async fn join(&self) -> anyhow::Result<Option<Lease<'_>>> {
         if let Some(reason) = self.unfit_for_fixtures() {
             self.explain_once(&format!("test fixtures start their own servers, because {reason}"));
             return Ok(None);
@@ -103,7 +103,7 @@ impl<'a> Pool<'a> {
 
     /// Leases a copy to a test that wants a separate server, if `--seed`, `--fault` or `--keep-on-fail` would otherwise
     /// have no effect on it.
-    pub(super) async fn separate(&self) -> anyhow::Result<Option<Lease<'_>>> {
+    pub(crate) async fn separate(&self) -> anyhow::Result<Option<Lease<'_>>> {
         let has_effect = self.settings.seed.is_some() || !self.faults.is_empty() || self.evidence.is_some();
         if !has_effect || self.unfit_for_fixtures().is_some() {
             return Ok(None);
@@ -112,7 +112,7 @@ impl<'a> Pool<'a> {
     }
 
     /// Ends a lease. A copy stops; `run`'s own server keeps its data until another worker takes it.
-    pub(super) async fn release(&self, lease: Lease<'_>) {
+    pub(crate) async fn release(&self, lease: Lease<'_>) {
         match lease {
             Lease::Own => self.own_state.set(OwnState::Released),
             Lease::Copy { server, _permit } => {
@@ -124,7 +124,7 @@ impl<'a> Pool<'a> {
     }
 
     /// Returns the addresses of a leased server.
-    pub(super) fn endpoints<'b>(&'b self, lease: &'b Lease<'_>) -> &'b Endpoints {
+    pub(crate) fn endpoints<'b>(&'b self, lease: &'b Lease<'_>) -> &'b Endpoints {
         match lease {
             Lease::Own => self.own.endpoints(),
             Lease::Copy { server, .. } => server.endpoints(),
@@ -132,12 +132,12 @@ impl<'a> Pool<'a> {
     }
 
     /// Returns the master of the server whose HTTP API has this URL, if that server belongs to this run.
-    pub(super) fn broker_at(&self, web: &str) -> Option<Arc<Broker>> {
+    pub(crate) fn broker_at(&self, web: &str) -> Option<Arc<Broker>> {
         self.brokers.borrow().get(web)?().into_iter().find(|broker| !broker.is_slave())
     }
 
     /// Returns the seed file and the faults with which every server starts.
-    pub(super) fn start_state(&self) -> (Option<PathBuf>, Vec<FaultRequest>) {
+    pub(crate) fn start_state(&self) -> (Option<PathBuf>, Vec<FaultRequest>) {
         (self.settings.seed.as_ref().and_then(|seed| std::path::absolute(seed).ok()), self.faults.to_vec())
     }
 

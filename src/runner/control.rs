@@ -25,7 +25,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause after a failed `accept`, which mostly means that the process is out of descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-pub(super) struct Control<'a> {
+pub(crate) struct Control<'a> {
     listener: TcpListener,
     address: SocketAddr,
     token: String,
@@ -34,19 +34,19 @@ pub(super) struct Control<'a> {
 }
 
 impl<'a> Control<'a> {
-    pub(super) async fn bind(pool: &'a Pool<'a>, failures: &'a Failures<'a>) -> anyhow::Result<Self> {
+    pub(crate) async fn bind(pool: &'a Pool<'a>, failures: &'a Failures<'a>) -> anyhow::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
         let listener = listener.context("cannot listen on 127.0.0.1 for test libraries")?;
         Ok(Self { address: listener.local_addr()?, listener, token: random_token()?, pool, failures })
     }
 
     /// Returns the value of [`crate::testing::protocol::VARIABLE`].
-    pub(super) fn address(&self) -> String {
+    pub(crate) fn address(&self) -> String {
         format!("{}/{}", self.address, self.token)
     }
 
     /// Answers requests until `over` is cancelled, and then ends every lease.
-    pub(super) async fn serve(&self, over: &CancellationToken) {
+    pub(crate) async fn serve(&self, over: &CancellationToken) {
         let mut connections = FuturesUnordered::new();
         loop {
             tokio::select! {

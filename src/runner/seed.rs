@@ -13,7 +13,7 @@ const PIPED_BYTES_MAX: u64 = 1 << 30;
 
 /// If the seed is a pipe, such as `<(generate)`, copies it to a temporary file, and points the settings there. A second
 /// reader of the pipe would get an empty seed.
-pub(super) fn make_rereadable(settings: &mut Settings) -> anyhow::Result<Option<NamedTempFile>> {
+pub(crate) fn make_rereadable(settings: &mut Settings) -> anyhow::Result<Option<NamedTempFile>> {
     let Some(path) = &settings.seed else { return Ok(None) };
     if !crate::os::is_pipe(path) {
         return Ok(None);

@@ -24,7 +24,7 @@ const LOG_BYTES_MIN: u64 = 8 << 20;
 const END_MARK_BYTES: u64 = 8;
 
 /// The stores of `run`'s own server in the evidence directory.
-pub(super) struct SmallStore {
+pub(crate) struct SmallStore {
     /// The master's keys; the other brokers have the same file sizes.
     keys: BrokerKeys,
     roots: Vec<PathBuf>,
@@ -32,7 +32,7 @@ pub(super) struct SmallStore {
 
 impl SmallStore {
     /// Gives `settings` small files, if the whole store is in `directory`. A store elsewhere is the user's, and is left alone.
-    pub(super) fn configure(settings: &mut Settings, directory: &Path) -> anyhow::Result<Option<Self>> {
+    pub(crate) fn configure(settings: &mut Settings, directory: &Path) -> anyhow::Result<Option<Self>> {
         let (keys, directory) = (&settings.broker, std::path::absolute(directory)?);
         let places =
             [keys.store_root().to_owned(), keys.commit_log_dir(), keys.consume_queue_dir(), keys.index_dir()];
@@ -52,7 +52,7 @@ impl SmallStore {
     }
 
     /// Shrinks the stores once the server has stopped, and records their file sizes. Blocks.
-    pub(super) fn shrink(&self) -> anyhow::Result<()> {
+    pub(crate) fn shrink(&self) -> anyhow::Result<()> {
         let cut = self.cut_logs();
         let keys = &self.keys;
         let log_bytes = cut

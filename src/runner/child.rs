@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use crate::os::{self, ProcessTree, Signal, Signals};
 
 /// Runs the command to its end, with `env` added to its environment.
-pub(super) async fn run(
+pub(crate) async fn run(
     command: &[OsString],
     env: &BTreeMap<String, String>,
     signals: &mut Signals,
@@ -34,6 +34,6 @@ pub(super) async fn run(
 }
 
 /// Returns the command's exit code; for a signal, 128 plus its number, as shells do.
-pub(super) fn exit_code(status: ExitStatus) -> ExitCode {
+pub(crate) fn exit_code(status: ExitStatus) -> ExitCode {
     ExitCode::from(os::exit_code(status))
 }

@@ -15,7 +15,7 @@ use crate::escape;
 const SUMMARY_BYTES_MAX: usize = 256 << 10;
 
 /// In a job of GitHub Actions, annotates the job with errors and warnings and adds all findings to its summary.
-pub(super) fn report(report: &Report) -> anyhow::Result<()> {
+pub(crate) fn report(report: &Report) -> anyhow::Result<()> {
     let is_github = std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true");
     if !is_github || report.findings().next().is_none() {
         return Ok(());
