@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use rmq_lite_admin::model::DeadLetterOrigins;
 use rmq_lite_client::connection::{Callback, Connection};
 use rmq_lite_client::{Cluster, Queue, http, requests};
 use rmq_lite_protocol::name::{AUTO_CREATE_TOPIC, retry_topic};
@@ -33,6 +34,7 @@ use rmq_lite_protocol::wire::message::{
     MessageRecord, append_property, parse_offset_message_id, property, property_name, sys_flag,
 };
 use rmq_lite_system::clock::Clock;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::host::Host;
@@ -41,9 +43,11 @@ use crate::language::Text;
 mod brokers;
 pub(crate) mod events;
 pub(crate) mod pop;
+pub(crate) mod responses;
 pub(crate) mod trace;
 
 use events::{Events, Fact};
+use responses::{ClockState, WaitingMessages};
 use trace::{Move, Trace};
 
 /// Limit of every wait; reached only when something is broken.
@@ -110,8 +114,14 @@ impl Context {
     }
 
     /// Sends a GET request to the HTTP API.
-    pub(crate) async fn get(&self, path: &str) -> anyhow::Result<Value> {
+    pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
         Ok(http::get(&self.web, path).await?)
+    }
+
+    /// Returns how many dead letters of a group are open; fails before its first one.
+    pub(crate) async fn open_dead_letters(&self, group: &str) -> anyhow::Result<i64> {
+        let dead_letters: DeadLetterOrigins = self.get(&format!("/api/v1/dead-letters/{group}")).await?;
+        dead_letters.open.context("the server does not know how many dead letters are open")
     }
 
     /// Sends a POST request to the HTTP API.
@@ -126,15 +136,13 @@ impl Context {
 
     /// Returns what the server's clock shows, milliseconds since 1970.
     pub(crate) async fn now_ms(&self) -> anyhow::Result<i64> {
-        self.get("/api/v1/clock").await?["now_ms"].as_i64().context("the clock shows nothing")
+        Ok(self.get::<ClockState>("/api/v1/clock").await?.now_ms)
     }
 
     /// Returns the keys of the half messages that are neither committed nor rolled back.
     pub(crate) async fn half_message_keys(&self) -> anyhow::Result<Vec<String>> {
-        let halves = self.get("/api/v1/transactions").await?;
-        let keys =
-            halves["messages"].as_array().into_iter().flatten().filter_map(|half| half["keys"].as_str());
-        Ok(keys.map(str::to_owned).collect())
+        let halves: WaitingMessages = self.get("/api/v1/transactions").await?;
+        Ok(halves.messages.into_iter().filter_map(|half| half.keys).collect())
     }
 
     /// Waits until the server has noticed that all producers of a group but one are gone.

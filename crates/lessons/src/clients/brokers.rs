@@ -3,6 +3,7 @@
 use anyhow::Context as _;
 use serde_json::{Value, json};
 
+use super::responses::Replication;
 use super::{Context, Message, POLL_INTERVAL, Producer, TIMEOUT};
 use rmq_lite_client::connection::Rejected;
 use rmq_lite_client::{Cluster, Queue};
@@ -86,7 +87,7 @@ impl Context {
     pub(crate) async fn stop_slave(&self) -> anyhow::Result<()> {
         self.control_replication("stop", "slave").await?;
         let poll = async || {
-            Ok(self.get("/api/v1/replication").await?["master"]["slaves"][0].is_null().then_some(()))
+            Ok(self.get::<Replication>("/api/v1/replication").await?.master.slaves.is_empty().then_some(()))
         };
         self.until("the master misses its slave", poll).await
     }
@@ -101,8 +102,9 @@ impl Context {
     /// Waits until the master knows that its slave has the whole log.
     pub(crate) async fn in_sync(&self) -> anyhow::Result<()> {
         let poll = async || {
-            let master = self.get("/api/v1/replication").await?["master"].take();
-            Ok((master["in_sync"] == 1 && master["slaves"][0]["acked"] == master["log_ends"]).then_some(()))
+            let Replication { master } = self.get("/api/v1/replication").await?;
+            let has_all = master.slaves.first().is_some_and(|slave| slave.acked == master.log_ends);
+            Ok((master.in_sync == 1 && has_all).then_some(()))
         };
         self.until("the slave has caught up", poll).await
     }

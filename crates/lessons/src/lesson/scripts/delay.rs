@@ -1,6 +1,7 @@
 //! Lesson `delay`: messages that come later, to the millisecond when they should.
 
 use super::{Snippet, Stage};
+use crate::clients::responses::WaitingMessages;
 use crate::clients::{Consumer, Context, Producer};
 use rmq_lite_protocol::name::SCHEDULE_TOPIC;
 use rmq_lite_protocol::wire::message::property_name;
@@ -165,7 +166,9 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
     sender
         .send_with(&queue, "call", "call", &[(property_name::TIMER_DELIVER_MS, &due_ms.to_string())])
         .await?;
-    let listed = async || Ok(context.get("/api/v1/delayed").await?["messages"][0]["due_ms"].as_i64());
+    let listed = async || {
+        Ok(context.get::<WaitingMessages>("/api/v1/delayed").await?.messages.first().map(|it| it.due_ms))
+    };
     let listed_ms = context.until("the timer has the message", listed).await?;
     context.control_clock("advance", "25h 233ms").await?;
     let early = reader.poll(&queue).await?;

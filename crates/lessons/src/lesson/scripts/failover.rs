@@ -4,9 +4,9 @@
 //! NameServer and tries again, and a message that came twice that way counts once.
 
 use anyhow::Context as _;
-use serde_json::Value;
 
 use super::{Snippet, Stage};
+use crate::clients::responses::RaftReplication;
 use crate::clients::{Consumer, Context, Producer};
 
 const TOPIC: &str = "bids";
@@ -265,10 +265,12 @@ impl Group<'_> {
     /// Returns the number and the term of the leader, if there is one that the NameServer names as the master.
     async fn leader_now(&self) -> anyhow::Result<Option<(usize, i64)>> {
         let masters = self.context.cluster.all_masters().await?;
-        let raft: Value = self.context.get("/api/v1/replication").await?["raft"].take();
+        let RaftReplication { raft: Some(raft) } = self.context.get("/api/v1/replication").await? else {
+            return Ok(None);
+        };
         let named =
             self.context.host.addresses().members.iter().position(|address| masters.contains(address));
-        Ok(named.filter(|number| raft["leader"] == format!("n{number}")).zip(raft["term"].as_i64()))
+        Ok(named.filter(|number| raft.leader == Some(format!("n{number}"))).map(|number| (number, raft.term)))
     }
 
     async fn leader(&self) -> anyhow::Result<(usize, i64)> {

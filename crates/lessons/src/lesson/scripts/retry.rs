@@ -121,10 +121,10 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
     fail(&printer, again).await?;
     context.control_clock("advance", "24h").await?;
     let more = printer.poll(&retries).await?;
-    let dlq = context.get(&format!("/api/v1/dead-letters/{GROUP}")).await?;
+    let open = context.open_dead_letters(GROUP).await?;
     stage
         .verify(
-            more.is_none() && dlq["open"] == 1,
+            more.is_none() && open == 1,
             ["No further retry came, and the group has one dead letter.", "没有再重试，该组有一条死信。"],
         )
         .await?;
@@ -198,10 +198,10 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
     context.post(&format!("/api/v1/dead-letters/{GROUP}/resend"), &serde_json::json!({})).await?;
     let last = printer.next(&queue).await?;
     printer.done(&last).await?;
-    let dlq = context.get(&format!("/api/v1/dead-letters/{GROUP}")).await?;
+    let open = context.open_dead_letters(GROUP).await?;
     stage
         .verify(
-            last.key == "bad" && last.body == "page 0 of 1" && last.reconsume_times == 0 && dlq["open"] == 0,
+            last.key == "bad" && last.body == "page 0 of 1" && last.reconsume_times == 0 && open == 0,
             [
                 "The invoice came to its old topic, with all its retries before it, and was printed.",
                 "发票回到原来的 Topic，重试次数从零开始，这次打印成功。",

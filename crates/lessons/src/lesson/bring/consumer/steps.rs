@@ -139,9 +139,8 @@ impl UserConsumer<'_> {
             ["The clock moves on from retry to retry.", "把时钟一次次拨到下一次重试。"],
         ];
         self.observer.step(stage, texts).await?;
-        let dlq = format!("/api/v1/dead-letters/{}", self.task.group);
         // Before its first dead letter a group has no such list.
-        while !self.context.get(&dlq).await.is_ok_and(|dlq| dlq["open"] == 1) {
+        while !self.context.open_dead_letters(self.task.group).await.is_ok_and(|open| open == 1) {
             require!(
                 self.observer.has_time_left(),
                 "B has not become a dead letter. Let it fail each time.",
