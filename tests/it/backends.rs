@@ -310,6 +310,8 @@ async fn rejections_agree_and_change_nothing() {
         ("POST", reset, json!({"topic": "events~"}), 400, "reset-target-missing"),
         ("POST", reset, json!({"topic": "events~", "to": "soon"}), 400, "invalid-time"),
         ("POST", reset, json!({"topic": "events~", "to": "end", "queue_id": 4}), 400, "queue-not-found"),
+        ("POST", reset, json!({"topic": "events~", "offsets": {"+0": 0}}), 400, "queue-not-found"),
+        ("POST", reset, json!({"topic": "events~", "offsets": {"00": 0, "0": 1}}), 400, "queue-not-found"),
         ("POST", reset, json!({"topic": "events~", "offsets": {"other:0": 0}}), 400, "queue-not-found"),
         (
             "POST",

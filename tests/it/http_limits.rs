@@ -124,7 +124,10 @@ impl Http {
     fn problem(self, what: &str) -> (u16, String) {
         assert!(self.head.contains("application/problem+json"), "{what}: {}", self.head);
         let status = self.status;
-        (status, serde_json::from_str::<Value>(&self.body()).unwrap()["detail"].as_str().unwrap().to_owned())
+        let problem: Value = serde_json::from_str(&self.body()).unwrap();
+        let mut texts = problem["params"].as_object().unwrap().values().filter_map(Value::as_str);
+        assert!(texts.all(|text| text.len() <= 2_048 + '…'.len_utf8()), "{what}: a parameter is not cut");
+        (status, problem["detail"].as_str().unwrap().to_owned())
     }
 
     fn assert_names_limit(self, what: &str, wanted_status: u16, limit: usize) {

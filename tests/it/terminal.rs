@@ -378,7 +378,8 @@ async fn the_slave_is_read_without_its_master() {
             [ask(request::GET_ALL_TOPIC_CONFIG).await, ask(request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG).await];
         String::from_utf8(both.concat()).unwrap()
     };
-    for name in ["orders", "billing"] {
+    home.says("rmq-lite send %DLQ%billing lost");
+    for name in ["orders", "billing", "%DLQ%billing"] {
         while !tables().await.contains(name) {
             assert!(began.elapsed() < LIMIT, "the slave does not copy {name}");
         }
@@ -393,6 +394,7 @@ async fn the_slave_is_read_without_its_master() {
         "group delete billing --yes",
         "offset reset billing --topic orders --to end --yes",
         "send orders x",
+        "dlq purge billing",
     ] {
         let said = home.refuses(&format!("rmq-lite {words}"));
         assert!(said.contains("start the master first"), "{words}: {said}");

@@ -70,7 +70,7 @@ fn each_thing_has_its_place() {
         ("tokio::spawn", &["system/lifecycle"]),
         ("task::spawn_blocking", &["system/lifecycle"]),
         // These packages shadow it with the macro that escapes control characters.
-        ("println!", &["root/cli", "root/runner", "terminal", "bench", "lessons"]),
+        ("println!", &["root/cli", "root/runner", "terminal", "bench"]),
         ("rustix", &["system/os"]),
         ("libc::", &["system/os"]),
         ("windows_sys", &["system/os"]),
@@ -98,9 +98,21 @@ fn each_thing_has_its_place() {
 /// A package that prints imports the macros that escape control characters.
 #[test]
 fn printing_escapes() {
-    for lib in ["src/lib.rs", "crates/bench/src/lib.rs", "crates/lessons/src/lib.rs"] {
+    for lib in ["src/lib.rs", "crates/bench/src/lib.rs"] {
         let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(lib)).unwrap();
         assert!(text.contains("#[macro_use]\nextern crate rmq_lite_terminal;"), "{lib}");
+    }
+}
+
+/// Users filter the log by `rmq_lite::…`, so a statement in another crate names its target.
+#[test]
+fn log_targets_are_those_of_the_library() {
+    for (path, text) in rust_files("crates") {
+        let code: String = product_lines(&path, &text).iter().map(|(_, line)| line.trim()).collect();
+        for statement in code.split("tracing::").skip(1) {
+            let (_, arguments) = statement.split_once('(').unwrap();
+            assert!(arguments.starts_with("target: \"rmq_lite::"), "{}: {statement:.80}", path.display());
+        }
     }
 }
 

@@ -12,6 +12,9 @@ use rmq_lite_remoting::{CodedRefusal, Refusal};
 use rmq_lite_text::CodedText;
 use serde::{Deserialize, Serialize};
 
+/// Longest text in `params`; many come from the request.
+const PARAM_BYTES_MAX: usize = 2_048;
+
 /// Why a request is refused.
 #[derive(Debug, thiserror::Error)]
 #[error("{detail}")]
@@ -25,7 +28,7 @@ pub struct Problem {
 impl Problem {
     /// Makes a problem; `detail` is a sentence for a person.
     pub fn new(status: StatusCode, detail: impl Into<CodedText>) -> Self {
-        Self { status, detail: detail.into(), members: Box::default() }
+        Self { status, detail: detail.into().with_truncated_params(PARAM_BYTES_MAX), members: Box::default() }
     }
 
     /// Returns the HTTP status.

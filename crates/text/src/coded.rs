@@ -85,6 +85,13 @@ impl CodedText {
     /// Cuts the English text and each value to `bytes_max` bytes and an ellipsis.
     #[must_use]
     pub fn truncated(mut self, bytes_max: usize) -> Self {
+        truncate(&mut self.0.detail, bytes_max);
+        self.with_truncated_params(bytes_max)
+    }
+
+    /// Cuts only the values.
+    #[must_use]
+    pub fn with_truncated_params(mut self, bytes_max: usize) -> Self {
         fn truncate_value(value: &mut Value, bytes_max: usize) {
             match value {
                 Value::String(text) => truncate(text, bytes_max),
@@ -94,7 +101,6 @@ impl CodedText {
                 _ => {}
             }
         }
-        truncate(&mut self.0.detail, bytes_max);
         self.0.params.values_mut().for_each(|value| truncate_value(value, bytes_max));
         self
     }

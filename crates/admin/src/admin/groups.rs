@@ -175,14 +175,18 @@ fn select_queues(
     let brokers: Vec<&[QueueState]> = queues.chunk_by(|one, next| one.broker == next.broker).collect();
     let mut offsets = BTreeMap::new();
     let only_queue = request.queue_id.map(|queue_id| (queue_id.to_string(), None));
-    let keys: Vec<(String, Option<i64>)> = match &request.offsets {
+    let mut keys: Vec<(String, Option<i64>)> = match &request.offsets {
         Some(offsets) => offsets.iter().map(|(key, offset)| (key.clone(), Some(*offset))).collect(),
         None => only_queue.into_iter().collect(),
     };
+    // A key that names its broker overrides one that does not.
+    keys.sort_by_key(|(key, _)| key.contains(':'));
     for (key, offset) in keys {
         let (broker, queue_id) =
             key.rsplit_once(':').map_or((None, &*key), |(broker, id)| (Some(broker), id));
-        let named = brokers.iter().filter_map(|queues| queues.get(queue_id.parse::<usize>().ok()?));
+        // One spelling only: with `1` and `01` one of two offsets would be lost.
+        let index = queue_id.parse::<usize>().ok().filter(|index| index.to_string() == queue_id);
+        let named = brokers.iter().filter_map(|queues| queues.get(index?));
         let named: Vec<_> =
             named.filter(|queue| broker.is_none_or(|broker| broker == &*queue.broker)).collect();
         if named.is_empty() {

@@ -253,6 +253,9 @@ impl<'a> DeadLetterQueue<'a> {
 
     /// Closes the open dead letters, and returns their number.
     pub async fn purge(&self) -> anyhow::Result<i64> {
+        let addresses: Vec<_> =
+            self.partitions.iter().map(|partition| partition.queue.address.clone()).collect();
+        self.cluster.ensure_masters(&addresses).await?;
         for partition in &self.partitions {
             self.cluster.set_mark(&partition.queue, partition.bounds.max).await?;
         }
