@@ -247,16 +247,23 @@ async fn every_operation_matches_the_openapi_document() {
     checker.check("DELETE /groups/{group}", JSON, &deleted);
     assert!(checker.succeeded == described, "not called: {:?}", described.difference(&checker.succeeded));
 
-    for (method, path, body) in
-        [("GET", "groups/nobody", ""), ("POST", "await", r#"{"topic":"T","timeout":"1ms"}"#)]
-    {
-        let (status, problem) = change(&rig.server, method, &format!("/api/v1/{path}"), body).await;
-        assert!(status >= 400, "{problem}");
-        schema::assert_valid(
-            &checker.document,
-            "/components/schemas/Problem",
-            &serde_json::from_str(&problem).unwrap(),
-        );
+    for (path, body, evidence_type) in [
+        ("await", r#"{"topic": "T", "timeout": "1ms"}"#, "AwaitEvidence"),
+        ("expect", r#"{"topic": "T", "min": 1, "settle": "1ms", "timeout": "1ms"}"#, "ExpectEvidence"),
+    ] {
+        let (status, text) = change(&rig.server, "POST", &format!("/api/v1/{path}"), body).await;
+        assert!(status >= 400, "{text}");
+        let members: serde_json::Map<String, Value> = serde_json::from_str(&text).unwrap();
+        let is_standard =
+            |name: &str| ["type", "title", "status", "code", "params", "detail"].contains(&name);
+        let (problem, evidence) = members.into_iter().partition(|(name, _)| is_standard(name));
+        for (name, members) in [("Problem", problem), (evidence_type, evidence)] {
+            schema::assert_valid(
+                &checker.document,
+                &format!("/components/schemas/{name}"),
+                &Value::Object(members),
+            );
+        }
     }
     drop(checker);
     rig.server.stop().await;

@@ -378,7 +378,7 @@ async fn the_slave_is_read_without_its_master() {
             [ask(request::GET_ALL_TOPIC_CONFIG).await, ask(request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG).await];
         String::from_utf8(both.concat()).unwrap()
     };
-    home.says("rmq-lite send %DLQ%billing lost");
+    home.says("rmq-lite topic create %DLQ%billing && rmq-lite send %DLQ%billing lost");
     for name in ["orders", "billing", "%DLQ%billing"] {
         while !tables().await.contains(name) {
             assert!(began.elapsed() < LIMIT, "the slave does not copy {name}");

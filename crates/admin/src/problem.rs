@@ -101,7 +101,8 @@ impl From<anyhow::Error> for Problem {
     }
 }
 
-/// An error response (RFC 9457). Some operations add members with evidence.
+/// An error response (RFC 9457). Some have further members: `missing` (`topic` or `group`) in a 404, `line` for a
+/// mistake in a document, and the evidence that an operation lists.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "Problem"))]
 pub struct ProblemBody {

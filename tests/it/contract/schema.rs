@@ -6,8 +6,6 @@ const ADDRESS: &str = "urn:rmq-lite:openapi";
 
 /// Panics unless `value` fits the schema at `pointer` in the document, and has no field that the schema leaves out.
 pub fn assert_valid(document: &Value, pointer: &str, value: &Value) {
-    let mut schema =
-        document.pointer(pointer).unwrap_or_else(|| panic!("the document has no {pointer}")).clone();
     let mut components = document["components"]["schemas"].clone();
     for extension in
         components.as_object_mut().unwrap().values_mut().filter(|it| it.get("properties").is_some())
@@ -17,6 +15,9 @@ pub fn assert_valid(document: &Value, pointer: &str, value: &Value) {
             extension["allOf"] = serde_json::json!([document.pointer(&base.as_str().unwrap()[1..]).unwrap()]);
         }
     }
+    let named = pointer.strip_prefix("/components/schemas").and_then(|name| components.pointer(name));
+    let schema = named.or(document.pointer(pointer));
+    let mut schema = schema.unwrap_or_else(|| panic!("the document has no {pointer}")).clone();
     components.as_object_mut().unwrap().values_mut().chain([&mut schema]).for_each(close);
     let text = serde_json::json!({"allOf": [schema], "$defs": components}).to_string();
     let whole = serde_json::from_str(&text.replace("#/components/schemas/", "#/$defs/")).unwrap();

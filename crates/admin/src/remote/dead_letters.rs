@@ -331,7 +331,13 @@ impl<'a> DeadLetterQueue<'a> {
 
 impl RemoteBackend {
     pub(super) async fn dead_letter_queue(&self, group: &str) -> anyhow::Result<DeadLetterQueue<'_>> {
-        DeadLetterQueue::open(&self.cluster, group, None, |damage| tracing::warn!("{damage}")).await
+        DeadLetterQueue::open(
+            &self.cluster,
+            group,
+            None,
+            |damage| tracing::warn!(target: "rmq_lite::cli", "{damage}"),
+        )
+        .await
     }
 
     pub(super) async fn resend_open(

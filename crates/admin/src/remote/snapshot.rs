@@ -312,7 +312,9 @@ async fn renew_details(
             Ok(Detail::Consumers(consumers)) => {
                 broker.consumers.insert(name, Cached { requested_ns, value: Arc::new(consumers) });
             }
-            Err(cause) => tracing::debug!("the details of {name} were not renewed: {cause:#}"),
+            Err(cause) => {
+                tracing::debug!(target: "rmq_lite::cli", "the details of {name} were not renewed: {cause:#}")
+            }
         }
     }
 }
