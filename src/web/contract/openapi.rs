@@ -107,7 +107,8 @@ fn describe(operation: &Operation, schemas: &mut Schemas) -> Value {
         json!({"description": "OK", "content": content(&operation.response, &mut schemas.responses)});
     for (status, description, Shape(evidence)) in &operation.problems {
         let parts = [schemas.responses.subschema_for::<ProblemBody>(), evidence(&mut schemas.responses)];
-        described["responses"][status.as_str()] = json!({"description": description, "content": {"application/problem+json": {"schema": {"allOf": parts}}}});
+        let content = json!({"application/problem+json": {"schema": {"allOf": parts}}});
+        described["responses"][status.as_str()] = json!({"description": description, "content": content});
     }
     if operation.method != Method::GET && !guard::is_read(&operation.method, operation.path) {
         // The empty alternative is for clients on the server's machine.

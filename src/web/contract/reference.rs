@@ -34,6 +34,18 @@ pub(super) fn page(document: &Value) -> String {
                 writeln!(page, "- {side}, `{media_type}`: {}", linked(&content["schema"])).unwrap();
             }
         }
+        for (status, response) in operation["responses"].as_object().unwrap() {
+            if let Some(content) = response["content"].get("application/problem+json") {
+                writeln!(page, "- {status}: {}. {}", linked(&content["schema"]), description(response))
+                    .unwrap();
+            }
+        }
+        for header in
+            operation["parameters"].as_array().into_iter().flatten().filter(|it| it["in"] == "header")
+        {
+            writeln!(page, "- Header `{}`: {}", header["name"].as_str().unwrap(), description(header))
+                .unwrap();
+        }
         let query = operation["parameters"].as_array().into_iter().flatten().filter(|it| it["in"] == "query");
         let row = |it: &Value| row(it["name"].as_str().unwrap(), it["required"] == true, &it["schema"], it);
         page += &table("query", query.map(row));
@@ -91,7 +103,7 @@ fn description(schema: &Value) -> String {
 /// Returns a type in Markdown, with links to the named types in it.
 fn linked(schema: &Value) -> String {
     let source = schema.to_string();
-    let text = type_of(schema).replace('<', "&lt;");
+    let text = type_of(schema).replace('<', "&lt;").replace("{}", "object");
     let link = |piece: &str| {
         let name = piece.trim_end_matches(|letter: char| !letter.is_alphanumeric());
         if source.contains(&format!("{SCHEMAS}{name}\"")) {
