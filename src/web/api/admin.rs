@@ -86,16 +86,43 @@ fn topics() -> Resource<()> {
 
 fn groups() -> Resource<()> {
     Resource::new()
-        .on(Method::GET, "/groups", "Lists consumer groups", async |admin: Interface, InQuery(query): InQuery<ListQuery>| admin.groups(query).await.map(Json))
-        .on(Method::GET, "/groups/{group}", "Returns a consumer group with its clients and its progress in each queue", async |admin: Interface, InPath(group): Name| admin.group(&group).await.map(Json))
-        .on(Method::DELETE, "/groups/{group}", "Deletes an offline group with its offsets", async |admin: Interface, InPath(group): Name| admin.delete_group(&group).await.map(Json))
+        .on(
+            Method::GET,
+            "/groups",
+            "Lists consumer groups",
+            async |admin: Interface, InQuery(query): InQuery<ListQuery>| admin.groups(query).await.map(Json),
+        )
+        .on(
+            Method::GET,
+            "/groups/{group}",
+            "Returns a consumer group with its clients and its progress in each queue",
+            async |admin: Interface, InPath(group): Name| admin.group(&group).await.map(Json),
+        )
+        .on(
+            Method::DELETE,
+            "/groups/{group}",
+            "Deletes an offline group with its offsets",
+            async |admin: Interface, InPath(group): Name| admin.delete_group(&group).await.map(Json),
+        )
         .on(
             Method::POST,
             "/groups/{group}/offsets",
-            "Resets a group's offsets in a topic, online or offline; sending `before` back as `offsets` undoes it",
-            async |admin: Interface, InPath(group): Name, JsonBody(request): JsonBody<ResetOffsetsRequest>| admin.reset_offsets(&group, &request).await.map(Json),
+            "Resets a group's offsets in a topic, online or offline; \
+             sending `before` back as `offsets` undoes it",
+            async |admin: Interface,
+                   InPath(group): Name,
+                   JsonBody(request): JsonBody<ResetOffsetsRequest>| {
+                admin.reset_offsets(&group, &request).await.map(Json)
+            },
         )
-        .on(Method::POST, "/groups/{group}/clone", "Creates a group with the same settings and offsets", async |admin: Interface, InPath(group): Name, JsonBody(request): JsonBody<CloneGroupRequest>| admin.clone_group(&group, &request.to).await.map(Json))
+        .on(
+            Method::POST,
+            "/groups/{group}/clone",
+            "Creates a group with the same settings and offsets",
+            async |admin: Interface, InPath(group): Name, JsonBody(request): JsonBody<CloneGroupRequest>| {
+                admin.clone_group(&group, &request.to).await.map(Json)
+            },
+        )
 }
 
 fn clients() -> Resource<()> {
@@ -128,14 +155,35 @@ fn clients() -> Resource<()> {
 
 fn dead_letters() -> Resource<()> {
     Resource::new()
-        .on(Method::GET, "/dead-letters", "Lists dead-letter queues, named by their groups", async |admin: Interface, InQuery(query): InQuery<ListQuery>| admin.dead_letters(query).await.map(Json))
-        .on(Method::GET, "/dead-letters/{group}", "Returns the original topics of a group's open dead letters, and who reads them", async |admin: Interface, InPath(group): Name| admin.dead_letter_origins(&group).await.map(Json))
+        .on(
+            Method::GET,
+            "/dead-letters",
+            "Lists dead-letter queues, named by their groups",
+            async |admin: Interface, InQuery(query): InQuery<ListQuery>| {
+                admin.dead_letters(query).await.map(Json)
+            },
+        )
+        .on(
+            Method::GET,
+            "/dead-letters/{group}",
+            "Returns the original topics of a group's open dead letters, and who reads them",
+            async |admin: Interface, InPath(group): Name| admin.dead_letter_origins(&group).await.map(Json),
+        )
         .on(
             Method::POST,
             "/dead-letters/{group}/resend",
-            "Resends a group's open dead letters, also while it is offline: to their original topics, where every group \
-             receives them again, or only to their own group. They stay in the queue, but are no longer open",
-            async |admin: Interface, InPath(group): Name, JsonBody(request): JsonBody<ResendRequest>| admin.resend(&group, request).await.map(Json),
+            "Resends a group's open dead letters, also while it is offline: to their original topics, \
+             where every group receives them again, or only to their own group. \
+             They stay in the queue, but are no longer open",
+            async |admin: Interface, InPath(group): Name, JsonBody(request): JsonBody<ResendRequest>| {
+                admin.resend(&group, request).await.map(Json)
+            },
         )
-        .on(Method::POST, "/dead-letters/{group}/purge", "Closes a group's open dead letters, as `rmq-lite dlq purge` does; they stay until they expire", async |admin: Interface, InPath(group): Name| admin.purge(&group).await.map(Json))
+        .on(
+            Method::POST,
+            "/dead-letters/{group}/purge",
+            "Closes a group's open dead letters, as `rmq-lite dlq purge` does; \
+             they stay until they expire",
+            async |admin: Interface, InPath(group): Name| admin.purge(&group).await.map(Json),
+        )
 }
