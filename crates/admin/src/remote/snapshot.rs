@@ -313,7 +313,7 @@ async fn renew_details(
                 broker.consumers.insert(name, Cached { requested_ns, value: Arc::new(consumers) });
             }
             Err(cause) => {
-                tracing::debug!(target: "rmq_lite::cli", "the details of {name} were not renewed: {cause:#}")
+                tracing::debug!(target: "rmq_lite::cli", "the details of {name} were not renewed: {cause:#}");
             }
         }
     }
