@@ -10,6 +10,9 @@ export const admin = {
   'invalid-sql': 'SQL92：{cause}',
   'invalid-time': '{name} 为 {value}，不是 2027-01-01T00:00:00Z 这样的时间',
 
+  // Topics
+  'topic-not-found': '没有主题 {topic}{suggestion}',
+
   // Groups and their offsets
   'group-not-found': '没有消费者组 {group}{suggestion}',
   'group-exists': '已有消费者组 {group}',
