@@ -56,10 +56,14 @@ impl Checker<'_> {
         match value {
             Value::Array(rows) => {
                 self.lists[usize::from(!rows.is_empty())].insert(place.to_owned());
-                rows.iter().for_each(|row| self.note_lists(&format!("{place}[]"), row));
+                for row in rows {
+                    self.note_lists(&format!("{place}[]"), row);
+                }
             }
             Value::Object(fields) => {
-                fields.iter().for_each(|(name, field)| self.note_lists(&format!("{place}.{name}"), field));
+                for (name, field) in fields {
+                    self.note_lists(&format!("{place}.{name}"), field);
+                }
             }
             _ => {}
         }

@@ -114,7 +114,7 @@ async fn figures_follow_the_messages() {
         (&group["outstanding"], &group["in_flight"], &group["retrying"], &group["delayed"]),
         (&2.into(), &0.into(), &0.into(), &0.into())
     );
-    assert_eq!((present(&queues[0], "committed"), &queues[0]["lag"]), (&Value::Null, &0.into()));
+    assert_eq!((present(queues[0], "committed"), &queues[0]["lag"]), (&Value::Null, &0.into()));
     // A queue counts before the group's first commit there.
     rig.send("orders", 0, "four", "").await;
     let group = json(&rig.server, "/api/v1/groups/billing").await;
