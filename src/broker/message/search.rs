@@ -7,8 +7,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -24,9 +22,8 @@ use crate::broker::topic::queue_ids;
 use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::fields::shorten;
-use crate::wire::message::{MessageRecord, properties, property_name};
+use crate::wire::message::{MessageRecord, property_name};
 pub use rmq_lite_admin::filter::Wanted;
-use rmq_lite_admin::model::keys_of;
 
 /// Messages that are remembered although they are not wanted.
 const OTHERS_MAX: usize = 5;
@@ -535,22 +532,24 @@ fn first_from(broker: &Broker, topic: &str, queue_id: i32, offsets: Range<i64>, 
 impl FoundMessage {
     /// Shows a record with its unpacked body.
     pub(crate) fn of(record: &MessageRecord<'_>, body: &[u8]) -> Self {
-        let text = std::str::from_utf8(body).ok();
-        let all = properties(record.properties_str().unwrap_or_default());
+        let message = rmq_lite_admin::model::Message::new(record, body);
         Self {
-            id: record.message_id(),
-            offset_id: record.offset_message_id(),
-            topic: meant_for(record).to_owned(),
-            queue_id: record.queue_id,
-            queue_offset: record.queue_offset,
-            born_ms: record.born_timestamp,
-            stored_ms: record.store_timestamp,
-            tag: record.property(property_name::TAGS).map(str::to_owned),
-            keys: keys_of(record).map(str::to_owned).collect(),
-            properties: all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
-            body: text.map_or_else(|| STANDARD.encode(body), str::to_owned),
-            body_encoding: if text.is_some() { "text" } else { "base64" },
-            reconsume_times: record.reconsume_times,
+            id: message.id,
+            offset_id: message.offset_id,
+            topic: message.topic,
+            queue_id: message.queue_id,
+            queue_offset: message.queue_offset,
+            born_ms: message.born_ms,
+            stored_ms: message.stored_ms,
+            tag: message.tag,
+            keys: message.keys,
+            properties: message.properties,
+            body: message.body,
+            body_encoding: match message.body_encoding {
+                rmq_lite_admin::model::BodyEncoding::Text => "text",
+                rmq_lite_admin::model::BodyEncoding::Base64 => "base64",
+            },
+            reconsume_times: message.reconsume_times,
             body_truncated: false,
             state: MessageState::Stored,
             states: MessageStates::default(),

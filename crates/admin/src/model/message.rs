@@ -113,7 +113,7 @@ pub struct Message {
 
 impl Message {
     /// Describes a record with its unpacked body, without states.
-    pub(crate) fn new(record: &MessageRecord<'_>, body: &[u8]) -> Self {
+    pub fn new(record: &MessageRecord<'_>, body: &[u8]) -> Self {
         let text = std::str::from_utf8(body).ok();
         let properties = properties(record.properties_str().unwrap_or_default());
         Self {
