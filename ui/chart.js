@@ -3,7 +3,7 @@
 import {useEffect, useRef, useState} from 'preact/hooks';
 import {rate} from './format.js';
 import {HISTORY} from './live.js';
-import {html} from './parts.js';
+import {html, Panel} from './parts.js';
 import {say} from './words.js';
 
 const HEIGHT = 150;
@@ -42,3 +42,6 @@ export function Chart({history}) {
   return html`<p class="legend"><span class="in">${say`In`}</span> <span class="out">${say`Out`}</span></p>
     <div class="chart" ref=${place} style=${{height: `${HEIGHT}px`}} aria-hidden="true"></div>`;
 }
+
+/** A panel with the last hour of the server, a topic or a group. @param {{topic?: string, group?: string}} _props */
+export const History = (_props) => html`<${Panel} id="history" title=${say`Messages per second`} />`;

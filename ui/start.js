@@ -1,9 +1,13 @@
-// Loads the console when the shell in index.html has been drawn: thirty requests at once would delay that.
+// Loads the console after the shell in index.html has been painted: thirty requests at once would delay that.
 
 document.documentElement.dataset.theme = localStorage.getItem('theme') ?? '';
 
 requestAnimationFrame(() => setTimeout(() => {
   const files = /** @type {HTMLTemplateElement} */ (document.getElementById('files')).content;
-  files.querySelector('[rel="stylesheet"]')?.addEventListener('load', () => import('./app.js'));
+  const sheets = [...files.querySelectorAll('[rel="stylesheet"]')].map((sheet) => new Promise((settle) => {
+    sheet.addEventListener('load', settle);
+    sheet.addEventListener('error', settle);
+  }));
+  Promise.all(sheets).then(() => import('./app.js'));
   document.head.append(files);
 }));

@@ -1,4 +1,4 @@
-// What the console says, in the reader's language. English stands where it is said; `chinese.js` has the other.
+// The console's language. English texts are written where they are used; `chinese.js` has their translations.
 
 import {chinese} from './chinese.js';
 import {admin} from './chinese-admin.js';
@@ -9,18 +9,28 @@ import {translator} from './sentences.js';
 
 const CHOICE = 'language';
 
-/** The language of this page: that of the browser, unless another one was chosen. */
-export const language = (localStorage.getItem(CHOICE) ?? navigator.language).startsWith('zh') ? 'zh' : 'en';
+/** The language of this page: `?lang=zh` in its URL (before the `#`), else the user's choice, else the browser's. */
+export const language = (new URLSearchParams(location.search).get('lang') || localStorage.getItem(CHOICE) || navigator.language).startsWith('zh') ? 'zh' : 'en';
 
 document.documentElement.lang = language === 'zh' ? 'zh-CN' : 'en';
 
 /** Translates an error, a finding or another sentence of the server. */
 export const sayCoded = translator(language === 'zh' ? {...admin, ...api, ...broker, ...doctor} : {});
 
-/** Chooses the other language, and loads the page again. */
+/** Reloads the page in a language, without changing the user's stored choice. @param {'en' | 'zh'} wanted */
+export function showIn(wanted) {
+  if (wanted === language) return;
+  const url = new URL(location.href);
+  url.searchParams.set('lang', wanted);
+  location.replace(url);
+}
+
+/** Stores the other language as the user's choice, and reloads the page. */
 export function translate() {
-  localStorage.setItem(CHOICE, language === 'zh' ? 'en' : 'zh');
-  location.reload();
+  const other = language === 'zh' ? 'en' : 'zh';
+  localStorage.setItem(CHOICE, other);
+  if (new URLSearchParams(location.search).has('lang')) showIn(other);
+  else location.reload();
 }
 
 /**
