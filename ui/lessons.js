@@ -71,3 +71,8 @@ const Sequence = ({actors, rows}) => html`<div class="sequence" style=${{gridTem
     ? html`<code key=${at} style=${{gridArea: `${at + 2} / ${2 * from + 2} / auto / -1`}}>${text}</code>`
     : html`<span key=${at} class=${to < from ? 'back info' : 'info'}
         style=${{gridArea: `${at + 2} / ${2 * Math.min(from, to) + 2} / auto / ${2 * Math.max(from, to) + 2}`}}>${text}</span>`))}</div>`;
+
+/** The link from other pages back to the running lesson. */
+export function LessonLink() {
+  return null;
+}
