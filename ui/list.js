@@ -4,6 +4,7 @@ import {useEffect, useMemo, useRef, useState} from 'preact/hooks';
 import * as api from './api.js';
 import {useFresh} from './live.js';
 import {html, Nothing, Panel} from './parts.js';
+import {NewRows, useSteady} from './steady.js';
 import {say} from './words.js';
 
 /** @import {Overview} from './api-types.js' */
@@ -16,7 +17,8 @@ const WINDOW = 3 * STEP;
 
 /**
  * @template R
- * @typedef {{label: string, sort: string, cell: (row: Rated<R>) => any, wide?: boolean, title?: string}} Column `sort` is what the API calls it
+ * @typedef {{label: string, sort?: string, cell: (row: Rated<R>) => any, text?: boolean, wide?: boolean, title?: string}} Column
+ *   `sort` is the API's name for it, if the API sorts by it; `text` aligns it left; `wide` hides it on narrow screens
  */
 /** @typedef {{contains: string, own: string}} Filter */
 
@@ -24,7 +26,7 @@ const WINDOW = 3 * STEP;
  * @template R
  * @param {{id: string, title: string, tools?: any, load: (wish: Record<string, string>) => Promise<{rows: Rated<R>[], matching: number, total: number}>, name: (row: R) => string,
  *   columns: Column<R>[], sort: string, filter: Filter, overview: Overview, empty: any, noMatch: string, children?: any}} props
- *   the first column has the names, the others have numbers
+ *   the first column has the names, the others have numbers unless they are marked as `text`
  */
 export function List({id, title, tools, load, name, columns, sort, filter, overview, empty, noMatch, children}) {
   const [order, setOrder] = useState({by: sort, down: sort !== 'name'});
@@ -40,27 +42,32 @@ export function List({id, title, tools, load, name, columns, sort, filter, overv
     length.current = page.matching;
     return {...page, first: Math.min(skip, page.matching), wanted};
   }, useMemo(() => ({}), [overview, wanted]));
+  const steady = useSteady(value?.rows ?? [], name, value?.wanted);
   const panel = (/** @type {any} */ content, tally = '') => html`<${Panel} id=${id} title=${title} tally=${tally} tools=${tools}><div>${content}</div>${children}<//>`;
   if (!value || !overview.broker) return panel(html`<${Nothing} error=${error}>${value && noMatch}<//>`);
-  const {rows, first, matching, total} = value;
+  const {first, matching, total} = value;
+  const {rows} = steady;
   const tally = matching === total ? `${total}` : say`${matching} of ${total}`;
-  if (matching === 0) return panel(total === 0 ? empty : html`<${Nothing}>${noMatch}<//>`, tally);
+  if (rows.length === 0 && matching === 0) return panel(total === 0 ? empty : html`<${Nothing}>${noMatch}<//>`, tally);
 
-  const classes = columns.map((column, at) => `${at > 0 ? 'number' : ''} ${column.wide ? 'wide' : ''}`);
+  const classes = columns.map((column, at) => `${at > 0 && !column.text ? 'number' : ''} ${column.wide ? 'wide' : ''}`);
   const head = columns.map((column, at) => {
-    const isChosen = column.sort === order.by;
-    const click = () => setOrder({by: column.sort, down: isChosen ? !order.down : at > 0});
+    const by = column.sort;
+    if (!by) return html`<th scope="col" class=${classes[at]} title=${column.title}>${column.label}</th>`;
+    const isChosen = by === order.by;
+    const click = () => setOrder({by, down: isChosen ? !order.down : at > 0 && !column.text});
     return html`<th scope="col" class=${classes[at]} aria-sort=${isChosen ? (order.down ? 'descending' : 'ascending') : undefined} title=${column.title}>
       <button type="button" class="sort" onClick=${click}>${column.label}</button></th>`;
   });
-  const made = rows.map((row, place) => html`<tr key=${name(row)} aria-rowindex=${first + place + 2}>${columns.map(({cell}, at) =>
+  const made = rows.map((row, place) => html`<tr key=${name(row)} class=${steady.isGone(row) ? 'gone' : undefined} aria-rowindex=${first + place + 2}>${columns.map(({cell}, at) =>
     (at > 0 ? html`<td class=${classes[at]}>${cell(row)}</td>` : html`<th scope="row">${cell(row)}</th>`))}</tr>`);
   /** Takes the room of rows that are not made. @param {number} count */
   const room = (count) => isWhole && count > 0 && html`<tr class="room" aria-hidden="true"><td style=${{height: `${count * view.height}px`}}></td></tr>`;
-  const rest = matching - first - rows.length;
+  const rest = matching - first - value.rows.length;
   return panel(html`${error && html`<${Nothing} error=${error} />`}
+    <div ...${steady.props}><${NewRows} count=${steady.added} moved=${steady.moved} onClick=${steady.release} />
     <table class="main" aria-rowcount=${matching + 1} aria-busy=${value.wanted !== wanted}><caption class="offscreen">${title}</caption>
-      <thead><tr>${head}</tr></thead><tbody ref=${body}>${room(first)}${made}${room(rest)}</tbody></table>
+      <thead><tr>${head}</tr></thead><tbody ref=${body}>${room(first)}${made}${room(rest)}</tbody></table></div>
     ${!isWhole && rest > 0 && html`<button type="button" class="more" onClick=${() => setWhole(true)}>${say`Show ${rest} more`}</button>`}`, tally);
 }
 

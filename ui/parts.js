@@ -1,7 +1,7 @@
 // Pieces that every page is made of.
 
-import {h} from 'preact';
-import {useEffect, useRef, useState} from 'preact/hooks';
+import {h, render} from 'preact';
+import {useEffect, useLayoutEffect, useRef, useState} from 'preact/hooks';
 import htm from 'htm';
 import {say} from './words.js';
 
@@ -27,7 +27,7 @@ export function Copy({text, children}) {
   const timer = useRef(0);
   useEffect(() => () => clearTimeout(timer.current), []);
   const click = async () => {
-    setState(await copy(text).then(() => say`copied`, () => say`select and copy by hand`));
+    setState(await copy(text).then(() => say`copied`, () => say`copy failed: select the text`));
     clearTimeout(timer.current);
     timer.current = setTimeout(() => setState(''), 1500);
   };
@@ -92,15 +92,17 @@ export function Tabs({label, id, texts}) {
     <div class="code" id=${`${id}-text`} role="tabpanel" aria-labelledby=${`${id}-${chosen}`} tabindex="0">${texts[chosen][1]}</div>`;
 }
 
-/** @param {{title: any, onClose: () => void, children?: any}} props */
+/** A modal dialog. Esc closes it. @param {{title: any, onClose: () => void, children?: any}} props */
 export function Dialog({title, onClose, children}) {
   const dialog = useRef(/** @type {HTMLDialogElement | null} */ (null));
-  useEffect(() => {
+  useLayoutEffect(() => {
     const opener = /** @type {HTMLElement | null} */ (document.activeElement);
     dialog.current?.showModal();
     return () => queueMicrotask(() => opener?.focus());
   }, []);
-  return html`<dialog ref=${dialog} aria-labelledby="question" onClose=${onClose}><h2 id="question">${title}</h2>${children}</dialog>`;
+  // The browser does this too, except in a search field that has text.
+  const key = (/** @type {KeyboardEvent} */ event) => { if (event.key === 'Escape' && !event.isComposing) dialog.current?.close(); };
+  return html`<dialog ref=${dialog} aria-labelledby="question" onClose=${onClose} onKeyDown=${key}><h2 id="question">${title}</h2>${children}</dialog>`;
 }
 
 /** @typedef {{busy: boolean, problem: string, run: <T>(work: () => Promise<T>) => Promise<T | undefined>}} Action */
@@ -126,19 +128,42 @@ export function useAction() {
 /** Why something has failed. @param {{problem: string}} props */
 export const Problem = ({problem}) => (problem ? html`<p class="banner bad" role="alert">${problem}</p>` : null);
 
+/** How long a report stays on the screen. */
+const REPORT_MS = 10_000;
+/** Removes the report that is shown, if any. */
+let dismiss = () => {};
+
+/** Reports what was done, in a toast that outlives the page it was done on. @param {any} text a text, or what `say` returns */
+export function report(text) {
+  dismiss();
+  const toast = Object.assign(document.createElement('div'), {className: 'toast', role: 'status', popover: 'manual'});
+  document.body.append(toast);
+  // As a popover it is drawn above an open dialog.
+  toast.showPopover();
+  render(text, toast);
+  const timer = setTimeout(() => dismiss(), REPORT_MS);
+  dismiss = () => {
+    clearTimeout(timer);
+    toast.remove();
+  };
+}
+
 /**
- * Asks before something is done that cannot be taken back, naming what will be lost.
- * @param {{title: any, does: string, work: () => Promise<any>, onClose: () => void, children?: any}} props
+ * Asks for confirmation of an action that cannot be undone. The title names the object.
+ * @param {{title: any, does: string, work: () => Promise<any>, done?: any, harmless?: boolean, cancel?: string, onClose: () => void, children?: any}} props
+ *   `does` labels the button; `done` is the text to report afterwards, or a function from the result of `work` to that text;
+ *   `harmless` is for an action that destroys nothing; `cancel` labels the other button
  */
-export function Sure({title, does, work, onClose, children}) {
+export function Sure({title, does, work, done, harmless = false, cancel = say`Cancel`, onClose, children}) {
   const {busy, problem, run} = useAction();
   const click = () => run(async () => {
-    await work();
+    const result = await work();
     onClose();
+    if (done) report(typeof done === 'function' ? done(result) : done);
   });
   return html`<${Dialog} title=${title} onClose=${onClose}>${children}<${Problem} problem=${problem} />
-    <p class="choices"><button type="button" class="plain danger" disabled=${busy} onClick=${click}>${does}</button>
-      <button type="button" class="plain" onClick=${onClose}>${say`Cancel`}</button></p><//>`;
+    <p class="choices"><button type="button" class=${`plain ${harmless ? 'main-choice' : 'danger'}`} disabled=${busy} onClick=${click}>${does}</button>
+      <button type="button" class="plain" autofocus onClick=${onClose}>${cancel}</button></p><//>`;
 }
 
 /** A thing's values as a row for a spreadsheet. @param {unknown[]} values */
@@ -162,10 +187,35 @@ export function save(name, things) {
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
 }
 
-/** A field that narrows a list. @param {{label: string, value: string, onText: (text: string) => void, atOnce?: boolean}} props
- * `atOnce`: with each letter, and not only when the text is complete */
-export const Narrow = ({label, value, onText, atOnce}) => html`<label><span>${label}</span><input defaultValue=${value} autocomplete="off" spellcheck=${false}
-  ...${{[atOnce ? 'onInput' : 'onChange']: (/** @type {Event} */ event) => onText(typed(event).trim())}} /></label>`;
+/**
+ * Binds an input to a value that arrives late, such as one from the URL. The browser owns the text, so a render never undoes a keystroke;
+ * the text is replaced only by a value that did not come from this input.
+ * @param {string} value @param {(text: string) => void} onText
+ * @returns {{ref: {current: HTMLInputElement | null}, submit: () => void}} `submit` passes the trimmed text to `onText`
+ */
+export function useDraft(value, onText) {
+  const ref = useRef(/** @type {HTMLInputElement | null} */ (null));
+  /** Texts that were submitted and have not come back as `value` yet. */
+  const submitted = useRef(/** @type {string[]} */ ([]));
+  useLayoutEffect(() => {
+    const at = submitted.current.indexOf(value);
+    submitted.current = at < 0 ? [] : submitted.current.slice(at + 1);
+    if (at < 0 && ref.current) ref.current.value = value;
+  }, [value]);
+  const submit = () => {
+    const text = ref.current?.value.trim() ?? '';
+    if (text !== (submitted.current.at(-1) ?? value)) submitted.current.push(text);
+    onText(text);
+  };
+  return {ref, submit};
+}
+
+/** A field that filters a list. @param {{label: string, value: string, onText: (text: string) => void, atOnce?: boolean}} props
+ * `atOnce`: on each keystroke, not only on Enter or blur */
+export function Narrow({label, value, onText, atOnce}) {
+  const {ref, submit} = useDraft(value, onText);
+  return html`<label><span>${label}</span><input ref=${ref} autocomplete="off" spellcheck=${false} ...${{[atOnce ? 'onInput' : 'onChange']: submit}} /></label>`;
+}
 
 /** Text of an input event. @param {Event} event */
 export const typed = (event) => /** @type {HTMLInputElement} */ (event.target).value;

@@ -103,6 +103,35 @@ export async function change(method, path, wish) {
   return answer.json();
 }
 
+/**
+ * Sends messages over HTTP, one after the other, until the test ends or `stop` is called. Message `n` has the key `order-n`, a tag and a JSON body.
+ * Options: `topic` or `topics` (used in turn), `everyMs` (the pause between two), and `message(n)`, whose fields override the defaults.
+ * Returns `sent()`, the number so far; `more(count)`, which resolves after that many further messages; and `stop()`.
+ */
+export function traffic(test, {topic = 'traffic', topics = [topic], everyMs = 50, message = () => ({})} = {}) {
+  let [sent, isOn] = [0, true];
+  const pause = () => new Promise((resolve) => setTimeout(resolve, everyMs));
+  const sending = (async () => {
+    for (; isOn; await pause()) {
+      await change('POST', 'messages', {
+        topic: topics[sent % topics.length], tag: 'created', keys: [`order-${sent}`], body: JSON.stringify({order: sent}), ...message(sent),
+      });
+      sent += 1;
+    }
+  })();
+  // A failure is reported by `more` or `stop`.
+  sending.catch(() => {});
+  const stop = () => {
+    isOn = false;
+    return sending;
+  };
+  test.after(stop);
+  const more = async (count) => {
+    for (const goal = sent + count; isOn && sent < goal;) await Promise.race([sending, pause()]);
+  };
+  return {sent: () => sent, more, stop};
+}
+
 /** Returns what axe finds wrong with a page for people who see, hear or move otherwise. The page's policy lets no foreign script
  * in, so it comes by the debugger. */
 async function judge(page) {
@@ -131,7 +160,7 @@ export const press = (within, name) => within.getByRole('button', {name, exact: 
 /** Tries something until it says that it has succeeded. */
 export async function until(what, attempt) {
   const limit = AbortSignal.timeout(LIMIT_MS);
-  while (!await attempt()) assert.ok(!limit.aborted, `waited in vain until ${what}`);
+  while (!await attempt()) assert.ok(!limit.aborted, `timed out waiting until ${what}`);
 }
 
 /** Waits until everything is there that a page has asked for. */
