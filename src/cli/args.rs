@@ -21,9 +21,9 @@ use crate::config::{self, Advertise, Choices, Role, Settings, SettingsError, Web
 /// Flags of `start`.
 #[derive(Clone, Debug, Default, Args)]
 #[command(
-    after_help = "Every flag can be given as a variable too, such as RMQ_LITE_BROKER_PORT=0, and every RocketMQ \
-key as RMQ_LITE_<key>, such as RMQ_LITE_flushDiskType=SYNC_FLUSH.
-What is stronger wins: --set, flags, their variables, RMQ_LITE_<key>, the -c file, defaults.
+    after_help = "Any RocketMQ configuration key can be set with the variable RMQ_LITE_<key>, such as \
+RMQ_LITE_flushDiskType=SYNC_FLUSH.
+Precedence, highest first: --set, flags, their variables, RMQ_LITE_<key>, the -c file, defaults.
 
 Examples:
   rmq-lite start --bind 0.0.0.0 --advertise dev.example.com --web-read-only
@@ -32,38 +32,44 @@ Examples:
 )]
 pub struct StartArgs {
     /// Address to listen on [default: 127.0.0.1]
-    #[arg(long, value_name = "ADDRESS", env = "RMQ_LITE_BIND")]
+    #[arg(long, value_name = "ADDRESS", env = "RMQ_LITE_BIND", help_heading = "Network")]
     pub bind: Option<IpAddr>,
-    /// Port of the NameServer; 0 is any free one [default: 9876]
-    #[arg(long, value_name = "PORT", env = "RMQ_LITE_NAMESRV_PORT")]
+    /// NameServer port; 0 picks a free port [default: 9876]
+    #[arg(long, value_name = "PORT", env = "RMQ_LITE_NAMESRV_PORT", help_heading = "Network")]
     pub namesrv_port: Option<u16>,
-    /// Port of the broker, with the fast port two below and the replication port one above; 0 is any free one
+    /// Broker port; the fast (VIP) port is PORT-2 and the replication port PORT+1; 0 picks free ports
     /// [default: 10911]
-    #[arg(long, value_name = "PORT", env = "RMQ_LITE_BROKER_PORT")]
+    #[arg(long, value_name = "PORT", env = "RMQ_LITE_BROKER_PORT", help_heading = "Network")]
     pub broker_port: Option<u16>,
-    /// Port of the console and the HTTP interface; 0 is any free one [default: 8082]
-    #[arg(long, value_name = "PORT", env = "RMQ_LITE_WEB_PORT")]
+    /// Port of the console and the HTTP API; 0 picks a free port [default: 8082]
+    #[arg(long, value_name = "PORT", env = "RMQ_LITE_WEB_PORT", help_heading = "Network")]
     pub web_port: Option<u16>,
-    /// Port for 5.x clients, which speak gRPC; 0 is any free one [default: 8081, or a free port if that is in use]
-    #[arg(long, value_name = "PORT", env = "RMQ_LITE_GRPC_PORT")]
+    /// gRPC port for 5.x clients; 0 picks a free port [default: 8081, or a free port if that is in use]
+    #[arg(long, value_name = "PORT", env = "RMQ_LITE_GRPC_PORT", help_heading = "Network")]
     pub grpc_port: Option<u16>,
-    /// Use a free port wherever none is given, as with 0 for each
-    #[arg(long, env = "RMQ_LITE_FREE_PORTS")]
+    /// Pick a free port for every port that is not specified
+    #[arg(long, env = "RMQ_LITE_FREE_PORTS", help_heading = "Network")]
     pub free_ports: bool,
-    /// No console and no HTTP interface
-    #[arg(long, env = "RMQ_LITE_HEADLESS")]
+    /// Disable the console and the HTTP API
+    #[arg(long, env = "RMQ_LITE_HEADLESS", help_heading = "Console")]
     pub headless: bool,
-    /// Other machines must say this to change anything by the console or over HTTP
-    #[arg(long, value_name = "TOKEN", env = "RMQ_LITE_WEB_TOKEN", hide_env_values = true)]
+    /// Require this token from other machines for changes through the console or the HTTP API
+    #[arg(
+        long,
+        value_name = "TOKEN",
+        env = "RMQ_LITE_WEB_TOKEN",
+        hide_env_values = true,
+        help_heading = "Console"
+    )]
     pub web_token: Option<String>,
-    /// Other machines may only look at the console, and change nothing over HTTP, unless there is a --web-token
+    /// Give other machines read-only access to the console and the HTTP API; ignored with --web-token
     /// [default without --web-token]
-    #[arg(long, env = "RMQ_LITE_WEB_READ_ONLY")]
+    #[arg(long, env = "RMQ_LITE_WEB_READ_ONLY", help_heading = "Console")]
     pub web_read_only: bool,
-    /// Address of the broker to give to clients [default: the one by which the client reached the NameServer]
-    #[arg(long, value_name = "HOST[:PORT]", env = "RMQ_LITE_ADVERTISE")]
+    /// Broker address to advertise to clients [default: the address at which the client reached the NameServer]
+    #[arg(long, value_name = "HOST[:PORT]", env = "RMQ_LITE_ADVERTISE", help_heading = "Network")]
     pub advertise: Option<Advertise>,
-    /// RocketMQ properties file, such as a broker.conf
+    /// RocketMQ properties file, such as broker.conf
     #[arg(
         short = 'c',
         long = "config",
@@ -72,58 +78,64 @@ pub struct StartArgs {
         env = "RMQ_LITE_CONFIG"
     )]
     pub config: Option<PathBuf>,
-    /// Any RocketMQ key; may be repeated
+    /// Set a RocketMQ configuration key; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     pub set: Vec<(String, String)>,
-    /// Directory for the data [default: <user's data directory>/rmq-lite/<name>]
-    #[arg(long, value_name = "DIR", env = "RMQ_LITE_DATA_DIR", conflicts_with = "ephemeral")]
+    /// Data directory [default: <user data directory>/rmq-lite/<name>]
+    #[arg(
+        long,
+        value_name = "DIR",
+        env = "RMQ_LITE_DATA_DIR",
+        conflicts_with = "ephemeral",
+        help_heading = "Storage"
+    )]
     pub data_dir: Option<PathBuf>,
-    /// Name of this server, by which `status`, `stop` and others find it [default: default]
+    /// Server name, which other commands select with --name [default: default]
     #[arg(long, value_name = "NAME", env = "RMQ_LITE_NAME")]
     pub name: Option<String>,
-    /// Keep the data in a temporary directory that is removed at exit
-    #[arg(long, env = "RMQ_LITE_EPHEMERAL")]
+    /// Store data in a temporary directory that is deleted on exit
+    #[arg(long, env = "RMQ_LITE_EPHEMERAL", help_heading = "Storage")]
     pub ephemeral: bool,
-    /// Begin with the topics, groups and messages of this file, and nothing else; `store export` and /api/v1/export write such
-    /// files, and a person can
-    #[arg(long, value_name = "FILE", env = "RMQ_LITE_SEED")]
+    /// Start with only the topics, groups and messages in this file. Write it by hand, or with `store export` or
+    /// /api/v1/export
+    #[arg(long, value_name = "FILE", env = "RMQ_LITE_SEED", help_heading = "Storage")]
     pub seed: Option<PathBuf>,
-    /// End when standard input closes, as it does when the program that started this one ends in whatever way
+    /// Stop when standard input closes, for example when the parent process exits or is killed
     #[arg(long)]
     pub until_stdin_closes: bool,
-    /// Write the addresses to this file (JSON) once the server is ready
-    #[arg(long, value_name = "FILE", env = "RMQ_LITE_PORTS_FILE")]
+    /// Write the server's addresses to this JSON file when it is ready
+    #[arg(long, value_name = "FILE", env = "RMQ_LITE_PORTS_FILE", help_heading = "Output")]
     pub ports_file: Option<PathBuf>,
     /// Print one JSON object on standard output instead of the banner
-    #[arg(long, env = "RMQ_LITE_JSON")]
+    #[arg(long, env = "RMQ_LITE_JSON", help_heading = "Output")]
     pub json: bool,
-    /// Do not create a topic when a client asks for its route; log names that look misspelt
+    /// Do not create a topic when a client requests its route; log names that look misspelled
     #[arg(long, env = "RMQ_LITE_STRICT_TOPICS")]
     pub strict_topics: bool,
-    /// Defaults without long waits, or those of Apache [default: fast]
+    /// Default values for timeouts and intervals [default: fast]
     #[arg(long, value_name = "WHICH", value_enum, env = "RMQ_LITE_TIMINGS")]
     pub timings: Option<TimingsArg>,
-    /// Log lines to show on standard error: a level (error, warn, info, debug, trace) or a filter such as
+    /// Log level (error, warn, info, debug, trace), or a filter such as
     /// rmq_lite::store=debug [default: info]
-    #[arg(long, value_name = "LEVEL", env = "RMQ_LITE_LOG")]
+    #[arg(long, value_name = "LEVEL", env = "RMQ_LITE_LOG", help_heading = "Output")]
     pub log: Option<String>,
-    /// Also start a slave, in the same process, that copies everything from the master
-    #[arg(long, env = "RMQ_LITE_SLAVE")]
+    /// Also start a slave broker in the same process
+    #[arg(long, env = "RMQ_LITE_SLAVE", help_heading = "Replication")]
     pub slave: bool,
-    /// Also start a slave, on this port; 0 is any free one [default: 100 above the broker's]
-    #[arg(long, value_name = "PORT", env = "RMQ_LITE_SLAVE_PORT")]
+    /// Also start a slave broker on this port; 0 picks a free port [default: the broker port + 100]
+    #[arg(long, value_name = "PORT", env = "RMQ_LITE_SLAVE_PORT", help_heading = "Replication")]
     pub slave_port: Option<u16>,
-    /// Start a Raft group of N brokers that elect their master, on ports 100 apart
-    #[arg(long, value_name = "N", env = "RMQ_LITE_RAFT")]
+    /// Start a Raft group of N brokers, on ports 100 apart
+    #[arg(long, value_name = "N", env = "RMQ_LITE_RAFT", help_heading = "Replication")]
     pub raft: Option<usize>,
 }
 
 /// The value of `--timings`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum TimingsArg {
-    /// Defaults without long waits
+    /// Short waits, for development and tests
     Fast,
-    /// Every default as in Apache RocketMQ
+    /// The defaults of Apache RocketMQ
     Apache,
 }
 
@@ -181,39 +193,39 @@ impl StartArgs {
 #[command(
     name = "mqnamesrv",
     version = VERSION,
-    about = "Start a NameServer alone",
+    about = "Start only a NameServer",
     after_help = "Example:
   rmq-lite namesrv --bind 0.0.0.0 --port 9876"
 )]
 pub struct NamesrvArgs {
-    /// Address to listen on [default: 0.0.0.0, as Apache's script]
+    /// Address to listen on [default: 0.0.0.0, as in Apache RocketMQ]
     #[arg(long, value_name = "ADDRESS", env = "RMQ_LITE_BIND")]
     pub bind: Option<IpAddr>,
-    /// Port to listen on; 0 is any free one [default: 9876]
+    /// Port to listen on; 0 picks a free port [default: 9876]
     #[arg(long, value_name = "PORT", env = "RMQ_LITE_NAMESRV_PORT")]
     pub port: Option<u16>,
     /// RocketMQ properties file
     #[arg(short = 'c', long = "configFile", visible_alias = "config", value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Any key of a NameServer; may be repeated
+    /// Set a NameServer configuration key; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     pub set: Vec<(String, String)>,
-    /// Print every key with its value, and exit
+    /// Print all configuration keys and values, then exit
     #[arg(short = 'p', long = "printConfigItem")]
     pub print_config_item: bool,
-    /// Name of this server, by which `status`, `stop` and others find it [default: namesrv]
+    /// Server name, which other commands select with --name [default: namesrv]
     #[arg(long, value_name = "NAME", env = "RMQ_LITE_NAME")]
     pub name: Option<String>,
-    /// Accepted as by Apache's script; has no effect
+    /// Ignored; accepted for compatibility with Apache's mqnamesrv
     #[arg(short = 'n', long = "namesrvAddr", value_name = "LIST")]
     pub namesrv_addr: Option<String>,
     /// Print one JSON object on standard output instead of the banner
     #[arg(long, env = "RMQ_LITE_JSON")]
     pub json: bool,
-    /// Write the addresses to this file (JSON) once the server is ready
+    /// Write the server's addresses to this JSON file when it is ready
     #[arg(long, value_name = "FILE", env = "RMQ_LITE_PORTS_FILE")]
     pub ports_file: Option<PathBuf>,
-    /// Log lines to show on standard error: a level or a filter [default: info]
+    /// Log level or filter; logs go to standard error [default: info]
     #[arg(long, value_name = "LEVEL", env = "RMQ_LITE_LOG")]
     pub log: Option<String>,
 }
@@ -243,60 +255,61 @@ impl NamesrvArgs {
 #[command(
     name = "mqbroker",
     version = VERSION,
-    about = "Start a broker alone, for joining a cluster",
+    about = "Start only a broker, to join a cluster",
     after_help = "Examples:
   rmq-lite broker -c conf/2m-2s-sync/broker-a.properties
   rmq-lite broker -n 'ns1:9876;ns2:9876' --set brokerName=broker-c --set brokerIP1=192.168.0.7"
 )]
 pub struct BrokerArgs {
-    /// RocketMQ properties file, such as a broker.conf [default: none, and Apache's defaults]
+    /// RocketMQ properties file, such as broker.conf [default: none; Apache's defaults apply]
     #[arg(short = 'c', long = "configFile", visible_alias = "config", value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// NameServers to register with, `host:port` separated by `;` [default: the file's namesrvAddr, then
+    /// NameServers to register with, as HOST[:PORT] separated by `;` [default: namesrvAddr in the -c file, then
     /// $NAMESRV_ADDR, then none]
     #[arg(short = 'n', long = "namesrvAddr", value_name = "LIST")]
     pub namesrv_addr: Option<String>,
-    /// Address to listen on [default: 0.0.0.0, as Apache's script]
+    /// Address to listen on [default: 0.0.0.0, as in Apache RocketMQ]
     #[arg(long, value_name = "ADDRESS", env = "RMQ_LITE_BIND")]
     pub bind: Option<IpAddr>,
-    /// Address to give to clients [default: brokerIP1, then this machine's own address]
+    /// Address to advertise to clients [default: brokerIP1, then this machine's address]
     #[arg(long, value_name = "HOST[:PORT]", env = "RMQ_LITE_ADVERTISE")]
     pub advertise: Option<Advertise>,
-    /// Serve 5.x clients, which speak gRPC, on port 8081, as Apache's script does with this flag; without it they need `mqproxy`
+    /// Serve 5.x gRPC clients on port 8081; without this flag they connect through `mqproxy`
     #[arg(long)]
     pub enable_proxy: bool,
-    /// Port for 5.x clients; 0 is any free one [default: with --enable-proxy grpcServerPort of the file, then 8081; else 0]
+    /// gRPC port for 5.x clients; 0 picks a free port [default: 0; with --enable-proxy, grpcServerPort in the proxy file,
+    /// then 8081]
     #[arg(long, value_name = "PORT", env = "RMQ_LITE_GRPC_PORT")]
     pub grpc_port: Option<u16>,
-    /// JSON file of Apache's proxy, such as rmq-proxy.json; also as -pc
+    /// Configuration file of Apache's proxy, such as rmq-proxy.json (short form: -pc)
     #[arg(long = "proxyConfigPath", value_name = "FILE")]
     pub proxy_config: Option<PathBuf>,
-    /// How the proxy works; only `local` is possible; also as -pm
+    /// Proxy mode; a broker supports only `local` (short form: -pm)
     #[arg(long = "proxyMode", value_name = "MODE", hide = true)]
     pub proxy_mode: Option<String>,
-    /// Any key of a broker; may be repeated
+    /// Set a broker configuration key; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     pub set: Vec<(String, String)>,
-    /// Defaults without long waits, or those of Apache [default: fast]
+    /// Default values for timeouts and intervals [default: fast]
     #[arg(long, value_name = "WHICH", value_enum, env = "RMQ_LITE_TIMINGS")]
     pub timings: Option<TimingsArg>,
-    /// Print every key with its value, and exit
+    /// Print all configuration keys and values, then exit
     #[arg(short = 'p', long = "printConfigItem")]
     pub print_config_item: bool,
-    /// Name of this server, by which `status`, `stop` and others find it [default: brokerName, for a slave
-    /// brokerName-brokerId]
+    /// Server name, which other commands select with --name [default: brokerName, or brokerName-brokerId
+    /// for a slave]
     #[arg(long, value_name = "NAME", env = "RMQ_LITE_NAME")]
     pub name: Option<String>,
-    /// Print the keys that Apache calls important with their values, and exit
+    /// Print the configuration keys that Apache marks as important, then exit
     #[arg(short = 'm', long = "printImportantConfig")]
     pub print_important_config: bool,
     /// Print one JSON object on standard output instead of the banner
     #[arg(long, env = "RMQ_LITE_JSON")]
     pub json: bool,
-    /// Write the addresses to this file (JSON) once the server is ready
+    /// Write the server's addresses to this JSON file when it is ready
     #[arg(long, value_name = "FILE", env = "RMQ_LITE_PORTS_FILE")]
     pub ports_file: Option<PathBuf>,
-    /// Log lines to show on standard error: a level or a filter [default: info]
+    /// Log level or filter; logs go to standard error [default: info]
     #[arg(long, value_name = "LEVEL", env = "RMQ_LITE_LOG")]
     pub log: Option<String>,
 }
@@ -335,7 +348,7 @@ pub struct Instance {
     /// Name of the server [default: default]
     #[arg(long, value_name = "NAME", env = "RMQ_LITE_NAME", global = true)]
     pub name: Option<String>,
-    /// Data directory of the server [default: <user's data directory>/rmq-lite/<name>]
+    /// Data directory of the server [default: <user data directory>/rmq-lite/<name>]
     #[arg(long, value_name = "DIR", env = "RMQ_LITE_DATA_DIR", global = true)]
     pub data_dir: Option<PathBuf>,
 }
@@ -364,10 +377,10 @@ pub struct ReadyArgs {
     /// Which server.
     #[command(flatten)]
     pub instance: Instance,
-    /// Any server that runs here, whatever its name; if there are several, all of them
+    /// Check every server on this machine, whatever its name; at least one must be running
     #[arg(long)]
     pub any: bool,
-    /// Wait up to this many seconds for it to become ready
+    /// Wait up to this many seconds for the server to become ready
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     pub wait: u64,
     /// Print one JSON object
@@ -386,19 +399,18 @@ pub struct StopArgs {
 /// Flags of `clock`.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Examples:
-  rmq-lite clock                     what it shows
-  rmq-lite clock advance 2h          two hours pass now
+  rmq-lite clock                     # show the server's time
+  rmq-lite clock advance 2h
   rmq-lite clock advance '1h 30m' --no-wait
-  rmq-lite clock reset               back to the machine's time; messages stay")]
+  rmq-lite clock reset               # return to the system time")]
 pub struct ClockArgs {
-    /// Which server; without these the one of $RMQ_LITE_WEB, if set.
+    /// Which server.
     #[command(flatten)]
     pub instance: Instance,
     /// Print one JSON object
     #[arg(long, global = true)]
     pub json: bool,
-    /// Advance without waiting for consumers and producers; a retry that their response would cause is then scheduled
-    /// from the new time
+    /// Advance without waiting for consumers and producers to respond; retries are then scheduled from the new time
     #[arg(long, global = true)]
     pub no_wait: bool,
     /// What to do; without it the clock is shown.
@@ -409,15 +421,15 @@ pub struct ClockArgs {
 /// Flags of `record`.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Example:
-  rmq-lite record bug.jsonl --redact     until Ctrl-C; then attach the file to a report")]
+  rmq-lite record bug.jsonl --redact  # record until Ctrl-C, for a bug report")]
 pub struct RecordArgs {
-    /// Which server; without these the one of $RMQ_LITE_WEB, if set.
+    /// Which server.
     #[command(flatten)]
     pub instance: Instance,
-    /// Write `x` for each byte of a message's body; keys, tags and properties stay
+    /// Replace each byte of message bodies with `x`; keys, tags and properties are kept
     #[arg(long)]
     pub redact: bool,
-    /// Where to write the requests, a JSON object a line
+    /// File to write the requests to, as JSON Lines
     pub file: PathBuf,
 }
 
@@ -426,43 +438,44 @@ pub struct RecordArgs {
 #[command(after_help = "Example:
   rmq-lite run -- rmq-lite replay bug.jsonl")]
 pub struct ReplayArgs {
-    /// Which server; without these the one of $RMQ_LITE_WEB, if set.
+    /// Which server.
     #[command(flatten)]
     pub instance: Instance,
-    /// So many times as fast as it was recorded, in real time [default: at once, and the server's clock is moved]
+    /// Replay in real time, at this multiple of the recorded speed [default: no pauses; the server's clock is advanced
+    /// instead]
     #[arg(long, value_parser = positive)]
     pub speed: Option<f64>,
-    /// What `record` has written
+    /// A file written by `rmq-lite record`
     pub file: PathBuf,
 }
 
 fn positive(text: &str) -> Result<f64, String> {
-    text.parse().ok().filter(|speed| *speed > 0.0).ok_or_else(|| "allowed is a number above 0".to_owned())
+    text.parse().ok().filter(|speed| *speed > 0.0).ok_or_else(|| "expected a number above 0".to_owned())
 }
 
 /// What can be done with a server's clock.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClockCommand {
-    /// Move the clock forward: everything that becomes due happens now, in order
+    /// Advance the clock to trigger delayed messages, retries and transaction checks, in order
     Advance {
-        /// How far, such as 500ms, 90s, 2h or 3d; at most 365d
+        /// Duration, such as 500ms, 90s, 2h or 3d; at most 365d
         span: String,
     },
-    /// Return to the machine's time. All messages stay; timers, transaction checks and invisible times keep their due time
+    /// Reset the clock to the system time. Messages are kept; timers, transaction checks and invisible times keep their due time
     Reset,
 }
 
 /// Flags of `replication`.
 #[derive(Clone, Debug, Args)]
-#[command(after_help = "Examples, with a server that runs as start --slave:
-  rmq-lite replication status        how far the slaves are
-  rmq-lite replication pause         slaves get nothing more; sends under SYNC_MASTER time out
-  rmq-lite replication lag 500       slaves get everything half a second later
+#[command(after_help = "Examples (after `rmq-lite start --slave`):
+  rmq-lite replication status
+  rmq-lite replication pause         # sends under SYNC_MASTER now time out
+  rmq-lite replication lag 500       # delay replication by 500 ms
   rmq-lite replication resume
-  rmq-lite replication stop master   consumers read on from the slave
+  rmq-lite replication stop master   # consumers continue on the slave
   rmq-lite replication start master")]
 pub struct ReplicationArgs {
-    /// Which server; without these the one of $RMQ_LITE_WEB, if set.
+    /// Which server.
     #[command(flatten)]
     pub instance: Instance,
     /// Print one JSON object
@@ -476,26 +489,26 @@ pub struct ReplicationArgs {
 /// What can be done with replication.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ReplicationCommand {
-    /// Show the progress of the slaves
+    /// Show the state and lag of each broker
     Status,
-    /// Stop sending the log to slaves; they stay connected
+    /// Pause replication; slaves stay connected
     Pause,
-    /// Send the log at once again, without a delay
+    /// Resume replication and remove any delay
     Resume,
-    /// Send the log to slaves with a delay
+    /// Delay replication
     Lag {
-        /// Milliseconds, at most 600000
+        /// Delay in milliseconds, at most 600000
         ms: u64,
     },
     /// Stop a broker; its ports and data are kept
     Stop {
-        /// master or slave; of a Raft group leader, or n0, n1 …
+        /// `master` or `slave`; in a Raft group, `leader` or a member such as `n0`
         #[arg(value_parser = broker_name)]
         which: String,
     },
-    /// Start a broker again
+    /// Start a stopped broker
     Start {
-        /// master or slave; of a Raft group n0, n1 …
+        /// `master` or `slave`; in a Raft group, a member such as `n0`
         #[arg(value_parser = broker_name)]
         which: String,
     },
@@ -520,12 +533,12 @@ pub(super) fn web_changes(token: Option<String>, is_read_only: bool) -> WebChang
 #[command(after_help = "Examples:
   rmq-lite dlq list
   rmq-lite dlq show orders-group --all
-  rmq-lite dlq resend orders-group                   every open letter, to the topic it came from
-  rmq-lite dlq resend orders-group --offset 3 --to orders-by-hand
-  rmq-lite dlq export orders-group --output letters.jsonl
-  rmq-lite dlq purge orders-group --delete --yes     of an Apache cluster: -n ns1:9876")]
+  rmq-lite dlq resend orders-group   # resend all open dead letters
+  rmq-lite dlq resend orders-group --offset 3 --to orders-review
+  rmq-lite dlq export orders-group --output dead-letters.jsonl
+  rmq-lite dlq purge orders-group --delete --yes")]
 pub struct DlqArgs {
-    /// NameServers, `host:port` separated by `;` [default: $NAMESRV_ADDR, else the server that runs here, else 127.0.0.1:9876]
+    /// NameServer addresses, separated by `;` [default: $NAMESRV_ADDR, then the local server]
     #[arg(long, short = 'n', value_name = "LIST", global = true)]
     pub namesrv: Option<String>,
     /// Which server's, instead.
@@ -539,20 +552,20 @@ pub struct DlqArgs {
 /// What can be done with dead letters.
 #[derive(Clone, Debug, Subcommand)]
 pub enum DlqCommand {
-    /// List the groups with dead letters, how many each has and how many are open
+    /// List the consumer groups that have dead letters, with total and open counts
     List {
         /// Print one JSON array
         #[arg(long)]
         json: bool,
     },
-    /// Show the open letters of a group
+    /// Show a group's open dead letters: those not yet resent or purged
     Show(LettersArgs),
-    /// Send letters to the topic that they came from; no consumer needs to be online. A letter keeps its id and starts
-    /// again without failed attempts; it is then no longer open, unless it was named with --offset
+    /// Resend dead letters to their original topic; no consumer needs to be online. Each keeps its message ID, and its
+    /// retry count starts at 0. It is then no longer open, unless it was selected with --offset
     Resend(ResendArgs),
-    /// Mark the open letters as done, or delete all letters
+    /// Mark the open dead letters as handled, or delete all dead letters
     Purge(PurgeArgs),
-    /// Export letters, one JSON object per line
+    /// Export dead letters as JSON Lines
     Export {
         /// Which letters.
         #[command(flatten)]
@@ -566,15 +579,15 @@ pub enum DlqCommand {
 /// Selects letters.
 #[derive(Clone, Debug, Args)]
 pub struct LettersArgs {
-    /// The consumer group
+    /// Consumer group
     pub group: String,
-    /// Also letters that were sent again or purged
+    /// Include dead letters that were already resent or purged
     #[arg(long)]
     pub all: bool,
-    /// At most this many letters
+    /// Maximum number of dead letters
     #[arg(long, value_name = "NUMBER", default_value_t = 1_000)]
     pub max: usize,
-    /// Only letters on this broker
+    /// Only dead letters on this broker
     #[arg(long, value_name = "NAME")]
     pub broker: Option<String>,
     /// Print JSON
@@ -585,21 +598,21 @@ pub struct LettersArgs {
 /// Flags of `dlq resend`.
 #[derive(Clone, Debug, Args)]
 pub struct ResendArgs {
-    /// The consumer group
+    /// Consumer group
     pub group: String,
-    /// Only the letter with this offset; may be repeated
+    /// Only the dead letter at this offset; can be repeated
     #[arg(long, value_name = "OFFSET", conflicts_with_all = ["all", "max"])]
     pub offset: Vec<i64>,
-    /// Also letters that were sent again or purged
+    /// Include dead letters that were already resent or purged
     #[arg(long)]
     pub all: bool,
-    /// At most this many letters
+    /// Maximum number of dead letters
     #[arg(long, value_name = "NUMBER", default_value_t = usize::MAX, hide_default_value = true)]
     pub max: usize,
-    /// Send to this topic instead
+    /// Resend to this topic instead of the original one
     #[arg(long, value_name = "TOPIC")]
     pub to: Option<String>,
-    /// Only letters on this broker
+    /// Only dead letters on this broker
     #[arg(long, value_name = "NAME")]
     pub broker: Option<String>,
     /// Print one JSON object
@@ -610,12 +623,12 @@ pub struct ResendArgs {
 /// Flags of `dlq purge`.
 #[derive(Clone, Debug, Args)]
 pub struct PurgeArgs {
-    /// The consumer group
+    /// Consumer group
     pub group: String,
-    /// Delete the topic with all its letters, open or not; it is created again when needed
+    /// Delete the dead-letter topic with all its messages; it is recreated when needed
     #[arg(long)]
     pub delete: bool,
-    /// Do not ask before deleting
+    /// Do not ask for confirmation
     #[arg(long)]
     pub yes: bool,
     /// Print one JSON object
@@ -626,9 +639,9 @@ pub struct PurgeArgs {
 /// Flags of `run`.
 #[derive(Clone, Debug, Default, Args)]
 #[command(
-    after_help = "The command finds the server through NAMESRV_ADDR, ROCKETMQ_NAMESRV_ADDR, ROCKETMQ_NAME_SERVER,
-ROCKETMQ_ENDPOINTS (gRPC), RMQ_LITE_BROKER and RMQ_LITE_WEB. Spring Cloud Stream's binder and Spring's v5 starter get
-variables too; `rmq-lite env` lists all. Every port is a free one unless it is given.
+    after_help = "The command finds the server through NAMESRV_ADDR, ROCKETMQ_NAMESRV_ADDR, ROCKETMQ_NAME_SERVER, \
+ROCKETMQ_ENDPOINTS (gRPC), RMQ_LITE_BROKER and RMQ_LITE_WEB. Variables for the Spring Cloud Stream binder and the Spring \
+v5 starter are set too; `rmq-lite env` lists them all. Ports that are not specified are picked from the free ones.
 
 Examples:
   rmq-lite run -- mvn test
@@ -638,17 +651,17 @@ pub struct RunArgs {
     /// Flags of the server.
     #[command(flatten)]
     pub start: StartArgs,
-    /// Show the server's log among the output of the command; --log does so, too
+    /// Show the server's log along with the command's output; implied by --log
     #[arg(long, short)]
     pub verbose: bool,
-    /// Inject the faults of this file (YAML, JSON or JSON Lines) before the command starts, and again after each reset
+    /// Inject the faults in this file (YAML, JSON or JSON Lines) before the command starts, and again after each reset
     #[arg(long, value_name = "FILE")]
     pub fault: Option<PathBuf>,
-    /// When the command fails, keep evidence in a new directory in DIR: the server's log and store, and for each failed test
-    /// the doctor's findings, each message's timeline and a file for `start --seed`
+    /// If the command fails, save diagnostics in a new directory under DIR: the server's log and store, and for each failed
+    /// test the doctor's findings, the message timelines and a file for `start --seed`
     #[arg(long, value_name = "DIR")]
     pub keep_on_fail: Option<PathBuf>,
-    /// Write a JUnit report to this file: the command, and what was wrong on the server if it has failed
+    /// Write a JUnit report with the command's result and, if it fails, the doctor's findings
     #[arg(long, value_name = "FILE")]
     pub junit: Option<PathBuf>,
     /// The command and its arguments
@@ -674,7 +687,7 @@ impl RunArgs {
 pub(super) fn key_value(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.to_owned())),
-        _ => Err("allowed is KEY=VALUE, such as flushDiskType=SYNC_FLUSH".to_owned()),
+        _ => Err("expected KEY=VALUE, such as flushDiskType=SYNC_FLUSH".to_owned()),
     }
 }
 
