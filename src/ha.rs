@@ -42,13 +42,13 @@ pub enum Trouble {
     #[error("{0}")]
     Io(#[from] io::Error),
     /// The other end does not speak the protocol.
-    #[error("it does not speak the replication protocol: {0}")]
+    #[error("the peer does not use the replication protocol: {0}")]
     Frame(#[from] frame::FrameError),
     /// The other end said nothing, or took nothing, for too long.
-    #[error("it was silent for {} ms", .0.as_millis())]
+    #[error("the peer did not respond for {} ms", .0.as_millis())]
     Silent(Duration),
     /// The slave reports more of the log than it was sent.
-    #[error("it reports to have the log up to {reported}, and was sent it up to {sent}")]
+    #[error("the slave reported offset {reported}, but the master has only sent up to offset {sent}")]
     Ahead {
         /// What it reported.
         reported: i64,
@@ -56,7 +56,10 @@ pub enum Trouble {
         sent: i64,
     },
     /// The slave's log is not the master's.
-    #[error("it wants the log from {reported} on, which is here from {min} to {max}; it must begin again")]
+    #[error(
+        "the slave requested offset {reported}, but the master's commit log covers {min} to {max}; the slave \
+     needs a full resync"
+    )]
     Disagrees {
         /// Where its log ends.
         reported: i64,
@@ -66,10 +69,10 @@ pub enum Trouble {
         max: i64,
     },
     /// The part of the log that the slave needs next was deleted meanwhile.
-    #[error("it is at {0}, which is deleted here meanwhile")]
+    #[error("the slave is at offset {0}, which the master has already deleted")]
     TooSlow(i64),
     /// The master's next frame does not continue the slave's log.
-    #[error("it goes on at {master}, and {here} comes next here")]
+    #[error("the master sent offset {master}, but the slave expected offset {here}")]
     Elsewhere {
         /// Where the master goes on.
         master: i64,
@@ -77,13 +80,13 @@ pub enum Trouble {
         here: i64,
     },
     /// The slave's last message is another one in the master's log.
-    #[error("its log has another message at {0}")]
+    #[error("the master has a different message at offset {0}")]
     Differs(i64),
     /// What the master sent cannot be appended.
     #[error("{0}")]
     Log(#[from] ReplicaError),
     /// The master's log ends before the slave's.
-    #[error("its log ends at {master}, and the log here at {here}")]
+    #[error("the master's commit log ends at offset {master}, before the slave's at {here}")]
     Behind {
         /// Where the master's log ends.
         master: i64,

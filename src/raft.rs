@@ -93,20 +93,20 @@ impl Error {
         match self {
             Self::Damaged(path) => coded!(
                 "raft-file-damaged",
-                "{path} is damaged or missing; move this member's directory away, and it gets a copy from \
-                 its group",
+                "{path} is damaged or missing; move this member's data directory away, and the member \
+                 will resync from its group",
                 path = path.display().to_string()
             ),
             Self::Diverged => coded!(
                 "raft-log-diverged",
-                "the group's log is another one than that which was committed here"
+                "the group's log conflicts with entries that this member has committed"
             ),
             Self::Entry(cause) => coded!(
                 "raft-entry-unreadable",
-                "an entry of the group's log cannot be read: {cause}",
+                "cannot read a Raft log entry: {cause}",
                 cause = cause.to_string()
             ),
-            Self::Panicked => coded!("raft-panicked", "it met what Raft rules out; the log says more"),
+            Self::Panicked => coded!("raft-panicked", "a Raft invariant was violated; see the server log"),
             _ => CodedText::of_error(self),
         }
     }
@@ -158,18 +158,19 @@ pub struct Member {
 pub fn check_directory(options: &StoreOptions, member: Option<&RaftOptions>) -> Result<(), Error> {
     let foreign = |owner: String, remedy| Err(Error::Foreign { path: options.root.clone(), owner, remedy });
     if member.is_some_and(|member| options.root.join(format!("dledger-{}", member.group.own.name)).exists()) {
-        let remedy = "its format is not read here, so use another directory and bring the messages over with a consumer";
+        let remedy = "rmq-lite cannot read this format, so use another directory and copy the messages with a consumer";
         return foreign("Apache's DLedger".to_owned(), remedy);
     }
     let Some(files::Found { snapshot, .. }) = files::Found::read(&options.root.join(DIRECTORY))? else {
         return Ok(());
     };
     match member {
-        None => {
-            foreign(snapshot.owner, "start it as that, or remove raft/ in it to make it a plain master's")
-        }
+        None => foreign(
+            snapshot.owner,
+            "start it as that member, or delete its raft/ directory to use it as a standalone master",
+        ),
         Some(member) if member.owner() != snapshot.owner => {
-            foreign(snapshot.owner, "look at dLegerGroup, dLegerSelfId and storePathRootDir")
+            foreign(snapshot.owner, "check dLegerGroup, dLegerSelfId and storePathRootDir")
         }
         Some(_) => Ok(()),
     }
@@ -273,7 +274,7 @@ impl Member {
     pub fn committed(&self) -> impl Future<Output = Result<(), String>> + Send + use<> {
         let (done, over) = oneshot::channel();
         let _ = self.commands.try_send(Box::new(|node| node.tell_when_committed(done)));
-        async { over.await.map_err(|_| "no majority of the group has confirmed it".to_owned()) }
+        async { over.await.map_err(|_| "a majority of the Raft group did not confirm the change".to_owned()) }
     }
 
     /// Adds a member, which votes once it has caught up.
@@ -296,7 +297,8 @@ impl Member {
         let limit = self.context.options.tick * 4 * node::ELECTION_TICKS.0 as u32;
         match tokio::time::timeout(limit, status.wait_for(is_over)).await {
             Ok(Ok(now)) if wanted.is_none() || now.leader == wanted => Ok(()),
-            _ => Err("the other member has not taken over; the group elects as after a failure".to_owned()),
+            _ => Err("the other member did not take over as leader; the group will hold a normal election"
+                .to_owned()),
         }
     }
 

@@ -62,7 +62,7 @@ pub enum StartError {
         flag: &'static str,
     },
     /// A directory cannot be made or used.
-    #[error("cannot use the directory {}: {source}; choose another one with --data-dir", path.display())]
+    #[error("cannot use the directory {}: {source}; choose another one with `--data-dir`", path.display())]
     Directory {
         /// The directory.
         path: PathBuf,
@@ -76,7 +76,7 @@ pub enum StartError {
     #[error(transparent)]
     Raft(#[from] raft::Error),
     /// The file with which the server is to begin cannot be read.
-    #[error("cannot begin with {}: {cause}", path.display())]
+    #[error("cannot load the seed file {}: {cause}", path.display())]
     Seed {
         /// The file.
         path: PathBuf,
@@ -93,17 +93,19 @@ pub enum StartError {
     #[error("cannot start a thread: {0}")]
     Thread(io::Error),
     /// The operating system refused something about a socket that listens.
-    #[error("cannot use a socket that listens: {0}")]
+    #[error("cannot use a listening socket: {0}")]
     Socket(io::Error),
 }
 
 fn remedy(source: &io::Error, flag: &str) -> String {
     match source.kind() {
         io::ErrorKind::AddrInUse => {
-            format!("stop what listens there, or choose another port with {flag} (0 is any)")
+            format!(
+                "stop the process that uses this port, or choose another port with `{flag}` (0 picks a free one)"
+            )
         }
-        io::ErrorKind::AddrNotAvailable => "choose an address of this machine with --bind".to_owned(),
-        _ => format!("choose another port with {flag} (0 is any)"),
+        io::ErrorKind::AddrNotAvailable => "choose an address of this machine with `--bind`".to_owned(),
+        _ => format!("choose another port with `{flag}` (0 picks a free one)"),
     }
 }
 
@@ -329,14 +331,14 @@ impl Server {
             slot.serve(sockets)?;
             if !slot.settled().await {
                 tracing::warn!(
-                    "no NameServer has taken the registration yet; clients will not find this broker"
+                    "the broker is not registered with any NameServer yet, so clients cannot find it"
                 );
             }
         }
         if self.slots.is_group {
             endpoints.members = self.slots.all.iter().map(|slot| slot.addresses()[0].clone()).collect();
             if !self.slots.elected().await {
-                tracing::warn!("the group has no leader yet; `rmq-lite raft status` says more");
+                tracing::warn!("the Raft group has no leader yet; run `rmq-lite raft status` for details");
             }
         }
         if let Some(socket) = sockets.grpc {
@@ -447,7 +449,7 @@ impl Server {
         let drained = futures_util::future::join_all(running.iter().map(|broker| broker.drain()));
         let (front, _) = tokio::join!(self.front.stop(DRAIN_LIMIT), drained);
         if !front {
-            tracing::warn!("some connections did not end in time");
+            tracing::warn!("timed out waiting for connections to close");
         }
         // The slave ends before its master, so that it does not find its master gone.
         for broker in running.iter().rev() {

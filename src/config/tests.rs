@@ -346,7 +346,7 @@ fn refusals() {
     let error = Settings::resolve_on(&machine(), Role::Broker, missing).unwrap_err().to_string();
     assert!(error.starts_with("cannot read the configuration file /no/such/broker.conf: "), "{error}");
     let error = with_file(Role::Broker, "a=b\nbrokerName=\\u12\n").unwrap_err().to_string();
-    assert!(error.contains(": line 2: \\u needs four"), "{error}");
+    assert!(error.contains(": line 2: \\u must be followed by four"), "{error}");
     let error = with_file(Role::Broker, "namesrvAddr=somewhere\n").unwrap_err().to_string();
     assert!(
         error.contains(":1: The Name Server Address[somewhere] illegal, please set it as follows"),

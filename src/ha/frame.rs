@@ -20,7 +20,7 @@ pub enum FrameError {
     #[error("offset {0} is negative")]
     Offset(i64),
     /// No frame has this length.
-    #[error("a body of {0} bytes is announced; 0 to {BODY_BYTES_MAX} are possible")]
+    #[error("invalid body length {0}; expected 0 to {BODY_BYTES_MAX} bytes")]
     Body(i32),
 }
 

@@ -256,12 +256,12 @@ impl Master {
         address: SocketAddr,
     ) {
         let Ok(_place) = self.places.try_acquire() else {
-            tracing::warn!(%address, "a slave is turned away: {SLAVES_MAX} are served already");
+            tracing::warn!(%address, "rejected a slave: the limit of {SLAVES_MAX} slaves is reached");
             return;
         };
         let (trouble, served) = match self.first_report(&mut read, &mut write).await {
             Ok(transfer) => {
-                tracing::info!(%address, from = transfer.sent(), acked = transfer.acked(), "a slave is served");
+                tracing::info!(%address, from = transfer.sent(), acked = transfer.acked(), "slave connected");
                 let listed = Listed::new(self, Slave { address, transfer, meter: Meter::default() });
                 let ended = tokio::select! {
                     ended = self.hear(&listed.slave, &mut read) => ended,
@@ -275,10 +275,10 @@ impl Master {
             Err(trouble) => (trouble, false),
         };
         match trouble {
-            Trouble::Io(cause) if served => tracing::info!(%address, "a slave is gone: {cause}"),
+            Trouble::Io(cause) if served => tracing::info!(%address, "slave disconnected: {cause}"),
             // Mostly a probe that only checked whether the port is open.
-            Trouble::Io(cause) => tracing::debug!(%address, "a connection ended: {cause}"),
-            trouble => tracing::warn!(%address, "a slave is cut off: {trouble}"),
+            Trouble::Io(cause) => tracing::debug!(%address, "replication connection closed: {cause}"),
+            trouble => tracing::warn!(%address, "closed the connection to a slave: {trouble}"),
         }
     }
 

@@ -323,7 +323,7 @@ impl Replica {
             } else {
                 let is_lost = was_connected && !matches!(trouble, Trouble::Log(_));
                 if is_lost || told != Some((master.clone(), std::mem::discriminant(&trouble))) {
-                    tracing::warn!(%master, "not following the master, will keep trying: {reason}");
+                    tracing::warn!(%master, "cannot replicate from the master, retrying: {reason}");
                 }
             }
             told = Some((master, std::mem::discriminant(&trouble)));
@@ -335,15 +335,15 @@ impl Replica {
         match self.store.begin_again() {
             Ok(aside) if is_news => tracing::warn!(
                 master,
-                "the log here is not the master's ({trouble}): it is put aside as {}, and everything is copied again",
+                "the commit log differs from the master's ({trouble}); moved it to {} and started a full resync",
                 aside.display()
             ),
             Ok(aside) => {
-                tracing::debug!(master, aside = %aside.display(), "everything is copied once more: {trouble}");
+                tracing::debug!(master, aside = %aside.display(), "started another full resync: {trouble}");
             }
             Err(cause) => tracing::error!(
                 master,
-                "the log here is not the master's ({trouble}), and it cannot be put aside: {cause}"
+                "the commit log differs from the master's ({trouble}) and cannot be moved away: {cause}"
             ),
         }
     }
@@ -398,7 +398,7 @@ impl Replica {
         self.last_read_ms.store(now_ms, Ordering::Relaxed);
         let frames = intake.take(&*self.store)?;
         if frames > 0 && !self.connected.swap(true, Ordering::Relaxed) {
-            tracing::info!(%master, from = self.store.end(), "following the master");
+            tracing::info!(%master, from = self.store.end(), "replicating from the master");
         }
         Ok(frames > 0)
     }

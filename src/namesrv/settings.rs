@@ -121,7 +121,7 @@ mod tests {
         for (text, problem) in [
             (
                 "orderMesageEnable=true",
-                "orderMesageEnable is not a known key; did you mean orderMessageEnable?",
+                "orderMesageEnable is not a known key; did you mean \"orderMessageEnable\"?",
             ),
             ("waitSecondsForService=soon", "waitSecondsForService=soon is not valid"),
             ("orderMessageEnable=\\u12", "hexadecimal"),

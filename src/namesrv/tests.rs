@@ -350,7 +350,7 @@ async fn refused_registrations() {
     let long = "n".repeat(1025);
     for (field, value, body, problem) in [
         ("bodyCrc32", "1", good.clone(), "crc32 not match"),
-        ("bodyCrc32", "x", good.clone(), "bodyCrc32 must be a 32-bit number"),
+        ("bodyCrc32", "x", good.clone(), "bodyCrc32 must be a 32-bit integer"),
         ("brokerId", "", good.clone(), "brokerId is missing"),
         ("brokerId", "-1", good.clone(), "brokerId must not be negative"),
         ("heartbeatTimeoutMillis", "0", good.clone(), "heartbeatTimeoutMillis must be positive"),
@@ -360,9 +360,9 @@ async fn refused_registrations() {
         ("brokerAddr", "10.0.0.1", good.clone(), "brokerAddr must be host:port"),
         ("brokerAddr", ":10911", good.clone(), "brokerAddr must be host:port"),
         ("brokerAddr", "h:0", good.clone(), "brokerAddr must be host:port"),
-        ("x", "", b"garbage".to_vec(), "the request's body is not a broker's registration"),
-        ("compressed", "true", good.clone(), "the request's body is not a broker's registration"),
-        ("x", "", bomb, "too long"),
+        ("x", "", b"garbage".to_vec(), "the request body is not a broker registration"),
+        ("compressed", "true", good.clone(), "the request body is not a broker registration"),
+        ("x", "", bomb, "too large"),
         ("x", "", body(&["T"]).encode(false), "register broker failed"),
     ] {
         let mut fields: BTreeMap<_, _> = BROKER.into();

@@ -193,7 +193,7 @@ mod tests {
         let waiting = tokio::spawn(async move { next(&mut slow).await });
         second.send(whole.slice(..most)).unwrap();
         assert_eq!(next(&mut other).await, Ok(Some(most)));
-        assert!(waiting.await.unwrap().unwrap_err().contains("this one had taken longest"));
+        assert!(waiting.await.unwrap().unwrap_err().contains("this connection was the slowest"));
         second.send(whole.slice(most..)).unwrap();
         assert_eq!(next(&mut other).await, Ok(Some(1)));
         assert_eq!(budget.kept(), 0, "a whole message takes no room");

@@ -5,25 +5,25 @@ use crate::config::dledger::MEMBERS_MAX;
 /// A rejected `rmq-lite raft add`, `remove` or `transfer`.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ChangeError {
-    #[error("the group has no member {name:.40}; it has {}", members.join(", "))]
+    #[error("member \"{name:.40}\" is not in the Raft group; the members are {}", members.join(", "))]
     UnknownMember { name: String, members: Vec<String> },
-    #[error("{0} is not the leader now")]
+    #[error("member \"{0}\" is not the leader")]
     NotLeader(String),
-    #[error("no other member is there that could take over")]
+    #[error("no other member is available to become the leader")]
     NoSuccessor,
-    #[error("{0} is the leader already")]
+    #[error("member \"{0}\" is already the leader")]
     AlreadyLeader(String),
-    #[error("{0} does not answer, or has not caught up yet")]
+    #[error("member \"{0}\" is down or has not caught up yet")]
     Lagging(String),
-    #[error("{name} is a member already, at {address}")]
+    #[error("member \"{name}\" already exists, at {address}")]
     AlreadyMember { name: String, address: String },
-    #[error("a group has at most {MEMBERS_MAX} members")]
+    #[error("a Raft group can have at most {MEMBERS_MAX} members")]
     TooManyMembers,
-    #[error("{0} is the leader; first let another member lead: rmq-lite raft transfer")]
+    #[error("member \"{0}\" is the leader; run `rmq-lite raft transfer` first")]
     RemovesLeader(String),
-    #[error("without {0} no majority would answer; first remove those that are away")]
+    #[error("removing \"{0}\" would leave no reachable majority; remove the members that are down first")]
     LosesMajority(String),
-    #[error("another change of the members is under way")]
+    #[error("another membership change is in progress")]
     InProgress,
     #[error("{0}")]
     NotProposed(String),

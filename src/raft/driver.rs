@@ -155,7 +155,10 @@ fn fail(context: &Context, cause: &Error) {
     let trouble = Some(context.note_trouble(text.unwrap_or_else(|| cause.text())));
     context.tell(|former| {
         if former.role != Role::Failed {
-            tracing::error!(member = former.id, "takes no part in its group until that is over: {cause}");
+            tracing::error!(
+                member = former.id,
+                "this member is out of its Raft group until the error is resolved: {cause}"
+            );
         }
         Status { role: Role::Failed, leader: None, may_serve: None, trouble, ..former.clone() }
     });
@@ -269,7 +272,7 @@ impl<H: Host> Driver<'_, H> {
                 }
                 (Ok(Some(frame)), Some(from), _) => self.node.receive(from, frame)?,
                 (Ok(Some(_)), None, _) => {
-                    self.refuse(at, &coded!("raft-peer-unidentified", "it has not said who it is"));
+                    self.refuse(at, &coded!("raft-peer-unidentified", "it did not identify itself"));
                 }
                 (Err(why), ..) => self.refuse(at, &why),
             }
@@ -282,7 +285,7 @@ impl<H: Host> Driver<'_, H> {
         link.is_closed = true;
         let trouble = coded!(
             "raft-peer-rejected",
-            "the peer at {address} is refused: {cause}",
+            "rejected the peer at {address}: {cause}",
             address = link.address,
             cause = why
         );

@@ -164,7 +164,7 @@ impl Frame {
         if length > bytes_max {
             return Err(coded!(
                 "raft-frame-too-large",
-                "it sent a frame of {length} bytes, and at most {bytes_max} are allowed",
+                "it sent a frame of {length} bytes; the limit is {bytes_max}",
                 length,
                 bytes_max
             ));
@@ -175,7 +175,7 @@ impl Frame {
         bytes.advance(4);
         let frame =
             Envelope::decode(bytes.split_to(length).freeze()).ok().and_then(|envelope| envelope.frame);
-        frame.map(Some).ok_or_else(|| coded!("raft-frame-unreadable", "it sent a frame that cannot be read"))
+        frame.map(Some).ok_or_else(|| coded!("raft-frame-unreadable", "it sent a malformed frame"))
     }
 }
 

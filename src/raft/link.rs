@@ -112,18 +112,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
 fn stranger(first: [u8; 8]) -> CodedText {
     match first {
         [word @ .., _] if PREFACE.starts_with(&word) => {
-            coded!("raft-peer-version-differs", "it runs a version of rmq-lite with another Raft protocol")
+            coded!("raft-peer-version-differs", "it runs an rmq-lite version with a different Raft protocol")
         }
         // A length below 16 MiB, and one of the two encodings of a header.
         [0, _, _, _, 0 | 1, ..] => {
             coded!(
                 "raft-peer-speaks-remoting",
-                "it speaks RocketMQ's remoting protocol: Apache's DLedger cannot be in one group with \
-                 rmq-lite, and clients need the NameServer's port"
+                "it uses the remoting protocol; clients must use the NameServer port, and Apache's \
+                 DLedger cannot share a group with rmq-lite"
             )
         }
         _ => {
-            coded!("raft-peer-not-member", "it is no member of a Raft group, and this port is for those only")
+            coded!("raft-peer-not-member", "it is not a Raft member, and this port is only for Raft members")
         }
     }
 }
@@ -133,33 +133,33 @@ pub(super) fn check(own: &Hello, other: &Hello, dialed: Option<u64>) -> Result<(
     Err(if other.group != own.group {
         coded!(
             "raft-peer-group-differs",
-            "it belongs to the group {peer_group}, and dLegerGroup is {own_group} here",
+            "it belongs to group {peer_group}, but this member's dLegerGroup is {own_group}",
             peer_group = format!("{:?}", other.group),
             own_group = format!("{:?}", own.group)
         )
     } else if other.id == own.id || other.id == 0 || dialed.is_some_and(|id| id != other.id) {
         coded!(
             "raft-peer-id-differs",
-            "its dLegerSelfId has the number {id}, which dLegerPeers does not give to it",
+            "its dLegerSelfId has number {id}, which does not match dLegerPeers",
             id = other.id.saturating_sub(1)
         )
     } else if other.file_bytes != own.file_bytes {
         coded!(
             "raft-peer-file-size-differs",
-            "its mappedFileSizeCommitLog is {peer_bytes}, and {own_bytes} here; all need the same",
+            "its mappedFileSizeCommitLog is {peer_bytes}, but this member's is {own_bytes}; all members need the same value",
             peer_bytes = other.file_bytes,
             own_bytes = own.file_bytes
         )
     } else if other.identity != own.identity && other.identity != 0 && own.identity != 0 {
         coded!(
             "raft-peer-directory-foreign",
-            "its directory and the one here are of different groups of one name; move the foreign one away, \
-             and its member gets a copy"
+            "its data directory belongs to a different Raft group with the same name; move the wrong \
+             directory away, and that member will resync"
         )
     } else if other.members != own.members && other.identity == 0 && own.identity == 0 {
         coded!(
             "raft-peer-members-differ",
-            "its dLegerPeers names other members; a new group needs the same list everywhere"
+            "its dLegerPeers lists different members; all members of a new group need the same list"
         )
     } else {
         return Ok(());

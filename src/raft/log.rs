@@ -350,7 +350,7 @@ impl Log {
         let had_messages = self.store.max_physical_offset().0 > 0;
         let aside = self.store.begin_again()?;
         if had_messages {
-            tracing::warn!(aside = %aside.display(), "the group's log does not go on where this one ends, so it is copied anew");
+            tracing::warn!(aside = %aside.display(), "the group's log does not continue from the end of the local log; starting a full resync");
         } else {
             self.store.disk().remove_dir(&aside).map_err(store::Error::io("delete", &aside))?;
         }

@@ -450,7 +450,7 @@ impl Node {
 }
 
 pub(super) fn flush_stalled() -> CodedText {
-    coded!("raft-flush-stalled", "a flush does not end")
+    coded!("raft-flush-stalled", "a flush is stalled")
 }
 
 impl Drop for Node {

@@ -10,24 +10,24 @@ use super::RaftOptions;
 #[cfg_attr(test, schemars(rename = "RaftRole"))]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// Accepts the messages.
+    /// Accepts writes.
     Leader,
-    /// Replicates the messages, and votes.
+    /// Replicates the leader's log and votes in elections.
     #[default]
     Follower,
-    /// Has no leader, and requests votes.
+    /// Has no leader and is requesting votes.
     Candidate,
     /// Must catch up before it can be elected.
     Learner,
     /// No longer belongs to the group.
     Removed,
-    /// Does not take part, for the reason in `trouble`.
+    /// Has failed; `trouble` has the reason.
     Failed,
     /// Is down or does not respond. Only other members report this role.
     Away,
 }
 
-/// The view of one member.
+/// The state of a Raft group as one member sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Status {
@@ -35,25 +35,25 @@ pub struct Status {
     pub group: String,
     /// `dLegerSelfId`.
     pub id: String,
-    /// What it is.
+    /// The member's role.
     pub role: Role,
-    /// The latest term that it knows.
+    /// The latest term that the member has seen.
     pub term: u64,
-    /// Who leads, if it knows.
+    /// The leader's ID, if known.
     pub leader: Option<String>,
-    /// Index of its last entry.
+    /// The index of the member's last log entry.
     pub last_index: u64,
-    /// Index of the last entry that a majority is known to have.
+    /// The index of the last entry known to be committed.
     pub committed_index: u64,
-    /// Index of the last entry whose messages can be read here.
+    /// The index of the last entry whose messages are readable on this member.
     pub applied_index: u64,
-    /// Where these messages end in the commit log.
+    /// The commit log offset at which the readable messages end.
     pub log_ends: i64,
-    /// Leaders that the group has had.
+    /// The number of leaders elected so far.
     pub elections: u64,
-    /// All members, itself too.
+    /// All members, including this one.
     pub members: Vec<PeerStatus>,
-    /// What keeps it from taking part, in one line for a person.
+    /// Why the member cannot participate in the group.
     pub trouble: Option<String>,
     /// The term in which its broker may be the master, while it may.
     #[serde(skip)]
@@ -67,17 +67,17 @@ pub struct Status {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PeerStatus {
-    /// Its `dLegerSelfId`.
+    /// The member's `dLegerSelfId`.
     pub id: String,
-    /// Its port for other members, `host:port`.
+    /// The member's Raft address, as `host:port`.
     pub address: String,
-    /// Whether it is a voter.
+    /// Whether the member is a voter.
     pub votes: bool,
-    /// Whether it responds to the leader.
+    /// Whether the member responds to the leader.
     pub reachable: Option<bool>,
-    /// Entries that it has not confirmed.
+    /// The number of entries that the member has not acknowledged.
     pub lag_entries: Option<u64>,
-    /// Their bytes in the commit log; all of the log if the leader does not know.
+    /// The lag in commit log bytes; the size of the whole log if the member's position is unknown.
     pub lag_bytes: Option<i64>,
 }
 
@@ -91,9 +91,9 @@ pub struct GroupStatus {
     pub term: u64,
     /// The leader in that term.
     pub leader: Option<String>,
-    /// How many leaders the group has had.
+    /// The number of leaders elected so far.
     pub elections: u64,
-    /// In the order of their numbers.
+    /// The members, ordered by the number in their IDs.
     pub members: Vec<MemberStatus>,
 }
 
@@ -104,13 +104,13 @@ pub struct MemberStatus {
     /// The member as the leader sees it.
     #[serde(flatten)]
     pub peer: PeerStatus,
-    /// Its role.
+    /// The member's role.
     pub role: Role,
-    /// The index of the last entry that it knows a majority to have.
+    /// The index of the last entry that the member knows to be committed.
     pub committed_index: Option<u64>,
-    /// The index of the last entry whose messages can be read on it.
+    /// The index of the last entry whose messages are readable on the member.
     pub applied_index: Option<u64>,
-    /// Why it does not take part.
+    /// Why the member cannot participate in the group.
     pub trouble: Option<String>,
 }
 
@@ -159,14 +159,14 @@ impl std::fmt::Display for Role {
 impl std::fmt::Display for Status {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { group, id, role, term, committed_index, applied_index, elections, .. } = self;
-        let leader = self.leader.as_deref().unwrap_or("nobody");
-        write!(f, "{id} is {role} in {group}: term {term}, {leader} leads, elections {elections}, ")?;
+        let leader = self.leader.as_deref().unwrap_or("none");
+        write!(f, "{id} is {role} in {group}: term {term}, leader {leader}, elections {elections}, ")?;
         write!(f, "committed {committed_index}, applied {applied_index}")?;
         for peer in self.members.iter().filter(|peer| peer.id != *id) {
-            write!(f, "; {} {}", peer.id, if peer.votes { "votes" } else { "learns" })?;
+            write!(f, "; {} {}", peer.id, if peer.votes { "voter" } else { "learner" })?;
             match (peer.reachable, peer.lag_bytes) {
-                (Some(true), Some(bytes)) => write!(f, ", {bytes} bytes behind")?,
-                (Some(false), _) => f.write_str(", away")?,
+                (Some(true), Some(bytes)) => write!(f, ", lag {bytes} bytes")?,
+                (Some(false), _) => f.write_str(", down")?,
                 _ => {}
             }
         }

@@ -217,7 +217,9 @@ impl BrokerSlot {
     fn keep(&self, mut keys: BrokerKeys) {
         match keys.resolve() {
             Ok(_) => *self.keys.lock() = keys,
-            Err(problem) => tracing::warn!("started again as before: {problem}"),
+            Err(problem) => tracing::warn!(
+                "cannot apply the changed configuration; a restart will use the previous one: {problem}"
+            ),
         }
     }
 
@@ -332,14 +334,14 @@ impl Running {
     /// Accepts no more calls, and gives running ones [`DRAIN_LIMIT`] to end.
     pub(super) async fn drain(&self) {
         if !self.front.stop(DRAIN_LIMIT).await {
-            tracing::warn!("some connections did not end in time");
+            tracing::warn!("timed out waiting for connections to close");
         }
     }
 
     /// Ends everything else, writes the configuration files a last time, and closes the store.
     pub(super) async fn end(&self) {
         if !self.back.stop(DRAIN_LIMIT).await {
-            tracing::warn!("some of the broker's tasks did not end in time");
+            tracing::warn!("timed out waiting for broker tasks to stop");
         }
         let (broker, back) = (self.broker.clone(), self.back.clone());
         let stopped = spawn_blocking(move || {
@@ -350,7 +352,7 @@ impl Running {
             back.join_threads();
         });
         if stopped.await.is_err() {
-            tracing::error!("stopping the store failed; its next start will recover it");
+            tracing::error!("cannot shut down the store cleanly; the next start will recover it");
         }
     }
 }

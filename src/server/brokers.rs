@@ -84,7 +84,7 @@ impl BrokerSlots {
         }
         Err(coded!(
             "raft-reset-unsupported",
-            "a Raft group is neither reset nor restored; delete or empty topics, or start a new one"
+            "a Raft group cannot be reset or restored; delete or empty its topics, or start a new group"
         ))
     }
 
@@ -135,7 +135,7 @@ impl BrokerSlots {
         let interrupted = interrupted.await.map_err(failed)?;
         let Some(replacement) = interrupted else { return Ok(()) };
         let messages = replacement.snapshot.as_deref().map_or(0, Snapshot::messages);
-        tracing::warn!(messages, "the server ended during a reset or restore; completing it now");
+        tracing::warn!(messages, "the server stopped during a reset or restore; completing it now");
         let _exclusive = self.server_clock.exclusive().await;
         if let Some(skew_ms) = replacement.skew_ms {
             self.server_clock.return_to(skew_ms).await.map_err(failed)?;
@@ -170,8 +170,12 @@ impl BrokerSlots {
     /// Applies a replacement whose journal is written.
     async fn apply(&self, replacement: Arc<Replacement>) -> Result<i64, CodedText> {
         // The same broker throughout: the journal must be removed even if that is stopped meanwhile.
-        let stopped =
-            || coded!("restore-interrupted", "the broker has stopped; its next start completes this");
+        let stopped = || {
+            coded!(
+                "restore-interrupted",
+                "the broker has stopped; the operation will complete at its next start"
+            )
+        };
         let broker = self.broker_of(Which::Master).ok_or_else(stopped)?;
         let (master, applied) = (broker.clone(), replacement.clone());
         let (messages, leftovers) =
@@ -215,7 +219,7 @@ impl BrokerSlots {
     }
 
     fn delete(&self, leftovers: Leftovers) {
-        self.life.spawn("delete former queues", async {
+        self.life.spawn("delete old queues", async {
             let _ = spawn_blocking(|| leftovers.delete()).await;
         });
     }
@@ -262,7 +266,7 @@ impl BrokerSlots {
             }
         };
         let come = tokio::time::timeout(SLAVE_LIMIT, come).await;
-        come.map_err(|_| coded!("slave-lagging", "the slave does not have all messages yet"))
+        come.map_err(|_| coded!("slave-lagging", "the slave has not replicated all messages yet"))
     }
 
     /// Deletes what was deleted from the master's store, also from the slave's.
@@ -274,7 +278,7 @@ impl BrokerSlots {
         done.map_err(|cause| {
             coded!(
                 "slave-not-cleared",
-                "the slave still has the former messages: {cause}",
+                "the slave still has the old messages: {cause}",
                 cause = CodedText::of_error(cause)
             )
         })
@@ -287,7 +291,7 @@ impl BrokerSlots {
             let _ = done.send(slot.start().await.map_err(CodedText::of_error));
         });
         over.await.unwrap_or_else(|_| {
-            Err(coded!("broker-start-panicked", "the start ended by panic; the log says more"))
+            Err(coded!("broker-start-panicked", "the broker panicked while starting; see the server log"))
         })
     }
 }

@@ -140,7 +140,7 @@ impl ServerClock {
         if broker.is_none() && self.stopped_due_ms.load(Ordering::Relaxed) <= self.clock.now_ms() {
             return Err(unfinished(coded!(
                 "due-while-broker-stopped",
-                "the broker is stopped; it delivers the messages that are due when it starts"
+                "the broker is stopped; it will deliver due messages when it starts"
             )));
         }
         let after = done();

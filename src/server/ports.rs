@@ -65,8 +65,8 @@ impl Sockets {
                 let socket = listen("gRPC endpoint", bind, 0, "--grpc-port", GRPC_BACKLOG)?;
                 let (taken, free) = (address.port(), local(&socket)?.port());
                 tracing::warn!(
-                    "the default gRPC port {taken} is in use, so 5.x clients connect to port {free}; --grpc-port sets a \
-                     fixed one"
+                    "the default gRPC port {taken} is in use, so 5.x clients must connect to port \
+                     {free}; set a fixed port with `--grpc-port`"
                 );
                 Some(socket)
             }
@@ -127,7 +127,7 @@ impl BrokerSockets {
         flag: &'static str,
     ) -> Result<Self, StartError> {
         let backlog = keys.server_socket_backlog;
-        let (fast_role, ha_role) = ("broker's fast port", "broker's replication port");
+        let (fast_role, ha_role) = ("broker's VIP channel", "broker's replication port");
         let ha_port = u16::try_from(keys.ha_listen_port).ok().filter(|port| *port != 0);
         let ha_flag = if keys.enable_dledger_commit_log { "dLegerPeers" } else { HA_PORT_FLAG };
         let mut tries = if port == 0 { FREE_PORT_TRIES } else { 1 };
@@ -155,7 +155,7 @@ impl BrokerSockets {
             |role, address: SocketAddr, flag| listen(role, address.ip(), address.port(), flag, backlog);
         Ok(Self {
             main: again("broker", bound[0], "--broker-port")?,
-            fast: again("broker's fast port", bound[1], "--broker-port")?,
+            fast: again("broker's VIP channel", bound[1], "--broker-port")?,
             ha: again("broker's replication port", bound[2], HA_PORT_FLAG)?,
         })
     }

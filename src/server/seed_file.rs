@@ -53,7 +53,7 @@ impl SeedFile {
             .map(|(snapshot, _)| snapshot)
             .map_err(|cause| {
                 let (path, cause) = (self.path.display().to_string(), format!("{cause:#}"));
-                coded!("seed-reload-failed", "cannot return to the seed file {path}: {cause}", path, cause)
+                coded!("seed-reload-failed", "cannot reload the seed file {path}: {cause}", path, cause)
             })
     }
 }

@@ -288,11 +288,11 @@ async fn members_come_and_go() {
     ];
     run(&server, &format!("raft add {new}")).await;
     for (words, said) in [
-        (&*format!("add {new}"), "n4 is a member already"),
+        (&*format!("add {new}"), "\"n4\" already exists"),
         ("add n5", "as in n0-127.0.0.1:40911"),
-        ("transfer n4", "n4 does not answer"),
-        ("remove n0", "n0 is the leader"),
-        ("remove n9", "it has n0, n4"),
+        ("transfer n4", "\"n4\" is down"),
+        ("remove n0", "\"n0\" is the leader"),
+        ("remove n9", "the members are n0, n4"),
         ("status --broker other", "no member of such a Raft group"),
     ] {
         assert!(refusal(&server, &format!("raft {words}")).await.contains(said), "{words}");
@@ -321,13 +321,13 @@ async fn strangers_at_the_port() {
     let member = server.broker().unwrap().member().unwrap().clone();
     member.watch().wait_for(|now| now.leader.is_none()).await.unwrap();
     for (bytes, said) in [
-        (&b"\0\0\0\x12\0\0\0\x0e{\"code\":51001}"[..], "Apache's DLedger cannot be in one group"),
-        (b"GET / HTTP/1.1\r\n\r\n", "no member of a Raft group"),
-        (b"RMQRAFT9", "another Raft protocol"),
-        (b"RMQRAFT1\x7f\0\0\0", "at most 4096 are allowed"),
-        (b"RMQRAFT1\0\0\0\x02\xff\xff", "cannot be read"),
-        (b"RMQRAFT1\0\0\0\x02\x12\0", "has not said who it is"),
-        (b"RMQRAFT1\0\0\0\x07\x0a\x05\x0a\x01H\x10\x02", "belongs to the group \"H\""),
+        (&b"\0\0\0\x12\0\0\0\x0e{\"code\":51001}"[..], "Apache's DLedger cannot share a group"),
+        (b"GET / HTTP/1.1\r\n\r\n", "not a Raft member"),
+        (b"RMQRAFT9", "different Raft protocol"),
+        (b"RMQRAFT1\x7f\0\0\0", "the limit is 4096"),
+        (b"RMQRAFT1\0\0\0\x02\xff\xff", "malformed frame"),
+        (b"RMQRAFT1\0\0\0\x02\x12\0", "did not identify itself"),
+        (b"RMQRAFT1\0\0\0\x07\x0a\x05\x0a\x01H\x10\x02", "belongs to group \"H\""),
     ] {
         let mut stream =
             tokio::net::TcpStream::connect(server.endpoints().broker_ha.as_ref().unwrap()).await.unwrap();

@@ -140,7 +140,7 @@ async fn next_start_completes_a_restore_that_was_killed() {
     assert_eq!(server.get("topics/T").await["messages"], MESSAGES);
     assert_eq!(server.unread("g", "T", 0).await.0.len(), 10);
     assert!(server.bodies("before").await.is_empty() && !journal.exists());
-    assert_eq!(server.log().contains("ended during a reset or restore"), was_interrupted);
+    assert_eq!(server.log().contains("stopped during a reset or restore"), was_interrupted);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -55,7 +55,10 @@ fn second_server_gets_a_free_grpc_port() {
     assert!(started.status.success(), "{log}");
     let endpoints: Endpoints = serde_json::from_slice(&started.stdout).unwrap();
     let free = port(endpoints.grpc.as_ref());
-    assert!(log.contains(&format!("port 8081 is in use, so 5.x clients connect to port {free}")), "{log}");
+    assert!(
+        log.contains(&format!("port 8081 is in use, so 5.x clients must connect to port {free}")),
+        "{log}"
+    );
 
     let refused = home.refuses(&start_and_stop(address, "--web-port 12082 --grpc-port 8081"));
     assert!(refused.contains("8081 for the gRPC endpoint"), "{refused}");

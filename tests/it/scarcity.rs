@@ -65,5 +65,5 @@ async fn connections_leave_files_to_the_store() {
     child.wait().unwrap();
     let mut log = String::new();
     child.stderr.take().unwrap().read_to_string(&mut log).unwrap();
-    assert_eq!(log.matches("more are closed at once").count(), 1, "{log}");
+    assert_eq!(log.matches("rejecting new connections").count(), 1, "{log}");
 }

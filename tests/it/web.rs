@@ -230,8 +230,8 @@ async fn the_clock_is_moved() {
     assert!(after["now_ms"].as_i64().unwrap() - before["now_ms"].as_i64().unwrap() >= 9_000_000);
     assert_eq!(json(&rig.server, "/api/v1/groups/G").await["clients"].as_array().unwrap().len(), 1);
     for (wish, detail) in [
-        (r#"{"advance":"-2h"}"#, "allowed is 1ms to 365d"),
-        (r#"{"advance":"soon"}"#, "allowed is 1ms to 365d"),
+        (r#"{"advance":"-2h"}"#, "use 1ms to 365d"),
+        (r#"{"advance":"soon"}"#, "use 1ms to 365d"),
         (r#"{"advance":7}"#, "expected a string"),
         (r#"{"freez":true}"#, "`freez`; did you mean `freeze`?"),
         (r#"{"scale":-1}"#, "scale is -1, and must be 0 to 100000"),

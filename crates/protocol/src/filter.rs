@@ -36,7 +36,9 @@ impl From<FilterError> for CodedText {
     fn from(error: FilterError) -> Self {
         match error {
             FilterError::Sql(error) => error.into(),
-            FilterError::Kind(kind) => coded!("filter-type-unknown", "{kind} is neither TAG nor SQL92", kind),
+            FilterError::Kind(kind) => {
+                coded!("filter-type-unknown", "unknown filter type \"{kind}\"; use TAG or SQL92", kind)
+            }
         }
     }
 }

@@ -174,8 +174,8 @@ pub fn check_popped(group: &str, topic: &str) -> Result<(), CodedText> {
     }
     Err(coded!(
         "pop-names-too-long",
-        "what a group pops must fit into the topic %RETRY%<group>_<topic> to come again, so both names have \
-         at most {limit} characters together, and these have {bytes}; shorten one, or consume by pull",
+        "the group and topic names have {bytes} characters together, but the POP retry topic \
+         %RETRY%<group>_<topic> allows at most {limit}; shorten one name, or use pull consumption",
         limit,
         bytes
     ))
@@ -261,7 +261,9 @@ mod tests {
         validate_group(&group).unwrap();
         validate_topic(&topic).unwrap();
         validate_popped(&group, &topic).unwrap();
-        assert!(validate_popped(&"g".repeat(121), &topic).unwrap_err().contains("and these have 248;"));
+        assert!(
+            validate_popped(&"g".repeat(121), &topic).unwrap_err().contains("have 248 characters together")
+        );
         validate_topic(&retry_topic(&"g".repeat(248))).unwrap();
         assert!(validate_topic(&retry_topic(&"g".repeat(249))).is_err());
         validate_group(&"g".repeat(GROUP_BYTES_MAX)).unwrap();

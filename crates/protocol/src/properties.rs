@@ -68,7 +68,7 @@ impl Properties {
 
 /// A text that Java refuses to load: `\u` without four hexadecimal digits.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {line}: \\u needs four hexadecimal digits behind it (a lone backslash is written \\\\)")]
+#[error("line {line}: \\u must be followed by four hexadecimal digits (write a literal backslash as \\\\)")]
 pub struct MalformedEscape {
     /// Line on which the entry begins, counted from one.
     pub line: u32,
@@ -86,8 +86,7 @@ pub fn parse(bytes: &[u8]) -> Result<Properties, MalformedEscape> {
 }
 
 fn byte_order_mark_remark() -> Remark {
-    let text =
-        "begins with a byte order mark, which is skipped here; Apache takes it for part of the first key";
+    let text = "the file starts with a byte order mark; rmq-lite skips it, but Apache reads it as part of the first key";
     Remark { line: 1, text: text.to_owned() }
 }
 
@@ -195,7 +194,7 @@ fn read_as_java(line: u32, logical: &[u16], remarks: &mut Vec<Remark>) -> Result
     let entry = entry(line, logical)?;
     if split(logical).1.iter().any(|&unit| unit > 0x7F) {
         let text = format!(
-            "{} has characters that are not ASCII, read as ISO-8859-1 like Java does; write them as \\uXXXX",
+            "{} has non-ASCII characters, which are read as ISO-8859-1 as in Java; write them as \\uXXXX",
             entry.key
         );
         remarks.push(Remark { line, text });
@@ -209,7 +208,7 @@ fn parse_units(units: &[u16], read_entry: ReadEntry) -> Result<Properties, Malfo
     for (line, _, logical) in logical_lines(units) {
         let entry = read_entry(line, &logical, &mut properties.remarks)?;
         if let Some(former) = lines.insert(entry.key.clone(), line) {
-            let text = format!("{} was already given on line {former}; this line wins", entry.key);
+            let text = format!("{} is already set on line {former}; this line overrides it", entry.key);
             properties.remarks.push(Remark { line, text });
         }
         properties.entries.push(entry);

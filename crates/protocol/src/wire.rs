@@ -15,10 +15,10 @@ pub mod message;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The frame's own lengths contradict each other or pass a limit; the connection must close.
-    #[error("broken frame: {0}")]
+    #[error("malformed frame: {0}")]
     Frame(&'static str),
     /// The header is not what its serialization type says; the connection must close.
-    #[error("broken header: {0}")]
+    #[error("malformed header: {0}")]
     Header(String),
     /// A header field is missing or is not of its type; the request is answered with this text.
     #[error("the request's field {field} {problem}")]
@@ -29,7 +29,7 @@ pub enum DecodeError {
         problem: String,
     },
     /// A body is not what the request code says; the request is answered with this text.
-    #[error("the request's body is not {expected}: {problem}")]
+    #[error("the request body is not {expected}: {problem}")]
     Body {
         /// What the body should have been.
         expected: &'static str,

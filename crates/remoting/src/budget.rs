@@ -58,7 +58,7 @@ pub struct Share {
 /// The connection must be closed: the budget is used up, and its frame has been incomplete longest.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "unfinished requests and unread answers held more than {0} MiB together, and this one had taken longest"
+    "partial requests and unread responses exceeded {0} MiB in total, and this connection was the slowest"
 )]
 #[doc(hidden)]
 pub struct TooSlow(usize);

@@ -163,9 +163,9 @@ impl<S: Service> Connection<S> {
         }
         if let Err(cause) = end {
             if cause.kind() == io::ErrorKind::InvalidData {
-                tracing::warn!(target: "rmq_lite::remoting::connection", peer = %self.peer.address(), "closed: {cause}");
+                tracing::warn!(target: "rmq_lite::remoting::connection", peer = %self.peer.address(), "connection closed: {cause}");
             } else {
-                tracing::debug!(target: "rmq_lite::remoting::connection", peer = %self.peer.address(), "closed: {cause}");
+                tracing::debug!(target: "rmq_lite::remoting::connection", peer = %self.peer.address(), "connection closed: {cause}");
             }
         }
     }
@@ -182,7 +182,7 @@ impl<S: Service> Connection<S> {
             }
             match event {
                 Event::Read(0) if self.read.is_empty() => return deaf.map_or(Ok(()), Err),
-                Event::Read(0) => return Err(invalid("the peer went in the middle of a frame")),
+                Event::Read(0) => return Err(invalid("the peer disconnected in the middle of a frame")),
                 Event::Read(_) | Event::Writable => {}
                 Event::Answered(asked, answer) => self.answer(asked, answer)?,
                 Event::Outgoing(outgoing) => self.send(&outgoing),
@@ -248,11 +248,11 @@ impl<S: Service> Connection<S> {
     fn begin(&mut self) -> io::Result<bool> {
         match forwarded::beginning(&self.read) {
             Beginning::Incomplete => return Ok(false),
-            Beginning::Broken => return Err(invalid("a broken header of the PROXY protocol")),
+            Beginning::Broken => return Err(invalid("malformed PROXY protocol header")),
             Beginning::Header(length, source) => {
                 self.read.advance(length);
                 if let Some(source) = source {
-                    tracing::debug!(target: "rmq_lite::remoting::connection", peer = %self.peer.address(), %source, "passed on by a load balancer");
+                    tracing::debug!(target: "rmq_lite::remoting::connection", peer = %self.peer.address(), %source, "connection forwarded by a load balancer");
                     self.peer.forwarded_for(source);
                 }
             }
@@ -404,14 +404,14 @@ impl<S: Service> Connection<S> {
             Ending::Answer => {}
             Ending::Silence => {
                 if let Err(refusal) = answer {
-                    tracing::debug!(target: "rmq_lite::remoting::connection", peer = %self.peer.address(), code = refusal.code, "not told: {}", refusal.remark);
+                    tracing::debug!(target: "rmq_lite::remoting::connection", peer = %self.peer.address(), code = refusal.code, "error response not sent: {}", refusal.remark);
                 }
                 return Ok(());
             }
             Ending::Close => {
                 // Former answers are not to be lost with this one.
                 let _ = self.write_now();
-                return Err(io::Error::new(io::ErrorKind::ConnectionAborted, "a fault was ordered"));
+                return Err(io::Error::new(io::ErrorKind::ConnectionAborted, "injected fault"));
             }
         }
         let mut reply = answer.unwrap_or_else(|refusal| {

@@ -41,12 +41,10 @@ impl Purpose {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Foreign {
     /// The protocol of browsers.
-    #[error("HTTP/1 is spoken, but this port serves the remoting protocol of RocketMQ's clients")]
+    #[error("received an HTTP/1 request, but this port serves the RocketMQ remoting protocol")]
     Http1,
     /// The protocol below gRPC.
-    #[error(
-        "HTTP/2 is spoken, as by gRPC clients, but this port serves the remoting protocol of RocketMQ's clients"
-    )]
+    #[error("received an HTTP/2 (gRPC) request, but this port serves the RocketMQ remoting protocol")]
     Http2,
 }
 

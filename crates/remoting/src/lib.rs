@@ -123,7 +123,7 @@ impl<S: Service> Accepting<S> {
                 Err(cause) => {
                     // Usually out of file descriptors: accepting again at once would spin.
                     if !std::mem::replace(&mut failing, true) {
-                        tracing::warn!(target: "rmq_lite::remoting", %cause, "cannot accept connections, will keep trying");
+                        tracing::warn!(target: "rmq_lite::remoting", %cause, "cannot accept connections, retrying");
                     }
                     self.clock.sleep(Duration::from_millis(100)).await;
                 }

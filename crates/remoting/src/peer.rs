@@ -292,7 +292,7 @@ impl Peer {
         match waiting {
             Some(waiting) => drop(waiting.send(answer)),
             None => {
-                tracing::debug!(target: "rmq_lite::remoting::peer", peer = %self.address, opaque = answer.opaque, "an answer nobody waits for");
+                tracing::debug!(target: "rmq_lite::remoting::peer", peer = %self.address, opaque = answer.opaque, "ignored a response with no pending request");
             }
         }
     }

@@ -300,7 +300,7 @@ impl<S: Send + Sync + 'static> Routes<S> {
         let lane = route.lane;
         let (count, bound) = (&self.waiting[lane as usize], self.bounds[lane as usize]);
         if peer.waiting[lane as usize].load(Ordering::Relaxed) >= bound.of_one {
-            return Outcome::Now(Err(busy(lane, "requests of this connection", bound.of_one)));
+            return Outcome::Now(Err(busy(lane, "requests from this connection", bound.of_one)));
         }
         if count.load(Ordering::Relaxed) >= bound.all {
             return Outcome::Now(Err(busy(lane, "requests", bound.all)));
@@ -377,7 +377,8 @@ fn aside<S: Send + Sync + 'static>(
 fn busy(lane: Lane, whose: &str, most: usize) -> Refusal {
     let lane = lane.name();
     let remark = format!(
-        "[OVERLOAD]system busy, start flow control for a while: {most} {whose} wait in the {lane} lane, no more may"
+        "[OVERLOAD]system busy, start flow control for a while: the limit of {most} {whose} queued in \
+         the {lane} lane is reached"
     );
     Refusal::new(response::SYSTEM_BUSY, remark)
 }

@@ -409,7 +409,7 @@ async fn unfinished_frames() {
     let lines: Vec<_> = log.lines().into_iter().filter(|line| line.contains("closed: ")).collect();
     let peer = streams[1].local_addr().unwrap().to_string();
     assert!(
-        matches!(&lines[..], [line] if line.contains(&peer) && line.contains("had taken longest")),
+        matches!(&lines[..], [line] if line.contains(&peer) && line.contains("was the slowest")),
         "{lines:?}"
     );
     third.write_all(&frame[..most]).await.unwrap();
@@ -497,7 +497,7 @@ async fn a_full_lane_does_nothing() {
     let (first, second) = (rig.client().await, rig.client().await);
     let busy = |whose: &str| {
         let remark = "[OVERLOAD]system busy, start flow control for a while";
-        (2, format!("{remark}: {whose} wait in the write lane, no more may"))
+        (2, format!("{remark}: the limit of {whose} queued in the write lane is reached"))
     };
     let told = |answer: Command| (answer.code, answer.remark.unwrap_or_default().to_string());
     let waiting = futures_util::future::join(
@@ -506,7 +506,7 @@ async fn a_full_lane_does_nothing() {
     );
     let others = async {
         let answer = first.call(request(7), LIMIT).await.unwrap();
-        assert_eq!(told(answer), busy("2 requests of this connection"));
+        assert_eq!(told(answer), busy("2 requests from this connection"));
         // Once the echo is answered, everything sent before it has been served.
         second.call(request(1), LIMIT).await.unwrap();
         assert_eq!(told(second.call(request(7), LIMIT).await.unwrap()), busy("3 requests"));
@@ -535,7 +535,7 @@ async fn one_peer_cannot_take_every_place() {
     let refusal = read_command(&mut greedy).await;
     let remark = refusal.remark.unwrap();
     assert_eq!(refusal.opaque, 20_000);
-    assert!(remark.contains("20000 requests of this connection wait"), "{remark}");
+    assert!(remark.contains("20000 requests from this connection queued"), "{remark}");
     let client = rig.client().await;
     let (waited, ()) = tokio::join!(client.call(request(2), LIMIT), async {
         client.call(request(1), LIMIT).await.unwrap();

@@ -151,6 +151,6 @@ pub fn config() -> io::Result<Arc<ServerConfig>> {
         .with_no_client_auth()
         .with_single_cert(vec![own.cert.der().clone()], key.into())
         .map_err(io::Error::other)?;
-    tracing::info!(target: "rmq_lite::remoting::tls", "a client speaks TLS: made a certificate that is signed by itself");
+    tracing::info!(target: "rmq_lite::remoting::tls", "a client requested TLS; generated a self-signed certificate");
     Ok(CONFIG.get_or_init(|| Arc::new(config)).clone())
 }

@@ -99,7 +99,7 @@ pub fn check_skew_ms(skew_ms: i64) -> Result<(), CodedText> {
     }
     Err(coded!(
         "clock-too-far-ahead",
-        "the clock cannot be {skew_ms} ms ahead: its latest time is 9000-01-01T00:00:00Z",
+        "cannot advance the clock to {skew_ms} ms ahead: the latest supported time is 9000-01-01T00:00:00Z",
         skew_ms
     ))
 }
@@ -119,7 +119,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, CodedText> {
     span.filter(|span| *span >= Duration::from_millis(1) && *span <= limit).ok_or_else(|| {
         coded!(
             "duration-invalid",
-            "\"{text}\" is no span of time: allowed is 1ms to {max_days}d, such as 500ms, 90s, 2h 30m or 3d",
+            "invalid duration \"{text}\"; use 1ms to {max_days}d, such as 500ms, 90s, 2h 30m or 3d",
             text = shown(text),
             max_days = JOURNEY_DAYS_MAX
         )
@@ -129,7 +129,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, CodedText> {
 /// A time at which a task has work to do. The task holds it until that work is done and its next appointment, if any,
 /// is made, because a journey waits until it is dropped.
 #[derive(Debug)]
-#[must_use = "dropped, it is over"]
+#[must_use = "the appointment ends when it is dropped"]
 pub struct Appointment {
     clock: Clock,
     key: (i64, u64),
@@ -669,7 +669,7 @@ mod tests {
         }
         assert_eq!(parse_span("500ms"), Ok(Duration::from_millis(500)));
         for text in ["", "2", "h", "-1h", "0s", "366d", "1y", "999999999999999999999h", "2 h and a bit"] {
-            assert!(parse_span(text).unwrap_err().contains("allowed is 1ms to 365d"), "{text}");
+            assert!(parse_span(text).unwrap_err().contains("use 1ms to 365d"), "{text}");
         }
     }
 

@@ -70,7 +70,7 @@ impl Places {
         }
         if !self.full.swap(true, Ordering::Relaxed) {
             tracing::warn!(target: "rmq_lite::descriptors",
-                "{most} connections are open, and more are closed at once: the process may open {} files (ulimit -n)",
+                "rejecting new connections: {most} are open and the open file limit is {}; raise it with `ulimit -n`",
                 limit()
             );
         }

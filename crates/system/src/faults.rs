@@ -96,22 +96,22 @@ pub struct Scope {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "FaultTimes"))]
 #[serde(default, deny_unknown_fields)]
 pub struct When {
-    /// Only for this request, counted from one.
+    /// Fire only for the n-th matching request, counted from 1.
     #[cfg_attr(feature = "schema", schemars(skip_serializing_if = "Option::is_none", range(min = 1)))]
     pub nth: Option<u64>,
-    /// Only for every n-th request: with 2 the second, the fourth, and so on.
+    /// Fire only for every n-th matching request: 2 means the second, the fourth, and so on.
     #[cfg_attr(feature = "schema", schemars(skip_serializing_if = "Option::is_none", range(min = 1)))]
     pub every: Option<u64>,
-    /// At most this many times.
+    /// Fire at most this many times.
     #[cfg_attr(feature = "schema", schemars(skip_serializing_if = "Option::is_none", range(min = 1)))]
     pub times: Option<u64>,
-    /// With this probability.
+    /// Fire with this probability.
     #[cfg_attr(
         feature = "schema",
         schemars(skip_serializing_if = "Option::is_none", range(min = 0, max = 1))
     )]
     pub probability: Option<f64>,
-    /// Makes `probability` repeatable. The response has the seed that was used.
+    /// The random seed, which makes `probability` repeatable. The response contains the seed that was used.
     #[cfg_attr(feature = "schema", schemars(skip_serializing_if = "Option::is_none"))]
     pub seed: Option<u64>,
 }
@@ -167,17 +167,17 @@ pub struct Event<'a> {
     pub queue_id: Option<i32>,
 }
 
-/// One time that a fault fired.
+/// A request for which a fault fired.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "FaultHit"))]
 pub struct Hit {
-    /// When, milliseconds since 1970.
+    /// When the fault fired, in milliseconds since 1970.
     pub at_ms: i64,
-    /// Name of the request.
+    /// The name of the request code.
     pub request: Option<String>,
     /// The topic.
     pub topic: Option<String>,
-    /// The client ID; its address until that is known.
+    /// The client ID, or the client's address if the ID is not known yet.
     pub client: Option<String>,
 }
 
@@ -335,7 +335,7 @@ fn check_limits(table: &[Ordered], fault: &Fault) -> Result<(), CodedText> {
     if others().chain([fault]).map(duplicates).sum::<u64>() > ALL_DUPLICATES_MAX {
         return Err(coded!(
             "too-many-duplicates",
-            "`duplicate` of all faults adds up to at most {max}; remove one first",
+            "the `duplicate` counts of all faults may add up to at most {max}; remove a fault first",
             max = ALL_DUPLICATES_MAX
         ));
     }

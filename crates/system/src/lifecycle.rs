@@ -47,9 +47,9 @@ impl Lifecycle {
 
     /// Takes a box, because Tokio's task machinery is compiled again for every type of future.
     fn spawn_boxed(&self, name: &'static str, task: BoxFuture<'static, ()>) {
-        tracing::trace!(target: "rmq_lite::lifecycle", task = name, "task starts");
+        tracing::trace!(target: "rmq_lite::lifecycle", task = name, "task started");
         self.tasks.spawn(
-            task.map(move |()| tracing::trace!(target: "rmq_lite::lifecycle", task = name, "task ends")),
+            task.map(move |()| tracing::trace!(target: "rmq_lite::lifecycle", task = name, "task finished")),
         );
     }
 
@@ -110,7 +110,7 @@ impl Lifecycle {
         let threads = std::mem::take(&mut *self.threads.lock());
         for thread in threads {
             if thread.join().is_err() {
-                tracing::error!(target: "rmq_lite::lifecycle", "a thread ended by panic");
+                tracing::error!(target: "rmq_lite::lifecycle", "a thread panicked");
             }
         }
     }

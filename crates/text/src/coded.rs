@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 
 /// Creates a [`CodedText`] from a code, a template and the template's values.
 ///
-/// `coded!("topic-not-found", "there is no topic {topic}{suggestion}", topic, suggestion = suggestion(topic, names))`
+/// `coded!("topic-not-found", "topic \"{topic}\" does not exist{suggestion}", topic, suggestion = suggestion(topic, names))`
 ///
 /// Every value must be listed: the template captures nothing, and takes no format options.
 #[macro_export]
@@ -42,7 +42,7 @@ pub struct CodedText(Box<Parts>);
 struct Parts {
     /// Identifies the sentence; stable across releases.
     code: Cow<'static, str>,
-    /// The values in the sentence. One that is a sentence itself has `code`, `params` and `detail`; null is an empty one.
+    /// The values in the sentence. A nested sentence has `code`, `params` and `detail`; null is an omitted clause.
     params: Map<String, Value>,
     /// The sentence in English; the wording may change.
     detail: String,

@@ -51,14 +51,16 @@ fn surplus(one: &str, other: &str) -> usize {
 
 /// Returns the end of the message about an unknown name: the name that was probably meant, if one is similar enough.
 pub fn did_you_mean<'a>(key: &str, names: impl Iterator<Item = &'a str>) -> CodedText {
-    nearest(key, names).map(|name| coded!("did-you-mean", "; did you mean {name}?", name)).unwrap_or_default()
+    nearest(key, names)
+        .map(|name| coded!("did-you-mean", "; did you mean \"{name}\"?", name))
+        .unwrap_or_default()
 }
 
 /// Returns the end of an error about an unknown name: the nearest known name, or else all of them.
 pub(crate) fn advice(name: &str, known: &[&str]) -> CodedText {
     match nearest(name, known.iter().copied()) {
         Some(near) => coded!("use-nearest-name", "did you mean `{name}`?", name = near),
-        None if known.is_empty() => coded!("leave-name-out", "leave it out"),
+        None if known.is_empty() => coded!("leave-name-out", "remove it"),
         None => coded!("use-known-name", "use one of `{names}`", names = known.join("`, `")),
     }
 }

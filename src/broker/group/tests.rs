@@ -191,7 +191,7 @@ async fn hostile_requests() {
         (r#"{"groupName":"<script>"}"#, response::INVALID_PARAMETER, illegal),
         (&long, response::INVALID_PARAMETER, "The specified group is longer than group max length."),
         ("{}", response::INVALID_PARAMETER, "The specified group is blank."),
-        ("", response::SYSTEM_ERROR, "the request's body is not a subscription group: it is missing"),
+        ("", response::SYSTEM_ERROR, "the request body is not a subscription group: it is missing"),
     ] {
         let answer = client.call(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, &[], body.to_owned()).await;
         assert_eq!(refusal(&answer), (code, remark));

@@ -626,7 +626,7 @@ async fn names_that_are_together_too_long() {
         let answer = client.answer(opaque).await;
         let (refused, remark) = refusal(&answer);
         assert_eq!(refused, code, "{remark}");
-        assert_eq!(remark.contains("at most 247 characters together, and these have 248"), length == 247);
+        assert_eq!(remark.contains("names have 248 characters together"), length == 247);
     }
 }
 

@@ -124,7 +124,7 @@ async fn refuses_bad_expressions() {
     kit.put("T", 0, &["m"], "");
     client.call(request::HEART_BEAT, &[], heartbeat("n >", 1)).await;
     let opaque = pull(&mut client, "0", "0", &[]).await;
-    let place = "Invalid MessageSelector. a value, a property or '(' is expected: character 4, at the end";
+    let place = "Invalid MessageSelector. expected a value, a property or '(': character 4, at the end";
     let remark =
         format!("The broker's consumer filter data is not exist!Your expression may be wrong! {place}");
     assert_eq!(refusal(&client.answer(opaque).await), (response::FILTER_DATA_NOT_EXIST, remark.as_str()));
@@ -138,7 +138,7 @@ async fn refuses_bad_expressions() {
     for (kind, text, code, remark) in [
         ("SQL92", "n >", response::SUBSCRIPTION_PARSE_FAILED, place),
         ("SQL92", "n > 1", response::SUCCESS, ""),
-        ("XPATH", "//a", response::SUBSCRIPTION_PARSE_FAILED, "XPATH is neither TAG nor SQL92"),
+        ("XPATH", "//a", response::SUBSCRIPTION_PARSE_FAILED, "unknown filter type \"XPATH\""),
         ("TAG", "a || b", response::SUCCESS, ""),
     ] {
         let answer = client.call(request::CHECK_CLIENT_CONFIG, &[], check(kind, text)).await;

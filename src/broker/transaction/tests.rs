@@ -370,7 +370,7 @@ async fn given_up_and_resumed() {
         (&plain, "the message there is one of topic T"),
         (&decided, "is decided or given up"),
         (&nothing, "at commit log offset 1 there is no message"),
-        ("no id", "not an offset message id"),
+        ("no id", "invalid offset message ID"),
     ] {
         let answer = client.call(request::RESUME_CHECK_HALF_MESSAGE, &[("msgId", id)], "").await;
         assert_eq!(answer.code, response::SYSTEM_ERROR);

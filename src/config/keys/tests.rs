@@ -197,11 +197,11 @@ fn unknown_keys() {
     let note = |keys: &mut BrokerKeys, key: &str| keys.set(key, "7", flag()).unwrap().note.unwrap();
     assert_eq!(
         note(&mut keys, "defualtTopicQueueNum"),
-        "--set: defualtTopicQueueNum is not a known key and is ignored; did you mean defaultTopicQueueNums?"
+        "--set: defualtTopicQueueNum is not a known key and is ignored; did you mean \"defaultTopicQueueNums\"?"
     );
     assert_eq!(
         note(&mut keys, "BrokerName"),
-        "--set: BrokerName is not a known key and is ignored; did you mean brokerName?"
+        "--set: BrokerName is not a known key and is ignored; did you mean \"brokerName\"?"
     );
     assert_eq!(note(&mut keys, "qwertz"), "--set: qwertz is not a known key and is ignored");
     assert_eq!(note(&mut keys, ""), "--set:  is not a known key and is ignored");

@@ -165,7 +165,7 @@ fn damaged_log() {
         (4, b"????", "a message | the bytes"),
         (0, &[0x7F, 0xFF, 0xFF, 0xFF], "claims 2147483647 bytes"),
         (28, &[0, 0, 0, 0, 0, 0, 0, 9], "a message of physical offset 9"),
-        (84, &[0x7F, 0, 0, 0], "contradicts itself at its body length"),
+        (84, &[0x7F, 0, 0, 0], "has an inconsistent body length"),
         (0, &vec![0; size as usize], "zeros, and something behind them"),
     ];
     for (offset, bytes, words) in cases {

@@ -151,7 +151,7 @@ impl Node {
         tracing::info!(
             member = self.context.options.group.own.name,
             log_ends = state.log_end,
-            "copied the group's log and tables"
+            "copied the commit log and metadata from the Raft group"
         );
         blocking(|| self.log().install(state).and_then(|()| self.reopen()))?;
         Ok(self.raw.step(message)?)

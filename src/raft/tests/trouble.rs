@@ -162,12 +162,15 @@ async fn directories_that_cannot_be_used() {
         |number| open(&root, Arc::new(Disk), (number, 3), FlushDiskType::Sync, 0).err().unwrap().to_string();
     assert!(refusal(2).contains("belongs to member n1 of the Raft group G"));
     assert!(
-        check_directory(&StoreOptions::at(&root), None).unwrap_err().to_string().contains("remove raft/")
+        check_directory(&StoreOptions::at(&root), None).unwrap_err().to_string().contains("delete its raft/")
     );
     for name in ["raft/vote", "raft/snapshot", "raft/journal", "commitlog"] {
         std::fs::rename(root.join(name), root.join("away")).unwrap();
         let said = refusal(1);
-        assert!(said.contains("move this member's directory away") && !said.contains('\n'), "{name}: {said}");
+        assert!(
+            said.contains("move this member's data directory away") && !said.contains('\n'),
+            "{name}: {said}"
+        );
         std::fs::rename(root.join("away"), root.join(name)).unwrap();
     }
     group.start(1).unwrap();
@@ -185,11 +188,11 @@ fn peers_that_do_not_fit() {
     let founded = Hello { identity: 5, ..own.clone() };
     assert_eq!(link::check(&founded, &Hello { members: vec![2], ..other.clone() }, Some(2)), Ok(()));
     for (own, other, said) in [
-        (&own, Hello { group: "H".to_owned(), ..other.clone() }, "belongs to the group \"H\""),
-        (&own, Hello { id: 3, ..other.clone() }, "its dLegerSelfId has the number 2"),
+        (&own, Hello { group: "H".to_owned(), ..other.clone() }, "belongs to group \"H\""),
+        (&own, Hello { id: 3, ..other.clone() }, "its dLegerSelfId has number 2"),
         (&own, Hello { file_bytes: 9, ..other.clone() }, "mappedFileSizeCommitLog is 9"),
-        (&own, Hello { members: vec![2], ..other.clone() }, "the same list everywhere"),
-        (&founded, Hello { identity: 6, ..other.clone() }, "different groups of one name"),
+        (&own, Hello { members: vec![2], ..other.clone() }, "need the same list"),
+        (&founded, Hello { identity: 6, ..other.clone() }, "different Raft group with the same name"),
     ] {
         assert!(link::check(own, &other, Some(2)).unwrap_err().as_str().contains(said), "{said}");
     }

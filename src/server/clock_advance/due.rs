@@ -58,7 +58,8 @@ async fn finish_once(clock: &Clock, broker: &Arc<Broker>) -> Result<(), CodedTex
         } else if Duration::from_nanos(clock.elapsed_ns() - progress_ns) > stall_max {
             return Err(coded!(
                 "work-overdue",
-                "work is still due (delayed messages and retries: {delayed}, transaction checks: {checks}, internal timers: {internal}): {cause}",
+                "some scheduled work has not run yet (delayed messages and retries: {delayed}, \
+                 transaction checks: {checks}, internal timers: {internal}): {cause}",
                 delayed = overdue.delayed,
                 checks = overdue.half_messages,
                 internal = left - overdue.delayed - overdue.half_messages,

@@ -47,7 +47,7 @@ impl SavedClock {
         let saved: Option<ClockFile> = file.as_deref().map(persist::load).transpose()?.flatten();
         let saved_ms = saved.map_or(0, |saved| saved.skew_ms);
         if saved_ms > TIME_MS_MAX {
-            tracing::warn!(saved_ms, "clock.json has a time after the year 9000; using the machine's time");
+            tracing::warn!(saved_ms, "clock.json has a time after the year 9000; using the system time");
         } else if saved_ms > 0 {
             let skew_ms = saved_ms.min(TIME_MS_MAX - clock.unskewed_ms());
             clock.travel(Duration::from_millis(skew_ms.unsigned_abs()));

@@ -34,16 +34,16 @@ async fn mistakes_in_messages() {
         (yaml("- {topic: T, body: {id:1}}"), "`id:1` has no value"),
         (
             "- topic: T\n  tag: '#1 #2'\n  key: 订单 #3\n  body: 订单 #42 paid\n".to_owned(),
-            "YAML ends `body` at the #",
+            "YAML cuts off the value of `body` at the #",
         ),
         (yaml("  transaction: comit"), "did you mean `commit`?"),
-        (yaml("  queue_id: one"), "`queue_id` is \"one\"; expected a whole number"),
+        (yaml("  queue_id: one"), "`queue_id` is \"one\"; expected an integer"),
         (yaml("\ttag: a"), "indent with plain spaces"),
         (yaml("  tag: a: b"), "in quotes"),
         (yaml("  tag: *paid"), "in quotes"),
         (yaml("  tag: !paid"), "in quotes"),
         (yaml("  tag: \"a"), "close the quote"),
-        (yaml("  tag: \0"), "zero byte"),
+        (yaml("  tag: \0"), "NUL byte"),
         (json(r#"{"topic": "a b", "body": "x"}"#), "`topic` is \"a b\""),
         (json(r#"{"topic": "T"}"#), "missing field `body`"),
         (json(r#"{"topic": "T", "body": "x""#), "add the missing }"),
@@ -82,14 +82,14 @@ async fn mistakes_in_other_requests() {
         (
             "/seed",
             "topics:\n- name: T\n  queues: 0",
-            "line 3: `queues` is \"0\"; expected a whole number from 1 to",
+            "line 3: `queues` is \"0\"; expected an integer from 1 to",
         ),
         (
             "/seed",
             "\n{\"kind\": \"mesage\"}",
             "line 2: unknown value `mesage` for `kind`; did you mean `message`?",
         ),
-        ("/seed", r#"{"kind": "clock", "aheadMs": "2h"}"#, "`aheadMs` is \"2h\"; expected a whole number"),
+        ("/seed", r#"{"kind": "clock", "aheadMs": "2h"}"#, "`aheadMs` is \"2h\"; expected an integer"),
         ("/seed", r#"{"kind": "topic", "config": {"topicName": "T", "perm": "rw"}}"#, "`perm` is \"rw\""),
         ("/seed", r#"{"topic": "T", "text": "x", "half": 1}"#, "`half` is 1; expected true or false"),
         ("/seed", "topic,body\nT,x\n", "line 1: expected a message"),
@@ -98,7 +98,7 @@ async fn mistakes_in_other_requests() {
         (
             "/await",
             "{\"topic\": \"T\",\n\"count\": -1}",
-            "line 2: `count` is -1; expected a whole number, 0 or more",
+            "line 2: `count` is -1; expected an integer, 0 or more",
         ),
         ("/snapshot", r#"{"nme": "T"}"#, "unknown field `nme`; did you mean `name`?"),
         (
@@ -127,7 +127,7 @@ async fn mistakes_in_other_requests() {
         assert_plain(&detail);
     }
     for (path, wanted) in [
-        ("/messages?max=ten", "`max` must be a whole number"),
+        ("/messages?max=ten", "`max` must be an integer"),
         ("/messages?newest=1", "`newest` must be true or false"),
         ("/messages?tpic=T", "did you mean `topic`?"),
         ("/topics/%FF", "`topic` in the path is not valid"),

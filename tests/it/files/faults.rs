@@ -29,7 +29,7 @@ async fn the_duplicates_of_all_faults_are_limited() {
         post(&rig, "/faults", format!("name: {name}\nthen:\n  duplicate: 100")).await;
     }
     let detail = refusal(&rig, "/faults", "{name: further, then: {duplicate: 1}}").await;
-    assert!(detail.contains("adds up to at most 1000"), "{detail}");
+    assert!(detail.contains("add up to at most 1000"), "{detail}");
     post(&rig, "/faults", "{name: further, then: {lose: true}}").await;
     rig.server.stop().await;
 }

@@ -135,7 +135,7 @@ impl SqlExpression {
         if text.len() > EXPRESSION_BYTES_MAX {
             let problem = coded!(
                 "sql-too-long",
-                "the expression has {bytes} bytes, at most {max} are allowed",
+                "the expression has {bytes} bytes; the limit is {max}",
                 bytes = text.len(),
                 max = EXPRESSION_BYTES_MAX
             );

@@ -32,7 +32,7 @@ pub fn parse_file(bytes: &[u8], has_data: fn(&Path) -> bool) -> Result<Propertie
     let units: Vec<u16> = stripped.unwrap_or(&text).iter().map(|&byte| u16::from(byte)).collect();
     let mut properties = parse_units(&units, read_typed)?;
     if let Cow::Owned(_) = text {
-        let text = "is UTF-16, which Apache cannot read; save it as UTF-8".to_owned();
+        let text = "the file is UTF-16, which Apache cannot read; save it as UTF-8".to_owned();
         properties.remarks.insert(0, Remark { line: 1, text });
     } else if stripped.is_some() {
         properties.remarks.insert(0, super::byte_order_mark_remark());
@@ -81,8 +81,8 @@ fn read_typed(line: u32, logical: &[u16], remarks: &mut Vec<Remark>) -> Result<P
     }
     if comment.is_some() {
         let text = format!(
-            "the comment after {key} is ignored, but Apache takes it for part of the value; move it to a line of its own, \
-             or write \\# for a # in the value"
+            "the comment after {key} is ignored, but Apache reads it as part of the value; move it to \
+             its own line, or write \\# for a # in the value"
         );
         remarks.push(Remark { line, text });
         entry.value.truncate(entry.value.trim_end().len());

@@ -80,7 +80,7 @@ impl Command {
     /// Decodes one whole frame, as long as [`frame_length`] returned.
     pub fn decode(mut frame: BytesMut) -> Result<Self, DecodeError> {
         if frame.len() < 8 {
-            return Err(DecodeError::Frame("the frame is shorter than its fixed part"));
+            return Err(DecodeError::Frame("the frame is shorter than its fixed-size prefix"));
         }
         frame.advance(4);
         let word = frame.get_u32();
@@ -261,7 +261,7 @@ mod binary {
     };
 
     pub(super) fn decode(mut rest: Bytes, command: &mut Command) -> Result<(), DecodeError> {
-        let short = || DecodeError::Header("the binary header ends too early".to_owned());
+        let short = || DecodeError::Header("the binary header is truncated".to_owned());
         command.serialize_type = SerializeType::RocketMq;
         command.code = rest.try_get_i16().map_err(|_| short())?.into();
         command.language = LanguageCode::from_ordinal(rest.try_get_u8().map_err(|_| short())?);
@@ -302,12 +302,14 @@ mod binary {
     fn take(from: &mut Bytes, length: i32) -> Result<Bytes, DecodeError> {
         match usize::try_from(length) {
             Ok(length) if length <= from.len() => Ok(from.split_to(length)),
-            _ => Err(DecodeError::Header(format!("the binary header holds a length of {length} bytes"))),
+            _ => {
+                Err(DecodeError::Header(format!("the binary header has an invalid length of {length} bytes")))
+            }
         }
     }
 
     fn not_text() -> DecodeError {
-        DecodeError::Header("the binary header holds a text that is not UTF-8".to_owned())
+        DecodeError::Header("the binary header has a string that is not UTF-8".to_owned())
     }
 }
 

@@ -93,7 +93,7 @@ pub mod sys_flag {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RecordError {
     /// The bytes end before the record does.
-    #[error("message record cut short: {needed} bytes needed, {available} there")]
+    #[error("truncated message record: {needed} bytes needed, {available} available")]
     Truncated {
         /// Bytes that the record needs.
         needed: usize,
@@ -104,7 +104,7 @@ pub enum RecordError {
     #[error("not a message record: magic number {0:#010x}")]
     Magic(i32),
     /// A length field contradicts the total size.
-    #[error("message record of {total} bytes contradicts itself at its {field}")]
+    #[error("message record of {total} bytes has an inconsistent {field}")]
     Length {
         /// The record's own total size.
         total: i32,
@@ -133,7 +133,7 @@ pub enum RecordError {
         limit: usize,
     },
     /// A message id is not 32 or 56 hexadecimal digits.
-    #[error("not an offset message id: {0:?}")]
+    #[error("invalid offset message ID {0:?}")]
     MessageId(String),
 }
 

@@ -22,15 +22,15 @@ pub fn object() -> CodedText {
 }
 
 pub fn whole_number() -> CodedText {
-    coded!("value-whole-number", "a whole number")
+    coded!("value-whole-number", "an integer")
 }
 
 pub fn whole_number_from(min: u64) -> CodedText {
-    coded!("value-whole-number-from", "a whole number, {min} or more", min)
+    coded!("value-whole-number-from", "an integer, {min} or more", min)
 }
 
 pub fn whole_number_between<T: Param + Display>(min: T, max: T) -> CodedText {
-    coded!("value-whole-number-between", "a whole number from {min} to {max}", min, max)
+    coded!("value-whole-number-between", "an integer from {min} to {max}", min, max)
 }
 
 /// A value or a name that reads the same in every language.

@@ -43,10 +43,10 @@ const REWORDINGS: [(&str, Rewording); 16] = [
     ("invalid value: ", wrong_type),
     ("invalid length ", |path, rest| wrong_type(path, &format!("list of {rest}"))),
     ("data did not match", |path, _| {
-        coded!("json-form-unknown", "{subject} has none of the allowed forms", subject = subject(path))
+        coded!("json-form-unknown", "{subject} does not match any allowed form", subject = subject(path))
     }),
     ("invalid digit", |path, _| {
-        must_be(path, coded!("value-whole-number-in-range", "a whole number in the allowed range"))
+        must_be(path, coded!("value-whole-number-in-range", "an integer in the allowed range"))
     }),
     ("cannot parse integer", |path, _| must_be(path, expected::whole_number())),
     ("cannot parse float", |path, _| must_be(path, expected::number())),

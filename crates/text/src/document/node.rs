@@ -154,7 +154,7 @@ impl Node {
     /// Returns a single value as it was typed.
     pub fn text(&self, name: &str) -> Result<&str, Error> {
         self.as_text()
-            .ok_or_else(|| self.expected(name, coded!("value-text-or-number", "one text or number")))
+            .ok_or_else(|| self.expected(name, coded!("value-text-or-number", "a single string or number")))
     }
 
     /// Returns the meaning of one of a few words, in any case.

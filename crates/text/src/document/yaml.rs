@@ -27,7 +27,7 @@ pub(super) fn read(
         let line = first_line + text[..at].matches('\n').count();
         return Err(Error::new(
             line,
-            coded!("yaml-zero-byte", "the text contains a zero byte; save it as UTF-8"),
+            coded!("yaml-zero-byte", "the text contains a NUL byte; save it as UTF-8"),
         ));
     }
     let marks = Cell::new(0);
@@ -72,8 +72,8 @@ pub(super) fn read(
                     line,
                     coded!(
                         "yaml-comment-in-value",
-                        "YAML ends `{name}` at the #; put the whole value in quotes, or start a comment \
-                         with \"# \"",
+                        "YAML cuts off the value of `{name}` at the #; put the whole value in quotes, or \
+                         start a comment with \"# \"",
                         name
                     ),
                 ));

@@ -125,8 +125,8 @@ fn token(text: &str) -> Result<(Token<'_>, usize), CodedText> {
             let known = WORDS.iter().find(|(known, _)| known.eq_ignore_ascii_case(word));
             Ok((known.map_or(Token::Name(word), |(_, token)| *token), word.len()))
         }
-        b'/' if text.starts_with("/*") => Err(coded!("sql-comment-not-closed", "a comment is not ended")),
-        _ => Err(coded!("sql-character-illegal", "a character is not part of the language")),
+        b'/' if text.starts_with("/*") => Err(coded!("sql-comment-not-closed", "unterminated comment")),
+        _ => Err(coded!("sql-character-illegal", "unexpected character")),
     }
 }
 
@@ -144,7 +144,7 @@ fn quoted(text: &str) -> Result<(Token<'_>, usize), CodedText> {
             return Ok((Token::Text(&text[1..end]), end + 1));
         }
     }
-    Err(coded!("sql-string-not-closed", "a text is not ended by a quote"))
+    Err(coded!("sql-string-not-closed", "unterminated string"))
 }
 
 fn number(text: &str) -> Result<(Token<'_>, usize), CodedText> {
@@ -155,7 +155,7 @@ fn number(text: &str) -> Result<(Token<'_>, usize), CodedText> {
     if text[end..].starts_with('.') {
         let after = digits(end + 1);
         if before + after == 0 {
-            return Err(coded!("sql-lone-point", "a point is not a number"));
+            return Err(coded!("sql-lone-point", "expected a digit next to the decimal point"));
         }
         end += 1 + after;
         is_fraction = true;
@@ -176,7 +176,7 @@ fn number(text: &str) -> Result<(Token<'_>, usize), CodedText> {
         return if before == 1 {
             Ok((Token::Whole("0"), 1))
         } else {
-            Err(coded!("sql-leading-zero", "a whole number begins with 0"))
+            Err(coded!("sql-leading-zero", "an integer cannot have a leading zero"))
         };
     }
     let long = usize::from(text[end..].starts_with(['l', 'L']));

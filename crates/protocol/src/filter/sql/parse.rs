@@ -58,10 +58,7 @@ pub(super) fn parse(text: &str) -> Result<SqlExpression, SqlError> {
     let term = parser.expression(OR)?;
     let end = parser.peek();
     if end.token != Token::End {
-        return Err(parser.error(
-            end.at,
-            coded!("sql-trailing-text", "the expression has ended here, but the text goes on"),
-        ));
+        return Err(parser.error(end.at, coded!("sql-trailing-text", "unexpected text after the expression")));
     }
     let root = parser.boolean(term, 0)?.node;
     Ok(SqlExpression { root, names: parser.names })
@@ -131,7 +128,7 @@ impl<'a> Parser<'a> {
                     let not = self.peek().token == Token::Not;
                     self.next += usize::from(not);
                     self.expect(Token::Null, || {
-                        coded!("sql-null-expected", "after IS comes NULL or NOT NULL")
+                        coded!("sql-null-expected", "expected NULL or NOT NULL after IS")
                     })?;
                     let depth = self.deeper(operator.at, left.depth)?;
                     let node = Node::IsNull { of: Box::new(left.node), not };
@@ -177,7 +174,7 @@ impl<'a> Parser<'a> {
                 let low_at = self.peek().at;
                 let low = self.unary()?;
                 self.expect(Token::And, || {
-                    coded!("sql-and-expected", "BETWEEN wants AND between its two values")
+                    coded!("sql-and-expected", "expected AND between the two values of BETWEEN")
                 })?;
                 let high = self.unary()?;
                 self.between(at, low_at, left, low, high, not)
@@ -217,9 +214,7 @@ impl<'a> Parser<'a> {
             }
             Token::Open => {
                 let inner = self.nested(at, |parser| parser.expression(OR))?;
-                self.expect(Token::Close, || {
-                    coded!("sql-parenthesis-not-closed", "a parenthesis is not closed")
-                })?;
+                self.expect(Token::Close, || coded!("sql-parenthesis-not-closed", "unclosed parenthesis"))?;
                 return Ok(inner);
             }
             Token::Name(name) => (Node::Property(self.property(at, name)?), Kind::Property),
@@ -231,7 +226,7 @@ impl<'a> Parser<'a> {
             Token::Null => (Node::Constant(Constant::Null), Kind::Null),
             _ => {
                 return Err(
-                    self.error(at, coded!("sql-operand-expected", "a value, a property or '(' is expected"))
+                    self.error(at, coded!("sql-operand-expected", "expected a value, a property or '('"))
                 );
             }
         };
@@ -253,7 +248,11 @@ impl<'a> Parser<'a> {
         if depth >= DEPTH_MAX {
             return Err(self.error(
                 at,
-                coded!("sql-too-deep", "the expression is nested more than {max} times", max = DEPTH_MAX),
+                coded!(
+                    "sql-too-deep",
+                    "the expression is nested more than {max} levels deep",
+                    max = DEPTH_MAX
+                ),
             ));
         }
         Ok(depth + 1)
@@ -268,7 +267,7 @@ impl<'a> Parser<'a> {
                 at,
                 coded!(
                     "sql-too-many-properties",
-                    "more than {max} properties are named",
+                    "the expression uses more than {max} properties",
                     max = PROPERTIES_MAX
                 ),
             ));
@@ -283,7 +282,7 @@ impl<'a> Parser<'a> {
                 at,
                 coded!(
                     "sql-integer-too-large",
-                    "a whole number is at most {max}",
+                    "the integer is greater than {max}",
                     max = i64::MAX.to_string()
                 ),
             )
@@ -294,7 +293,7 @@ impl<'a> Parser<'a> {
 
     fn fraction(&self, at: usize, digits: &str) -> Result<Constant, SqlError> {
         let double: f64 =
-            digits.parse().map_err(|_| self.error(at, coded!("sql-number-invalid", "not a number")))?;
+            digits.parse().map_err(|_| self.error(at, coded!("sql-number-invalid", "invalid number")))?;
         if double.is_infinite() {
             return Err(self.error(
                 at,
@@ -308,7 +307,7 @@ impl<'a> Parser<'a> {
         if double == 0.0 {
             return Err(self.error(
                 at,
-                coded!("sql-number-too-small", "the number is less than 4.9E-324; zero is written 0"),
+                coded!("sql-number-too-small", "the number is less than 4.9E-324; write zero as 0"),
             ));
         }
         Ok(Constant::Double(double))
@@ -320,7 +319,7 @@ impl<'a> Parser<'a> {
             Token::Text(raw) => Ok(unquoted(raw)),
             _ => {
                 Err(self
-                    .error(placed.at, coded!("sql-string-expected", "a text in single quotes is expected")))
+                    .error(placed.at, coded!("sql-string-expected", "expected a string in single quotes")))
             }
         }
     }
@@ -333,10 +332,7 @@ impl<'a> Parser<'a> {
                 Ok(Term { node: Node::Truth(Box::new(term.node)), kind: Kind::Predicate, depth })
             }
             kind if kind.is_boolean() => Ok(term),
-            _ => Err(self.error(
-                at,
-                coded!("sql-condition-expected", "a value stands where something true or false is expected"),
-            )),
+            _ => Err(self.error(at, coded!("sql-condition-expected", "expected a condition, found a value"))),
         }
     }
 
@@ -393,7 +389,10 @@ impl<'a> Parser<'a> {
             if side.kind == Kind::Text || side.kind.is_boolean() {
                 return Err(self.error(
                     at,
-                    coded!("sql-not-ordered", "only numbers and properties can be compared by size"),
+                    coded!(
+                        "sql-not-ordered",
+                        "only numbers and properties can be compared with <, <=, >, >= or BETWEEN"
+                    ),
                 ));
             }
         }
@@ -413,7 +412,7 @@ impl<'a> Parser<'a> {
     ) -> Result<Term, SqlError> {
         if low.kind == Kind::Null || high.kind == Kind::Null {
             return Err(
-                self.error(low_at, coded!("sql-between-null", "the values of BETWEEN cannot be NULL"))
+                self.error(low_at, coded!("sql-between-null", "the bounds of BETWEEN cannot be NULL"))
             );
         }
         if let (Node::Constant(least), Node::Constant(greatest)) = (&low.node, &high.node)
@@ -422,7 +421,7 @@ impl<'a> Parser<'a> {
         {
             return Err(self.error(
                 low_at,
-                coded!("sql-between-reversed", "the left value of BETWEEN is greater than the right one"),
+                coded!("sql-between-reversed", "the lower bound of BETWEEN is greater than the upper bound"),
             ));
         }
         let again = Term { node: value.node.clone(), ..value };
@@ -441,17 +440,15 @@ impl<'a> Parser<'a> {
 
     fn among(&mut self, at: usize, left: &Term, not: bool) -> Result<Term, SqlError> {
         let Node::Property(property) = left.node else {
-            return Err(self.error(at, coded!("sql-in-without-property", "before IN stands a property")));
+            return Err(self.error(at, coded!("sql-in-without-property", "expected a property before IN")));
         };
-        self.expect(Token::Open, || coded!("sql-in-without-list", "after IN comes '('"))?;
+        self.expect(Token::Open, || coded!("sql-in-without-list", "expected '(' after IN"))?;
         let mut values = vec![self.text()?];
         while self.peek().token == Token::Comma {
             self.next += 1;
             values.push(self.text()?);
         }
-        self.expect(Token::Close, || {
-            coded!("sql-in-list-invalid", "the texts of IN are separated by ',' and ended by ')'")
-        })?;
+        self.expect(Token::Close, || coded!("sql-in-list-invalid", "expected ',' or ')' in the IN list"))?;
         values.sort_unstable();
         values.dedup();
         let depth = self.deeper(at, left.depth)?;
@@ -465,7 +462,7 @@ impl<'a> Parser<'a> {
                 at,
                 coded!(
                     "sql-too-many-contains",
-                    "CONTAINS stands there more than {max} times",
+                    "the expression uses CONTAINS more than {max} times",
                     max = SEARCHES_MAX
                 ),
             ));

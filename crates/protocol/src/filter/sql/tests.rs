@@ -161,52 +161,52 @@ fn properties_as_bytes() {
 #[test]
 fn refusals() {
     for (expression, expected) in [
-        ("", "a value, a property or '(' is expected: character 1, at the end"),
-        ("a >", "a value, a property or '(' is expected: character 4, at the end"),
-        ("a >< 5", "a value, a property or '(' is expected: character 4, at '< 5'"),
-        ("a = 5 b", "the expression has ended here, but the text goes on: character 7, at 'b'"),
-        ("a LIKE 'x%'", "the expression has ended here, but the text goes on: character 3, at 'LIKE 'x%''"),
-        ("(a = 5", "a parenthesis is not closed: character 7, at the end"),
-        ("a = 5)", "the expression has ended here, but the text goes on: character 6, at ')'"),
-        ("a = 'x", "a text is not ended by a quote: character 5, at ''x'"),
-        ("a = \"x\"", "a character is not part of the language: character 5, at '\"x\"'"),
-        ("ä = 1", "a character is not part of the language: character 1, at 'ä = 1'"),
-        ("a = 'ä' AND ?", "a character is not part of the language: character 13, at '?'"),
-        ("a /* b", "a comment is not ended: character 3, at '/* b'"),
+        ("", "expected a value, a property or '(': character 1, at the end"),
+        ("a >", "expected a value, a property or '(': character 4, at the end"),
+        ("a >< 5", "expected a value, a property or '(': character 4, at '< 5'"),
+        ("a = 5 b", "unexpected text after the expression: character 7, at 'b'"),
+        ("a LIKE 'x%'", "unexpected text after the expression: character 3, at 'LIKE 'x%''"),
+        ("(a = 5", "unclosed parenthesis: character 7, at the end"),
+        ("a = 5)", "unexpected text after the expression: character 6, at ')'"),
+        ("a = 'x", "unterminated string: character 5, at ''x'"),
+        ("a = \"x\"", "unexpected character: character 5, at '\"x\"'"),
+        ("ä = 1", "unexpected character: character 1, at 'ä = 1'"),
+        ("a = 'ä' AND ?", "unexpected character: character 13, at '?'"),
+        ("a /* b", "unterminated comment: character 3, at '/* b'"),
         ("a = NULL", "NULL cannot be compared; use IS NULL or IS NOT NULL: character 3, at '= NULL'"),
         ("TRUE = 1", "TRUE or FALSE cannot be compared with another value: character 6, at '= 1'"),
-        ("a IS 5", "after IS comes NULL or NOT NULL: character 6, at '5'"),
-        ("a > 'b'", "only numbers and properties can be compared by size: character 3, at '> 'b''"),
-        ("a > TRUE", "only numbers and properties can be compared by size: character 3, at '> TRUE'"),
+        ("a IS 5", "expected NULL or NOT NULL after IS: character 6, at '5'"),
+        (
+            "a > 'b'",
+            "only numbers and properties can be compared with <, <=, >, >= or BETWEEN: character 3, at '> 'b''",
+        ),
+        (
+            "a > TRUE",
+            "only numbers and properties can be compared with <, <=, >, >= or BETWEEN: character 3, at '> TRUE'",
+        ),
         (
             "a BETWEEN 5 AND 1",
-            "the left value of BETWEEN is greater than the right one: character 11, at '5 AND 1'",
+            "the lower bound of BETWEEN is greater than the upper bound: character 11, at '5 AND 1'",
         ),
-        ("a BETWEEN 5 OR 1", "BETWEEN wants AND between its two values: character 13, at 'OR 1'"),
-        ("a BETWEEN NULL AND 1", "the values of BETWEEN cannot be NULL: character 11, at 'NULL AND 1'"),
-        ("'a' IN ('a')", "before IN stands a property: character 5, at 'IN ('a')'"),
-        ("a IN (1)", "a text in single quotes is expected: character 7, at '1)'"),
-        ("a IN ()", "a text in single quotes is expected: character 7, at ')'"),
-        ("a IN 'x'", "after IN comes '(': character 6, at ''x''"),
-        ("a CONTAINS b", "a text in single quotes is expected: character 12, at 'b'"),
-        ("5", "a value stands where something true or false is expected: character 1, at '5'"),
-        (
-            "'x' AND a = 1",
-            "a value stands where something true or false is expected: character 1, at ''x' AND a = 1'",
-        ),
-        ("NOT 5", "a value stands where something true or false is expected: character 5, at '5'"),
+        ("a BETWEEN 5 OR 1", "expected AND between the two values of BETWEEN: character 13, at 'OR 1'"),
+        ("a BETWEEN NULL AND 1", "the bounds of BETWEEN cannot be NULL: character 11, at 'NULL AND 1'"),
+        ("'a' IN ('a')", "expected a property before IN: character 5, at 'IN ('a')'"),
+        ("a IN (1)", "expected a string in single quotes: character 7, at '1)'"),
+        ("a IN ()", "expected a string in single quotes: character 7, at ')'"),
+        ("a IN 'x'", "expected '(' after IN: character 6, at ''x''"),
+        ("a CONTAINS b", "expected a string in single quotes: character 12, at 'b'"),
+        ("5", "expected a condition, found a value: character 1, at '5'"),
+        ("'x' AND a = 1", "expected a condition, found a value: character 1, at ''x' AND a = 1'"),
+        ("NOT 5", "expected a condition, found a value: character 5, at '5'"),
         (
             "a = 9223372036854775808",
-            "a whole number is at most 9223372036854775807: character 5, at '9223372036854775808'",
+            "the integer is greater than 9223372036854775807: character 5, at '9223372036854775808'",
         ),
-        ("a = 007", "a whole number begins with 0: character 5, at '007'"),
-        ("a = 0.0", "the number is less than 4.9E-324; zero is written 0: character 5, at '0.0'"),
+        ("a = 007", "an integer cannot have a leading zero: character 5, at '007'"),
+        ("a = 0.0", "the number is less than 4.9E-324; write zero as 0: character 5, at '0.0'"),
         ("a = 1e999", "the number is greater than 1.7976931348623157E308: character 5, at '1e999'"),
-        ("a = .", "a point is not a number: character 5, at '.'"),
-        (
-            "a IS NULL CONTAINS 'x'",
-            "the expression has ended here, but the text goes on: character 11, at 'CONTAINS 'x''",
-        ),
+        ("a = .", "expected a digit next to the decimal point: character 5, at '.'"),
+        ("a IS NULL CONTAINS 'x'", "unexpected text after the expression: character 11, at 'CONTAINS 'x''"),
     ] {
         assert_eq!(problem(expression), format!("Invalid MessageSelector. {expected}"), "{expression}");
     }
@@ -220,20 +220,20 @@ fn limits() {
     for deep in
         [nested(DEPTH_MAX + 1), nested(10_000), "NOT ".repeat(10_000), "-".repeat(10_000), "+".repeat(10_000)]
     {
-        assert!(problem(&deep).contains("nested more than 128 times"), "{}", problem(&deep));
+        assert!(problem(&deep).contains("nested more than 128 levels deep"), "{}", problem(&deep));
     }
     for chain in [format!("a = 1{}", " = TRUE".repeat(200)), format!("a{}", " CONTAINS 'x'".repeat(200))] {
-        assert!(problem(&chain).contains("nested more than 128 times"), "{}", problem(&chain));
+        assert!(problem(&chain).contains("nested more than 128 levels deep"), "{}", problem(&chain));
     }
     for word in ["AND", "OR"] {
         let long = format!("a = 1{}", format!(" {word} a = 1").repeat(4_000));
         assert!(matches(&long, &[("a", "1")]));
     }
     let huge = format!("a = '{}'", "x".repeat(1 << 20));
-    assert!(problem(&huge).contains("has 1048582 bytes, at most 65536 are allowed"), "{}", problem(&huge));
+    assert!(problem(&huge).contains("has 1048582 bytes; the limit is 65536"), "{}", problem(&huge));
     let searches = |count: usize| vec!["a CONTAINS 'x'"; count].join(" OR ");
     assert!(matches(&searches(SEARCHES_MAX), &[("a", "x")]));
-    assert!(problem(&searches(SEARCHES_MAX + 1)).contains("CONTAINS stands there more than 128 times"));
+    assert!(problem(&searches(SEARCHES_MAX + 1)).contains("uses CONTAINS more than 128 times"));
     assert!(!matches("a > 0", &[("a", &"9".repeat(401))]) && matches("a > 0", &[("a", "9")]));
     // Each sign would have the rest of the text searched for the end of a comment, or read as a number.
     for text in ["-".repeat(60_000), "0".repeat(60_000), "/*".repeat(30_000)] {
@@ -241,7 +241,7 @@ fn limits() {
     }
     let names: Vec<_> = (0..=PROPERTIES_MAX).map(|number| format!("p{number} = 1")).collect();
     assert!(SqlExpression::compile(&names[..PROPERTIES_MAX].join(" OR ")).is_ok());
-    assert!(problem(&names.join(" OR ")).contains("more than 128 properties are named"));
+    assert!(problem(&names.join(" OR ")).contains("uses more than 128 properties"));
 }
 
 /// An expression of the model: what may be true, false or unknown.

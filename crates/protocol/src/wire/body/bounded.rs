@@ -24,7 +24,7 @@ impl<'de, const MAX: usize, K: Deserialize<'de> + Ord, V: Deserialize<'de>> Visi
     type Value = BTreeMap<K, V>;
 
     fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "a table of at most {MAX} entries")
+        write!(out, "a map of at most {MAX} entries")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Self::Value, A::Error> {

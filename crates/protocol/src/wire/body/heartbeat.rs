@@ -42,18 +42,19 @@ pub struct ConsumerData {
     pub unit_mode: bool,
 }
 
-/// How a consumer gets its messages. Java has no default; the one here is what nearly every client sends.
+/// How a consumer receives messages: pull (actively), push (passively) or POP.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum ConsumeType {
     ConsumeActively,
+    // Java has no default; nearly every client sends this one.
     #[default]
     ConsumePassively,
     ConsumePop,
 }
 
-/// Whether the members of a group share the messages or get all of them.
+/// Whether the consumers of a group share the messages (clustering) or each receive all of them (broadcasting).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
@@ -165,9 +166,9 @@ mod tests {
     #[test]
     fn refused() {
         for (text, refusal) in [
-            ("", "the request's body is not a heartbeat: it is missing"),
-            ("[]", "the request's body is not a heartbeat: an object is missing before '[' at byte 0"),
-            ("{", "the request's body is not a heartbeat: a value is missing at the end at byte 1"),
+            ("", "the request body is not a heartbeat: it is missing"),
+            ("[]", "the request body is not a heartbeat: expected an object before '[' at byte 0"),
+            ("{", "the request body is not a heartbeat: expected a value at the end at byte 1"),
         ] {
             assert_eq!(
                 body::decode::<HeartbeatData>("a heartbeat", text.as_bytes()).unwrap_err().to_string(),

@@ -28,7 +28,7 @@ const INFLATED_BYTES_MAX: u64 = 64 << 20;
 /// First version that writes the mappings (`V5_0_0`).
 const VERSION_WITH_MAPPINGS: i32 = 413;
 
-const EXPECTED: &str = "a broker's registration";
+const EXPECTED: &str = "a broker registration";
 
 /// Body of REGISTER_BROKER (103).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -116,7 +116,7 @@ impl Inflated<'_> {
     fn piece(&mut self) -> Result<&[u8], DecodeError> {
         let length = self.number()?;
         if length > FRAME_BYTES_MAX {
-            return Err(broken("a piece of it is too long"));
+            return Err(broken("an entry is too long"));
         }
         self.piece.clear();
         let read = self.text.by_ref().take(length as u64).read_to_end(&mut self.piece);
@@ -133,9 +133,9 @@ impl Inflated<'_> {
     /// Returns why no more can be read.
     fn ended(&self, cause: &io::Error) -> DecodeError {
         broken(match cause.kind() {
-            _ if self.text.limit() == 0 => "it is too long when inflated",
-            io::ErrorKind::UnexpectedEof => "it ends early",
-            _ => "it cannot be inflated",
+            _ if self.text.limit() == 0 => "it is too large after decompression",
+            io::ErrorKind::UnexpectedEof => "it is truncated",
+            _ => "it cannot be decompressed",
         })
     }
 }
@@ -229,13 +229,13 @@ mod tests {
         let error = RegisterBrokerBody::decode(&deflate(&many), true, 479).unwrap_err();
         assert!(error.to_string().contains("too many"), "{error}");
         let error = RegisterBrokerBody::decode(&deflate(&[0x7f; 64]), true, 479).unwrap_err();
-        assert!(error.to_string().contains("a piece of it is too long"), "{error}");
+        assert!(error.to_string().contains("an entry is too long"), "{error}");
         let mut bomb = sample_text();
         bomb.resize((INFLATED_BYTES_MAX + 2) as usize, b' ');
         let bomb = deflate(&bomb);
         assert!(bomb.len() < 1 << 20);
         let error = RegisterBrokerBody::decode(&bomb, true, 479).unwrap_err();
-        assert!(error.to_string().contains("too long"), "{error}");
+        assert!(error.to_string().contains("too large"), "{error}");
         let names = (0..=TOPICS_MAX).map(|at| format!("\"{at}\":{{}}")).collect::<Vec<_>>().join(",");
         let many = format!("{{\"topicConfigSerializeWrapper\":{{\"topicConfigTable\":{{{names}}}}}}}");
         let error = RegisterBrokerBody::decode(many.as_bytes(), false, 479).unwrap_err();

@@ -94,7 +94,8 @@ impl Default for ConsumeMessageDirectlyResult {
     }
 }
 
-/// How a client's listener ended; Go sends the ordinal.
+/// The result of a client's message listener.
+// Go sends the ordinal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]

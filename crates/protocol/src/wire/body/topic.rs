@@ -92,12 +92,13 @@ impl TopicConfig {
 
     /// Reads the line that [`TopicConfig::to_line`] prints; 4.x brokers leave the attributes out.
     pub fn from_line(line: &str) -> Result<Self, DecodeError> {
-        let broken = |problem: String| DecodeError::Body { expected: "a topic's line", problem };
+        let broken = |problem: String| DecodeError::Body { expected: "an encoded topic config", problem };
         let parts: Vec<&str> = line.splitn(6, ' ').collect();
         let [name, read, write, perm, filter_type, rest @ ..] = &parts[..] else {
             return Err(broken("it has fewer than five parts".to_owned()));
         };
-        let number = |text: &str| text.parse::<i32>().map_err(|_| broken("a number is none".to_owned()));
+        let number =
+            |text: &str| text.parse::<i32>().map_err(|_| broken("it has an invalid number".to_owned()));
         let attributes = match rest {
             [text] if !text.is_empty() => {
                 fastjson::from_slice(text.as_bytes()).map_err(|error| broken(error.to_string()))?

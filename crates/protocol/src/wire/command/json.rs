@@ -91,7 +91,7 @@ fn read(cursor: &mut Cursor<'_>, command: &mut Command, remark: &mut Option<Span
     })?;
     cursor.space();
     if cursor.at != cursor.text.len() {
-        return cursor.fail(cursor.at, "goes on after its end");
+        return cursor.fail(cursor.at, "has trailing characters");
     }
     Ok(())
 }
@@ -162,7 +162,7 @@ impl<'a> Cursor<'a> {
         }
         match self.text.get(self.at) {
             Some(&byte) => Ok(byte),
-            None => self.fail(self.at, "ends too early"),
+            None => self.fail(self.at, "is truncated"),
         }
     }
 
@@ -172,11 +172,11 @@ impl<'a> Cursor<'a> {
             return self.fail(
                 self.at,
                 match byte {
-                    b'{' => "has no '{' where one must be",
-                    b'}' => "has no '}' where one must be",
-                    b']' => "has no ']' where one must be",
-                    b':' => "has no ':' where one must be",
-                    _ => "has no '\"' where one must be",
+                    b'{' => "is missing a '{'",
+                    b'}' => "is missing a '}'",
+                    b']' => "is missing a ']'",
+                    b':' => "is missing a ':'",
+                    _ => "is missing a '\"'",
                 },
             );
         }
@@ -221,7 +221,7 @@ impl<'a> Cursor<'a> {
                 self.at += 1;
                 self.string().map(Some)
             }
-            b'{' | b'[' => self.fail(self.at, "has a list or an object where a text must be"),
+            b'{' | b'[' => self.fail(self.at, "has an array or an object instead of a string"),
             _ => {
                 let start = self.at;
                 while self.text.get(self.at).is_some_and(|b| b.is_ascii_alphanumeric() || b"+-.".contains(b))
@@ -229,7 +229,7 @@ impl<'a> Cursor<'a> {
                     self.at += 1;
                 }
                 match &self.text[start..self.at] {
-                    b"" => self.fail(start, "has no value where one must be"),
+                    b"" => self.fail(start, "is missing a value"),
                     b"null" => Ok(None),
                     _ => Ok(Some(span(start, self.at))),
                 }
@@ -250,7 +250,7 @@ impl<'a> Cursor<'a> {
         let Some(span) = self.scalar()? else { return Ok(0) };
         match std::str::from_utf8(span.of(self.text)).ok().and_then(|text| text.parse().ok()) {
             Some(number) => Ok(number),
-            None => self.fail(start, "has a text where a 32-bit number must be"),
+            None => self.fail(start, "has a string instead of a 32-bit integer"),
         }
     }
 
@@ -282,7 +282,7 @@ impl<'a> Cursor<'a> {
     #[inline]
     fn string(&mut self) -> Result<Span, Broken> {
         let start = self.at;
-        let Some(end) = self.next_mark() else { return self.fail(start, "has a string without an end") };
+        let Some(end) = self.next_mark() else { return self.fail(start, "has an unterminated string") };
         self.at = end + 1;
         if self.text[end] == b'"' { Ok(span(start, end)) } else { self.unescape(start, end) }
     }
@@ -304,7 +304,7 @@ impl<'a> Cursor<'a> {
                 self.text[write..write + unescaped.len()].copy_from_slice(unescaped.as_bytes());
                 write += unescaped.len();
             }
-            let Some(end) = self.next_mark() else { return self.fail(start, "has a string without an end") };
+            let Some(end) = self.next_mark() else { return self.fail(start, "has an unterminated string") };
             self.text.copy_within(self.at..end, write);
             write += end - self.at;
             self.at = end + 1;
@@ -317,7 +317,7 @@ impl<'a> Cursor<'a> {
 
     /// Reads what follows a backslash. In UTF-8 the result is never longer than the escape.
     fn escape(&mut self) -> Result<char, Broken> {
-        let Some(&byte) = self.text.get(self.at) else { return self.fail(self.at, "ends too early") };
+        let Some(&byte) = self.text.get(self.at) else { return self.fail(self.at, "is truncated") };
         self.at += 1;
         Ok(match byte {
             b'n' => '\n',
@@ -354,7 +354,7 @@ impl<'a> Cursor<'a> {
         let unit =
             digits.iter().try_fold(0, |unit, &digit| Some(unit << 4 | char::from(digit).to_digit(16)?));
         let Some(unit) = unit.filter(|_| !digits.is_empty()) else {
-            return self.fail(self.at, "has a broken \\u escape");
+            return self.fail(self.at, "has an invalid \\u escape");
         };
         self.at += 4;
         Ok(unit)

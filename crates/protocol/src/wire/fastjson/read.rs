@@ -63,7 +63,7 @@ impl<'t> Reader<'t> {
     pub(super) fn end(&mut self) -> Result<(), Error> {
         match self.peek() {
             None => Ok(()),
-            Some(_) => Err(Error::new("more text follows the value")),
+            Some(_) => Err(Error::new("trailing characters after the value")),
         }
     }
 
@@ -89,8 +89,8 @@ impl<'t> Reader<'t> {
 
     fn unexpected(&self, wanted: impl std::fmt::Display) -> Error {
         match self.rest().chars().next() {
-            Some(char) => Error::new(format_args!("{wanted} is missing before {char:?}")),
-            None => Error::new(format_args!("{wanted} is missing at the end")),
+            Some(char) => Error::new(format_args!("expected {wanted} before {char:?}")),
+            None => Error::new(format_args!("expected {wanted} at the end")),
         }
     }
 
@@ -105,7 +105,7 @@ impl<'t> Reader<'t> {
             number if number.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first)) => {
                 Ok(Scalar::Number(without_mark(number)))
             }
-            word => Err(Error::new(format_args!("the word {word} is no value"))),
+            word => Err(Error::new(format_args!("invalid value {word}"))),
         }
     }
 
@@ -122,7 +122,7 @@ impl<'t> Reader<'t> {
     /// Reads a map key that is an object.
     fn object_key<'de, K: de::DeserializeSeed<'de>>(&mut self, seed: K) -> Result<K::Value, Error> {
         if std::mem::replace(&mut self.in_key, true) {
-            return Err(Error::new("an object is a key inside an object that is a key"));
+            return Err(Error::new("an object used as a key contains another such key"));
         }
         let key = seed.deserialize(&mut *self)?;
         self.in_key = false;
@@ -147,7 +147,7 @@ impl<'t> Reader<'t> {
         loop {
             let rest = self.rest();
             let Some(end) = memchr::memchr2(quote, b'\\', rest.as_bytes()) else {
-                return Err(Error::new("a text has no closing quote"));
+                return Err(Error::new("unterminated string"));
             };
             let plain = &rest[..end];
             if text.is_empty() {
@@ -165,7 +165,8 @@ impl<'t> Reader<'t> {
 
     /// Reads what follows a backslash; half a surrogate pair becomes U+FFFD.
     fn escape(&mut self) -> Result<char, Error> {
-        let letter = self.rest().chars().next().ok_or_else(|| Error::new("a text ends in an escape"))?;
+        let letter =
+            self.rest().chars().next().ok_or_else(|| Error::new("unterminated escape in a string"))?;
         self.step(letter.len_utf8());
         Ok(match letter {
             'b' => '\u{8}',
@@ -193,7 +194,7 @@ impl<'t> Reader<'t> {
                 char
             }
             '"' | '\'' | '\\' | '/' => letter,
-            _ => return Err(Error::new(format_args!("\\{} is no escape", letter.escape_default()))),
+            _ => return Err(Error::new(format_args!("invalid escape \\{}", letter.escape_default()))),
         })
     }
 
@@ -201,7 +202,7 @@ impl<'t> Reader<'t> {
         let text = self.rest().get(..digits).filter(|text| text.bytes().all(|byte| byte.is_ascii_hexdigit()));
         let unit = text.and_then(|text| u16::from_str_radix(text, 16).ok());
         self.step(digits * usize::from(unit.is_some()));
-        unit.ok_or_else(|| Error::new(format_args!("an escape lacks its {digits} hex digits")))
+        unit.ok_or_else(|| Error::new(format_args!("expected {digits} hex digits in an escape")))
     }
 
     /// Reads the members between two brackets.
@@ -211,12 +212,12 @@ impl<'t> Reader<'t> {
         read: impl FnOnce(&mut Members<'_, 't>) -> Result<T, Error>,
     ) -> Result<T, Error> {
         if self.depth == DEPTH_MAX {
-            return Err(Error::new(format_args!("more than {DEPTH_MAX} levels")));
+            return Err(Error::new(format_args!("nested more than {DEPTH_MAX} levels deep")));
         }
         self.brackets_left = self
             .brackets_left
             .checked_sub(1)
-            .ok_or_else(|| Error::new("too many objects for so short a text"))?;
+            .ok_or_else(|| Error::new("too many objects for the size of the input"))?;
         self.step(1);
         self.depth += 1;
         let mut members = Members { reader: self, close, begun: false, ended: false };

@@ -262,7 +262,7 @@ fn hostile() {
     assert_eq!(from_slice::<Value>(b"\"\xff\"").unwrap_err().to_string(), "is not UTF-8 at byte 1");
     assert_eq!(
         from_slice::<Sample>(b"{\"number\":1 2}").unwrap_err().to_string(),
-        "',' or '}' is missing before '2' at byte 12"
+        "expected ',' or '}' before '2' at byte 12"
     );
     assert_eq!(
         from_slice::<String>(br#""\ud83d\u0041\ude00 \ud83d\ude00 \ud83d""#).unwrap(),
@@ -277,7 +277,7 @@ fn time_is_linear() {
     for depth in [3, 4, 20, 60] {
         let error = from_slice::<Sample>(keys(depth).as_bytes()).unwrap_err();
         assert!(
-            error.to_string().starts_with("an object is a key inside an object that is a key"),
+            error.to_string().starts_with("an object used as a key contains another such key"),
             "{error}"
         );
     }
@@ -295,7 +295,7 @@ fn mostly_brackets() {
     let list = |element: &str| format!("[{element}{}]", format!(",{element}").repeat(20_000));
     let queues = |text: &str| from_client::<Vec<Queue>>(text.as_bytes());
     let error = queues(&list("{}")).unwrap_err().to_string();
-    assert!(error.starts_with("too many objects for so short a text at byte"), "{error}");
+    assert!(error.starts_with("too many objects for the size of the input at byte"), "{error}");
     assert_eq!(queues(&list(&to_string(&queue()))).unwrap().len(), 20_001);
     assert_eq!(from_slice::<Vec<Queue>>(list("{}").as_bytes()).unwrap().len(), 20_001);
 }

@@ -207,7 +207,7 @@ impl<'de> de::EnumAccess<'de> for Scalar<'_> {
     fn variant_seed<V: de::DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, OnlyTheName), Error> {
         let variant = match self {
             Self::Number(text) => {
-                let ordinal = text.parse().map_err(|_| Error::new("an enum's ordinal is no whole number"))?;
+                let ordinal = text.parse().map_err(|_| Error::new("an enum ordinal is not an integer"))?;
                 seed.deserialize(de::value::U64Deserializer::new(ordinal))?
             }
             name => seed.deserialize(name)?,
