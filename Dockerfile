@@ -7,6 +7,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends musl-tools pyth
 WORKDIR /src
 COPY Cargo.toml Cargo.lock build.rs LICENSE NOTICE ./
 COPY crates crates
+COPY docs/doctor.md docs/
 COPY examples examples
 COPY packaging packaging
 COPY proto proto

@@ -146,6 +146,7 @@ pub enum Command {
 pub fn command() -> clap::Command {
     Cli::command().mut_subcommands(|noun| {
         let noun = if noun.get_name() == "replay" { noun.arg(record::admin_flag()) } else { noun };
+        let noun = if noun.get_name() == "doctor" { noun.arg(doctor::explain_flag()) } else { noun };
         let noun = examples::added(noun);
         let examples = noun.get_after_help().map(ToString::to_string).unwrap_or_default();
         let name = noun.get_name().to_owned();

@@ -3,7 +3,7 @@
 //! [`KINDS`] lists what is looked for. The functions behind it are in the files below this one, by subject. They read the
 //! tables that the broker has anyway, and the latest messages, and return what they found with its evidence. What no
 //! table knows is in [`Records`]: clients that came to a wrong port, and since when a group has stood still. Nothing is
-//! counted per message. `docs/doctor.md` has a section for each kind. Apache has no counterpart.
+//! counted per message. `docs/doctor.md` has a row for each kind. Apache has no counterpart.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeSet, HashSet};
@@ -42,8 +42,6 @@ mod transactions;
 use limits::Skipped;
 pub use standstill::PATIENCE;
 
-/// Where the kinds are explained.
-const PAGE: &str = "docs/doctor.md";
 /// Most findings of one kind; further ones would say the same of others.
 const OF_A_KIND_MAX: usize = 50;
 /// Most topics whose messages are looked at.
@@ -89,7 +87,7 @@ static KINDS: [Kind; 27] = [
 
 /// One thing that the doctor knows to find.
 struct Kind {
-    /// Its name, which is its heading on the [page](PAGE), too.
+    /// Its name, also in `docs/doctor.md`.
     id: &'static str,
     severity: Severity,
     /// Whether it is found without reading messages, so that housekeeping can look for it.
@@ -117,20 +115,20 @@ impl Kind {
     }
 }
 
-/// How bad a finding is.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// It cannot work.
+    /// The setup cannot work.
     Error,
-    /// Messages are lost, fail or wait until somebody does something.
+    /// Messages are lost, failing or stuck until you act.
     Warning,
-    /// It may be what is wanted, or holds only so far.
+    /// Possibly intended, or only temporary.
     Note,
 }
 
-/// Something that is wrong with the use of the server.
+/// A problem that the doctor found.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct Finding {
@@ -138,17 +136,17 @@ pub struct Finding {
     // With a plain `str`, serde would require input that lives forever.
     #[serde(deserialize_with = "kind_id")]
     pub id: &'static std::primitive::str,
-    /// How bad it is.
+    /// The severity.
     pub severity: Severity,
-    /// Whom it is about, such as `group billing`.
+    /// The affected object, such as `group billing`.
     pub subject: String,
-    /// What was found, in one sentence.
+    /// The problem, in one sentence.
     pub detail: String,
-    /// What to do about it.
+    /// How to fix the problem.
     pub remedy: String,
-    /// Where the kind is explained.
+    /// The command that explains this kind of finding.
     pub docs: String,
-    /// The same for programs; each kind has its own members.
+    /// The facts in machine-readable form; each kind has its own fields.
     pub evidence: Value,
 }
 
@@ -290,7 +288,7 @@ impl Broker {
                     subject: subject.to_string(),
                     detail: detail.into(),
                     remedy: remedy.to_string(),
-                    docs: format!("{PAGE}#{}", kind.id),
+                    docs: format!("rmq-lite doctor --explain {}", kind.id),
                     evidence,
                 },
                 subject_text: subject,
@@ -425,10 +423,20 @@ fn listed<T: Param + Display>(items: &[T]) -> CodedText {
     }
 }
 
-/// Names queues: `queues 0, 1 and 2 of orders`.
+/// As [`listed`], for names that users chose: each is quoted.
+fn listed_names(names: &[String]) -> CodedText {
+    listed(&names.iter().map(|name| coded!("list-item-name", "\"{name}\"", name)).collect::<Vec<_>>())
+}
+
+/// Names queues: `queues 0, 1 and 2 of topic "orders"`.
 fn queues_of(topic: &str, queue_ids: &[i32]) -> CodedText {
     match queue_ids {
-        [queue_id] => coded!("queue-of-topic", "queue {queue_id} of {topic}", queue_id, topic),
-        _ => coded!("queues-of-topic", "queues {queue_ids} of {topic}", queue_ids = listed(queue_ids), topic),
+        [queue_id] => coded!("queue-of-topic", "queue {queue_id} of topic \"{topic}\"", queue_id, topic),
+        _ => coded!(
+            "queues-of-topic",
+            "queues {queue_ids} of topic \"{topic}\"",
+            queue_ids = listed(queue_ids),
+            topic
+        ),
     }
 }

@@ -685,7 +685,7 @@ fn run_around_a_command() {
             "{program} bench producer -t orders --messages 1 -q > /dev/null; {program} doctor && exit {code}"
         );
         let ran = home.run(&["run", "--", "sh", "-c", &sends]);
-        let finding = "no group has read the 1 message of orders so far";
+        let finding = "topic \"orders\" has 1 message that no consumer group has read yet";
         assert_eq!(ran.status.code(), code.parse().ok(), "{}", err(&ran));
         assert!(out(&ran).contains(&format!("note: {finding}\n")), "{}", out(&ran));
         assert_eq!(err(&ran).contains(&format!("  - {finding}\n")), is_told, "{}", err(&ran));
@@ -724,9 +724,9 @@ fn twenty_runs_at_once() {
         .collect();
     for (number, run) in runs.into_iter().enumerate() {
         let ran = run.wait_with_output().unwrap();
-        let (said, found) = (out(&ran), format!("no group has read the 5 messages of t{number} so far"));
+        let (said, found) = (out(&ran), format!("topic \"t{number}\" has 5 messages"));
         assert!(ran.status.success() && said.contains(&found), "{said} {}", err(&ran));
-        assert_eq!(said.matches("no group has read").count(), 1, "{said}");
+        assert_eq!(said.matches("no consumer group has read").count(), 1, "{said}");
     }
     let left: Vec<_> = std::fs::read_dir(home.0.path()).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert!(left.is_empty(), "{left:?}");
@@ -751,7 +751,7 @@ fn run_keeps_the_evidence() {
     fails.env("GITHUB_ACTIONS", "true").env("GITHUB_STEP_SUMMARY", home.path("summary.md"));
     let fails = fails.output().unwrap();
     assert_eq!(fails.status.code(), Some(3), "{}", err(&fails));
-    let finding = "no group has read the 1 message of orders so far";
+    let finding = "1 message that no consumer group has read yet";
     for file in ["report.xml", "summary.md"] {
         let text = std::fs::read_to_string(home.path(file)).unwrap();
         assert!(text.contains(finding), "{file}: {text}");

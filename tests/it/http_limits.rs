@@ -297,5 +297,5 @@ async fn the_doctor_bounds_its_work_and_says_so() {
 
     let many: Vec<String> = (0..100).map(|number| format!("{number:03}{}", tag(25))).collect();
     succeed(&client, heartbeat("c", "a", &[("T", &many.join("||"))])).await;
-    assert!(findings().contains("has not checked all subscriptions"));
+    assert!(findings().contains("did not check all subscriptions"));
 }

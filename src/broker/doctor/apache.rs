@@ -28,13 +28,14 @@ pub(super) fn sql_filter_needs_key(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::group(name),
             detail: coded!(
                 "sql-filter-needs-key",
-                "{group} filters {topic} by SQL92, which an Apache broker refuses with its defaults",
+                "group \"{group}\" filters topic \"{topic}\" with SQL92, which an Apache broker rejects \
+                 by default",
                 group = name,
                 topic
             ),
             remedy: coded!(
                 "remedy-enable-sql-filter",
-                "set {key}=true in the broker.conf of production, and here, which ends this note",
+                "set {key}=true in your production broker.conf; set it here too to dismiss this note",
                 key = FILTER_KEY
             ),
             evidence: json!({"group": name, "topic": topic, "key": FILTER_KEY}),
@@ -72,15 +73,15 @@ pub(super) fn topic_needs_type(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::topic(topic),
             detail: coded!(
                 "topic-needs-type",
-                "a gRPC client sends messages of type {kind} to {topic}, which an Apache broker takes only \
-                 if the topic has that type",
+                "a gRPC client sends {kind} messages to topic \"{topic}\"; Apache RocketMQ rejects them \
+                 unless the topic has that type",
                 kind,
                 topic
             ),
             remedy: coded!(
                 "remedy-set-topic-type",
-                "create the topic with its type, in production and here: `mqadmin updateTopic -c {cluster} \
-                 -t {topic} -a +message.type={kind}`",
+                "set the topic's type, here and in production: `mqadmin updateTopic -c {cluster} -t \
+                 {topic} -a +message.type={kind}`",
                 cluster = shell_word(&look.broker.cluster()),
                 topic = shell_word(topic),
                 kind

@@ -81,34 +81,34 @@ pub(super) fn wrong_port(look: &Look<'_>) -> Vec<Symptom> {
     let found = |Mistaken { at: (at, port), wanted, count, client, .. }| {
         let (said, remedy) = match wanted {
             Purpose::NameServer => (
-                coded!("wanted-name-server", "as one of the remoting protocol that looks for a NameServer"),
+                coded!("wanted-name-server", "a remoting client looking for the NameServer"),
                 coded!(
                     "remedy-use-name-server-port",
-                    "set its NameServer address (namesrvAddr, NAMESRV_ADDR) to {name_servers}",
+                    "set the client's NameServer address (namesrvAddr or NAMESRV_ADDR) to {name_servers}",
                     name_servers
                 ),
             ),
             Purpose::Broker => (
-                coded!("wanted-broker", "as if a broker were there"),
+                coded!("wanted-broker", "a remoting client looking for a broker"),
                 coded!(
                     "remedy-use-broker-port",
-                    "give it the broker's address, which `rmq-lite status` shows, or let it find the broker \
-                     by the NameServer"
+                    "use the broker address that `rmq-lite status` shows, or let the client find the \
+                     broker through the NameServer"
                 ),
             ),
             Purpose::Grpc => (
-                coded!("wanted-grpc", "by HTTP/2, as one of 5.x that speaks gRPC"),
+                coded!("wanted-grpc", "a gRPC client (HTTP/2)"),
                 coded!(
                     "remedy-use-grpc-port",
-                    "set its endpoints to the gRPC port, which `rmq-lite status` shows (8081 unless it was \
-                     chosen)"
+                    "set the client's endpoints to the gRPC port that `rmq-lite status` shows (8081 by \
+                     default)"
                 ),
             ),
             Purpose::Console => (
-                coded!("wanted-console", "by HTTP/1, as browsers and probes do"),
+                coded!("wanted-console", "a browser or another HTTP/1 client"),
                 coded!(
                     "remedy-use-console-port",
-                    "use the console's port, which `rmq-lite status` shows (8082 unless it was chosen)"
+                    "use the console port that `rmq-lite status` shows (8082 by default)"
                 ),
             ),
         };
@@ -121,7 +121,7 @@ pub(super) fn wrong_port(look: &Look<'_>) -> Vec<Symptom> {
             subject: coded!("subject-port", "port {port}", port),
             detail: coded!(
                 "wrong-port",
-                "a client spoke to port {port}, {serves}, {wanted}: {times}, last from {client}",
+                "{wanted} connected to {serves} {port} ({times}, most recently from {client})",
                 port,
                 serves = name(at),
                 wanted = said,
@@ -137,10 +137,10 @@ pub(super) fn wrong_port(look: &Look<'_>) -> Vec<Symptom> {
 
 fn name(purpose: Purpose) -> CodedText {
     match purpose {
-        Purpose::NameServer => coded!("port-of-name-server", "which is the NameServer's"),
-        Purpose::Broker => coded!("port-of-broker", "which is the broker's"),
-        Purpose::Grpc => coded!("port-of-grpc", "which is for gRPC"),
-        Purpose::Console => coded!("port-of-console", "which is the console's"),
+        Purpose::NameServer => coded!("port-of-name-server", "the NameServer port"),
+        Purpose::Broker => coded!("port-of-broker", "the broker port"),
+        Purpose::Grpc => coded!("port-of-grpc", "the gRPC port"),
+        Purpose::Console => coded!("port-of-console", "the console port"),
     }
 }
 
@@ -161,14 +161,14 @@ pub(super) fn broker_out_of_reach(look: &Look<'_>) -> Vec<Symptom> {
         subject: coded!("subject-address", "address {address}", address),
         detail: coded!(
             "broker-out-of-reach",
-            "{client} on another machine was told that the broker is at {address}, where it finds only \
-             itself",
+            "client {client} is on another machine and cannot reach the advertised broker address \
+             {address}",
             client = client.ip(),
             address
         ),
         remedy: coded!(
             "remedy-fix-advertised-address",
-            "leave out --advertise and brokerIP1, or set them to an address that every client can reach"
+            "remove `--advertise` and brokerIP1, or set them to an address that every client can reach"
         ),
         evidence: json!({"address": address, "times": count, "client": client}),
     };

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use super::limits::{Skipped, WorkBudget, short_name};
-use super::{Look, OF_A_KIND_MAX, Symptom, listed, meant, subject};
+use super::{Look, OF_A_KIND_MAX, Symptom, listed_names, meant, subject};
 use crate::broker::client::Subscription;
 use crate::broker::filter::Filter;
 use crate::broker::filter::tag::TagFilter;
@@ -165,9 +165,14 @@ impl Unmatched {
     fn of_which(&self) -> CodedText {
         let (count, topic) = (messages(self.looked_at as i64), &self.topic);
         if self.is_all {
-            coded!("all-messages-of-topic", "the {messages} of {topic}", messages = count, topic)
+            coded!("all-messages-of-topic", "the {messages} in topic \"{topic}\"", messages = count, topic)
         } else {
-            coded!("latest-messages-of-topic", "the latest {messages} of {topic}", messages = count, topic)
+            coded!(
+                "latest-messages-of-topic",
+                "the latest {messages} in topic \"{topic}\"",
+                messages = count,
+                topic
+            )
         }
     }
 
@@ -195,8 +200,8 @@ pub(super) fn misspelt_filter(look: &Look<'_>) -> Vec<Symptom> {
         let (name, near) = it.misspelt.as_ref()?;
         let detail = coded!(
             "misspelt-filter",
-            "{group} gets none of {messages}: it asks for {name}, which none has, and not for {similar}, \
-             which there is",
+            "group \"{group}\" filters on \"{name}\", but the producer sets \"{similar}\", so the filter \
+             does not match {messages}",
             group = it.group,
             messages = it.of_which(),
             name,
@@ -206,7 +211,8 @@ pub(super) fn misspelt_filter(look: &Look<'_>) -> Vec<Symptom> {
             detail,
             coded!(
                 "remedy-match-spelling",
-                "let the producer and the subscription use the same spelling; upper and lower case differ"
+                "use the same spelling in the producer and the subscription; tags and properties are \
+                 case-sensitive"
             ),
         ))
     };
@@ -216,23 +222,29 @@ pub(super) fn misspelt_filter(look: &Look<'_>) -> Vec<Symptom> {
 /// Other filters that let nothing pass.
 pub(super) fn filter_without_match(look: &Look<'_>) -> Vec<Symptom> {
     let found = |it: &Unmatched| {
-        let there = match (it.by_tag, listed(&it.there)) {
-            (true, _) if it.there.is_empty() => coded!("messages-without-tags", "they have no tags"),
+        let there = match (it.by_tag, listed_names(&it.there)) {
+            (true, _) if it.there.is_empty() => coded!("messages-without-tags", "no tags are set"),
             (false, _) if it.there.is_empty() => {
-                coded!("messages-without-properties", "they have no properties")
+                coded!("messages-without-properties", "no properties are set")
             }
-            (true, tags) => coded!("messages-with-tags", "their tags are {tags}", tags),
-            (false, names) => coded!("messages-with-properties", "their properties are {names}", names),
+            (true, tags) => coded!("messages-with-tags", "tags found: {tags}", tags),
+            (false, names) => coded!("messages-with-properties", "properties found: {names}", names),
         };
         let detail = coded!(
             "filter-without-match",
-            "none of {messages} passes the filter of {group} so far, {expression}; {found}",
+            "the filter \"{expression}\" of group \"{group}\" does not match {messages}; {found}",
             messages = it.of_which(),
             group = it.group,
             expression = shorten(&it.expression),
             found = there
         );
-        it.found(detail, coded!("remedy-compare-filter", "compare the filter with what the producer sets"))
+        it.found(
+            detail,
+            coded!(
+                "remedy-compare-filter",
+                "compare the filter with the tags and properties that the producer sets"
+            ),
+        )
     };
     look.unmatched().iter().filter(|it| it.misspelt.is_none()).map(found).collect()
 }

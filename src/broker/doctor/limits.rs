@@ -60,7 +60,7 @@ pub(super) fn check_incomplete(look: &Look<'_>) -> Vec<Symptom> {
         Symptom {
             detail: coded!(
                 "check-incomplete",
-                "the doctor reached its limit and has not checked all {skipped}",
+                "the doctor reached its work limit and did not check all {skipped}",
                 skipped
             ),
             remedy: coded!(

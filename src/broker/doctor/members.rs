@@ -33,7 +33,7 @@ pub(super) fn subscriptions_differ(look: &Look<'_>) -> Vec<Symptom> {
             .map(|(wish, clients)| {
                 coded!(
                     "client-subscriptions",
-                    "{client} to {subscriptions}",
+                    "\"{client}\" subscribes to {subscriptions}",
                     client = clients[0],
                     subscriptions = wish
                 )
@@ -45,14 +45,14 @@ pub(super) fn subscriptions_differ(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::group(name),
             detail: coded!(
                 "subscriptions-differ",
-                "the members of {group} do not subscribe to the same: {members}",
+                "the consumers in group \"{group}\" have different subscriptions: {members}",
                 group = name,
                 members = listed(&told)
             ),
             remedy: coded!(
                 "remedy-align-subscriptions",
-                "let all members of a group subscribe to the same topics and tags, and give another \
-                 application a group of its own"
+                "subscribe every consumer in the group to the same topics and tags, and give each \
+                 application its own group"
             ),
             evidence: json!({"group": name, "sets": sets}),
         })
@@ -71,15 +71,15 @@ pub(super) fn message_models_differ(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::group(name),
             detail: coded!(
                 "message-models-differ",
-                "{clustering} shares the messages of {group} with the others (CLUSTERING), and \
-                 {broadcasting} wants all of them (BROADCASTING)",
+                "group \"{group}\" mixes message models: \"{clustering}\" uses CLUSTERING and \
+                 \"{broadcasting}\" uses BROADCASTING",
                 clustering = sharing,
                 group = name,
                 broadcasting = taking_all
             ),
             remedy: coded!(
                 "remedy-separate-broadcasting",
-                "give consumers that want every message a group of their own"
+                "move the broadcasting consumers to their own group"
             ),
             evidence: json!({"group": name, "clustering": sharing, "broadcasting": taking_all}),
         })
@@ -104,8 +104,8 @@ pub(super) fn client_id_shared(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::group(name),
             detail: coded!(
                 "client-id-shared",
-                "two consumers of {group} have the client id {client_id}, at {first} and {second}: both \
-                 take the same queues",
+                "two consumers in group \"{group}\" share the client ID \"{client_id}\" ({first} and \
+                 {second}), so both consume the same queues",
                 group = name,
                 client_id = id,
                 first = addresses[0],
@@ -113,8 +113,8 @@ pub(super) fn client_id_shared(look: &Look<'_>) -> Vec<Symptom> {
             ),
             remedy: coded!(
                 "remedy-set-instance-name",
-                "give each process an instanceName of its own; containers may have the same address and \
-                 process id"
+                "set a unique instanceName in each process; containers can have the same IP address and \
+                 process ID"
             ),
             evidence: json!({"group": name, "client_id": id, "addresses": addresses}),
         })
@@ -132,8 +132,8 @@ pub(super) fn idle_consumers(look: &Look<'_>) -> Vec<Symptom> {
         let (topic, queues) = most_queues(look, name, group)?;
         let idle = consumers.len().checked_sub(queues).filter(|idle| *idle > 0)?;
         let idle = match idle {
-            1 => coded!("one-consumer-idle", "1 of them gets nothing"),
-            count => coded!("several-consumers-idle", "{count} of them get nothing", count),
+            1 => coded!("one-consumer-idle", "1 consumer is idle"),
+            count => coded!("several-consumers-idle", "{count} consumers are idle", count),
         };
         let queue_count = match queues {
             1 => coded!("count-one-queue", "1 queue"),
@@ -143,7 +143,8 @@ pub(super) fn idle_consumers(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::group(name),
             detail: coded!(
                 "idle-consumers",
-                "{group} has {consumers} consumers and {topic} {queues}: {idle}",
+                "group \"{group}\" has {consumers} consumers, but topic \"{topic}\" has only {queues}, so \
+                 {idle}",
                 group = name,
                 consumers = consumers.len(),
                 topic,
@@ -152,8 +153,8 @@ pub(super) fn idle_consumers(look: &Look<'_>) -> Vec<Symptom> {
             ),
             remedy: coded!(
                 "remedy-add-queues",
-                "give {topic} at least as many queues as the group has consumers: `rmq-lite topic set \
-                 --queues {queues} {topic_argument}`",
+                "give topic \"{topic}\" at least one queue per consumer: `rmq-lite topic set --queues \
+                 {queues} {topic_argument}`",
                 topic,
                 queues = consumers.len(),
                 topic_argument = shell_operand(&topic)

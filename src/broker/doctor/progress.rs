@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-use super::{Look, OF_A_KIND_MAX, Symptom, listed, queues_of, subject};
+use super::{Look, OF_A_KIND_MAX, Symptom, listed_names, queues_of, subject};
 use crate::broker::event::What;
 use crate::broker::message::timeline::meant_for;
 use crate::broker::name::{RETRY_PREFIX, dlq_topic};
@@ -36,13 +36,13 @@ pub(super) fn unfinished_messages(look: &Look<'_>) -> Vec<Symptom> {
         subject: subject::group(group),
         detail: coded!(
             "unfinished-messages",
-            "{group} has not finished {pending}, and has no consumer now",
+            "group \"{group}\" has no consumer online; pending: {pending}",
             group,
             pending = open.text()
         ),
         remedy: coded!(
             "remedy-start-consumer",
-            "start a consumer of {group}, or look why it has ended before",
+            "start a consumer in group \"{group}\", or find out why it stopped early",
             group
         ),
         evidence: json!({
@@ -99,8 +99,8 @@ pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Symptom> {
             let detail = match miss {
                 Miss::Beyond(count) => coded!(
                     "committed-offset-beyond-queue",
-                    "{group} goes on at message {committed} of {queue}, which ends at {end}: it would skip \
-                     the next {messages}",
+                    "group \"{group}\" has committed offset {committed} in {queue}, but the max offset is \
+                     {end}, so it would skip the next {messages}",
                     group,
                     committed,
                     queue,
@@ -110,7 +110,8 @@ pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Symptom> {
                 Miss::Expired(count) => {
                     coded!(
                         "committed-offset-before-queue",
-                        "{group} has not read {messages} of {queue} before they were deleted",
+                        "the broker deleted {messages} from {queue} before group \"{group}\" had consumed \
+                         that far",
                         group,
                         messages = messages(count),
                         queue
@@ -120,9 +121,10 @@ pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Symptom> {
             all.push(Symptom {
                 subject: subject::group_and_topic(group, &topic),
                 detail,
-                remedy: coded!("remedy-reset-offsets", "reset its offsets with `mqadmin resetOffsetByTime \
-                                                        -g {group} -t {topic} -s now`, or with -s 0 to \
-                                                        consume everything",
+                remedy: coded!(
+                    "remedy-reset-offsets",
+                    "reset the offsets with `mqadmin resetOffsetByTime -g {group} -t {topic} -s now`, or \
+                     use -s 0 to start from the earliest message",
                     group = shell_word(group),
                     topic = shell_word(&topic)
                 ),
@@ -163,14 +165,14 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
         let by = if clients.is_empty() {
             CodedText::default()
         } else {
-            coded!("last-failed-clients", ", last with {clients}", clients = listed(&clients))
+            coded!("last-failed-clients", " (recently on {clients})", clients = listed_names(&clients))
         };
         Some(Symptom {
             subject: subject::group(&group),
             detail: coded!(
                 "retries-fail",
-                "{group} has failed {times} times so far to consume message {id} of {topic}{clients}; \
-                 {messages} failed {threshold} times or more",
+                "group \"{group}\" has failed {times} times to consume message {id} from topic \
+                 \"{topic}\"{clients}; {messages} failed {threshold} times or more",
                 group,
                 times,
                 id,
@@ -181,8 +183,8 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
             ),
             remedy: coded!(
                 "remedy-read-consumer-log",
-                "read the consumer's log for why it fails; a message that cannot succeed should be consumed \
-                 and noted, not retried"
+                "find the cause in the consumer's log; log and acknowledge a message that can never \
+                 succeed instead of retrying it"
             ),
             evidence: json!({
                 "group": group, "topic": topic, "message": id, "attempts": times, "messages": count, "clients": clients,
@@ -228,15 +230,15 @@ pub(super) fn dead_letters(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::group(group),
             detail: coded!(
                 "dead-letters",
-                "{group} has given up {messages}, which {dlq} has now",
+                "group \"{group}\" has {messages} in its dead-letter queue \"{dlq}\"",
                 group,
                 messages = messages(count),
                 dlq = dlq_topic(group)
             ),
             remedy: coded!(
                 "remedy-resend-dead-letters",
-                "`rmq-lite dlq show {group_argument}` shows them, and `rmq-lite dlq resend \
-                 {group_argument}` sends them again",
+                "list them with `rmq-lite dlq show {group_argument}`, fix the consumer, then resend them \
+                 with `rmq-lite dlq resend {group_argument}`",
                 group_argument = operand
             ),
             evidence: json!({"group": group, "messages": count}),
@@ -263,14 +265,16 @@ pub(super) fn messages_before_group(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::group_and_topic(name, &topic),
             detail: coded!(
                 "messages-before-group",
-                "{group} began at the end of {topic}: {messages} before that are not for it",
+                "group \"{group}\" started at the latest offset of topic \"{topic}\" and skipped \
+                 {messages}",
                 group = name,
                 topic,
                 messages = messages(count)
             ),
             remedy: coded!(
                 "remedy-consume-from-first",
-                "set CONSUME_FROM_FIRST_OFFSET before the first start of a group that wants every message"
+                "to consume every message, set CONSUME_FROM_FIRST_OFFSET before the group first starts, \
+                 or reset its offsets"
             ),
             evidence: json!({"group": name, "topic": topic, "messages": count}),
         })

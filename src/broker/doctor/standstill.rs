@@ -223,7 +223,7 @@ pub(super) fn queue_without_consumer(look: &Look<'_>) -> Vec<Symptom> {
         (
             coded!(
                 "queue-without-consumer",
-                "no consumer of {group} has read {queues} for {seconds} s, and it has {members} online",
+                "no consumer in group \"{group}\" ({members} online) has read {queues} for {seconds} s",
                 group,
                 queues,
                 seconds,
@@ -231,8 +231,8 @@ pub(super) fn queue_without_consumer(look: &Look<'_>) -> Vec<Symptom> {
             ),
             coded!(
                 "remedy-check-members",
-                "look whether all members subscribe to the topic and none is suspended; starting them anew \
-                 divides the queues again"
+                "check that every consumer subscribes to the topic and that none is suspended; restarting \
+                 them triggers a rebalance"
             ),
         )
     })
@@ -245,8 +245,8 @@ pub(super) fn ordered_queue_blocked(look: &Look<'_>) -> Vec<Symptom> {
         (
             coded!(
                 "ordered-queue-blocked",
-                "the orderly consumer {client} of {group} has not got past message {offset} in {queues} for \
-                 {seconds} s; {waiting} there",
+                "orderly consumer \"{client}\" in group \"{group}\" has been blocked at offset {offset} \
+                 in {queues} for {seconds} s; {waiting}",
                 client,
                 group = stuck.place.group,
                 offset = at,
@@ -256,8 +256,8 @@ pub(super) fn ordered_queue_blocked(look: &Look<'_>) -> Vec<Symptom> {
             ),
             coded!(
                 "remedy-unblock-ordered-queue",
-                "an orderly consumer tries a message that fails until it succeeds: let the listener succeed \
-                 or give up, or set maxReconsumeTimes, after which the message becomes a dead letter"
+                "an orderly consumer retries a failing message until it succeeds: fix the listener, or \
+                 set maxReconsumeTimes so that the message moves to the dead-letter queue"
             ),
         )
     })
@@ -268,13 +268,14 @@ pub(super) fn consumer_stands_still(look: &Look<'_>) -> Vec<Symptom> {
     found(look, Cause::Held, |stuck, queues, seconds| {
         let (group, at) = (&stuck.place.group, stuck.stand.at.unwrap_or_default());
         let client = match &stuck.client {
-            Some(client) => coded!("client-named", "{client}", client),
-            None => coded!("client-unknown", "a client"),
+            Some(client) => coded!("client-named", "consumer \"{client}\"", client),
+            None => coded!("client-unknown", "a consumer"),
         };
         (
             coded!(
                 "consumer-stands-still",
-                "{client} of {group} has had message {offset} in {queues} for {seconds} s; {waiting} there",
+                "{client} in group \"{group}\" has been stuck at offset {offset} in {queues} for \
+                 {seconds} s; {waiting}",
                 client,
                 group,
                 offset = at,
@@ -284,8 +285,8 @@ pub(super) fn consumer_stands_still(look: &Look<'_>) -> Vec<Symptom> {
             ),
             coded!(
                 "remedy-check-thread-stacks",
-                "check its thread stacks with `mqadmin consumerStatus -g {group} -s`; a message that is not \
-                 consumed in time is delivered again",
+                "check its thread stacks with `mqadmin consumerStatus -g {group} -s`; a message that is \
+                 not consumed in time is redelivered",
                 group = shell_word(group)
             ),
         )
@@ -294,8 +295,8 @@ pub(super) fn consumer_stands_still(look: &Look<'_>) -> Vec<Symptom> {
 
 fn waits(count: i64) -> CodedText {
     if count == 1 {
-        coded!("one-message-waiting", "1 message waits")
+        coded!("one-message-waiting", "1 message is pending")
     } else {
-        coded!("messages-waiting", "{count} messages wait", count)
+        coded!("messages-waiting", "{count} messages are pending", count)
     }
 }

@@ -85,14 +85,14 @@ impl RawClient {
     }
 }
 
-/// The page has a section for each kind, below the heading of its severity, and no other.
+/// The page has a row for each kind, below the heading of its severity, and no other.
 #[test]
 fn the_page_has_every_kind() {
-    let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(PAGE)).unwrap();
+    let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/doctor.md")).unwrap();
     let (mut heading, mut sections) = ("", Vec::new());
     for line in page.lines() {
         heading = line.strip_prefix("## ").unwrap_or(heading);
-        sections.extend(line.strip_prefix("### ").map(|section| (heading, section)));
+        sections.extend(line.strip_prefix("| `").and_then(|row| Some((heading, row.split_once('`')?.0))));
     }
     let heading = |severity| match severity {
         Severity::Error => "Errors",
@@ -131,7 +131,9 @@ async fn members() {
     kit.topic("T", 4, &[], "");
     one.subscribe("c1", "T", ("TAG", "paid"), "CLUSTERING").await;
     two.subscribe("c2", "T", ("TAG", "shipped"), "CLUSTERING").await;
-    let differ = ["the members of g do not subscribe to the same: c1 to T (paid) and c2 to T (shipped)"];
+    let differ = [
+        "the consumers in group \"g\" have different subscriptions: \"c1\" subscribes to T (paid) and \"c2\" subscribes to T (shipped)",
+    ];
     assert_eq!(kit.told("subscriptions-differ"), differ);
     two.subscribe("c2", "T", ("TAG", "paid"), "BROADCASTING").await;
     assert!(kit.told("subscriptions-differ").is_empty());
@@ -160,7 +162,10 @@ async fn too_many_members() {
     }
     assert!(kit.told("idle-consumers").is_empty());
     two.join("other", "g", "T").await;
-    assert_eq!(kit.told("idle-consumers"), ["g has 2 consumers and T 1 queue: 1 of them gets nothing"]);
+    assert_eq!(
+        kit.told("idle-consumers"),
+        ["group \"g\" has 2 consumers, but topic \"T\" has only 1 queue, so 1 consumer is idle"]
+    );
 }
 
 /// Clients at the wrong port are counted by what they want, and forgotten after an hour.
@@ -178,14 +183,14 @@ async fn mistaken_clients() {
         tokio::task::yield_now().await;
         findings = kit.told("wrong-port");
     }
-    assert!(findings[0].contains("looks for a NameServer: 2 times, last from 127.0.0.1:"), "{findings:?}");
-    assert!(findings[1].contains("which is the broker's, by HTTP/2"), "{findings:?}");
+    assert!(findings[0].contains("(2 times, most recently from 127.0.0.1:"), "{findings:?}");
+    assert!(findings[1].contains("a gRPC client (HTTP/2) connected to the broker port"), "{findings:?}");
 
     let (elsewhere, local) = ("203.0.113.9:7".parse().unwrap(), "203.0.113.5:10911".parse().unwrap());
     let (peer, _outbox) = Peer::inside(elsewhere, local, &kit.clock);
     assert_eq!(kit.broker.reachable_address(&address, &peer), Some(address.clone()));
     let misled = format!(
-        "203.0.113.9 on another machine was told that the broker is at {address}, where it finds only itself"
+        "client 203.0.113.9 is on another machine and cannot reach the advertised broker address {address}"
     );
     assert_eq!(kit.told("broker-out-of-reach"), [misled]);
     tokio::time::pause();
@@ -199,14 +204,20 @@ async fn mistaken_clients() {
 async fn topics_of_two_names() {
     let kit = Kit::start(&[]).await;
     kit.topic("orders", 1, &["one"], "");
-    assert_eq!(kit.told("unread-topic"), ["no group has read the 1 message of orders so far"]);
+    assert_eq!(
+        kit.told("unread-topic"),
+        ["topic \"orders\" has 1 message that no consumer group has read yet"]
+    );
     let mut client = kit.client().await;
     client.join("c", "g", "ordres").await;
-    let misspelt = "g reads ordres, to which no message was sent, and nobody reads orders: one of the two names is misspelt";
+    let misspelt = "group \"g\" subscribes to the empty topic \"ordres\", while topic \"orders\" has messages and no consumer; one name is probably misspelled";
     assert_eq!(kit.told("misspelt-topic"), [misspelt]);
     client.join("c", "g", "orders2").await;
     assert!(kit.told("misspelt-topic").is_empty());
-    assert_eq!(kit.told("empty-topic"), ["g reads orders2, to which no message was sent so far"]);
+    assert_eq!(
+        kit.told("empty-topic"),
+        ["group \"g\" subscribes to topic \"orders2\", which has not received a message yet"]
+    );
     client.send_message("orders2", 0, "later", "DELAY\u{1}18\u{2}").await;
     assert!(kit.told("empty-topic").is_empty(), "one is on its way");
     for (name, others, near) in [
@@ -229,15 +240,14 @@ async fn filters() {
     let mut client = kit.client().await;
     kit.topic("T", 2, &["one", "two"], "TAGS\u{1}cancelled\u{2}colour\u{1}red\u{2}");
     client.subscribe("c", "T", ("TAG", "canceled"), "CLUSTERING").await;
-    let misspelt = "g gets none of the 2 messages of T: it asks for canceled, which none has, and not for cancelled, which there is";
+    let misspelt = "group \"g\" filters on \"canceled\", but the producer sets \"cancelled\", so the filter does not match the 2 messages in topic \"T\"";
     assert_eq!(kit.told("misspelt-filter"), [misspelt]);
     client.subscribe("c", "T", ("TAG", "refunded"), "CLUSTERING").await;
     assert!(kit.told("misspelt-filter").is_empty());
-    let nothing =
-        "none of the 2 messages of T passes the filter of g so far, refunded; their tags are cancelled";
+    let nothing = "the filter \"refunded\" of group \"g\" does not match the 2 messages in topic \"T\"; tags found: \"cancelled\"";
     assert_eq!(kit.told("filter-without-match"), [nothing]);
     client.subscribe("c", "T", ("SQL92", "color = 'red'"), "CLUSTERING").await;
-    assert!(kit.told("misspelt-filter")[0].contains("it asks for color, which none has, and not for colour"));
+    assert!(kit.told("misspelt-filter")[0].contains("on \"color\", but the producer sets \"colour\""));
     client.subscribe("c", "T", ("SQL92", "colour = 'red'"), "CLUSTERING").await;
     let found = ids(&kit.broker.findings(PATIENCE));
     assert_eq!(found, Vec::<&str>::new(), "the key was set, so Apache would have it, too");
@@ -261,7 +271,7 @@ async fn what_apache_refuses() {
     kit.put_strange("T", "__SHARDINGKEY\u{1}a\u{2}", |_| ());
     assert!(kit.told("topic-needs-type").is_empty(), "a remoting client sent it");
     kit.put_strange("T", "__SHARDINGKEY\u{1}a\u{2}", |message| message.born_host = address);
-    assert!(kit.told("topic-needs-type")[0].contains("messages of type FIFO to T"));
+    assert!(kit.told("topic-needs-type")[0].contains("FIFO messages to topic \"T\""));
 }
 
 /// A group that stands still for a minute is found, with what holds it up.
@@ -285,14 +295,20 @@ async fn standstill() {
     kit.broker.locks.lock("g", "c", queues, kit.clock.now_ms());
     let told = kit.told("ordered-queue-blocked");
     assert!(
-        told[0].starts_with("the orderly consumer c of g has not got past message 0 in queue 1 of T for 6"),
+        told[0].starts_with("orderly consumer \"c\" in group \"g\" has been blocked at offset 0 in queue 1 of topic \"T\" for 6"),
         "{told:?}"
     );
-    assert!(told[0].ends_with("; 2 messages wait there"), "{told:?}");
+    assert!(told[0].ends_with("; 2 messages are pending"), "{told:?}");
     let told = kit.told("consumer-stands-still");
-    assert!(told[0].contains(" of g has had message 0 in queue 0 of T for 6"), "{told:?}");
+    assert!(
+        told[0].contains(" in group \"g\" has been stuck at offset 0 in queue 0 of topic \"T\" for 6"),
+        "{told:?}"
+    );
     let told = kit.told("queue-without-consumer");
-    assert!(told[0].starts_with("no consumer of g has read queue 2 of T for 6"), "{told:?}");
+    assert!(
+        told[0].starts_with("no consumer in group \"g\" (1 online) has read queue 2 of topic \"T\" for 6"),
+        "{told:?}"
+    );
     for queue_id in 0..3 {
         kit.broker.offsets.commit("g", "T", queue_id, QueueOffset(2));
     }
@@ -310,7 +326,7 @@ async fn groups_that_do_not_finish() {
     assert_eq!(client.pull("T", 0, 0).await.code, 0);
     assert!(kit.told("unfinished-messages").is_empty(), "it works on them");
     let open = told(kit.broker.findings_at_the_end(), "unfinished-messages");
-    assert_eq!(open, ["g has not finished 2 messages, 2 with its consumers, and has no consumer now"]);
+    assert_eq!(open, ["group \"g\" has no consumer online; pending: 2 messages, 2 with its consumers"]);
 
     let before = kit.broker.store.max_physical_offset().0;
     kit.put_strange("T", "UNIQ_KEY\u{1}K2\u{2}", |message| message.reconsume_times = 1);
@@ -320,13 +336,14 @@ async fn groups_that_do_not_finish() {
     kit.put_strange("T", "UNIQ_KEY\u{1}K3\u{2}", |message| message.reconsume_times = 2);
     client.send_back(before, "0").await;
     let failing = kit.told("retries-fail");
-    let beginning = "g has failed 3 times so far to consume message K3 of T, last with 127.0.0.1:";
+    let beginning =
+        "group \"g\" has failed 3 times to consume message K3 from topic \"T\" (recently on \"127.0.0.1:";
     assert!(
         failing[0].starts_with(beginning) && failing[0].ends_with("; 1 message failed 3 times or more"),
         "{failing:?}"
     );
     client.send_back(before, "-1").await;
-    assert_eq!(kit.told("dead-letters"), ["g has given up 1 message, which %DLQ%g has now"]);
+    assert_eq!(kit.told("dead-letters"), ["group \"g\" has 1 message in its dead-letter queue \"%DLQ%g\""]);
 }
 
 /// A group whose offset is behind the end of its queue is found, and one that began behind messages.
@@ -337,12 +354,12 @@ async fn offsets() {
     kit.topic("T", 1, &["one", "two"], "");
     client.join("c", "g", "T").await;
     client.pull("T", 0, 2).await;
-    let before = "g began at the end of T: 2 messages before that are not for it";
+    let before = "group \"g\" started at the latest offset of topic \"T\" and skipped 2 messages";
     assert_eq!(kit.told("messages-before-group"), [before]);
     kit.broker.offsets.commit("g", "T", 0, QueueOffset(2));
     assert!(kit.told("offset-outside-queue").is_empty());
     kit.broker.offsets.commit("g", "T", 0, QueueOffset(5));
-    let beyond = "g goes on at message 5 of queue 0 of T, which ends at 2: it would skip the next 3 messages";
+    let beyond = "group \"g\" has committed offset 5 in queue 0 of topic \"T\", but the max offset is 2, so it would skip the next 3 messages";
     assert_eq!(kit.told("offset-outside-queue"), [beyond]);
 }
 
@@ -362,7 +379,7 @@ async fn transactions() {
     let silent = kit.told("transaction-check-unanswered");
     assert!(
         silent[0]
-            .starts_with("p1 of tx_p was asked 3 s ago about a half message for T, which came from itself"),
+            .starts_with("producer \"p1\" in group \"tx_p\" has not responded to a transaction check for 3 s; the same producer sent"),
         "{silent:?}"
     );
     tokio::time::resume();
@@ -386,7 +403,7 @@ async fn messages() {
     kit.put_strange("T", "", |message| message.born_timestamp += 7_200_000);
     let ahead = kit.told("client-clock-ahead");
     assert!(
-        ahead[0].starts_with("127.0.0.1:5 sent a message to T that was made 2h in the future"),
+        ahead[0].starts_with("the clock of client 127.0.0.1:5 is ahead: it sent a message to topic \"T\" with a born time 2h in the future"),
         "{ahead:?}"
     );
     kit.clock.travel(Duration::from_secs(1));

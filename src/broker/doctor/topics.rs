@@ -106,15 +106,16 @@ pub(super) fn misspelt_topic(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::topic(topic),
             detail: coded!(
                 "misspelt-topic",
-                "{group} reads {topic}, to which no message was sent, and nobody reads {similar}: one of \
-                 the two names is misspelt",
+                "group \"{group}\" subscribes to the empty topic \"{topic}\", while topic \"{similar}\" \
+                 has messages and no consumer; one name is probably misspelled",
                 group = it.readers[0],
                 topic,
                 similar = near
             ),
             remedy: coded!(
                 "remedy-match-topic-names",
-                "let producers and consumers use the same name; --strict-topics refuses {topic} at once",
+                "use the same topic name in producers and consumers; with `--strict-topics` the server \
+                 rejects \"{topic}\" instead of creating it",
                 topic
             ),
             evidence: json!({"topic": topic, "groups": it.readers, "near": near}),
@@ -131,13 +132,13 @@ pub(super) fn empty_topic(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::topic(topic),
             detail: coded!(
                 "empty-topic",
-                "{group} reads {topic}, to which no message was sent so far",
+                "group \"{group}\" subscribes to topic \"{topic}\", which has not received a message yet",
                 group = it.readers[0],
                 topic
             ),
             remedy: coded!(
                 "remedy-check-producer",
-                "look whether the producer is there, and to which topic it sends"
+                "check that the producer is running and sends to this topic"
             ),
             evidence: json!({"topic": topic, "groups": it.readers}),
         }
@@ -153,13 +154,13 @@ pub(super) fn unread_topic(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::topic(topic),
             detail: coded!(
                 "unread-topic",
-                "no group has read the {messages} of {topic} so far",
+                "topic \"{topic}\" has {messages} that no consumer group has read yet",
                 messages = messages(it.new),
                 topic
             ),
             remedy: coded!(
                 "remedy-check-consumer",
-                "look whether the consumer is there, and to which topic it subscribes"
+                "check that the consumer is running and subscribes to this topic"
             ),
             evidence: json!({"topic": topic, "messages": it.new}),
         }
@@ -179,15 +180,16 @@ pub(super) fn message_near_limit(look: &Look<'_>) -> Vec<Symptom> {
             subject: subject::topic(topic),
             detail: coded!(
                 "message-near-limit",
-                "a message of {topic} takes {bytes} bytes, and {limit} are allowed (maxMessageSize)",
+                "a message in topic \"{topic}\" is {bytes} bytes, close to the limit of {limit} \
+                 (maxMessageSize)",
                 topic,
                 bytes,
                 limit
             ),
             remedy: coded!(
                 "remedy-shrink-messages",
-                "keep large things elsewhere and send where they are; a limit that is raised counts for the \
-                 broker and for every producer"
+                "store large payloads elsewhere and send a reference, or raise the limit on the broker \
+                 and in every producer"
             ),
             evidence: json!({"topic": topic, "bytes": bytes, "limit": limit}),
         });
@@ -215,15 +217,16 @@ pub(super) fn client_clock_ahead(look: &Look<'_>) -> Vec<Symptom> {
             subject: coded!("subject-client", "client {client}", client = client.ip()),
             detail: coded!(
                 "client-clock-ahead",
-                "{client} sent a message to {topic} that was made {ahead} in the future: its clock is ahead \
-                 of the server's",
+                "the clock of client {client} is ahead: it sent a message to topic \"{topic}\" with a \
+                 born time {ahead} in the future",
                 client,
                 topic = config.topic_name,
                 ahead = format!("{ahead:#}")
             ),
             remedy: coded!(
                 "remedy-set-client-clock",
-                "set the clock of that machine (NTP): a delivery at a named time comes too late by as much"
+                "synchronize that machine's clock (NTP); otherwise its scheduled messages arrive late by \
+                 the same amount"
             ),
             evidence: json!({"client": client, "topic": config.topic_name, "ahead_ms": ahead_ms}),
         });

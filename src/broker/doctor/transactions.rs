@@ -34,16 +34,16 @@ pub(super) fn without_producer(look: &Look<'_>) -> Vec<Symptom> {
         ),
         detail: coded!(
             "transaction-without-producer",
-            "no producer has decided about {messages} for {topic}, and none of group {group} is there to be \
-             asked",
+            "producer group \"{group}\" has not committed or rolled back {messages} for topic \
+             \"{topic}\", and has no producer online for the transaction check",
             messages = messages(count),
             topic,
             group
         ),
         remedy: coded!(
             "remedy-start-producer",
-            "start a producer of {group} with its TransactionListener; `rmq-lite clock advance 1m` has it \
-             asked at once",
+            "start a producer in group \"{group}\" with a TransactionListener; `rmq-lite clock advance \
+             1m` triggers the check at once",
             group
         ),
         evidence: json!({"group": group, "topic": topic, "messages": count}),
@@ -70,7 +70,7 @@ pub(super) fn check_unanswered(look: &Look<'_>) -> Vec<Symptom> {
         let (client, sender) = (&asked.client_id, record.born_host);
         let seconds = (broker.clock.liveness_ms() - question.at_ms) / 1_000;
         let from = if sender == asked.peer.address() {
-            coded!("sender-itself", "itself")
+            coded!("sender-itself", "the same producer")
         } else {
             coded!("sender-address", "{sender}", sender)
         };
@@ -78,8 +78,8 @@ pub(super) fn check_unanswered(look: &Look<'_>) -> Vec<Symptom> {
             subject: coded!("subject-producer-group", "producer group {group}", group),
             detail: coded!(
                 "transaction-check-unanswered",
-                "{client} of {group} was asked {seconds} s ago about a half message for {topic}, which came \
-                 from {sender}, and has not answered so far",
+                "producer \"{client}\" in group \"{group}\" has not responded to a transaction check for \
+                 {seconds} s; {sender} sent the half message to topic \"{topic}\"",
                 client,
                 group,
                 seconds,
@@ -88,8 +88,9 @@ pub(super) fn check_unanswered(look: &Look<'_>) -> Vec<Symptom> {
             ),
             remedy: coded!(
                 "remedy-answer-transaction-checks",
-                "any producer of a group may be asked: one without a TransactionListener needs a group of \
-                 its own, and one with it may hang in checkLocalTransaction"
+                "any producer in the group can receive a check: move producers without a \
+                 TransactionListener to their own group, and make sure that checkLocalTransaction does \
+                 not hang"
             ),
             evidence: json!({
                 "group": group, "topic": topic, "client": client, "seconds": seconds, "sender": sender,
@@ -107,14 +108,14 @@ pub(super) fn given_up(look: &Look<'_>) -> Vec<Symptom> {
         subject: coded!("subject-transactions", "transactions"),
         detail: coded!(
             "transaction-given-up",
-            "{messages} of transactions were given up, because no producer decided about them; {topic} has \
-             them",
+            "the broker moved {messages} to topic \"{topic}\" because no transaction check ended in a \
+             commit or rollback",
             messages = messages(count),
             topic = TRANS_CHECK_MAX_TIME_TOPIC
         ),
         remedy: coded!(
             "remedy-decide-transactions",
-            "let checkLocalTransaction commit or roll back in the end"
+            "make checkLocalTransaction eventually return commit or rollback"
         ),
         evidence: json!({"messages": count, "topic": TRANS_CHECK_MAX_TIME_TOPIC}),
     };

@@ -30,7 +30,7 @@ pub(super) fn resource() -> Resource {
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Findings {
-    /// The worst first.
+    /// Sorted by severity, errors first.
     pub(crate) findings: Vec<CodedFinding>,
 }
 
@@ -38,7 +38,7 @@ pub(crate) struct Findings {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct DoctorQuery {
-    /// How long a consumer may take for one message before it counts as stalled, such as `5s`. Default: `1m`.
+    /// How long a consumer may take for one message before it counts as stuck, such as `5s`. Default: `1m`.
     patience: Option<String>,
 }
 

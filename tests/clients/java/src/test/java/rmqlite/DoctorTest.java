@@ -46,7 +46,7 @@ class DoctorTest extends ClientTest {
         Until.holds("the doctor finds " + kind + " with " + text, SOON, () -> {
             // With little patience, or what stands still would take a minute.
             for (String finding : server.get("/api/v1/doctor?patience=2s").split("\\{\"id\":")) {
-                if (finding.startsWith("\"" + kind + "\"") && finding.contains(text)) {
+                if (finding.startsWith("\"" + kind + "\"") && finding.replace("\\\"", "'").contains(text)) {
                     return true;
                 }
             }
@@ -75,7 +75,7 @@ class DoctorTest extends ClientTest {
         String topic = Admin.of(server).createTopic(server, "orders", 4);
         consume(server, "billing", topic, "paid");
         consume(server, "billing", topic, "shipped");
-        finds("subscriptions-differ", "to orders (paid) and ");
+        finds("subscriptions-differ", "subscribes to orders (paid) and ");
     }
 
     /** A consumer whose topic, and one whose tag, is not spelt as the producer spells it. */
@@ -86,8 +86,8 @@ class DoctorTest extends ClientTest {
         producer.send(message("refunds", "cancelled", "2"));
         consume(server, "billing", "ordres", "*");
         consume(server, "support", "refunds", "canceled");
-        finds("misspelt-topic", "nobody reads orders");
-        finds("misspelt-filter", "not for cancelled, which there is");
+        finds("misspelt-topic", "topic 'orders' has messages and no consumer");
+        finds("misspelt-filter", "the producer sets 'cancelled'");
     }
 
     /** A 4.x client at the gRPC port, and a 5.x client at the NameServer's, which begins with TLS. */
@@ -97,13 +97,13 @@ class DoctorTest extends ClientTest {
         lost.setNamesrvAddr(server.grpc());
         lost.start();
         assertThrows(Exception.class, () -> lost.send(message("orders", "1")));
-        finds("wrong-port", "which is for gRPC, as one of the remoting protocol");
+        finds("wrong-port", "a remoting client looking for the NameServer connected to the gRPC port");
         ClientConfiguration wrong = ClientConfiguration.newBuilder().setEndpoints(server.namesrv())
             .setRequestTimeout(Duration.ofSeconds(2)).build();
         ClientServiceProvider provider = ClientServiceProvider.loadService();
         assertThrows(Exception.class,
             () -> provider.newProducerBuilder().setClientConfiguration(wrong).setTopics("orders").build());
-        finds("wrong-port", "which is the NameServer's, by HTTP/2");
+        finds("wrong-port", "a gRPC client (HTTP/2) connected to the NameServer port");
     }
 
     /** A message that fails each time, and then is a dead letter. */
@@ -121,9 +121,9 @@ class DoctorTest extends ClientTest {
         String next = "{\"advance_to_next\":\"retry\"}";
         server.post("/api/v1/clock", next, 200);
         server.post("/api/v1/clock", next, 200);
-        finds("retries-fail", "billing has failed 3 times so far");
+        finds("retries-fail", "'billing' has failed 3 times");
         server.post("/api/v1/clock", next, 200);
-        finds("dead-letters", "billing has given up 1 message");
+        finds("dead-letters", "'billing' has 1 message in its dead-letter queue");
     }
 
     /** A transaction whose producer has gone without a decision. */
@@ -135,7 +135,7 @@ class DoctorTest extends ClientTest {
         producer.start();
         producer.sendMessageInTransaction(message("orders", "half"), null);
         producer.shutdown();
-        finds("transaction-without-producer", "none of group shop is there to be asked");
+        finds("transaction-without-producer", "producer group 'shop' has not committed or rolled back");
     }
 
     /** Members that do not want the same of their group, and more of them than there are queues. */
@@ -149,10 +149,10 @@ class DoctorTest extends ClientTest {
         all.subscribe(topic, "*");
         new Received(all);
         all.start();
-        finds("message-models-differ", "wants all of them (BROADCASTING)");
+        finds("message-models-differ", "uses BROADCASTING");
         consume(server, "support", topic, "*");
         consume(server, "support", topic, "*");
-        finds("idle-consumers", "support has 2 consumers and orders 1 queue: 1 of them gets nothing");
+        finds("idle-consumers", "'support' has 2 consumers, but topic 'orders' has only 1 queue, so 1 consumer is idle");
     }
 
     /** Topics of which one side is missing, and a group that went before it had finished. */
@@ -160,17 +160,17 @@ class DoctorTest extends ClientTest {
     void oneSideIsMissing() throws Exception {
         DefaultMQProducer producer = producer(server);
         producer.send(message("orders", "paid", "1"));
-        finds("unread-topic", "no group has read the 1 message of orders so far");
+        finds("unread-topic", "'orders' has 1 message that no consumer group has read yet");
         consume(server, "support", "complaints", "*");
-        finds("empty-topic", "support reads complaints, to which no message was sent so far");
+        finds("empty-topic", "'support' subscribes to topic 'complaints', which has not received a message yet");
         consume(server, "billing", "orders", "refunded");
-        finds("filter-without-match", "their tags are paid");
+        finds("filter-without-match", "tags found: 'paid'");
         Received received = consume(server, "shipping", "orders", "*");
         received.awaitAll(List.of("1"), SOON);
         received.awaitCommitted(server, "orders");
         received.consumer.shutdown();
         producer.send(message("orders", "paid", "2"));
-        finds("unfinished-messages", "shipping has not finished 1 message");
+        finds("unfinished-messages", "'shipping' has no consumer online; pending: 1 message");
     }
 
     /** A message that could hardly be longer. */
@@ -180,7 +180,7 @@ class DoctorTest extends ClientTest {
         producer.setCompressMsgBodyOverHowmuch(Integer.MAX_VALUE);
         producer.start();
         producer.send(message("orders", "x".repeat(3_900_000)));
-        finds("message-near-limit", "and 4194304 are allowed (maxMessageSize)");
+        finds("message-near-limit", "the limit of 4194304 (maxMessageSize)");
     }
 
     /** A producer of transactions that was asked and does not answer. */
@@ -209,7 +209,7 @@ class DoctorTest extends ClientTest {
         });
         producer.start();
         producer.sendMessageInTransaction(message("orders", "half"), null);
-        finds("transaction-check-unanswered", "has not answered so far");
+        finds("transaction-check-unanswered", "has not responded to a transaction check");
     }
 
     /** A 5.x client that sends what the topic is not made for. */
@@ -219,7 +219,7 @@ class DoctorTest extends ClientTest {
         ClientConfiguration configuration = ClientConfiguration.newBuilder().setEndpoints(server.grpc()).build();
         Producer producer = closing(provider.newProducerBuilder().setClientConfiguration(configuration).setTopics("orders").build());
         producer.send(provider.newMessageBuilder().setTopic("orders").setMessageGroup("42").setBody(new byte[] {'1'}).build());
-        finds("topic-needs-type", "messages of type FIFO to orders");
+        finds("topic-needs-type", "FIFO messages to topic 'orders'");
     }
 
     /** A filter that works here, and with Apache only if a key is set. */
@@ -230,7 +230,7 @@ class DoctorTest extends ClientTest {
         consumer.subscribe(topic, MessageSelector.bySql("amount > 10"));
         new Received(consumer);
         consumer.start();
-        finds("sql-filter-needs-key", "billing filters orders by SQL92");
+        finds("sql-filter-needs-key", "'billing' filters topic 'orders' with SQL92");
     }
 
     /** Consumers that do not get on: one hangs, one is suspended, and an orderly one fails again and again. */
@@ -268,9 +268,9 @@ class DoctorTest extends ClientTest {
         producer.send(message("suspended", "2"));
         received.awaitAll(List.of("1", "2"), SOON);
         producer.send(message("suspended", "3"));
-        finds("consumer-stands-still", "of hanging has had message 0 in queue 0");
-        finds("ordered-queue-blocked", "of ordered has not got past message 0 in queue 0");
-        finds("queue-without-consumer", "no consumer of suspended has read queue 0");
+        finds("consumer-stands-still", "'hanging' has been stuck at offset 0 in queue 0");
+        finds("ordered-queue-blocked", "'ordered' has been blocked at offset 0 in queue 0");
+        finds("queue-without-consumer", "no consumer in group 'suspended' (1 online) has read queue 0");
     }
 
     /** Two processes that take each other for themselves, as containers do that share an address and a process id. */
@@ -281,7 +281,7 @@ class DoctorTest extends ClientTest {
             Peer peer = closing(Peer.start(Map.of("rocketmq.client.name", "same"), "consume", server.namesrv(), "billing", topic));
             peer.awaitLine("started", SOON.multipliedBy(2));
         }
-        finds("client-id-shared", "two consumers of billing have the client id ");
+        finds("client-id-shared", "two consumers in group 'billing' share the client ID ");
     }
 
     /** Offsets that lead nowhere, and messages that were there before their group. */
@@ -298,12 +298,12 @@ class DoctorTest extends ClientTest {
         late.subscribe(topic, "*");
         new Received(late);
         late.start();
-        finds("messages-before-group", "late began at the end of orders: 2 messages before that are not for it");
+        finds("messages-before-group", "'late' started at the latest offset of topic 'orders' and skipped 2 messages");
         DefaultMQPullConsumer consumer = pullConsumer(server, "billing");
         MessageQueue queue = consumer.fetchSubscribeMessageQueues(topic).iterator().next();
         consumer.pull(queue, "*", 0, 1);
         consumer.getOffsetStore().updateConsumeOffsetToBroker(queue, 100, false);
-        finds("offset-outside-queue", "billing goes on at message 100 of queue 0 of orders, which ends at 2");
+        finds("offset-outside-queue", "'billing' has committed offset 100 in queue 0 of topic 'orders', but the max offset is 2");
     }
 
     /** A producer that never decides, asked as often as it may be. */
@@ -320,7 +320,7 @@ class DoctorTest extends ClientTest {
             server.advance("1m");
             return server.get("/api/v1/transactions").contains("\"total\":0");
         });
-        finds("transaction-given-up", "1 message of transactions were given up");
+        finds("transaction-given-up", "the broker moved 1 message to topic");
     }
 
     /** A broker that names its loopback address to a client on another machine. */
@@ -330,7 +330,7 @@ class DoctorTest extends ClientTest {
         DefaultMQProducer producer = producer(server);
         producer.setRetryTimesWhenSendFailed(0);
         assertThrows(Exception.class, () -> producer.send(message("orders", "to nobody"), 2_000));
-        finds("broker-out-of-reach", "on another machine was told that the broker is at 127.0.0.1");
+        finds("broker-out-of-reach", "cannot reach the advertised broker address 127.0.0.1");
     }
 
     /** A producer whose clock is ahead. */
@@ -358,7 +358,7 @@ class DoctorTest extends ClientTest {
         closing(producer::shutdown);
         producer.start();
         producer.send(message("orders", "1"));
-        finds("client-clock-ahead", "sent a message to orders that was made 1m in the future");
+        finds("client-clock-ahead", "sent a message to topic 'orders' with a born time 1m in the future");
     }
 
     /** Leaves every transaction open. */
