@@ -331,7 +331,7 @@ impl Broker {
                 && queues.iter().any(is_new)
             {
                 let queue_nums = queues.last().map_or(1, |last| last + 1).max(1);
-                tracing::warn!(%topic, queue_nums, "adopting a topic that has messages but no configuration");
+                tracing::warn!(%topic, queue_nums, "found messages of a topic without configuration; creating the topic");
                 self.topics.create_internal(&topic, queue_nums, perm::READ | perm::WRITE, false);
             }
         }
@@ -400,7 +400,7 @@ impl Broker {
                 broker.stats.sample(broker.clock.now_ms());
                 broker.look_after_clients();
                 for topic in broker.topics.expire_provisional() {
-                    tracing::debug!(topic, "nobody used a topic that was only asked for");
+                    tracing::debug!(topic, "deleted an unused topic that a route request had created");
                 }
             }
         });
@@ -474,7 +474,7 @@ impl Broker {
         Some(
             self.store
                 .refusal()
-                .unwrap_or_else(|| coded!("store-takes-no-messages", "the store takes no messages now")),
+                .unwrap_or_else(|| coded!("store-takes-no-messages", "the store is not accepting messages")),
         )
     }
 
@@ -570,9 +570,9 @@ impl Broker {
         });
         if let Some((_, known)) = near.min_by_key(|(distance, _)| *distance) {
             let known = &known.topic_name;
-            tracing::warn!(topic, peer = %peer.address(), "asked for a topic that does not exist; did you mean {known}?");
+            tracing::warn!(topic, peer = %peer.address(), "a client requested a topic that does not exist; did you mean {known:?}?");
         } else {
-            tracing::info!(topic, peer = %peer.address(), "asked for a topic that does not exist");
+            tracing::info!(topic, peer = %peer.address(), "a client requested a topic that does not exist");
         }
     }
 

@@ -216,10 +216,10 @@ async fn scrape(
 /// Reads the state of the server's parts on a thread that may block.
 async fn read<T: Send + 'static>(look: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
     spawn_blocking(look).await.map_err(|cause| {
-        tracing::error!("reading for the console failed: {cause}");
+        tracing::error!("an admin API read failed: {cause}");
         Problem::new(
             StatusCode::INTERNAL_SERVER_ERROR,
-            coded!("handler-failed", "reading failed; the server's log says more"),
+            coded!("handler-failed", "internal error while reading; see the server's log"),
         )
     })
 }

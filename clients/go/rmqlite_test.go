@@ -78,7 +78,7 @@ func ExampleStartServer() {
 	if err := rmq.Call(ctx, "POST", "/await", wanted, &found); errors.As(err, &problem) {
 		fmt.Println(problem.Status, problem.Detail)
 	}
-	// Output: 408 0 of 1 came within 1ms; there is no topic orders
+	// Output: 408 timed out after 1ms with 0 of 1 matching messages; there is no topic orders
 }
 
 // What is delivered after half an hour is awaited at once when the clock is moved.
@@ -252,15 +252,15 @@ func TestWhatCameInstead(t *testing.T) {
 	)
 	mustFail(t, func(t testing.TB) {
 		rmq.For(t).Await(rmqlite.Messages{Topic: "orders", Key: "41", Timeout: time.Millisecond})
-	}, "0 of 1 came within 1ms", "\n    others: ", sent[1].ID)
+	}, "timed out after 1ms with 0 of 1 matching messages", "\n    others: ", sent[1].ID)
 	mustFail(t, func(t testing.TB) {
 		order := rmqlite.Order{By: "key", AscendingBy: "property:step"}
 		rmq.For(t).Expect(rmqlite.Messages{Topic: "orders", Min: 1, Max: 3, Order: order, Unique: "key", Settle: time.Millisecond})
 	}, "have the same key", "\n    violations: ", sent[1].ID)
 	mustFail(t, func(t testing.TB) {
 		rmq.For(t).Expect(rmqlite.Messages{Topic: "orders", None: true, Settle: time.Millisecond})
-	}, "2 messages came, not 0")
-	mustFail(t, func(t testing.TB) { rmq.For(t).Idle(rmqlite.Idle{Group: "billing"}) }, "there is no consumer group billing")
+	}, "expected 0, but found 2 messages")
+	mustFail(t, func(t testing.TB) { rmq.For(t).Idle(rmqlite.Idle{Group: "billing"}) }, "consumer group \"billing\" does not exist")
 }
 
 // Time passes by as much as is asked for, and what is due by then is delivered.
@@ -268,7 +268,7 @@ func TestClock(t *testing.T) {
 	rmq := rmqlite.Start(t)
 	later := rmqlite.Messages{Topic: "reminders", Timeout: time.Millisecond}
 	rmq.Send(rmqlite.NewMessage{Topic: "reminders", Body: "1", Delay: 90 * time.Minute})
-	mustFail(t, func(t testing.TB) { rmq.For(t).Await(later) }, "with a delay")
+	mustFail(t, func(t testing.TB) { rmq.For(t).Await(later) }, "scheduled for later delivery")
 	before := time.UnixMilli(rmq.Clock().Advance(time.Minute).NowMS)
 	equal(t, "deliveries", 1, rmq.Clock().AdvanceToNext("delayed").Deliveries)
 	equal(t, "delivered", "1", bodies(rmq.Await(later)))

@@ -95,7 +95,7 @@ impl Broker {
         let peer = self.consumers.member(group, client_id)?.peer;
         let address = peer.address();
         peer.close();
-        tracing::info!(group, client_id, %address, "a client was disconnected by hand");
+        tracing::info!(group, client_id, %address, "client disconnected by an administrator");
         Some(address)
     }
 }

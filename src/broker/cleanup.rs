@@ -15,7 +15,7 @@ pub(super) fn clean_expired_consume_queue(broker: &Arc<Broker>, _: Call<NoHeader
     let broker = broker.clone();
     Outcome::blocking(move || {
         let removed = broker.store.clean_expired_consume_queues(&|topic| broker.topics.is_system(topic))?;
-        tracing::info!(removed, "consume queues without messages removed");
+        tracing::info!(removed, "deleted empty consume queues");
         Ok(Reply::success())
     })
 }
@@ -26,7 +26,7 @@ pub(super) fn clean_unused_topic(broker: &Arc<Broker>, _: Call<NoHeader>) -> Out
     Outcome::blocking(move || {
         for (topic, _) in broker.store.topics_with_queues() {
             if broker.topics.get(&topic).is_none() && !broker.topics.is_system(&topic) {
-                tracing::info!(%topic, "queues of a topic that does not exist removed");
+                tracing::info!(%topic, "deleted the queues of a topic that does not exist");
                 broker.store.delete_topic(&topic)?;
             }
         }
@@ -39,7 +39,7 @@ pub(super) fn delete_expired_commit_log(broker: &Arc<Broker>, _: Call<NoHeader>)
     let broker = broker.clone();
     Outcome::blocking(move || {
         let deleted = broker.store.delete_expired_files_now()?;
-        tracing::info!(deleted, "expired commit log files deleted");
+        tracing::info!(deleted, "deleted expired commit log files");
         Ok(Reply::success())
     })
 }

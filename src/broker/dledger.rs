@@ -63,14 +63,14 @@ async fn lead(broker: &Arc<Broker>, member: &Member, term: u64, services: Lifecy
     broker.role.set_leading(Some(term));
     broker.registration.all_changed();
     let name = member.status().id;
-    tracing::info!(member = name, term, "leads its group, as broker 0");
+    tracing::info!(member = name, term, "became the Raft leader, with broker ID 0");
 
     let _ = member.watch().wait_for(|now| now.may_serve != Some(term)).await;
 
     broker.role.set_leading(None);
     broker.registration.all_changed();
     broker.hold.wake_all();
-    tracing::info!(member = name, term, "leads its group no more");
+    tracing::info!(member = name, term, "no longer the Raft leader");
     services.stop(SERVICES_LIMIT).await;
     broker.pop.log.clear();
     broker.transactions.clear(&mut broker.transactions.lock(), &broker.store);

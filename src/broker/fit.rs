@@ -75,7 +75,8 @@ pub(super) fn whole<'a>(store: &MessageStore, waited: &MessageRecord<'_>, text: 
         tracing::warn!(
             physical_offset,
             at,
-            "a message is delivered without the properties it left elsewhere"
+            "delivering a message without some of its properties: the original record that holds them \
+             cannot be read"
         );
         return Cow::Owned(remove_property(text, PROPERTIES_AT));
     };

@@ -133,7 +133,7 @@ pub(super) fn update_and_get_group_forbidden(
             return Outcome::Now(Err(Refusal::new(response::SUBSCRIPTION_GROUP_NOT_EXIST, remark)));
         }
         if !broker.groups.set_forbidden(&group, &topic, !readable) {
-            return illegal("too many topics are forbidden to this group".to_owned());
+            return illegal("this group has too many forbidden topics".to_owned());
         }
     }
     let body = GroupForbidden {

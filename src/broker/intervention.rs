@@ -59,7 +59,11 @@ impl Broker {
     pub(crate) async fn save_ended_delays(&self) -> Result<(), CodedText> {
         let saved = self.saving.flush(&[DELAYS_FILE]).await;
         saved.map_err(|cause| {
-            coded!("delay-end-not-saved", "the message may wait again after a restart: {cause}", cause)
+            coded!(
+                "delay-end-not-saved",
+                "the change was not saved, so the message may be delayed again after a restart: {cause}",
+                cause
+            )
         })
     }
 
@@ -73,7 +77,7 @@ impl Broker {
         {
             return Err(InjectError::NoMembers(group.clone()));
         }
-        tracing::info!(?fault, "a fault is ordered");
+        tracing::info!(?fault, "fault injected");
         self.faults.inject(fault).map_err(InjectError::Limit)?;
         if let Some(group) = &rebalanced {
             let event = || Event { at_ms: self.clock.now_ms(), groups: vec![group], ..Event::default() };
@@ -87,7 +91,7 @@ impl Broker {
         let before = self.ha.throttle.get();
         let throttling =
             Throttling { paused: paused.unwrap_or(before.paused), lag_ms: lag_ms.unwrap_or(before.lag_ms) };
-        tracing::info!(throttling.paused, throttling.lag_ms, "replication is steered");
+        tracing::info!(throttling.paused, throttling.lag_ms, "replication settings changed");
         self.ha.throttle.set(throttling);
     }
 

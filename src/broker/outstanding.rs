@@ -50,16 +50,12 @@ impl Outstanding {
             "pending-messages",
             "{messages}{in_flight}{retrying}{delayed}",
             messages = messages(self.messages),
-            in_flight = clause(self.in_flight, |count| coded!(
-                "pending-in-flight",
-                ", {count} with its consumers",
-                count
-            )),
-            retrying =
-                clause(self.retrying, |count| coded!("pending-retrying", ", {count} failed before", count)),
+            in_flight =
+                clause(self.in_flight, |count| coded!("pending-in-flight", ", {count} in flight", count)),
+            retrying = clause(self.retrying, |count| coded!("pending-retrying", ", {count} retrying", count)),
             delayed = clause(self.delayed, |count| coded!(
                 "pending-delayed",
-                ", {count} to be retried later",
+                ", {count} scheduled for retry",
                 count
             )),
         )

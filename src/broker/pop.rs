@@ -329,7 +329,7 @@ fn check(broker: &Arc<Broker>, call: &Call<PopMessageRequestHeader>) -> Result<R
     }
     if broker.is_slave() {
         // A check point is a message, and a slave stores none of its own.
-        let remark = format!("the broker[{}] is a slave, and gives no messages by pop", host());
+        let remark = format!("the broker[{}] is a slave and does not serve POP requests", host());
         return Err(Refusal::new(response::NO_PERMISSION, remark));
     }
     if keys.broker_permission & perm::READ == 0 {
@@ -341,7 +341,10 @@ fn check(broker: &Arc<Broker>, call: &Call<PopMessageRequestHeader>) -> Result<R
         return Err(invalid(format!("the broker[{}] pop message's num is greater than {BATCH_MAX}", host())));
     }
     if header.max_msg_nums < 1 {
-        return Err(invalid(format!("maxMsgNums must be 1 to {BATCH_MAX}, not {}", header.max_msg_nums)));
+        return Err(invalid(format!(
+            "maxMsgNums must be between 1 and {BATCH_MAX}, not {}",
+            header.max_msg_nums
+        )));
     }
     check_invisible(broker, header.invisible_time)?;
     if !keys.timer_wheel_enable {
@@ -392,7 +395,7 @@ fn check_invisible(broker: &Broker, invisible_ms: i64) -> Result<(), Refusal> {
     if (0..=max_ms).contains(&invisible_ms) {
         return Ok(());
     }
-    let remark = format!("invisibleTime must be 0 to {max_ms} ms, not {invisible_ms}");
+    let remark = format!("invisibleTime must be between 0 and {max_ms} ms, not {invisible_ms}");
     Err(Refusal::new(response::INVALID_PARAMETER, remark))
 }
 
@@ -704,7 +707,12 @@ fn leave_check_point(
     let key = Key::new(queue, receipt);
     if let Err(refusal) = check_point(broker, receipt.revive_queue_id, &key, offsets, receipt.invisible_ms) {
         let (topic, group) = (queue.topic, queue.group);
-        tracing::warn!(topic, group, cause = refusal.remark, "nothing is popped");
+        tracing::warn!(
+            topic,
+            group,
+            cause = refusal.remark,
+            "cannot store the POP checkpoint, so no messages were delivered"
+        );
         return false;
     }
     broker.stats.topic(queue.topic).group(queue.group).check_pointed();

@@ -93,7 +93,7 @@ fn pull_after_heartbeat(broker: &Arc<Broker>, mut call: Call<PullMessageRequestH
                 () = heard => {}
                 () = &mut time_over => {
                     let (group, topic) = (&call.header.consumer_group, &call.header.topic);
-                    tracing::debug!(%group, %topic, "a pull is served by an older expression than its own");
+                    tracing::debug!(%group, %topic, "serving a pull with an outdated subscription");
                     break;
                 }
             }
@@ -275,7 +275,8 @@ fn check(
     if broker.hears_master() && !keys.slave_read_enable {
         return Err(super::refusal::rejected(&coded!(
             "slave-read-disabled",
-            "this broker is a slave, its master is there, and slaveReadEnable is not set"
+            "this broker is a slave and its master is online; read from the master, or set \
+             slaveReadEnable=true"
         ))
         .into());
     }

@@ -50,7 +50,7 @@ pub(crate) fn needed_name(field: &'static str, name: &str) -> Result<(), Refusal
 /// Refuses a name that is too long to be kept.
 pub(crate) fn not_endless(field: &'static str, name: &str) -> Result<(), Refusal> {
     if name.len() > CLIENT_NAME_BYTES_MAX {
-        let problem = format!("has {} bytes, at most {CLIENT_NAME_BYTES_MAX} are allowed", name.len());
+        let problem = format!("has {} bytes; the limit is {CLIENT_NAME_BYTES_MAX}", name.len());
         return Err(DecodeError::Field { field, problem }.into());
     }
     Ok(())
@@ -59,7 +59,7 @@ pub(crate) fn not_endless(field: &'static str, name: &str) -> Result<(), Refusal
 /// Decodes the JSON body of a client's request, such as a heartbeat.
 pub(crate) fn client_body<T: DeserializeOwned>(expected: &'static str, bytes: &[u8]) -> Result<T, Refusal> {
     if bytes.len() > CLIENT_BODY_BYTES_MAX {
-        let problem = format!("it has {} bytes, at most {CLIENT_BODY_BYTES_MAX} are allowed", bytes.len());
+        let problem = format!("it has {} bytes; the limit is {CLIENT_BODY_BYTES_MAX}", bytes.len());
         return Err(DecodeError::Body { expected, problem }.into());
     }
     Ok(body::decode_from_client(expected, bytes)?)
@@ -78,8 +78,8 @@ pub(crate) fn put_refused(
             response::SERVICE_NOT_AVAILABLE,
             coded!(
                 "service-not-available",
-                "service not available now. It may be caused by one of the following reasons: the broker's \
-                 disk is full, the broker is slave, or it is shutting down. Here: {reason}",
+                "service not available now. It may be caused by one of the following reasons: the \
+                 broker's disk is full, the broker is slave, or it is shutting down. Cause: {reason}",
                 reason = store
                     .refusal()
                     .filter(|now| now.as_str() == reason)
@@ -91,7 +91,7 @@ pub(crate) fn put_refused(
             coded!(
                 "message-exceeds-limits",
                 "the message is illegal, maybe msg body or properties length not matched. msg body length \
-                 limit {max_message_bytes}B, msg properties length limit 32KB. Here: {cause}",
+                 limit {max_message_bytes}B, msg properties length limit 32KB. Cause: {cause}",
                 max_message_bytes,
                 cause = cause.text()
             ),
@@ -116,8 +116,8 @@ pub(crate) fn rejected(why: &CodedText) -> CodedRefusal {
 pub(crate) fn no_majority() -> CodedRefusal {
     let remark = coded!(
         "no-majority",
-        "in-sync replicas not enough: no majority of the group has confirmed it, so \
-                               it may be stored or not"
+        "in-sync replicas not enough: a majority of the Raft group did not confirm the write, so it may \
+         or may not be stored"
     );
     CodedRefusal::new(response::SYSTEM_ERROR, remark)
 }
@@ -134,7 +134,8 @@ pub(crate) fn illegal(problem: &CodedText) -> CodedRefusal {
 pub(crate) fn not_saved(why: CodedText) -> CodedRefusal {
     let remark = coded!(
         "change-not-saved",
-        "not saved, so that it counts only until the broker ends or can save it: {cause}",
+        "the change is in effect but not saved, and will be lost if the broker stops before it can be \
+         saved: {cause}",
         cause = why
     );
     CodedRefusal::new(response::SYSTEM_ERROR, remark)

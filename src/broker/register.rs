@@ -153,7 +153,7 @@ impl Registration {
                         return;
                     }
                     if !warned {
-                        tracing::warn!(namesrv = %server.address, "not registered, will keep trying: {why}");
+                        tracing::warn!(namesrv = %server.address, "cannot register with the NameServer; will retry: {why}");
                         warned = true;
                     }
                     broker.clock.sleep(RETRY_PAUSE).await;
@@ -232,7 +232,7 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
         tokio::select! {
             _ = wanted.changed() => {}
             () = broker.clock.sleep(until_full) => {}
-            () = client.closed() => return "the connection ended".to_owned(),
+            () = client.closed() => return "the connection was closed".to_owned(),
         }
     }
 }
@@ -245,7 +245,7 @@ async fn register(
     topics: Vec<Arc<TopicConfig>>,
 ) -> Result<(), String> {
     if broker.faults.strikes(FaultPoint::NameServerRegister, Event::default) {
-        return Err("a fault was ordered".to_owned());
+        return Err("injected fault".to_owned());
     }
     let mut broker_id = broker.keys().broker_id;
     if let Some(member) = broker.member() {

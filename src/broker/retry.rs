@@ -124,7 +124,12 @@ fn send_back(broker: &Arc<Broker>, call: &Call<ConsumerSendMsgBackRequestHeader>
     let origin = message.property(property_name::RETRY_TOPIC).unwrap_or(record.topic).to_owned();
     broker.put_inner(message)?;
     if dead {
-        tracing::info!(group, origin, physical_offset = header.offset, "a message became a dead letter");
+        tracing::info!(
+            group,
+            origin,
+            physical_offset = header.offset,
+            "message moved to the dead-letter queue"
+        );
     }
     count(broker, group, &origin, dead);
     let (now_ms, client) = (broker.clock.now_ms(), call.peer.address());
@@ -165,7 +170,7 @@ pub(super) fn dead_letter_stored(broker: &Broker, header: &SendMessageRequestHea
     let group = header.topic.strip_prefix(RETRY_PREFIX).unwrap_or_default();
     let properties = header.properties.as_deref().unwrap_or_default();
     let origin = crate::wire::message::property(properties, property_name::RETRY_TOPIC).unwrap_or_default();
-    tracing::info!(group, origin, "a message became a dead letter");
+    tracing::info!(group, origin, "message moved to the dead-letter queue");
     count(broker, group, origin, true);
 }
 
@@ -198,7 +203,8 @@ pub(super) fn dlq_topic(broker: &Broker, group: &str) -> Result<Arc<TopicConfig>
 }
 
 fn topic_missing(topic: &str) -> Refusal {
-    let illegal = name::validate_topic(topic).err().map(|problem| format!(", and cannot: {problem}"));
+    let illegal =
+        name::validate_topic(topic).err().map(|problem| format!(", and cannot be created: {problem}"));
     let remark = format!("topic[{}] not exist{}", shown(topic), illegal.unwrap_or_default());
     Refusal::new(response::SYSTEM_ERROR, remark)
 }
@@ -206,7 +212,8 @@ fn topic_missing(topic: &str) -> Refusal {
 fn no_message_at(broker: &Broker, offset: i64) -> Refusal {
     let (begin, end) = (broker.store.min_physical_offset().0, broker.store.max_physical_offset().0);
     let remark = format!(
-        "look message by offset failed, {offset}: no message begins there; the commit log goes from {begin} to {end}"
+        "look message by offset failed, {offset}: no message starts at this offset; the commit log spans \
+         {begin} to {end}"
     );
     Refusal::new(response::SYSTEM_ERROR, remark)
 }

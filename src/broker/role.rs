@@ -91,7 +91,7 @@ impl Broker {
             Role::Slave(_) => {
                 let remark = coded!(
                     "slave-takes-no-messages",
-                    "this broker is a slave, and takes no messages; send to its master"
+                    "this broker is a slave and does not accept messages; send them to the master"
                 );
                 Err(CodedRefusal::new(response::SERVICE_NOT_AVAILABLE, remark))
             }
@@ -105,13 +105,14 @@ impl Broker {
         match self.other_leader() {
             Some(leader) => rejected(&coded!(
                 "leader-is-other",
-                "this broker is not the leader of its group, {leader} is",
+                "this broker is not the Raft leader; the leader is {leader}",
                 leader
             )),
-            None if !self.is_slave() => {
-                rejected(&coded!("majority-unreachable", "this broker does not hear a majority of its group"))
-            }
-            None => rejected(&coded!("no-leader", "this broker's group has no leader now")),
+            None if !self.is_slave() => rejected(&coded!(
+                "majority-unreachable",
+                "this broker cannot reach a majority of its Raft group"
+            )),
+            None => rejected(&coded!("no-leader", "this broker's Raft group has no leader")),
         }
     }
 

@@ -143,7 +143,7 @@ fn put_one<R>(
     };
     let queue_id = queue_of_send(broker, call, config)?;
     if call.body.is_empty() {
-        return Err(illegal(&coded!("body-empty", "the message's body is empty")));
+        return Err(illegal(&coded!("body-empty", "the message body is empty")));
     }
     let properties = header.properties.as_deref().unwrap_or_default();
     let shorter;
@@ -260,12 +260,12 @@ fn put_batch(broker: &Arc<Broker>, call: &Call<SendMessageRequestHeader>) -> Res
     if let Some(name) = wanted.later.or(wanted.half.then_some(property_name::TRAN_MSG)) {
         return Err(illegal(&coded!(
             "batch-delayed-or-transactional",
-            "a batch cannot be delayed or transactional, and it has property {name}",
+            "a batch cannot be delayed or transactional; remove property {name}",
             name
         )));
     }
     let entries: Vec<_> = message::batch_entries(&call.body).collect::<Result<_, _>>().map_err(|cause| {
-        illegal(&coded!("batch-malformed", "the batch's body is broken: {cause}", cause = cause.to_string()))
+        illegal(&coded!("batch-malformed", "the batch body is malformed: {cause}", cause = cause.to_string()))
     })?;
     if entries.is_empty() {
         return Err(illegal(&coded!("batch-empty", "the batch is empty")));

@@ -139,7 +139,7 @@ impl Broker {
             if keys.get(key).is_none_or(|set| set.is_empty())
                 && let Err(error) = keys.set(key, &value, Origin::Program)
             {
-                tracing::debug!(%error, key, "not shown");
+                tracing::debug!(%error, key, "omitted a key from the reported configuration");
             }
         }
         keys
@@ -178,11 +178,8 @@ impl Change {
                 return Err(failed(format!("{} is not a known key{guess}", shorten(&entry.key))));
             };
             if entry.value.len() > VALUE_BYTES_MAX {
-                let remark = format!(
-                    "{} has {} bytes, at most {VALUE_BYTES_MAX} are allowed",
-                    known.name,
-                    entry.value.len()
-                );
+                let remark =
+                    format!("{} has {} bytes; the limit is {VALUE_BYTES_MAX}", known.name, entry.value.len());
                 return Err(failed(remark));
             }
             let applied = change.configured.set(&entry.key, &entry.value, Origin::Admin).map_err(failed)?;
@@ -196,7 +193,7 @@ impl Change {
                 change.names.push(known.name);
             }
             if let Effect::None(reason) = known.effect {
-                change.idle.push(format!("{} has no effect here: {reason}", known.name));
+                change.idle.push(format!("{} has no effect in rmq-lite: {reason}", known.name));
             }
             // A changed port only changes the registered address, as on the reference: the socket stays.
             if applied.live || known.name == "listenPort" {
@@ -212,7 +209,7 @@ impl Change {
     fn remark(&self) -> String {
         let later = match self.later.as_slice() {
             [] => None,
-            names => Some(format!("counts after a restart: {}", names.join(", "))),
+            names => Some(format!("takes effect after a restart: {}", names.join(", "))),
         };
         let lines: Vec<_> = later.into_iter().chain(self.idle.iter().cloned()).collect();
         lines.join("; ")
@@ -255,7 +252,7 @@ mod tests {
         );
         let body = "autoCreateTopicEnable=false\nbrokerName=other\n";
         let updated = client.call(request::UPDATE_BROKER_CONFIG, &[], body).await;
-        assert_eq!(refusal(&updated), (0, "counts after a restart: brokerName"));
+        assert_eq!(refusal(&updated), (0, "takes effect after a restart: brokerName"));
         assert_eq!(kit.broker.name(), "b");
         assert_eq!(kit.broker.topics.create_in_send("TBW102", "T", 1), None);
         let after = client.call(request::GET_BROKER_CONFIG, &[], "").await;
@@ -325,7 +322,9 @@ mod tests {
         let (code, remark) = refusal(&updated);
         assert_eq!(code, 0);
         assert!(
-            remark.starts_with("counts after a restart: brokerName; aclEnable has no effect here: "),
+            remark.starts_with(
+                "takes effect after a restart: brokerName; aclEnable has no effect in rmq-lite: "
+            ),
             "{remark}"
         );
     }

@@ -161,8 +161,8 @@ async fn run(broker: Arc<Broker>, slave: Arc<Slave>, life: Lifecycle) {
                     slave.hears_master.store(true, Ordering::Relaxed);
                     tokio::select! {
                         () = broker.clock.sleep(PERIOD) => {}
-                        () = client.closed() => break "the connection ended".to_owned(),
-                        _ = known.changed() => break "it is elsewhere now".to_owned(),
+                        () = client.closed() => break "the connection was closed".to_owned(),
+                        _ = known.changed() => break "the master's address changed".to_owned(),
                     }
                 }
             }
@@ -177,7 +177,7 @@ async fn run(broker: Arc<Broker>, slave: Arc<Slave>, life: Lifecycle) {
         let copied_at = slave.copied.lock().topics_at;
         broker.adopt_topics_of_the_store(copied_at);
         if !warned {
-            tracing::warn!(%master, "cannot copy from the master, will keep trying: {why}");
+            tracing::warn!(%master, "cannot copy metadata from the master; will retry: {why}");
             warned = true;
         }
         broker.clock.sleep(RETRY_PAUSE).await;
@@ -262,7 +262,10 @@ async fn take_offsets(
         // A new process, perhaps in the directory of an earlier one.
         match persist::load::<ConsumerOffsetSerializeWrapper>(&file) {
             Ok(found) => before = found.map(|found| found.offset_table).unwrap_or_default(),
-            Err(cause) => tracing::warn!("what groups consumed here meanwhile stays unknown: {cause}"),
+            Err(cause) => tracing::warn!(
+                "cannot load the saved copy of the master's offsets, so progress made on this slave may \
+                 be lost: {cause}"
+            ),
         }
     }
     // Written before the offsets are taken over: what is then further here than in this file was committed here.
@@ -348,10 +351,10 @@ fn split(before: &Offsets, mut masters: Offsets, here: &Offsets) -> (Offsets, Ve
 /// Asks the master for a table; `None` when it refuses or answers something else.
 async fn ask<T: serde::de::DeserializeOwned>(client: &Client, code: i32) -> Result<Option<T>, String> {
     let Some(answer) = call(client, Request::new(code, &NoHeader)).await? else { return Ok(None) };
-    match body::decode("a table of the master", &answer.body) {
+    match body::decode("the master's metadata", &answer.body) {
         Ok(table) => Ok(Some(table)),
         Err(cause) => {
-            tracing::warn!(code, "the master's answer cannot be read, so the copy stays as it is: {cause}");
+            tracing::warn!(code, "cannot parse the master's response; keeping the previous copy: {cause}");
             Ok(None)
         }
     }
@@ -362,7 +365,7 @@ async fn call(client: &Client, request: Request) -> Result<Option<Command>, Stri
     let answer = client.call(request, CALL_LIMIT).await.map_err(|cause| cause.to_string())?;
     if answer.code != response::SUCCESS {
         let remark = answer.remark.as_deref().unwrap_or_default();
-        tracing::debug!(code, answer = answer.code, remark, "the master refused");
+        tracing::debug!(code, answer = answer.code, remark, "the master rejected the request");
         return Ok(None);
     }
     Ok(Some(answer))

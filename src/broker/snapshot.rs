@@ -117,7 +117,7 @@ pub enum RestoreError {
     #[error(transparent)]
     Reset(#[from] store::Error),
     /// A message was refused; those before it are there.
-    #[error("only {0} messages were brought back: {1}")]
+    #[error("only {0} messages were restored: {1}")]
     Put(usize, PutError),
 }
 
@@ -187,7 +187,7 @@ impl Broker {
             }
             if attempts == ATTEMPTS {
                 tracing::warn!(
-                    "a snapshot lacks messages that are damaged or were deleted while it was taken"
+                    "the snapshot omits messages that are damaged or were deleted while it was taken"
                 );
                 return snapshot;
             }
@@ -204,7 +204,7 @@ impl Broker {
         let pops = PopLedger::with(self.pop.log.all_out());
         let end = self.store.max_physical_offset().0;
         if let Err(cause) = self.store.dispatch_all() {
-            tracing::warn!(%cause, "a snapshot lacks the messages that are not on the disk");
+            tracing::warn!(%cause, "the snapshot omits messages that are not on disk");
         }
         let mut topics = self.topics.all();
         topics.retain(|config| holds_topic(&config.topic_name));

@@ -75,7 +75,8 @@ impl Broker {
         let queue_dir = self.keys().consume_queue_dir();
         if name::case::is_ignored_in(&queue_dir) {
             tracing::info!(
-                "the store's volume ignores case, so topics and groups must differ in more than case"
+                "the store's file system is case-insensitive, so topic and group names must differ in \
+                 more than case"
             );
             self.topics.ignore_case(queue_dir);
             self.groups.ignore_case();
@@ -112,7 +113,7 @@ pub(crate) fn update_and_create_topic(
         let topic_filter_type = TopicFilterType::from_name(&topic_filter_type).ok_or_else(|| {
             illegal(coded!(
                 "topic-filter-type-unknown",
-                "topicFilterType {name} is unknown",
+                "unknown topicFilterType \"{name}\"",
                 name = shorten(&topic_filter_type)
             ))
         })?;
@@ -282,7 +283,7 @@ impl Broker {
         let messages = self.message_count(&config);
         self.store.empty_topic(topic)?;
         self.discard_pops(topic);
-        tracing::info!(topic, messages, "a topic was emptied");
+        tracing::info!(topic, messages, "deleted all messages of a topic");
         Ok(messages)
     }
 }

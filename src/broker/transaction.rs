@@ -255,7 +255,7 @@ pub(super) fn put_half(
     if state.table.len() >= HALVES_MAX {
         let remark = coded!(
             "too-many-transactions",
-            "[TOO_MANY]there are {max} undecided transactions, no more are taken",
+            "[TOO_MANY]the limit of {max} open transactions is reached; commit or roll back some first",
             max = HALVES_MAX
         );
         return Err(CodedRefusal::new(response::SYSTEM_BUSY, remark));
@@ -297,7 +297,7 @@ fn key_of(message: &InnerMessage, receipt: &Receipt) -> TransactionKey {
 pub(super) fn end_transaction(broker: &Arc<Broker>, call: Call<EndTransactionRequestHeader>) -> Answer {
     let header = &call.header;
     if broker.is_slave() {
-        let remark = "a slave cannot end a transaction";
+        let remark = "a slave cannot commit or roll back a transaction";
         return Err(Refusal::new(response::SLAVE_NOT_AVAILABLE, remark));
     }
     let commit = match header.commit_or_rollback {
@@ -306,10 +306,13 @@ pub(super) fn end_transaction(broker: &Arc<Broker>, call: Call<EndTransactionReq
         other => {
             broker.transactions.lock().table.answered(header.tran_state_table_offset);
             if other == 0 {
-                return Ok(Reply::success().remark("the transaction stays undecided, a check will ask again"));
+                return Ok(
+                    Reply::success().remark("the transaction stays open until the next transaction check")
+                );
             }
             return Err(failed(format!(
-                "commitOrRollback field wrong: {other} is not {} to commit, {} to roll back, nor 0 for not known yet",
+                "commitOrRollback field wrong: got {other}, expected {} (commit), {} (rollback) or 0 \
+                 (unknown)",
                 sys_flag::TRANSACTION_COMMIT,
                 sys_flag::TRANSACTION_ROLLBACK
             )));
@@ -318,7 +321,7 @@ pub(super) fn end_transaction(broker: &Arc<Broker>, call: Call<EndTransactionReq
     let ended = end(broker, header, commit, call.peer.address()).map_err(Refusal::from);
     if let Err(refusal) = &ended {
         // Clients send this one-way and never see the refusal.
-        tracing::info!(peer = %call.peer.address(), commit, remark = refusal.remark, "transaction not ended");
+        tracing::info!(peer = %call.peer.address(), commit, remark = refusal.remark, "transaction not committed or rolled back");
     }
     ended
 }
@@ -355,10 +358,10 @@ fn end_locked(
     state.table.answered(header.tran_state_table_offset);
     let known = state.table.get(header.tran_state_table_offset).filter(|half| half.physical_offset == at);
     let bytes = known.map_or_else(|| read(broker, at), |half| read_half(broker, half))?;
-    let bytes = bytes.ok_or_else(|| not_found(at, "there is no message"))?;
+    let bytes = bytes.ok_or_else(|| not_found(at, "no message was found"))?;
     let record = MessageRecord::decode(&bytes).map_err(|cause| not_found(at, cause))?;
     if record.topic != TRANS_HALF_TOPIC {
-        return Err(not_found(at, "the message there is no half message").into());
+        return Err(not_found(at, "the message is not a half message").into());
     }
     let stored = Stored::of(record);
     if !header.from_transaction_check {
@@ -366,14 +369,15 @@ fn end_locked(
     } else if broker.member().is_some() && record.property(UNIQ_KEY).is_some_and(|key| key != &*header.msg_id)
     {
         // The copy that was asked about was cut with a change of the leader, and another half message has its place.
-        return Err(not_found(at, "there is another half message now").into());
+        return Err(not_found(at, "a different half message is now stored").into());
     }
     let group = record.property(PGROUP).unwrap_or_default();
     if group != &*header.producer_group {
         let asked = shorten(&header.producer_group);
-        return Err(
-            failed(format!("The producer group wrong: the half message is of {group}, not {asked}")).into()
-        );
+        return Err(failed(format!(
+            "The producer group wrong: the half message belongs to \"{group}\", not \"{asked}\""
+        ))
+        .into());
     }
     if record.queue_offset != header.tran_state_table_offset {
         return Err(failed(format!(
@@ -384,7 +388,7 @@ fn end_locked(
     }
     let Some(queue_offset) = state.table.latest(stored.origin) else {
         let cause =
-            format!("queue offset {} was committed, rolled back or given up before", record.queue_offset);
+            format!("queue offset {} was already committed, rolled back or discarded", record.queue_offset);
         return Err(not_found(at, cause).into());
     };
     let now_ms = broker.clock.now_ms();
@@ -393,7 +397,7 @@ fn end_locked(
         // The message is delivered: even if the next step fails, it must not be committed again.
         state.ended(queue_offset, TransactionOutcome::Committed);
         if let Err(refusal) = write_op(broker, state, queue_offset, record.store_host) {
-            tracing::error!(queue_offset, remark = refusal.remark, "a commit is not recorded");
+            tracing::error!(queue_offset, remark = refusal.remark, "cannot record a transaction commit");
         }
     } else {
         write_op(broker, state, queue_offset, record.store_host)?;
@@ -407,7 +411,7 @@ fn end_locked(
             counts.rolled_back += 1;
         }
     });
-    tracing::debug!(group, queue_offset, commit, "a transaction is decided");
+    tracing::debug!(group, queue_offset, commit, "transaction committed or rolled back");
     broker.transactions.progressed(state, now_ms);
     broker.events.decided(now_ms, record.physical_offset, commit, header.from_transaction_check, client);
     Ok(Reply::success())
@@ -421,7 +425,8 @@ fn refuse_late(broker: &Broker, record: &MessageRecord<'_>) -> Result<(), Refusa
     let age_ms = broker.clock.now_ms() - record.store_timestamp;
     if age_ms > limit_ms {
         let remark = format!(
-            "the half message is {age_ms} ms old and {CHECK_IMMUNITY} allows {limit_ms} ms; a check will ask"
+            "the half message is {age_ms} ms old, but {CHECK_IMMUNITY} allows {limit_ms} ms; a \
+             transaction check will resolve it"
         );
         return Err(Refusal::new(response::ILLEGAL_OPERATION, remark));
     }
@@ -434,7 +439,7 @@ fn final_message(bytes: &Bytes, record: &MessageRecord<'_>) -> Result<InnerMessa
     let topic = message.property(REAL_TOPIC).map(str::to_owned);
     let queue_id = message.property(REAL_QID).and_then(|text| text.parse().ok()).filter(|id| *id >= 0);
     let (Some(topic), Some(queue_id)) = (topic, queue_id) else {
-        let cause = "it does not say where the message belongs";
+        let cause = "the message has no destination topic or queue";
         return Err(not_found(record.physical_offset, cause));
     };
     message.topic = topic;
@@ -470,19 +475,22 @@ pub(super) fn resume_check_half_message(
     let id = &call.header.msg_id;
     let (_, at) = parse_offset_message_id(id).map_err(failed)?;
     let mut state = broker.transactions.lock();
-    let bytes = read(broker, at)?.ok_or_else(|| not_found(at, "there is no message"))?;
+    let bytes = read(broker, at)?.ok_or_else(|| not_found(at, "no message was found"))?;
     let record = MessageRecord::decode(&bytes).map_err(failed)?;
     let origin = match record.topic {
         TRANS_HALF_TOPIC => Stored::of(record).origin,
         TRANS_CHECK_MAX_TIME_TOPIC => given_up_origin(&record)?,
-        topic => return Err(not_found(at, format!("the message there is one of topic {}", shorten(topic)))),
+        topic => return Err(not_found(at, format!("the message belongs to topic \"{}\"", shorten(topic)))),
     };
     let latest = state.table.latest(origin);
     if latest.is_none() && record.topic == TRANS_HALF_TOPIC {
-        return Err(not_found(at, format!("queue offset {} is decided or given up", record.queue_offset)));
+        return Err(not_found(
+            at,
+            format!("queue offset {} was already committed, rolled back or discarded", record.queue_offset),
+        ));
     }
     if latest.is_none() && load::is_committed(broker, &record, origin) {
-        return Err(not_found(at, "the message was resumed and committed before"));
+        return Err(not_found(at, "the message was already resumed and committed"));
     }
     let mut copy = InnerMessage::of_record(&bytes, &record).map_err(failed)?;
     TRANS_HALF_TOPIC.clone_into(&mut copy.topic);
@@ -498,7 +506,7 @@ fn given_up_origin(record: &MessageRecord<'_>) -> Result<i64, Refusal> {
     // Apache does not note the origin of a half message that it gives up; this number can be no queue offset.
     let origin = record.property(PREPARED_QUEUE_OFFSET).and_then(|text| text.parse().ok());
     if record.property(TRAN_MSG).is_none() || record.property(REAL_TOPIC).is_none() {
-        return Err(not_found(record.physical_offset, "the message there was no half message"));
+        return Err(not_found(record.physical_offset, "the message was not a half message"));
     }
     Ok(origin.unwrap_or(i64::MAX - record.queue_offset))
 }
@@ -509,7 +517,7 @@ fn read(broker: &Broker, at: i64) -> Result<Option<Bytes>, Refusal> {
     }
     if broker.store.is_uncommitted(at) {
         // Not `None`, which would count as gone for ever.
-        return Err(not_found(at, "nothing is committed yet"));
+        return Err(not_found(at, "the Raft group has not committed the message yet"));
     }
     Ok(broker.store.read_record(PhysicalOffset(at))?)
 }

@@ -89,7 +89,7 @@ pub(super) fn router(state: Arc<AppState>) -> Router<Arc<AppState>> {
         .fallback(async || {
             Problem::not_found(coded!(
                 "resource-not-found",
-                "there is no such resource; /api/v1/openapi.json lists them"
+                "resource not found; see /api/v1/openapi.json for all resources"
             ))
         })
         .method_not_allowed_fallback(unknown_method)

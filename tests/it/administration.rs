@@ -142,7 +142,10 @@ async fn groups() {
     let joined = client.call(request(request::HEART_BEAT, &[]).with_body(body), crate::kit::LIMIT).await;
     assert_eq!(joined.unwrap().code, response::SUCCESS);
     let refused = ask(&rig, "DELETE", "/groups/billing", &Value::Null, 409).await;
-    assert_eq!(refused["detail"], "billing has 1 consumers; it can be deleted when they have gone");
+    assert_eq!(
+        refused["detail"],
+        "cannot delete group \"billing\" while it has consumers online (1); stop them first"
+    );
     let left = [("clientID", "c"), ("consumerGroup", "billing")];
     let left = client.call(request(request::UNREGISTER_CLIENT, &left), crate::kit::LIMIT).await;
     assert_eq!(left.unwrap().code, response::SUCCESS);

@@ -210,7 +210,7 @@ async fn roles() {
     {
         let answer = call(&server, &members[0], change).await;
         assert_eq!(answer.code, response::SYSTEM_BUSY);
-        assert!(answer.remark.unwrap().ends_with("not the leader of its group, n1 is"));
+        assert!(answer.remark.unwrap().ends_with("not the Raft leader; the leader is n1"));
     }
     let at_follower = async |from| call(&server, &members[0], pull_request("T", 0, from, "*", 0)).await;
     until("a follower gives it", async || (bodies(&at_follower(0).await) == ["a"]).then_some(())).await;

@@ -178,7 +178,7 @@ async fn a_group_is_rebalanced() {
     let client = client.await.unwrap();
     let fault = r#"{"name":"f","at":{"group":"G"},"then":{"rebalance":true}}"#;
     let (status, problem) = web::post(&rig.server, "/api/v1/faults", fault).await;
-    assert!(status == 404 && problem.contains("the group G has no member"), "{problem}");
+    assert!(status == 404 && problem.contains("it has no consumers online in clustering mode"), "{problem}");
     client.call(heartbeat("c", "G"), LIMIT).await.unwrap();
     let mut hear = async || tokio::time::timeout(LIMIT, heard.recv()).await.unwrap();
     assert_eq!(hear().await.as_deref(), Some("G"), "it has joined");

@@ -188,7 +188,7 @@ async fn broken_batches() {
             let answer = batch(body).await;
             let remark = answer.remark.unwrap();
             assert_eq!(answer.code, response::MESSAGE_ILLEGAL, "{lie:?}: {remark}");
-            assert!(remark.contains("the batch's body is broken"), "{lie:?}: {remark}");
+            assert!(remark.contains("the batch body is malformed"), "{lie:?}: {remark}");
         }
     }
     let empty = batch(Vec::new()).await;

@@ -409,7 +409,7 @@ fn seed_and_fault_warnings_are_shown_once() {
         let stderr = run.finish(0);
         for warning in [
             "seed.yaml: line 1: `body` \"PAID\" is read as base64",
-            "faults.yaml: line 2: the fault \"a\" replaces the one on line 1",
+            "faults.yaml: line 2: fault \"a\" replaces the one on line 1",
         ] {
             assert_eq!(stderr.matches(warning).count(), 1, "{stderr}");
         }

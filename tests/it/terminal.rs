@@ -92,7 +92,7 @@ async fn topics() {
     assert!(has(&changed, &["writable", "no"]) && has(&changed, &["type", "FIFO"]), "{changed}");
     for words in ["show ordres", "set ordres --queues 2", "delete ordres --yes"] {
         let said = refusal(&rig, &format!("topic {words}")).await;
-        assert_eq!(said, "rmq-lite: there is no topic ordres; did you mean orders?\n");
+        assert_eq!(said, "rmq-lite: topic \"ordres\" does not exist; did you mean orders?\n");
     }
     let said = refusal(&rig, "topic delete orders").await;
     assert!(said.contains("orders is deleted with its 40 messages; groups that read it: 1"), "{said}");
@@ -100,7 +100,7 @@ async fn topics() {
     assert_eq!(json(&rig, "topic show orders").await["messages"], 40);
     assert_eq!(json(&rig, "topic delete orders --yes").await, json!({"topic": "orders", "messages": 40}));
     let said = refusal(&rig, "topic show orders").await;
-    assert_eq!(said, "rmq-lite: there is no topic orders; rmq-lite topic list shows what there is\n");
+    assert_eq!(said, "rmq-lite: topic \"orders\" does not exist; rmq-lite topic list shows what there is\n");
     rig.server.stop().await;
 }
 
@@ -128,11 +128,11 @@ async fn groups() {
         ["group show archiv", "group set archiv --retries 1", "group delete archiv", "offset show archiv"]
     {
         let said = refusal(&rig, words).await;
-        assert_eq!(said, "rmq-lite: there is no consumer group archiv; did you mean archive?\n");
+        assert_eq!(said, "rmq-lite: consumer group \"archiv\" does not exist; did you mean archive?\n");
     }
     assert!(refusal(&rig, "group delete archive").await.contains("--yes does it"));
     assert_eq!(text(&rig, "group delete archive --yes").await, "archive is deleted\n");
-    assert!(refusal(&rig, "group delete billing --yes").await.contains("when they have gone"));
+    assert!(refusal(&rig, "group delete billing --yes").await.contains("stop them first"));
     assert_eq!(json(&rig, "group list").await.as_array().unwrap().len(), 1);
     rig.server.stop().await;
 }
@@ -169,7 +169,7 @@ async fn offsets() {
     for (to, said) in [
         ("7 --yes", "orders has 4 queues, each with offsets of its own; name one with --queue"),
         ("11 --queue 1 --yes", "queue 1 of orders ends at 10, before 11"),
-        ("end --queue 9 --yes", "orders has no queue 9"),
+        ("end --queue 9 --yes", "has no queue 9"),
         ("soon --yes", "--to soon is no place: say begin, end, a time"),
     ] {
         let told = refusal(&rig, &format!("{reset} {to}")).await;
@@ -204,7 +204,7 @@ async fn messages() {
     let output = shell(&rig.server, "RMQ_LITE_WEB=127.0.0.1:1 rmq-lite message show ID0 --json").await;
     let shown: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(shown["timeline"].as_array().unwrap().len(), 2, "{shown}");
-    assert!(refusal(&rig, "message show nothing").await.contains("there is no message nothing"));
+    assert!(refusal(&rig, "message show nothing").await.contains("message \"nothing\" not found"));
     assert!(refusal(&rig, "message list --topic order").await.contains("did you mean orders?"));
     rig.server.stop().await;
 }
@@ -268,7 +268,7 @@ async fn clients_and_brokers() {
     assert_eq!(json(&rig, &format!("broker show {name} --config")).await["deleteWhen"], "05");
     for (words, said) in [
         ("cluster show nowhere", "there is no cluster nowhere"),
-        (&*format!("broker show {name}x"), &*format!("there is no broker {name}x; did you mean {name}?")),
+        (&*format!("broker show {name}x"), &*format!("broker \"{name}x\" not found; did you mean {name}?")),
     ] {
         assert!(refusal(&rig, words).await.contains(said), "{words}");
     }

@@ -39,7 +39,7 @@ async fn changes_outlive_the_server() {
     let data = tempfile::tempdir().unwrap();
     let rig = start(choices(data.path())).await;
     let remark = update_broker(&rig, "fileReservedTime=7\nbrokerClusterName=later\n").await;
-    assert_eq!(remark, "counts after a restart: brokerClusterName");
+    assert_eq!(remark, "takes effect after a restart: brokerClusterName");
     assert_eq!(update_namesrv(&rig, "orderMessageEnable=true").await, response::SUCCESS);
     assert_eq!(rig.server.broker().unwrap().cluster(), "DefaultCluster");
     rig.server.stop().await;
@@ -165,7 +165,10 @@ async fn what_no_start_accepts() {
             assert_eq!(answer.code, response::SYSTEM_ERROR, "{text}: {remark}");
             assert!(remark.contains(reason), "{text}: {remark}");
         }
-        assert_eq!(update_broker(&rig, "brokerRole=SYNC_MASTER").await, "counts after a restart: brokerRole");
+        assert_eq!(
+            update_broker(&rig, "brokerRole=SYNC_MASTER").await,
+            "takes effect after a restart: brokerRole"
+        );
         rig.server.stop().await;
         let rig = start(choices()).await;
         let offset = ask(request::GET_MAX_OFFSET, &[("topic", "T"), ("queueId", "0")]);

@@ -234,10 +234,10 @@ async fn the_clock_is_moved() {
         (r#"{"advance":"soon"}"#, "use 1ms to 365d"),
         (r#"{"advance":7}"#, "expected a string"),
         (r#"{"freez":true}"#, "`freez`; did you mean `freeze`?"),
-        (r#"{"scale":-1}"#, "scale is -1, and must be 0 to 100000"),
-        (r#"{"to":"2020-01-01T00:00:00Z"}"#, "no time in the year to come"),
-        (r#"{"to":"soon"}"#, "no time in the year to come"),
-        (r#"{"advance":"#, "it ends too early"),
+        (r#"{"scale":-1}"#, "scale must be between 0 and 100000, not -1"),
+        (r#"{"to":"2020-01-01T00:00:00Z"}"#, "not a time within the next year"),
+        (r#"{"to":"soon"}"#, "not a time within the next year"),
+        (r#"{"advance":"#, "unexpected end of input"),
     ] {
         let (status, problem) = post(&rig.server, "/api/v1/clock", wish).await;
         assert_eq!(status, 400, "{wish}: {problem}");

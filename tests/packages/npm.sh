@@ -72,7 +72,7 @@ cat > wait.spec.mjs << 'JS'
 import { RmqLite } from 'rmq-lite';
 import { expect, test } from 'vitest';
 test('the default wait is shorter than 5 s', { timeout: 0 }, async () => {
-  await expect((await RmqLite.start()).awaitMessages('Orders')).rejects.toThrow('0 of 1 came within 4s');
+  await expect((await RmqLite.start()).awaitMessages('Orders')).rejects.toThrow('timed out after 4s with 0 of 1 matching messages');
 });
 JS
 isolated node_modules/.bin/vitest run wait.spec.mjs || fail "the default wait under Vitest is wrong"

@@ -66,11 +66,11 @@ test('the language that is chosen on the page counts for findings and refusals',
   await press(page, '中文');
   await page.getByText('billing 各成员的订阅不一致：orders@1 订阅 orders 和 parcels@1 订阅 parcels').waitFor();
   await page.getByText('请让同组成员订阅相同的主题').waitFor();
-  for (const [hash, refusal] of [['#/groups/nobody', '没有消费者组 nobody'], ['#/messages?sql=(a>1', 'SQL92：表达式无效。括号未闭合：第 5 个字符，位于末尾']]) {
+  for (const [hash, refusal] of [['#/groups/nobody', '消费者组“nobody”不存在'], ['#/messages?sql=(a>1', 'SQL92：表达式无效。括号未闭合：第 5 个字符，位于末尾']]) {
     await visit(page, hash);
     await page.getByText(refusal, {exact: true}).waitFor();
   }
-  assert.equal((await told('groups/nobody')).detail, 'there is no consumer group nobody');
+  assert.equal((await told('groups/nobody')).detail, 'consumer group "nobody" does not exist');
 
   await visit(page, '#/lab');
   const order = async (fault, refusal) => {
@@ -80,12 +80,12 @@ test('the language that is chosen on the page counts for findings and refusals',
   };
   await order('{', '不是有效的 JSON');
   await order('{"name": "f", "then": {"cod": 1}}', '第 1 行：`then` 中有未知字段 `cod`；是否想输入 `code`？');
-  await order('{"name": "f", "then": {"code": "SYSTEM_BUZY"}}', 'SYSTEM_BUZY 不是响应码；是否想输入 SYSTEM_BUSY？');
+  await order('{"name": "f", "then": {"code": "SYSTEM_BUZY"}}', '未知的响应码“SYSTEM_BUZY”；是否想输入“SYSTEM_BUSY”？');
 
   const cluster = await open({origin: await outside(t), language: 'zh-CN', hash: '#/topics/ordes'});
-  await cluster.getByText('没有主题 ordes；是否想输入 orders？').waitFor();
+  await cluster.getByText('主题“ordes”不存在；是否想输入“orders”？').waitFor();
   await press(cluster, 'English');
-  await cluster.getByText('there is no topic ordes; did you mean orders?').waitFor();
+  await cluster.getByText('topic "ordes" does not exist; did you mean orders?').waitFor();
   assert.deepEqual(complaints, []);
   await stop();
   await order('{}', '服务器没有应答');

@@ -35,7 +35,7 @@ test('a consumer is followed until it has finished', async () => {
     const { id } = await rmq.send('Orders', 'two books');
     const [received] = await billing.receive(1);
     await rmq.awaitMessages('Orders', { key: id, group: 'billing', state: 'delivered' });
-    await assert.rejects(rmq.idle({ group: 'billing', timeout: '1ms' }), /billing has not finished/);
+    await assert.rejects(rmq.idle({ group: 'billing', timeout: '1ms' }), /group "billing" has not finished/);
     await billing.ack(received);
     const [order] = await rmq.awaitMessages('Orders', { group: 'billing', state: 'consumed' });
     assert.deepEqual([order.id, order.body, order.state], [id, 'two books', 'consumed']);
@@ -67,7 +67,7 @@ test('a wait in vain tells what came instead, and where it was asked', async () 
   const { id } = await rmq.send('Orders', 'two books', { keys: ['41'] });
   await assert.rejects(rmq.awaitMessages('Orders', { key: '42', timeout: '1ms' }), error => {
     assert(error instanceof assert.AssertionError);
-    assert.match(error.message, new RegExp(`of the last .*"42"\n.*${id}`));
+    assert.match(error.message, new RegExp(`latest mismatch: .*"42"\n.*${id}`));
     assert.match(error.stack ?? '', /rmq-lite\.test\.js/);
     assert.equal(/** @type {any} */ (error).problem.others[0].id, id);
     return true;
@@ -82,11 +82,11 @@ test('a violated expectation tells why', async () => {
 
 test('a mistake is no failed assertion', async () => {
   // @ts-expect-error
-  await assert.rejects(rmq.awaitMessages('Orders', { tags: 'new' }), { name: 'Error', message: /there is no field tags/ });
+  await assert.rejects(rmq.awaitMessages('Orders', { tags: 'new' }), { name: 'Error', message: /unknown field `tags`/ });
 });
 
 test('time passes on demand', async () => {
-  await assert.rejects(rmq.clock.advanceToNext('delayed'), { code: 'ERR_ASSERTION', message: /nothing is waiting/ });
+  await assert.rejects(rmq.clock.advanceToNext('delayed'), { code: 'ERR_ASSERTION', message: /nothing is scheduled/ });
   const journeys = [
     () => rmq.clock.advance('2h'),
     () => rmq.clock.advanceToNext(),

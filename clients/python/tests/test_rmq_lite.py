@@ -64,7 +64,7 @@ def test_cursor_leaves_out_what_was_before(rmq_lite):
 
 def test_wait_in_vain_tells_what_came_instead(rmq_lite):
     other = rmq_lite.send("Orders", "two books", keys=["41"])
-    with pytest.raises(AssertionError, match='of the last .*"42"') as failure:
+    with pytest.raises(AssertionError, match='latest mismatch: .*"42"') as failure:
         rmq_lite.await_("Orders", key="42", timeout=timedelta(milliseconds=1))
     assert other["id"] in str(failure.value)
     assert failure.value.problem["others"][0]["id"] == other["id"]
@@ -80,7 +80,7 @@ def test_violated_expectation_tells_why(rmq_lite):
 
 
 def test_mistake_is_no_failed_assertion(rmq_lite):
-    with pytest.raises(Refused, match="there is no field tags") as mistake:
+    with pytest.raises(Refused, match="unknown field `tags`") as mistake:
         rmq_lite.await_("Orders", tags="new")
     assert not isinstance(mistake.value, AssertionError)
 
@@ -90,7 +90,7 @@ def test_time_passes_on_demand(rmq_lite):
         now = datetime.fromtimestamp(rmq_lite.request("GET", "/clock")["now_ms"] / 1000, timezone.utc)
         return rmq_lite.clock.to(now + timedelta(hours=3))
 
-    with pytest.raises(AssertionError, match="nothing is waiting"):
+    with pytest.raises(AssertionError, match="nothing is scheduled"):
         rmq_lite.clock.advance_to_next("delayed")
     for journey in lambda: rmq_lite.clock.advance(timedelta(hours=2)), rmq_lite.clock.advance_to_next, in_three_hours:
         sent = rmq_lite.send("Reminders", "pay", delay=timedelta(hours=2))

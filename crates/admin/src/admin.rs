@@ -185,10 +185,10 @@ impl Admin {
     ) -> Result<T, Problem> {
         let view = self.backend.view(access).await?;
         spawn_blocking(move || read(&*view)).await.map_err(|cause| {
-            tracing::error!(target: "rmq_lite::web", "reading for the console failed: {cause}");
+            tracing::error!(target: "rmq_lite::web", "an admin API read failed: {cause}");
             Problem::new(
                 StatusCode::INTERNAL_SERVER_ERROR,
-                coded!("handler-failed", "reading failed; the server's log says more"),
+                coded!("handler-failed", "internal error while reading; see the server's log"),
             )
         })?
     }

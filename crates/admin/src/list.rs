@@ -190,7 +190,7 @@ impl ListQuery {
             let known = R::FIGURES.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
             let text = coded!(
                 "invalid-sort",
-                "sort is {sort}, and must be one of name, rate, {known}",
+                "cannot sort by \"{sort}\"; use one of name, rate, {known}",
                 sort = shorten(sort),
                 known
             );

@@ -207,7 +207,7 @@ impl Backend for RemoteBackend {
         if message.is_transactional() {
             return Err(Problem::bad_request(coded!(
                 "remote-transaction",
-                "a console of a cluster sends no transactions"
+                "`rmq-lite console` cannot send transactional messages"
             )));
         }
         Ok(())

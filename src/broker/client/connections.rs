@@ -161,7 +161,8 @@ fn stored_message(broker: &Broker, id: &str) -> Result<bytes::Bytes, Refusal> {
             format!("can not find message by the id {}{problem}", shorten(id)),
         )
     };
-    let (_, offset) = parse_offset_message_id(id).map_err(|_| refuse(", which is no offset message id"))?;
+    let (_, offset) =
+        parse_offset_message_id(id).map_err(|_| refuse(", which is not an offset message ID"))?;
     broker.store.read_record(PhysicalOffset(offset))?.ok_or_else(|| refuse(""))
 }
 
@@ -199,7 +200,7 @@ fn ask_consumer(broker: &Broker, group: &str, client_id: &str, request: Request)
                 let seconds = CALL_LIMIT.as_secs();
                 let remark = coded!(
                     "consumer-timed-out",
-                    "consumer <{group}> <{client_id}> Timeout: no answer within {seconds} seconds",
+                    "consumer <{group}> <{client_id}> Timeout: no response within {seconds} seconds",
                     group,
                     client_id,
                     seconds

@@ -54,7 +54,7 @@ pub(crate) fn register(
     let registers_producers = keys.enable_register_producer || !keys.reject_transaction_message;
     for producer in data.producer_data_set.into_iter().filter(|_| registers_producers) {
         if broker.producers.join(&producer.group_name, member.clone()) {
-            tracing::debug!(group = producer.group_name, client = member.client_id, "a producer has come");
+            tracing::debug!(group = producer.group_name, client = member.client_id, "producer connected");
             let (now_ms, client) = (broker.clock.now_ms(), peer.address());
             broker.events.member(now_ms, &producer.group_name, true, true, client);
             broker.producer_joined(&producer.group_name);
@@ -73,7 +73,7 @@ fn check_heartbeat(data: &HeartbeatData) -> Result<(), Refusal> {
         (subscriptions.sum(), HEARTBEAT_SUBSCRIPTIONS_MAX, "subscriptions"),
     ] {
         if count > max {
-            let remark = format!("the heartbeat names {count} {what}, at most {max} are allowed");
+            let remark = format!("the heartbeat lists {count} {what}; the limit is {max}");
             return Err(Refusal::new(response::INVALID_PARAMETER, remark));
         }
     }
@@ -188,7 +188,7 @@ impl Broker {
     fn consumer_left(&self, group: &str, peer: &Arc<Peer>) {
         let now_ms = self.clock.liveness_ms();
         let Some((client, remaining)) = self.consumers.leave(group, peer.id(), now_ms) else { return };
-        tracing::debug!(group, client, members = remaining.members, "a member has left its group");
+        tracing::debug!(group, client, members = remaining.members, "consumer left its group");
         self.events.member(self.clock.now_ms(), group, false, false, peer.address());
         if remaining.members == 0 && self.consumer_filters.group_gone(group, self.clock.now_ms()) {
             self.saving.soon();
@@ -224,7 +224,7 @@ impl Broker {
         let mut silent = self.consumers.silent_since(now_ms - self.keys().channel_expired_timeout);
         silent.extend(self.producers.silent_since(now_ms - PRODUCER_EXPIRED_MS));
         for peer in silent {
-            tracing::info!(peer = %peer.address(), "closing the connection of a client without heartbeats");
+            tracing::info!(peer = %peer.address(), "closing the connection of a client that stopped sending heartbeats");
             self.client_gone(&peer);
             peer.close();
         }

@@ -178,12 +178,15 @@ pub(crate) fn lock_batch_mq(broker: &Arc<Broker>, call: Call<NoHeader>) -> Answe
 fn may_lock(broker: &Broker, asked: &LockBatchRequestBody) -> Result<(), String> {
     let group = &asked.consumer_group;
     if broker.groups.get(group).is_none() {
-        return Err(format!("there is no group {}", shorten(group)));
+        return Err(format!("consumer group \"{}\" does not exist", shorten(group)));
     }
     let member = broker.consumers.member(group, &asked.client_id).is_some();
     let gathered = broker.clock.now_ms() >= broker.locks.gathering_until_ms;
     if !member && gathered && broker.consumers.group(group).is_some_and(|online| !online.members.is_empty()) {
-        return Err(format!("{} is no member of group {group}", shorten(&asked.client_id)));
+        return Err(format!(
+            "client \"{}\" is not a member of consumer group \"{group}\"",
+            shorten(&asked.client_id)
+        ));
     }
     Ok(())
 }
@@ -322,7 +325,7 @@ mod tests {
         kit.clock.travel(std::time::Duration::from_mins(1));
         assert_eq!(
             lock(&mut two, "c2", "g", &[("T", 0)]).await,
-            (0, "c2 is no member of group g".to_owned())
+            (0, "client \"c2\" is not a member of consumer group \"g\"".to_owned())
         );
     }
 
@@ -335,9 +338,9 @@ mod tests {
         let (mut one, mut two, mut stranger) = (kit.client().await, kit.client().await, kit.client().await);
         one.join("c1", "g", "T").await;
         two.join("c2", "g", "T").await;
-        let no_member = "stranger is no member of group g".to_owned();
+        let no_member = "client \"stranger\" is not a member of consumer group \"g\"".to_owned();
         assert_eq!(lock(&mut stranger, "stranger", "g", &all).await, (0, no_member.clone()));
-        let no_group = "there is no group unknown".to_owned();
+        let no_group = "consumer group \"unknown\" does not exist".to_owned();
         assert_eq!(lock(&mut stranger, "stranger", "unknown", &all).await, (0, no_group));
         let strange = [("T", 0), ("T", 2), ("T", -1), ("unknown", 0), ("T", i32::MAX)];
         assert_eq!(lock(&mut one, "c1", "g", &strange).await, (1, String::new()));

@@ -72,7 +72,7 @@ fn level(text: &str) -> Result<i32, CodedRefusal> {
         let shown = shorten(text);
         illegal(&coded!(
             "delay-level-invalid",
-            "property DELAY is \"{value}\", and a delay level is a whole number from 1",
+            "property DELAY is \"{value}\"; a delay level must be an integer of 1 or more",
             value = shown
         ))
     })
@@ -185,7 +185,12 @@ impl Schedule {
             let max = store.max_offset_in_queue(SCHEDULE_TOPIC, level - 1).0.max(min);
             if !(min..=max).contains(offset) {
                 let within = (*offset).clamp(min, max);
-                tracing::warn!(level, offset, within, "progress of a delay level was outside its queue");
+                tracing::warn!(
+                    level,
+                    offset,
+                    within,
+                    "the saved offset of a delay level was outside its queue; corrected it"
+                );
                 *offset = within;
             }
         }
@@ -385,7 +390,12 @@ impl Schedule {
         let offset = progress.offsets.get(&level).copied().unwrap_or(0);
         let max = broker.store.max_offset_in_queue(SCHEDULE_TOPIC, queue_id).0;
         if offset > max {
-            tracing::warn!(level, offset, max, "progress of a delay level was behind the end of its queue");
+            tracing::warn!(
+                level,
+                offset,
+                max,
+                "the saved offset of a delay level was past the end of its queue; corrected it"
+            );
             progress.offsets.insert(level, max);
         }
         let entry = broker.store.queue_entries(SCHEDULE_TOPIC, queue_id, QueueOffset(offset.min(max)), 1);
@@ -426,7 +436,7 @@ impl Schedule {
             let read = broker.store.read(SCHEDULE_TOPIC, queue_id, QueueOffset(at), &limits, &|_| true, None);
             for record in read.records.iter().flat_map(|piece| MessageRecord::decode_all(piece)) {
                 let Ok(record) = record else {
-                    tracing::error!(level = index + 1, "a delayed message cannot be read; passed over");
+                    tracing::error!(level = index + 1, "skipped a delayed message that cannot be read");
                     continue;
                 };
                 if record.queue_offset >= until {
@@ -441,12 +451,16 @@ impl Schedule {
                     Err(refusal) if refusal.code == response::MESSAGE_ILLEGAL => {
                         let physical_offset = record.physical_offset;
                         let remark = refusal.remark.as_str();
-                        tracing::error!(physical_offset, remark, "a delayed message is passed over");
+                        tracing::error!(
+                            physical_offset,
+                            remark,
+                            "skipped a delayed message that cannot be delivered"
+                        );
                     }
                     Err(refusal) => {
                         tracing::warn!(
                             remark = refusal.remark.as_str(),
-                            "a delayed message cannot be delivered yet"
+                            "cannot deliver a delayed message; will retry"
                         );
                         *offset = record.queue_offset;
                         return false;
@@ -468,12 +482,15 @@ fn deliver_one(broker: &Broker, record: &MessageRecord<'_>) -> Result<(), CodedR
     let Some((topic, queue_id, properties)) = destination(record) else {
         tracing::error!(
             physical_offset = record.physical_offset,
-            "a delayed message does not say where it belongs; passed over"
+            "skipped a delayed message without a destination topic or queue"
         );
         return Ok(());
     };
     if topic == TRANS_HALF_TOPIC {
-        tracing::error!(physical_offset = record.physical_offset, "a half message was delayed; passed over");
+        tracing::error!(
+            physical_offset = record.physical_offset,
+            "skipped a delayed half message; transactional messages cannot be delayed"
+        );
         return Ok(());
     }
     let properties = fit::whole(&broker.store, record, properties);

@@ -85,7 +85,7 @@ pub(in crate::broker) fn redirect(broker: &Broker, message: &mut InnerMessage) -
     let number: i64 = text.parse().map_err(|_| {
         illegal(&coded!(
             "timer-property-invalid",
-            "property {name} is \"{value}\", which is no whole number",
+            "property {name} is \"{value}\"; it must be an integer",
             name,
             value = shorten(text)
         ))
@@ -102,8 +102,8 @@ pub(in crate::broker) fn redirect(broker: &Broker, message: &mut InnerMessage) -
         let remark = coded!(
             "timer-delay-illegal",
             "timer message illegal, the delay time should not be bigger than the max delay {max_ms}ms; or \
-             if set del msg, the delay time should be bigger than the current time. Here: {name} is \
-             {number}, the time is {now_ms}",
+             if set del msg, the delay time should be bigger than the current time. Details: {name} is \
+             {number}, and the current time is {now_ms}",
             max_ms,
             name,
             number,
@@ -414,7 +414,7 @@ impl Timers {
             match deliver(&mut state, broker, timer, now_ms) {
                 Ok(()) => delivered += 1,
                 Err(refusal) => {
-                    tracing::warn!(remark = refusal.remark, "a timer cannot be delivered yet");
+                    tracing::warn!(remark = refusal.remark, "cannot deliver a scheduled message; will retry");
                     state.waiting.put_back(timer);
                     if delivered > 0 {
                         changed(&mut state, broker, now_ms);
@@ -460,7 +460,7 @@ fn read(state: &mut State, store: &MessageStore, now_ms: i64) -> (usize, bool) {
         let read = store.read(TIMER_TOPIC, 0, QueueOffset(at), &ReadLimits::messages(32), &|_| true, None);
         for record in read.records.iter().flat_map(|piece| MessageRecord::decode_all(piece)) {
             let Ok(record) = record else {
-                tracing::error!(from = at, "a timer's message cannot be read; passed over");
+                tracing::error!(from = at, "skipped a scheduled message that cannot be read");
                 continue;
             };
             state.waiting.take(&record, now_ms);
@@ -484,7 +484,7 @@ fn deliver(state: &mut State, broker: &Broker, timer: Timer, now_ms: i64) -> Res
     let read = broker.store.read(TIMER_TOPIC, 0, at, &ReadLimits::messages(1), &|_| true, None);
     let record = read.records.first().and_then(|bytes| MessageRecord::decode(bytes).ok());
     let Some(record) = record.filter(|record| record.queue_offset == timer.offset) else {
-        tracing::warn!(queue_offset = timer.offset, "a timer's message is no longer there");
+        tracing::warn!(queue_offset = timer.offset, "a scheduled message is no longer in the commit log");
         return Ok(());
     };
     if state.waiting.is_wanted(&record) {
@@ -505,7 +505,7 @@ fn put(broker: &Broker, record: &MessageRecord<'_>, now_ms: i64) -> Result<(), C
     let Some((topic, queue_id, properties)) =
         place.filter(|(topic, ..)| *topic != TRANS_HALF_TOPIC && *topic != TIMER_TOPIC)
     else {
-        tracing::error!(physical_offset, "a timer does not say where it belongs; passed over");
+        tracing::error!(physical_offset, "skipped a scheduled message without a destination topic or queue");
         return Ok(());
     };
     let whole = fit::whole(&broker.store, record, properties);
@@ -525,7 +525,11 @@ fn put(broker: &Broker, record: &MessageRecord<'_>, now_ms: i64) -> Result<(), C
     });
     match put {
         Err(refusal) if refusal.code == response::MESSAGE_ILLEGAL => {
-            tracing::error!(physical_offset, remark = refusal.remark.as_str(), "a timer is passed over");
+            tracing::error!(
+                physical_offset,
+                remark = refusal.remark.as_str(),
+                "skipped a scheduled message that cannot be delivered"
+            );
             Ok(())
         }
         put => put.map(drop),

@@ -108,7 +108,7 @@ fn serve(
 fn steer_group(broker: &Arc<Broker>, call: Call<SteerGroupRequestHeader>) -> Outcome {
     let member = broker.member().cloned();
     let steered = async move {
-        let member = member.ok_or("this broker is in no Raft group")?;
+        let member = member.ok_or("this broker is not a member of a Raft group")?;
         let SteerGroupRequestHeader { add, remove, transfer } = call.header;
         if let Some(peer) = add {
             member.add(peer.parse()?).await?;

@@ -150,7 +150,7 @@ impl Published {
                 self.replace(QUEUE_ENDS, ends);
             }
             Err(cause) => {
-                tracing::warn!("members that join now do not learn of queues without messages: {cause}");
+                tracing::warn!("cannot record the offsets of empty queues for new Raft members: {cause}");
             }
         }
         self.replace(TOPICS, topics);
@@ -191,7 +191,9 @@ fn of_table<'a>(rows: &'a Rows, table: &'a str) -> impl Iterator<Item = (&'a str
 fn read<T: DeserializeOwned>(rows: &Rows, table: &str) -> BTreeMap<String, T> {
     let row = |(name, value): (&str, &String)| {
         let value = fastjson::from_slice(value.as_bytes());
-        let value = value.inspect_err(|cause| tracing::error!(table, name, "a row is passed over: {cause}"));
+        let value = value.inspect_err(|cause| {
+            tracing::error!(table, name, "skipped an unreadable row of replicated metadata: {cause}")
+        });
         Some((name.to_owned(), value.ok()?))
     };
     of_table(rows, table).filter_map(row).collect()
@@ -273,7 +275,11 @@ pub(super) fn begin_queues(broker: &Broker, rows: &Rows) {
     for (topic, ends) in read::<BTreeMap<i32, i64>>(rows, QUEUE_ENDS) {
         for (queue_id, end) in ends {
             if let Err(cause) = broker.store.begin_queue_at(&topic, queue_id, QueueOffset(end)) {
-                tracing::error!(topic, queue_id, "a queue may begin at 0 again: {cause}");
+                tracing::error!(
+                    topic,
+                    queue_id,
+                    "cannot restore the offset of an empty queue, so it may restart at 0: {cause}"
+                );
             }
         }
     }

@@ -326,7 +326,7 @@ async fn groups_that_do_not_finish() {
     assert_eq!(client.pull("T", 0, 0).await.code, 0);
     assert!(kit.told("unfinished-messages").is_empty(), "it works on them");
     let open = told(kit.broker.findings_at_the_end(), "unfinished-messages");
-    assert_eq!(open, ["group \"g\" has no consumer online; pending: 2 messages, 2 with its consumers"]);
+    assert_eq!(open, ["group \"g\" has no consumer online; pending: 2 messages, 2 in flight"]);
 
     let before = kit.broker.store.max_physical_offset().0;
     kit.put_strange("T", "UNIQ_KEY\u{1}K2\u{2}", |message| message.reconsume_times = 1);

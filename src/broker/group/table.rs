@@ -102,7 +102,7 @@ impl SubscriptionGroupTable {
     fn take(&self, state: &mut State, configs: BTreeMap<String, SubscriptionGroupConfig>) {
         for (group, mut config) in configs {
             if let Err(problem) = name::validate_group(&group) {
-                tracing::warn!(file = %self.path.display(), "a group is passed over: {problem}");
+                tracing::warn!(file = %self.path.display(), "skipped an invalid consumer group: {problem}");
                 continue;
             }
             config.group_name.clone_from(&group);
@@ -178,7 +178,10 @@ impl SubscriptionGroupTable {
             return Some(known);
         }
         if self.groups.len() >= GROUPS_MAX {
-            tracing::warn!(group, "not created: there are {GROUPS_MAX} groups already");
+            tracing::warn!(
+                group,
+                "cannot create the consumer group: the limit of {GROUPS_MAX} groups is reached"
+            );
             return None;
         }
         if let Err(problem) = self.check_case_locked(&state, group) {
@@ -189,11 +192,12 @@ impl SubscriptionGroupTable {
         let config = Arc::new(SubscriptionGroupConfig::new(group));
         self.insert(&mut state, config.clone());
         self.count_change(&mut state);
-        tracing::info!(group, "subscription group created");
+        tracing::info!(group, "consumer group created");
         if name::validate_topic(&name::retry_topic(group)).is_err() {
             tracing::warn!(
                 group,
-                "the name is too long for a retry topic: what the group fails to consume stays with it"
+                "the group's name is too long for a retry topic, so the broker cannot retry its failed \
+                 messages; use a shorter name"
             );
         }
         Some(config)
@@ -204,7 +208,7 @@ impl SubscriptionGroupTable {
         let group = shown(group);
         let mut state = self.state.lock();
         if state.complaints.len() < COMPLAINTS_MAX && state.complaints.insert(group.to_owned()) {
-            tracing::warn!(group, "a consumer group is not served: {problem}");
+            tracing::warn!(group, "rejected a consumer group: {problem}");
         }
     }
 
@@ -259,7 +263,11 @@ impl SubscriptionGroupTable {
         }
         let fresh = fresh.into_iter().filter(|group| !groups.contains_key(*group)).count();
         if fresh != 0 && groups.len() + fresh > GROUPS_MAX {
-            return Err(coded!("too-many-groups", "there are {max} groups already", max = GROUPS_MAX));
+            return Err(coded!(
+                "too-many-groups",
+                "the limit of {max} consumer groups is reached; delete unused groups first",
+                max = GROUPS_MAX
+            ));
         }
         let mut changed = false;
         for mut config in wanted {
@@ -268,7 +276,7 @@ impl SubscriptionGroupTable {
                 config.attributes.clone_from(&known.attributes);
             }
             if known.is_none_or(|known| **known != config) {
-                tracing::info!(group = config.group_name, "subscription group created or changed");
+                tracing::info!(group = config.group_name, "consumer group created or updated");
                 self.insert(&mut state, Arc::new(config));
                 changed = true;
             }
@@ -288,7 +296,7 @@ impl SubscriptionGroupTable {
         state.forbidden.remove(group);
         self.forbids.store(!state.forbidden.is_empty(), Ordering::Relaxed);
         self.count_change(&mut state);
-        tracing::info!(group, "subscription group deleted");
+        tracing::info!(group, "consumer group deleted");
         Some(gone)
     }
 
@@ -401,7 +409,7 @@ fn check(config: &SubscriptionGroupConfig) -> Result<(), CodedText> {
     if bytes > GROUP_CONFIG_BYTES_MAX {
         return Err(coded!(
             "group-config-too-large",
-            "groupRetryPolicy and subscriptionDataSet take {bytes} bytes, at most {max} are allowed",
+            "groupRetryPolicy and subscriptionDataSet total {bytes} bytes; the limit is {max}",
             bytes,
             max = GROUP_CONFIG_BYTES_MAX
         ));

@@ -48,8 +48,8 @@ pub(crate) fn check_distinct<'a>(
 pub(crate) fn conflict(kind: &str, name: &str, existing: &str) -> CodedText {
     coded!(
         "name-differs-only-in-case",
-        "{kind} \"{name}\" differs from {kind} \"{existing}\" only in case, and the store's volume ignores \
-         case; use \"{existing}\" or another name",
+        "{kind} \"{name}\" differs from {kind} \"{existing}\" only in case, and the store's file system \
+         is case-insensitive; use \"{existing}\" or another name",
         kind =
             if kind == "topic" { coded!("name-of-topic", "topic") } else { coded!("name-of-group", "group") },
         name,

@@ -70,7 +70,7 @@ fn ack_for_client(
 
 /// BATCH_ACK_MESSAGE (200151).
 pub(crate) fn batch_ack_message(broker: &Arc<Broker>, call: Call<NoHeader>) -> Answer {
-    let nothing = || Refusal::new(response::NO_MESSAGE, "there is nothing to acknowledge");
+    let nothing = || Refusal::new(response::NO_MESSAGE, "the request contains no acknowledgements");
     if call.body.is_empty() {
         return Err(nothing());
     }
@@ -79,8 +79,7 @@ pub(crate) fn batch_ack_message(broker: &Arc<Broker>, call: Call<NoHeader>) -> A
         return Err(nothing());
     }
     if batch.acks.len() > ACKS_MAX {
-        let remark =
-            format!("{} check points in one batch, at most {ACKS_MAX} are allowed", batch.acks.len());
+        let remark = format!("the batch has {} checkpoints; the limit is {ACKS_MAX}", batch.acks.len());
         return Err(Refusal::new(response::INVALID_PARAMETER, remark));
     }
     for one in &batch.acks {
@@ -95,7 +94,7 @@ fn batch_ack(broker: &Broker, one: &BatchAck, client: SocketAddr) -> Result<(), 
     };
     needed("topic", !one.topic.is_empty())?;
     needed("consumerGroup", !one.consumer_group.is_empty())?;
-    let kind = TopicKind::parse(&one.retry).ok_or_else(|| illegal("kind of topic", &one.retry))?;
+    let kind = TopicKind::parse(&one.retry).ok_or_else(|| illegal("topic type", &one.retry))?;
     let topic = kind.stored_topic(&one.topic, &one.consumer_group);
     let bits = one.bits().ok_or_else(|| illegal("bit set", &one.bit_set))?;
     let receipt = ReceiptHandle {
@@ -191,7 +190,7 @@ fn ack_in_order(
         Next::Illegal => {
             let remark = format!(
                 "offset is illegal, key:{topic}@{group}@{queue_id}, old:{old}, commit:{offset}, next:-1: \
-                 the pop of {} did not give it out",
+                 the POP request at {} did not deliver this offset",
                 receipt.pop_time_ms
             );
             return Err(Refusal::new(response::MESSAGE_ILLEGAL, remark));
@@ -250,7 +249,8 @@ pub(super) fn change_invisible_time(
         let over_ms = receipt.revive_time_ms();
         if met == Met::Settled || met == Met::Unknown && over_ms <= now_ms {
             let remark = format!(
-                "the receipt is no longer valid, key:{}@{}, offset:{}: acknowledged, or offered again at {over_ms}",
+                "the receipt is no longer valid, key:{}@{}, offset:{}: the message was already \
+                 acknowledged, or became visible again at {over_ms}",
                 queue.topic, queue.queue_id, offset
             );
             return Err(Refusal::new(response::NO_MESSAGE, remark));

@@ -169,7 +169,7 @@ pub(crate) fn query_assignment(broker: &Arc<Broker>, call: Call<NoHeader>) -> Ou
 }
 
 fn asked(call: &Call<NoHeader>) -> Result<QueryAssignmentRequestBody, Refusal> {
-    let asked: QueryAssignmentRequestBody = client_body("a question for an assignment", &call.body)?;
+    let asked: QueryAssignmentRequestBody = client_body("an assignment query", &call.body)?;
     needed("topic", !asked.topic.is_empty())?;
     needed("consumerGroup", !asked.consumer_group.is_empty())?;
     needed("clientId", !asked.client_id.is_empty())?;

@@ -126,7 +126,7 @@ pub(crate) fn peek_message(broker: &Arc<Broker>, call: Call<PeekMessageRequestHe
     let header = &call.header;
     may_look(broker)?;
     if !(1..=BATCH_MAX).contains(&header.max_msg_nums) {
-        let remark = format!("maxMsgNums must be 1 to {BATCH_MAX}, not {}", header.max_msg_nums);
+        let remark = format!("maxMsgNums must be between 1 and {BATCH_MAX}, not {}", header.max_msg_nums);
         return Err(Refusal::new(response::INVALID_PARAMETER, remark));
     }
     let request = Request {

@@ -33,7 +33,7 @@ impl ReceiptHandle {
     pub(super) fn parse(text: &str, broker_name: &str, revive_queue_nums: i32) -> Result<Self, Refusal> {
         let items: Vec<&str> = text.split(' ').collect();
         if !(6..=8).contains(&items.len()) {
-            let remark = format!("the receipt has {} items, not 8: {}", items.len(), shorten(text));
+            let remark = format!("the receipt has {} fields instead of 8: {}", items.len(), shorten(text));
             return Err(Refusal::new(response::MESSAGE_ILLEGAL, remark));
         }
         Self::of_items(&items, broker_name, revive_queue_nums)
@@ -61,7 +61,7 @@ impl ReceiptHandle {
                 .map_err(|_| illegal("revive queue", items[3]))?,
         };
         if items[5] != broker_name {
-            return Err(illegal(&format!("broker, which must be {broker_name},"), items[5]));
+            return Err(illegal(&format!("broker (expected \"{broker_name}\")"), items[5]));
         }
         receipt.check(revive_queue_nums)
     }
@@ -69,7 +69,7 @@ impl ReceiptHandle {
     /// Refuses values that no receipt of this broker has.
     pub(super) fn check(self, revive_queue_nums: i32) -> Result<Self, Refusal> {
         if self.revive_queue_id != ORDERLY && !(0..revive_queue_nums).contains(&self.revive_queue_id) {
-            let what = format!("revive queue, of which there are {revive_queue_nums},");
+            let what = format!("revive queue (the broker has {revive_queue_nums})");
             return Err(illegal(&what, &self.revive_queue_id.to_string()));
         }
         if self.start_offset < 0 || self.pop_time_ms < 0 || self.invisible_ms < 0 {
@@ -194,8 +194,8 @@ mod tests {
         }
         assert_eq!(ReceiptHandle::parse("5 1700 60 999 0 b 3 6", "b", 8).unwrap().revive_queue_id, ORDERLY);
         for (text, remark) in [
-            ("", "the receipt has 1 items, not 8: "),
-            ("5 1700 60 7 1", "the receipt has 5 items, not 8: 5 1700 60 7 1"),
+            ("", "the receipt has 1 fields instead of 8: "),
+            ("5 1700 60 7 1", "the receipt has 5 fields instead of 8: 5 1700 60 7 1"),
             ("x 1700 60 7 1 b 3 6", "the receipt's start offset is illegal: x"),
             ("5 -1 60 7 1 b 3 6", "the receipt's pop time is illegal: -1"),
             (
@@ -206,9 +206,9 @@ mod tests {
                 "5 1 9223372036854775807 7 1 b 3 6",
                 "the receipt's invisible time is illegal: 9223372036854775807",
             ),
-            ("5 1 60 8 1 b 3 6", "the receipt's revive queue, of which there are 8, is illegal: 8"),
+            ("5 1 60 8 1 b 3 6", "the receipt's revive queue (the broker has 8) is illegal: 8"),
             ("5 1 60 4294967296 1 b 3 6", "the receipt's revive queue is illegal: 4294967296"),
-            ("5 1 60 7 1 c 3 6", "the receipt's broker, which must be b, is illegal: c"),
+            ("5 1 60 7 1 c 3 6", "the receipt's broker (expected \"b\") is illegal: c"),
         ] {
             let refused = ReceiptHandle::parse(text, "b", 8).unwrap_err();
             assert_eq!((refused.code, &*refused.remark), (response::MESSAGE_ILLEGAL, remark));

@@ -328,7 +328,8 @@ impl Broker {
                     tracing::warn!(
                         topic,
                         cause = refusal.remark,
-                        "removed messages stay in flight until their time is over"
+                        "cannot acknowledge deleted messages; they stay in flight until their invisible \
+                         time ends"
                     );
                     break;
                 }
@@ -415,7 +416,7 @@ fn follow(broker: &Broker, queue: &Queue, queue_id: i32, read: &mut i64) -> bool
                 None => tracing::warn!(
                     queue_id,
                     offset = record.queue_offset,
-                    "the revive log has a record that is no check point"
+                    "the revive log has a record that is not a checkpoint"
                 ),
             }
         }
@@ -444,7 +445,7 @@ fn revive_due(broker: &Broker, queue: &Queue, now_ms: i64, all_read: bool) -> bo
             Ok(()) => false,
             Err(refusal) => {
                 let Key { topic, group, queue_id, .. } = &key;
-                tracing::warn!(%topic, %group, queue_id, offset, cause = refusal.remark, "a popped message cannot be revived yet");
+                tracing::warn!(%topic, %group, queue_id, offset, cause = refusal.remark, "cannot redeliver an unacknowledged POP message; will retry");
                 true
             }
         });

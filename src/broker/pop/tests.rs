@@ -307,14 +307,14 @@ async fn batches_of_acknowledgements() {
     let answer = client.call(request::BATCH_ACK_MESSAGE, &[], batch("0", items[3], "BYA=")).await;
     assert_eq!(answer.code, response::SUCCESS, "{:?}", refusal(&answer));
     for (body, code, remark) in [
-        (String::new(), response::NO_MESSAGE, "there is nothing to acknowledge"),
-        (r#"{"acks":[]}"#.to_owned(), response::NO_MESSAGE, "there is nothing to acknowledge"),
-        (batch("7", "0", "AQ=="), response::MESSAGE_ILLEGAL, "the batch's kind of topic is illegal: 7"),
+        (String::new(), response::NO_MESSAGE, "the request contains no acknowledgements"),
+        (r#"{"acks":[]}"#.to_owned(), response::NO_MESSAGE, "the request contains no acknowledgements"),
+        (batch("7", "0", "AQ=="), response::MESSAGE_ILLEGAL, "the batch's topic type is illegal: 7"),
         (batch("0", "0", "???"), response::MESSAGE_ILLEGAL, "the batch's bit set is illegal: ???"),
         (
             batch("0", "8", "AQ=="),
             response::MESSAGE_ILLEGAL,
-            "the receipt's revive queue, of which there are 8, is illegal: 8",
+            "the receipt's revive queue (the broker has 8) is illegal: 8",
         ),
     ] {
         let answer = client.call(request::BATCH_ACK_MESSAGE, &[], body).await;
@@ -337,18 +337,18 @@ async fn hostile_requests() {
             response::INVALID_PARAMETER,
             "the broker[127.0.0.1] pop message's num is greater than 32",
         ),
-        ("maxMsgNums", "0", response::INVALID_PARAMETER, "maxMsgNums must be 1 to 32, not 0"),
+        ("maxMsgNums", "0", response::INVALID_PARAMETER, "maxMsgNums must be between 1 and 32, not 0"),
         (
             "invisibleTime",
             "-1",
             response::INVALID_PARAMETER,
-            "invisibleTime must be 0 to 259200000 ms, not -1",
+            "invisibleTime must be between 0 and 259200000 ms, not -1",
         ),
         (
             "invisibleTime",
             "9223372036854775807",
             response::INVALID_PARAMETER,
-            "invisibleTime must be 0 to 259200000 ms, not 9223372036854775807",
+            "invisibleTime must be between 0 and 259200000 ms, not 9223372036854775807",
         ),
         ("bornTime", "1", response::POLLING_TIMEOUT, "the broker[127.0.0.1] pop message is timeout too much"),
     ] {
@@ -423,7 +423,7 @@ async fn an_orderly_acknowledgement_that_cannot_be_saved() {
     kit.broker.saving.now(&[OFFSETS_FILE]).await.unwrap_err();
     let refused = ack(&mut client, &got[0]).await;
     assert_eq!(refused.code, response::SYSTEM_ERROR);
-    assert!(refusal(&refused).1.starts_with("not saved"), "{}", refusal(&refused).1);
+    assert!(refusal(&refused).1.contains("but not saved"), "{}", refusal(&refused).1);
     assert_eq!(kit.broker.offsets.query("g", "T", 0), Some(QueueOffset(0)), "it is given out again");
     kit.unblock_files(&[OFFSETS_FILE]);
     kit.broker.saving.now(&[OFFSETS_FILE]).await.unwrap();
@@ -603,8 +603,8 @@ async fn a_peek_takes_nothing() {
     let answer = client.call(request::PEEK_MESSAGE, &fields("-1", "32"), "").await;
     assert_eq!(answer.code, response::PULL_NOT_FOUND);
     for (queue, max, remark) in [
-        ("-1", "0", "maxMsgNums must be 1 to 32, not 0"),
-        ("-1", "33", "maxMsgNums must be 1 to 32, not 33"),
+        ("-1", "0", "maxMsgNums must be between 1 and 32, not 0"),
+        ("-1", "33", "maxMsgNums must be between 1 and 32, not 33"),
         ("2", "1", "queueId[2] is illegal, topic:[T] topicConfig.readQueueNums:[2]"),
     ] {
         let answer = client.call(request::PEEK_MESSAGE, &fields(queue, max), "").await;

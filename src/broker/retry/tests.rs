@@ -114,7 +114,7 @@ async fn refusals() {
     for offset in [i64::MIN, -1, 1, end, i64::MAX] {
         let answer = send_back(&mut client, "g", offset, "0", &[]).await;
         let remark = format!(
-            "look message by offset failed, {offset}: no message begins there; the commit log goes from 0 to {end}"
+            "look message by offset failed, {offset}: no message starts at this offset; the commit log spans 0 to {end}"
         );
         assert_eq!(refusal(&answer), (response::SYSTEM_ERROR, remark.as_str()));
     }

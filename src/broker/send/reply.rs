@@ -57,7 +57,7 @@ async fn pass_on(broker: &Broker, call: &Call<SendMessageRequestHeader>, queue_i
                     .field("queueOffset", queue_offset);
             }
             // Storing is optional: the answer only says whether the client got the reply.
-            Err(refusal) => tracing::warn!(remark = refusal.remark, "a reply is not stored"),
+            Err(refusal) => tracing::warn!(remark = refusal.remark, "cannot store a reply message"),
         }
     }
     // Clients read these fields whatever the code.
@@ -74,7 +74,7 @@ async fn push(broker: &Broker, call: &Call<SendMessageRequestHeader>) -> Result<
         return Err(format!("push reply message fail, channel of <{}> not found.", shorten(client_id)));
     };
     let failed = |cause: String| {
-        tracing::warn!(client_id, cause, "a reply does not reach the client that waits for it");
+        tracing::warn!(client_id, cause, "cannot deliver a reply to the requesting client");
         format!("push reply message to {}fail.", shorten(client_id))
     };
     match peer.call(push_request(broker, call, properties, &call.peer), PUSH_LIMIT).await {

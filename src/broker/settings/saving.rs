@@ -107,12 +107,12 @@ impl Saving {
         async move {
             if let Some(committed) = committed {
                 committed.await.map_err(|_| {
-                    coded!("change-not-confirmed", "no majority of the group has confirmed it")
+                    coded!("change-not-confirmed", "a majority of the Raft group did not confirm the change")
                 })?;
             }
             let round = last.wait_for(|round| round.served >= asked).await;
             round.map_or_else(
-                |_| Err(coded!("broker-ended", "the broker has ended")),
+                |_| Err(coded!("broker-ended", "the broker has stopped")),
                 |round| round.check(files).map_err(CodedText::of_error),
             )
         }
@@ -179,13 +179,13 @@ impl Broker {
 fn report(before: &Unsaved, now: &Unsaved, ends: bool) {
     for (file, why) in now {
         if ends {
-            tracing::error!(file, "changes are lost: {why}");
+            tracing::error!(file, "unsaved changes were lost: {why}");
         } else if !before.contains_key(file) {
-            tracing::error!(file, "changes cannot be saved, and are tried again until they can: {why}");
+            tracing::error!(file, "cannot save changes; will retry: {why}");
         }
     }
     for file in before.keys().filter(|file| !now.contains_key(*file)) {
-        tracing::info!(file, "changes are saved again");
+        tracing::info!(file, "changes are being saved again");
     }
 }
 

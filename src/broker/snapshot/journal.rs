@@ -121,7 +121,7 @@ fn header(replacement: &Replacement) -> Header {
 }
 
 fn parse(bytes: &Bytes) -> io::Result<Replacement> {
-    let damaged = || io::Error::other("the file is damaged, or a later release wrote it");
+    let damaged = || io::Error::other("the file is damaged, or was written by a newer release");
     let end = memchr::memchr(b'\n', bytes).ok_or_else(damaged)?;
     let header: Header = serde_json::from_slice(&bytes[..end]).map_err(|_| damaged())?;
     let records = MessageRecord::decode_with_bytes(&bytes[end + 1..]);

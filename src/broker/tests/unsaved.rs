@@ -57,7 +57,7 @@ async fn refused_with_the_reason() {
         let answer = client.call(code, fields, body).await;
         let (refused, remark) = refusal(&answer);
         assert_eq!(refused, response::SYSTEM_ERROR, "{code}: {remark}");
-        assert!(remark.starts_with("not saved") && remark.contains(file), "{code}: {remark}");
+        assert!(remark.contains("but not saved") && remark.contains(file), "{code}: {remark}");
     }
     kit.unblock_files(&FILES);
     kit.broker.topics_saving.now(&FILES).await.unwrap();

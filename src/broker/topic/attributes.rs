@@ -37,8 +37,8 @@ const KNOWN: [Attribute; 4] = [
 
 /// Values that Apache supports and this broker does not, with the reason.
 const UNSERVED: [(&str, &str, &str); 2] = [
-    ("cleanup.policy", "COMPACTION", "compacted topics are not available, allowed is DELETE"),
-    ("queue.type", "BatchCQ", "batch consume queues are not available, allowed is SimpleCQ"),
+    ("cleanup.policy", "COMPACTION", "compacted topics are not implemented; use DELETE"),
+    ("queue.type", "BatchCQ", "batch consume queues are not implemented; use SimpleCQ"),
 ];
 
 /// Reads `+name=value,-name` into changes whose keys keep their sign.
@@ -214,13 +214,13 @@ mod tests {
                 None,
                 "+cleanup.policy",
                 "COMPACTION",
-                "cleanup.policy=COMPACTION is not supported: compacted topics are not available, allowed is DELETE",
+                "cleanup.policy=COMPACTION is not supported: compacted topics are not implemented; use DELETE",
             ),
             (
                 None,
                 "+queue.type",
                 "BatchCQ",
-                "queue.type=BatchCQ is not supported: batch consume queues are not available, allowed is SimpleCQ",
+                "queue.type=BatchCQ is not supported: batch consume queues are not implemented; use SimpleCQ",
             ),
             (Some(&fifo), "-x", "", "attempt to delete a nonexistent key: x"),
             (Some(&fifo), "xmessage.type", "", "wrong format key: message.type"),

@@ -186,7 +186,7 @@ impl TopicTable {
         }
         for (topic, mut config) in saved.topic_config_table {
             if let Err(problem) = name::validate_kept_topic(&topic) {
-                tracing::warn!(file = %options.path.display(), "a topic is passed over: {problem}");
+                tracing::warn!(file = %options.path.display(), "skipped an invalid topic: {problem}");
                 continue;
             }
             config.topic_name.clone_from(&topic);
@@ -377,11 +377,14 @@ impl TopicTable {
             return Some(known);
         }
         if self.topics.len() >= TOPICS_MAX {
-            tracing::warn!(topic = config.topic_name, "not created: there are {TOPICS_MAX} topics already");
+            tracing::warn!(
+                topic = config.topic_name,
+                "cannot create the topic: the limit of {TOPICS_MAX} topics is reached"
+            );
             return None;
         }
         if let Err(problem) = self.check_case_locked(&state, &config.topic_name) {
-            tracing::warn!("not created: {problem}");
+            tracing::warn!("cannot create the topic: {problem}");
             return None;
         }
         tracing::info!(topic = config.topic_name, queues = config.write_queue_nums, "topic created");
@@ -425,7 +428,11 @@ impl TopicTable {
             self.check_case_locked(&state, &wanted.topic_name)?;
             let current = self.get(&wanted.topic_name);
             if current.is_none() && self.topics.len() + changed.len() >= TOPICS_MAX {
-                return Err(coded!("too-many-topics", "there are {max} topics already", max = TOPICS_MAX));
+                return Err(coded!(
+                    "too-many-topics",
+                    "the limit of {max} topics is reached; delete unused topics first",
+                    max = TOPICS_MAX
+                ));
             }
             let provisional = state.provisional.contains_key(&wanted.topic_name);
             let known = current.as_ref().filter(|_| !provisional);
@@ -737,7 +744,7 @@ fn check(config: &TopicConfig) -> Result<(), CodedText> {
     if config.perm & !perm::ALL != 0 {
         return Err(coded!(
             "permission-invalid",
-            "perm must be made of 1, 2, 4 and 8, not {perm}",
+            "perm must be a combination of the bits 1, 2, 4 and 8, not {perm}",
             perm = config.perm
         ));
     }

@@ -124,7 +124,7 @@ fn look_at_next(broker: &Broker) -> bool {
         return false;
     };
     if let Err(refusal) = look_at(broker, &mut state, queue_offset, now_ms) {
-        tracing::warn!(queue_offset, remark = refusal.remark, "a half message cannot be checked now");
+        tracing::warn!(queue_offset, remark = refusal.remark, "cannot check a half message; will retry");
         let unsent = state.table.get(queue_offset).is_some_and(|half| half.unsent);
         state.table.put_off(queue_offset, now_ms + SEND_AGAIN_MS, unsent);
     }
@@ -136,7 +136,10 @@ fn look_at(broker: &Broker, state: &mut State, queue_offset: i64, now_ms: i64) -
     let bytes = super::read_half(broker, &half)?;
     let record = bytes.as_ref().and_then(|bytes| MessageRecord::decode(bytes).ok());
     let (Some(bytes), Some(record)) = (&bytes, record) else {
-        tracing::warn!(queue_offset, "a half message has left the store before it was decided");
+        tracing::warn!(
+            queue_offset,
+            "a half message was deleted from the store before it was committed or rolled back"
+        );
         state.table.remove(queue_offset); // its topic is unknown, so it stays in the counts
         return Ok(());
     };
@@ -169,7 +172,7 @@ fn look_at(broker: &Broker, state: &mut State, queue_offset: i64, now_ms: i64) -
     };
     // A question that cannot be made counts as taken by nobody, because it could not be made later either.
     let taken = question.map_or(Some(0), |question| ask(&producers, &question));
-    tracing::debug!(group, queue_offset, taken = taken.is_some(), "a producer is asked about a half message");
+    tracing::debug!(group, queue_offset, taken = taken.is_some(), "sent a transaction check to a producer");
     if let Some(peer) = taken {
         state.table.asked(queue_offset, Question { peer, at_ms: broker.clock.liveness_ms() });
         broker.due.checked();
@@ -215,7 +218,7 @@ pub(super) fn put_again(
             tracing::warn!(
                 former,
                 remark = refusal.remark,
-                "a former copy of a half message stays on record"
+                "cannot mark an earlier copy of a half message as removed"
             );
         }
     }
@@ -242,7 +245,7 @@ fn give_up(
         topic = message.property(REAL_TOPIC),
         key = message.property(UNIQ_KEY),
         checks = half.check_times,
-        "no producer decides this half message: it is now in {TRANS_CHECK_MAX_TIME_TOPIC}"
+        "no producer committed or rolled back a half message; moved it to {TRANS_CHECK_MAX_TIME_TOPIC}"
     );
     state.ended(queue_offset, TransactionOutcome::Discarded);
     state.count(message.property(REAL_TOPIC), |counts| counts.undecided -= 1);
@@ -251,7 +254,7 @@ fn give_up(
         tracing::warn!(
             queue_offset,
             remark = refusal.remark,
-            "a half message that was given up stays on record"
+            "cannot mark a discarded half message as removed"
         );
     }
     broker.transactions.progressed(state, broker.clock.now_ms());

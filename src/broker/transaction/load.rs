@@ -77,13 +77,13 @@ impl Broker {
         }
         state.table = table;
         for (queue_offset, store_host) in unrecorded {
-            tracing::info!(queue_offset, "a half message was committed just before a crash");
+            tracing::info!(queue_offset, "recovered a transaction that was committed just before a crash");
             if let Err(refusal) = super::write_op(self, state, queue_offset, store_host) {
-                tracing::warn!(queue_offset, remark = refusal.remark, "a commit is not recorded");
+                tracing::warn!(queue_offset, remark = refusal.remark, "cannot record a transaction commit");
             }
         }
         if state.table.len() > 0 {
-            tracing::info!(undecided = state.table.len(), "half messages wait for their decision");
+            tracing::info!(undecided = state.table.len(), "loaded half messages of open transactions");
         }
         // The task that checks runs already when a snapshot was brought back.
         self.transactions.alarm.ring();

@@ -186,11 +186,11 @@ async fn decisions_that_fit_nothing() {
     let plain = MessageRecord::decode(&records(&kit, "T")[0]).unwrap().physical_offset;
     let at = |physical, queue_offset| Sent { physical, queue_offset };
     for (wrong, remark) in [
-        (at(-1, 0), "at commit log offset -1 there is no message"),
-        (at(i64::MAX, 0), "there is no message"),
-        (at(i64::MIN, 0), "there is no message"),
-        (at(sent.physical + 1, 0), "there is no message"),
-        (at(plain, 0), "the message there is no half message"),
+        (at(-1, 0), "at commit log offset -1 no message was found"),
+        (at(i64::MAX, 0), "no message was found"),
+        (at(i64::MIN, 0), "no message was found"),
+        (at(sent.physical + 1, 0), "no message was found"),
+        (at(plain, 0), "the message is not a half message"),
         (at(sent.physical, 1), "The transaction state table offset wrong: the half message has 0, not 1"),
     ] {
         for decision in [COMMIT, ROLLBACK] {
@@ -200,12 +200,12 @@ async fn decisions_that_fit_nothing() {
         }
     }
     let answer = end_as(&mut client, "stranger", &sent, COMMIT, false).await;
-    let remark = "The producer group wrong: the half message is of tx_p, not stranger";
+    let remark = "The producer group wrong: the half message belongs to \"tx_p\", not \"stranger\"";
     assert_eq!(refusal(&answer), (response::SYSTEM_ERROR, remark));
     assert_eq!((undecided(&kit), bodies(&kit, "T").len()), (2, 1));
     // "Not known yet" and an invalid decision are answered, and change nothing.
     for (decision, code, remark) in [
-        ("0", response::SUCCESS, "the transaction stays undecided"),
+        ("0", response::SUCCESS, "the transaction stays open"),
         ("5", response::SYSTEM_ERROR, "commitOrRollback field wrong: 5 is not 8 to commit"),
     ] {
         let answer = end(&mut client, &sent, decision, false).await;
@@ -366,10 +366,10 @@ async fn given_up_and_resumed() {
     let decided = offset_message_id(host, asked_about(&again).physical);
     let nothing = offset_message_id(host, 1);
     for (id, remark) in [
-        (id.as_str(), "was resumed and committed before"),
-        (&plain, "the message there is one of topic T"),
-        (&decided, "is decided or given up"),
-        (&nothing, "at commit log offset 1 there is no message"),
+        (id.as_str(), "was already resumed and committed"),
+        (&plain, "the message belongs to topic \"T\""),
+        (&decided, "was already committed, rolled back or discarded"),
+        (&nothing, "at commit log offset 1 no message was found"),
         ("no id", "invalid offset message ID"),
     ] {
         let answer = client.call(request::RESUME_CHECK_HALF_MESSAGE, &[("msgId", id)], "").await;

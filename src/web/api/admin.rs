@@ -26,7 +26,7 @@ type Names = InPath<(String, String)>;
 /// Returns the operations; their router needs an `Arc<Admin>` as an extension.
 pub(super) fn resource() -> Resource<()> {
     Resource::new()
-        .on(Method::GET, "/overview", "Returns everything that the console's first page shows", overview)
+        .on(Method::GET, "/overview", "Returns the data of the console's Overview page", overview)
         .on(Method::GET, "/cluster", "Returns the server and its brokers", async |admin: Interface| {
             admin.cluster().await.map(Json)
         })
@@ -37,7 +37,8 @@ pub(super) fn resource() -> Resource<()> {
         .on(
             Method::POST,
             "/messages",
-            "Sends one message, or a list in order until one is rejected; the request may have 64 KiB",
+            "Sends one message, or a list in order, stopping at the first that is rejected. The request \
+             body is limited to 64 KiB",
             async |admin: Interface, body: Bytes| admin.send(&parse_messages(&body)?).await.map(Json),
         )
         .takes::<Either<MessageDocument, Vec<MessageDocument>>>(JSON)
@@ -65,7 +66,7 @@ fn topics() -> Resource<()> {
         .on(
             Method::GET,
             "/topics/{topic}",
-            "Returns a topic with its queues and the groups that read it",
+            "Returns a topic with its queues and consumer groups",
             async |admin: Interface, InPath(topic): Name| admin.topic(&topic).await.map(Json),
         )
         .on(
@@ -79,7 +80,7 @@ fn topics() -> Resource<()> {
         .on(
             Method::DELETE,
             "/topics/{topic}",
-            "Deletes a topic with its messages and the offsets of groups in it",
+            "Deletes a topic with its messages and consumer offsets",
             async |admin: Interface, InPath(topic): Name| admin.delete_topic(&topic).await.map(Json),
         )
 }
@@ -107,8 +108,8 @@ fn groups() -> Resource<()> {
         .on(
             Method::POST,
             "/groups/{group}/offsets",
-            "Resets a group's offsets in a topic, online or offline; \
-             sending `before` back as `offsets` undoes it",
+            "Resets a group's offsets in a topic, whether the group is online or offline. To undo the \
+             reset, send the returned `before` values as `offsets`",
             async |admin: Interface,
                    InPath(group): Name,
                    JsonBody(request): JsonBody<ResetOffsetsRequest>| {
@@ -118,7 +119,7 @@ fn groups() -> Resource<()> {
         .on(
             Method::POST,
             "/groups/{group}/clone",
-            "Creates a group with the same settings and offsets",
+            "Creates a copy of a group, with the same settings and offsets",
             async |admin: Interface, InPath(group): Name, JsonBody(request): JsonBody<CloneGroupRequest>| {
                 admin.clone_group(&group, &request.to).await.map(Json)
             },
@@ -166,15 +167,16 @@ fn dead_letters() -> Resource<()> {
         .on(
             Method::GET,
             "/dead-letters/{group}",
-            "Returns the original topics of a group's open dead letters, and who reads them",
+            "Returns the original topics of a group's open dead letters, and the groups that consume \
+             those topics",
             async |admin: Interface, InPath(group): Name| admin.dead_letter_origins(&group).await.map(Json),
         )
         .on(
             Method::POST,
             "/dead-letters/{group}/resend",
-            "Resends a group's open dead letters, also while it is offline: to their original topics, \
-             where every group receives them again, or only to their own group. \
-             They stay in the queue, but are no longer open",
+            "Resends a group's open dead letters, even while it is offline: to their original topics, \
+             where every group receives them again, or only to their own group. They stay in the \
+             dead-letter queue, but are no longer open",
             async |admin: Interface, InPath(group): Name, JsonBody(request): JsonBody<ResendRequest>| {
                 admin.resend(&group, request).await.map(Json)
             },
@@ -182,8 +184,8 @@ fn dead_letters() -> Resource<()> {
         .on(
             Method::POST,
             "/dead-letters/{group}/purge",
-            "Closes a group's open dead letters, as `rmq-lite dlq purge` does; \
-             they stay until they expire",
+            "Purges a group's open dead letters, as `rmq-lite dlq purge` does. They are no longer open, \
+             but stay stored until they expire",
             async |admin: Interface, InPath(group): Name| admin.purge(&group).await.map(Json),
         )
 }

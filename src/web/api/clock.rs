@@ -22,8 +22,8 @@ pub(super) fn resource() -> Resource {
         .on(
             Method::POST,
             "/clock",
-            "Advances, freezes, scales or resets the clock. An advance triggers everything that is due, in order and before \
-             the response, and at each stop gives clients time to respond",
+            "Advances, freezes, scales or resets the clock. An advance triggers all work that becomes \
+             due, in order and before the response, and waits at each step for clients to respond",
             change,
         )
         .rejects::<ClockEvidence>(
@@ -143,17 +143,17 @@ impl ClockRequest {
         let (Some(action), None) = (actions.next(), actions.next()) else {
             return Err(coded!(
                 "clock-action-count",
-                "give exactly one of `advance`, `to`, `advance_to_next`, `freeze`, `scale` and `reset`"
+                "specify exactly one of `advance`, `to`, `advance_to_next`, `freeze`, `scale` and `reset`"
             ));
         };
         match action {
             Action::SetRate(_) | Action::Reset if self.wait.is_some() => Err(coded!(
                 "clock-wait-without-advance",
-                "`wait` is true or false, and applies only to `advance`, `to` and `advance_to_next`"
+                "`wait` must be true or false, and applies only to `advance`, `to` and `advance_to_next`"
             )),
             Action::SetRate(scale) if !(0.0..=clock::PACE_MAX).contains(&scale) => Err(coded!(
                 "clock-scale-out-of-range",
-                "scale is {scale}, and must be 0 to {max}",
+                "scale must be between 0 and {max}, not {scale}",
                 scale,
                 max = clock::PACE_MAX
             )),
@@ -177,7 +177,7 @@ impl Target {
                 ms.map(until).ok_or_else(|| {
                     Problem::bad_request(coded!(
                         "invalid-clock-target",
-                        "{time} is no time in the year to come, such as 2027-01-01T00:00:00Z",
+                        "\"{time}\" is not a time within the next year; use the format 2027-01-01T00:00:00Z",
                         time
                     ))
                 })
@@ -191,7 +191,7 @@ impl Target {
 }
 
 fn nothing_scheduled(kind: Waiting) -> CodedText {
-    coded!("nothing-scheduled", "nothing is waiting: {kind}", kind = kind.none_pending())
+    coded!("nothing-scheduled", "nothing is scheduled: {kind}", kind = kind.none_pending())
 }
 
 async fn show(State(state): Shared, InQuery(query): InQuery<ClockQuery>) -> JsonResult<ClockState> {
@@ -205,7 +205,7 @@ async fn show(State(state): Shared, InQuery(query): InQuery<ClockQuery>) -> Json
 }
 
 async fn change(State(state): Shared, JsonBody(request): JsonBody<ClockRequest>) -> JsonResult<ClockState> {
-    tracing::info!(request = %serde_json::to_string(&request).unwrap_or_default(), "the clock is moved");
+    tracing::info!(request = %serde_json::to_string(&request).unwrap_or_default(), "clock changed");
     let waits_for_clients = request.wait.unwrap_or(true);
     match request.into_action().map_err(Problem::bad_request)? {
         Action::Advance(target) => advance(&state, target, waits_for_clients).await,

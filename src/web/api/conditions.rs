@@ -57,8 +57,8 @@ const GRACE: Duration = Duration::from_secs(1);
 static UNPACKERS: Semaphore = Semaphore::const_new(2);
 static EXPLAINERS: Semaphore = Semaphore::const_new(2);
 /// Why messages are not there yet.
-pub(super) const UNDECIDED: &str = "in transactions that nobody has decided";
-pub(super) const DELAYED: &str = "with a delay";
+pub(super) const UNDECIDED: &str = "in open transactions";
+pub(super) const DELAYED: &str = "scheduled for later delivery";
 /// Longest time-out.
 const TIMEOUT_MAX: Duration = Duration::from_mins(10);
 /// First and longest pause before consumers are asked once more what they have consumed.
@@ -68,7 +68,7 @@ pub(super) fn resource() -> Resource {
     Resource::new()
         .on(Method::POST, "/await", "Waits until enough matching messages are stored, or have reached a state", until)
         .returns::<Awaited>(JSON)
-        .rejects::<AwaitEvidence>(StatusCode::REQUEST_TIMEOUT, "Timed out; `detail` says what happened instead")
+        .rejects::<AwaitEvidence>(StatusCode::REQUEST_TIMEOUT, "Timed out; `detail` explains why")
         .on(
             Method::POST,
             "/expect",
@@ -78,7 +78,7 @@ pub(super) fn resource() -> Resource {
         .returns::<Awaited>(JSON)
         .rejects::<ExpectEvidence>(
             StatusCode::CONFLICT,
-            "A condition does not hold, messages kept arriving, or not all messages could be checked",
+            "A condition failed, messages kept arriving, or not all messages could be checked",
         )
 }
 
@@ -90,7 +90,7 @@ pub(super) fn span(name: &str, text: Option<&str>, default: Duration) -> Result<
     if span > TIMEOUT_MAX {
         let minutes = TIMEOUT_MAX.as_secs() / 60;
         let text =
-            coded!("span-too-long", "{name} is {text}, and the longest is {minutes}m", name, text, minutes);
+            coded!("span-too-long", "{name} must be at most {minutes}m, not {text}", name, text, minutes);
         return Err(Problem::bad_request(text));
     }
     Ok(span)
@@ -196,7 +196,7 @@ fn refuse_unknown(fields: &Unknown) -> Result<(), Problem> {
     let Some(name) = fields.keys().next() else { return Ok(()) };
     Err(Problem::bad_request(coded!(
         "unknown-condition-field",
-        "there is no field {name}; /api/v1/openapi.json lists them",
+        "unknown field `{name}`; see /api/v1/openapi.json for the valid fields",
         name
     )))
 }
@@ -207,7 +207,7 @@ async fn until(State(state): Shared, JsonBody(request): JsonBody<AwaitRequest>) 
     if !(1..=MESSAGES_MAX).contains(&count) {
         return Err(Problem::bad_request(coded!(
             "await-count-out-of-range",
-            "count is {count}, and must be 1 to {max}",
+            "count must be between 1 and {max}, not {count}",
             count,
             max = MESSAGES_MAX
         )));
@@ -243,7 +243,7 @@ pub(super) fn search_for(
     if let Some(key) = wanted.key.as_ref().filter(|key| key.contains(' ')) {
         let text = coded!(
             "key-with-space",
-            "no message has the key \"{key}\": RocketMQ takes a space for the end of a key",
+            "key \"{key}\" cannot match any message: RocketMQ separates keys with spaces",
             key
         );
         return Err(Problem::bad_request(text));
@@ -369,16 +369,17 @@ impl Wait {
     fn gaps(&self) -> Vec<String> {
         let (mut gaps, topic) = (Vec::new(), self.matches.search.topic());
         if self.matches.is_full() {
-            gaps.push(format!("only the first {FOLLOWED_MAX} matches are followed; add a filter or `since`"));
+            gaps.push(format!("only the first {FOLLOWED_MAX} matches are tracked; add a filter or `since`"));
         } else if !self.matches.has_read_all() {
             gaps.push(format!(
-                "not all messages of {topic} were checked in time; raise `timeout` or set `since`"
+                "not all messages of topic \"{topic}\" were checked in time; raise `timeout` or set `since`"
             ));
         }
         let unchecked = self.matches.search.unchecked();
         if unchecked > 0 {
             gaps.push(format!(
-                "{} could not be checked: a record is damaged, or a body is not zlib or unpacks to more than {} MiB",
+                "{} could not be checked: a record is damaged, or a compressed body is not zlib or \
+                 expands to more than {} MiB",
                 messages(unchecked as i64),
                 BODY_BYTES_MAX >> 20
             ));
@@ -392,13 +393,14 @@ impl Wait {
         let record = MessageRecord::decode(&bytes).ok()?;
         let states = StateReader::new(&self.broker, self.matches.search.group()).states(&record);
         let id = record.message_id();
-        let mut parts = vec![format!("{} is {} so far", shorten(&id), states.state.message_name())];
+        let mut parts =
+            vec![format!("message {} is currently {}", shorten(&id), states.state.message_name())];
         parts.extend(
             states.groups.iter().flatten().filter_map(|group| group.explanation(&record)).take(SHOWN_MAX),
         );
         let report = self.broker.report_of(&record.offset_message_id());
         if report.as_ref().is_some_and(|report| report.history == History::Evicted) {
-            parts.push("older steps of its timeline were evicted".to_owned());
+            parts.push("older events of its timeline were evicted".to_owned());
         }
         let steps = report.iter().flat_map(|report| &report.timeline.steps);
         Some((parts, steps.map(ToString::to_string).collect()))
@@ -412,31 +414,34 @@ impl Wait {
         let (state, timeline) = open.first().and_then(|first| self.describe(*first)).unwrap_or_default();
         let mut parts = Vec::new();
         if !broker.has_topic(topic) {
-            parts.push(format!("there is no topic {topic}"));
+            parts.push(format!("topic \"{topic}\" does not exist"));
         } else if !state.is_empty() {
             parts.extend(state);
         } else if let Some(first) = others.first() {
-            let (others, are) = (messages(count as i64), if count == 1 { "is" } else { "are" });
-            parts.push(format!("{topic} got {others} that {are} not meant; of the last {}", first.why));
+            let (others, verb) = (messages(count as i64), if count == 1 { "does" } else { "do" });
+            parts.push(format!(
+                "topic \"{topic}\" received {others} that {verb} not match; latest mismatch: {}",
+                first.why
+            ));
         } else if self.matches.count() == 0 && self.matches.has_read_all() {
-            parts.push(format!("{topic} got no message"));
+            parts.push(format!("topic \"{topic}\" received no messages"));
         }
         parts.extend(self.gaps());
         if let Some(group) = group.filter(|group| !broker.has_consumers(group)) {
-            parts.push(format!("no consumer of {group} is online"));
+            parts.push(format!("group \"{group}\" has no consumers online"));
         }
         let is_meant = |other: &str| other == topic;
         let (half, delayed) = (broker.undecided_for(&is_meant), broker.delayed_for(&is_meant));
         for (count, why) in [(half, UNDECIDED), (delayed, DELAYED)] {
             if count > 0 {
-                parts.push(format!("{} for {topic} {why}", messages(count as i64)));
+                parts.push(format!("topic \"{topic}\" has {} {why}", messages(count as i64)));
             }
         }
         let diagnosis = broker.diagnose(Some(topic), group);
         let diagnosis = if open.is_empty() { diagnosis.without_notes() } else { diagnosis };
         let text = coded!(
             "await-timed-out",
-            "{matched} of {count} came within {timeout}{reasons}{diagnosis}",
+            "timed out after {timeout} with {matched} of {count} matching messages{reasons}{diagnosis}",
             matched = self.matches.count(),
             count = wanted,
             timeout = format!("{timeout:?}"),
@@ -469,7 +474,7 @@ impl Wait {
 pub(super) fn explain(diagnosis: &Diagnosis) -> String {
     let mut text = String::new();
     if let Some(topic) = &diagnosis.similar_topic {
-        let _ = write!(text, "; the topic {topic} has messages, and a similar name");
+        let _ = write!(text, "; did you mean topic \"{topic}\", which has messages?");
     }
     for CodedFinding { finding: Finding { id, detail, remedy, .. }, .. } in &diagnosis.findings {
         let _ = write!(text, "; doctor ({id}): {detail}; {remedy}");
@@ -539,7 +544,7 @@ impl ExpectRequest {
             _ => {
                 let text = coded!(
                     "invalid-expected-count",
-                    "say how many by `none`, by `count`, or by `min` and `max`, of which `min` is not larger"
+                    "specify only one of `none`, `count`, or `min` and `max`; `min` must not exceed `max`"
                 );
                 return Err(Problem::bad_request(text));
             }
@@ -592,7 +597,7 @@ async fn expect(
             (least, most) => format!("{least} to {most}"),
         };
         let at_least = if wait.matches.has_read_all() { "" } else { "at least " };
-        violations.push(format!("{at_least}{} came, not {wanted}", messages(count as i64)));
+        violations.push(format!("expected {wanted}, but found {at_least}{}", messages(count as i64)));
     }
     violations.extend(wait.checks.violations());
     if count <= most {

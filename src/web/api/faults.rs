@@ -36,11 +36,12 @@ pub(super) fn resource() -> Resource {
         .on(
             Method::POST,
             "/faults",
-            "Injects a fault, replacing one of the same name. Faults affect the requests of clients, not messages sent through \
-             this API; a full disk and cut replication affect both. A gRPC call counts as the equivalent remoting request: \
-             SendMessage as SEND_MESSAGE, ReceiveMessage as POP_MESSAGE. Each fault counts the requests in its scope; if several \
-             fire for one request, all compatible effects apply. A server has at most 1,000 faults, and their `duplicate` adds \
-             up to at most 1,000",
+            "Injects a fault, replacing any fault with the same name. Faults affect client requests, not \
+             messages sent through this API; `disk_full` and `cut_replication` affect both. A gRPC call \
+             counts as the equivalent remoting request: SendMessage as SEND_MESSAGE, ReceiveMessage as \
+             POP_MESSAGE. Each fault counts the requests in its scope; if several fire for one request, \
+             all compatible effects apply. A server can have at most 1,000 faults, and their `duplicate` \
+             values can add up to at most 1,000",
             inject,
         )
         .takes::<FaultRequest>(JSON)
@@ -144,26 +145,27 @@ async fn inject(State(state): Shared, body: Bytes) -> JsonResult<InjectedFault> 
         InjectError::Limit(text) => Problem::bad_request(text),
         InjectError::NoMembers(group) => Problem::not_found(coded!(
             "rebalance-without-members",
-            "the group {group} has no member now that shares its queues with others",
+            "cannot rebalance group \"{group}\": it has no consumers online in clustering mode",
             group
         )),
     })?;
-    let removed =
-        || Problem::not_found(coded!("fault-removed", "the fault {name} was removed meanwhile", name));
+    let removed = || {
+        Problem::not_found(coded!("fault-removed", "fault \"{name}\" was removed by another request", name))
+    };
     broker.faults().get(&name).and_then(InjectedFault::of).map(Json).ok_or_else(removed)
 }
 
 async fn remove_all(State(state): Shared) -> JsonResult<Removed> {
     let removed = running_broker(&state)?.faults().clear();
-    tracing::info!(removed, "no more faults are ordered");
+    tracing::info!(removed, "all faults removed");
     Ok(Json(Removed { removed }))
 }
 
 async fn remove(State(state): Shared, InPath(name): InPath<String>) -> JsonResult<Removed> {
     if !running_broker(&state)?.faults().remove(&name) {
-        return Err(Problem::not_found(coded!("fault-not-found", "no fault {name} is ordered", name)));
+        return Err(Problem::not_found(coded!("fault-not-found", "fault \"{name}\" not found", name)));
     }
-    tracing::info!(name, "a fault is no longer ordered");
+    tracing::info!(name, "fault removed");
     Ok(Json(Removed { removed: 1 }))
 }
 
@@ -178,7 +180,8 @@ pub(crate) fn read_faults(
         if let Some(former) = lines.insert(request.name.clone(), line) {
             let name = document::shown(&request.name);
             warn(format!(
-                "line {line}: the fault \"{name}\" replaces the one on line {former}; give each its own name"
+                "line {line}: fault \"{name}\" replaces the one on line {former}; give each fault its own \
+                 name"
             ));
         }
         Ok(request)
@@ -190,7 +193,7 @@ fn one_fault(body: &[u8]) -> Result<Fault, Problem> {
     let [node] = <[Node; 1]>::try_from(document::items(body, &["faults"])?).map_err(|nodes| {
         Problem::bad_request(coded!(
             "fault-count",
-            "the request has {count} faults; send one in each request",
+            "the request has {count} faults; send exactly one per request",
             count = nodes.len()
         ))
     })?;
@@ -254,23 +257,23 @@ impl FaultRequest {
         if name.is_empty() {
             return Err(coded!(
                 "fault-name-empty",
-                "a fault needs a name, by which it is replaced and removed"
+                "a fault needs a `name`, which is used to replace or remove it"
             ));
         }
         if [when.nth, when.every, when.times].contains(&Some(0)) {
-            return Err(coded!("fault-count-zero", "nth, every and times are 1 or more"));
+            return Err(coded!("fault-count-zero", "`nth`, `every` and `times` must be at least 1"));
         }
         match when.probability {
             Some(chance) if !(0.0..=1.0).contains(&chance) => {
-                return Err(coded!("fault-probability-out-of-range", "probability is a number from 0 to 1"));
+                return Err(coded!(
+                    "fault-probability-out-of-range",
+                    "`probability` must be between 0 and 1"
+                ));
             }
             // The response has the seed, so that the run can be repeated.
             Some(_) => when.seed = when.seed.or_else(|| Some(fastrand::u32(..).into())),
             None if when.seed.is_some() => {
-                return Err(coded!(
-                    "fault-seed-without-probability",
-                    "seed is for probability, which is missing"
-                ));
+                return Err(coded!("fault-seed-without-probability", "`seed` requires `probability`"));
             }
             None => {}
         }
@@ -281,7 +284,7 @@ impl FaultRequest {
                 let near = did_you_mean(wanted, served());
                 return Err(coded!(
                     "fault-unknown-request",
-                    "{request} is no request that this broker serves{suggestion}",
+                    "\"{request}\" is not a request that this broker supports{suggestion}",
                     request = wanted,
                     suggestion = near
                 ));
@@ -295,20 +298,20 @@ impl FaultRequest {
                 if !SENDS.iter().any(|code| request::name(*code) == Some(wanted)) {
                     return Err(coded!(
                         "fault-needs-send-request",
-                        "duplicate and lose are for messages that are sent: request is SEND_MESSAGE"
+                        "`duplicate` and `lose` apply only to sends; set `request` to SEND_MESSAGE"
                     ));
                 }
             }
             FaultPoint::BeforeAppend if only != nothing => {
                 return Err(coded!(
                     "fault-disk-full-with-scope",
-                    "a full disk takes no message at all: leave out at"
+                    "`disk_full` rejects every message; remove `at`"
                 ));
             }
             FaultPoint::Replication if only != nothing || when != When::default() => {
                 return Err(coded!(
                     "fault-replication-with-scope",
-                    "replication is cut until the fault is removed: leave out at and when"
+                    "`cut_replication` lasts until the fault is removed; remove `at` and `when`"
                 ));
             }
             FaultPoint::Rebalance => {
@@ -316,7 +319,7 @@ impl FaultRequest {
                 if group.is_none() || only != nothing || when != When::default() {
                     return Err(coded!(
                         "fault-rebalance-scope",
-                        "rebalance happens at once to one group: say at.group and nothing else"
+                        "`rebalance` applies immediately to one group; specify only `at.group`"
                     ));
                 }
                 (only.group, when.times) = (group, Some(1));
@@ -364,22 +367,19 @@ impl FaultEffect {
     fn point(self, fault: &str) -> Result<FaultPoint, CodedText> {
         let mut wanted = Vec::new();
         if self.remark.is_some() && self.code.is_none() {
-            return Err(coded!(
-                "fault-remark-without-code",
-                "remark is the text that goes with code, which is missing"
-            ));
+            return Err(coded!("fault-remark-without-code", "`remark` requires `code`"));
         }
         if let Some(name) = self.code {
             let Some((_, code)) = response::ALL.iter().find(|(known, _)| *known == name) else {
                 let near = did_you_mean(&name, response::ALL.iter().map(|(known, _)| *known));
                 return Err(coded!(
                     "fault-unknown-response-code",
-                    "{name} is no response code{suggestion}",
+                    "unknown response code \"{name}\"{suggestion}",
                     name,
                     suggestion = near
                 ));
             };
-            let remark = self.remark.unwrap_or_else(|| format!("the fault {fault} was ordered"));
+            let remark = self.remark.unwrap_or_else(|| format!("injected fault \"{fault}\""));
             wanted.push(FaultPoint::Request(Mishap::Refuse { code: *code, remark }));
         }
         if let Some(delay) = &self.delay {
@@ -390,7 +390,7 @@ impl FaultEffect {
             if !(1..=DUPLICATES_MAX).contains(&times) {
                 return Err(coded!(
                     "fault-duplicate-out-of-range",
-                    "duplicate is {times}; a message can be stored 1 to {max} times more",
+                    "`duplicate` must be between 1 and {max}, not {times}",
                     times,
                     max = DUPLICATES_MAX
                 ));
@@ -412,7 +412,8 @@ impl FaultEffect {
         let [one] = <[FaultPoint; 1]>::try_from(wanted).map_err(|wanted| {
             coded!(
                 "fault-effect-count",
-                "then says {count} things, and a fault does one; order another for each",
+                "`then` has {count} effects, but a fault needs exactly one; inject a separate fault for \
+                 each effect",
                 count = wanted.len()
             )
         })?;
@@ -474,33 +475,36 @@ mod tests {
     fn refusals() {
         for (rest, why) in [
             (r#""then":{"dely":"1s"}"#, "unknown field `dely` in `then`; did you mean `delay`?"),
-            (r#""then":{}"#, "then says 0 things"),
-            (r#""then":{"lose":true,"delay":"1s"}"#, "then says 2 things"),
-            (r#""then":{"code":"SYSTEM_BUSSY"}"#, "no response code; did you mean SYSTEM_BUSY?"),
-            (r#""then":{"delay":"1s","remark":"x"}"#, "remark is the text that goes with code"),
+            (r#""then":{}"#, "`then` has 0 effects"),
+            (r#""then":{"lose":true,"delay":"1s"}"#, "`then` has 2 effects"),
+            (
+                r#""then":{"code":"SYSTEM_BUSSY"}"#,
+                "unknown response code \"SYSTEM_BUSSY\"; did you mean SYSTEM_BUSY?",
+            ),
+            (r#""then":{"delay":"1s","remark":"x"}"#, "`remark` requires `code`"),
             (r#""then":{"delay":"soon"}"#, "is no span of time"),
-            (r#""then":{"delay":"11m"}"#, "the longest is 10m"),
+            (r#""then":{"delay":"11m"}"#, "must be at most 10m"),
             (r#""then":{"close":"soon"}"#, "`close` is \"soon\"; use one of `before`, `after`"),
-            (r#""then":{"duplicate":0}"#, "1 to 100 times more"),
+            (r#""then":{"duplicate":0}"#, "between 1 and 100"),
             (r#""then":{"lose":true},"at":{"reqest":"X"}"#, "unknown field `reqest`"),
             (r#""then":{"no_answer":true},"at":{"request":"SEND_MESAGE"}"#, "did you mean SEND_MESSAGE?"),
             (
                 r#""then":{"no_answer":true},"at":{"request":"GET_ROUTEINFO_BY_TOPIC"}"#,
-                "no request that this broker",
+                "not a request that this broker",
             ),
-            (r#""then":{"lose":true},"at":{"request":"PULL_MESSAGE"}"#, "request is SEND_MESSAGE"),
-            (r#""then":{"lose":true},"when":{"nth":0}"#, "are 1 or more"),
-            (r#""then":{"lose":true},"when":{"probability":2}"#, "from 0 to 1"),
-            (r#""then":{"lose":true},"when":{"seed":2}"#, "seed is for probability"),
-            (r#""then":{"disk_full":true},"at":{"topic":"T"}"#, "leave out at"),
-            (r#""then":{"cut_replication":true},"when":{"nth":2}"#, "leave out at and when"),
-            (r#""then":{"rebalance":true}"#, "say at.group and nothing else"),
-            (r#""then":{"rebalance":true},"at":{"group":"G","topic":"T"}"#, "say at.group and nothing else"),
+            (r#""then":{"lose":true},"at":{"request":"PULL_MESSAGE"}"#, "set `request` to SEND_MESSAGE"),
+            (r#""then":{"lose":true},"when":{"nth":0}"#, "must be at least 1"),
+            (r#""then":{"lose":true},"when":{"probability":2}"#, "between 0 and 1"),
+            (r#""then":{"lose":true},"when":{"seed":2}"#, "`seed` requires `probability`"),
+            (r#""then":{"disk_full":true},"at":{"topic":"T"}"#, "remove `at`"),
+            (r#""then":{"cut_replication":true},"when":{"nth":2}"#, "remove `at` and `when`"),
+            (r#""then":{"rebalance":true}"#, "specify only `at.group`"),
+            (r#""then":{"rebalance":true},"at":{"group":"G","topic":"T"}"#, "specify only `at.group`"),
         ] {
             let refused = fault(&format!(r#"{{"name":"f",{rest}}}"#)).unwrap_err();
             assert!(refused.contains(why), "{rest}: {refused}");
         }
-        assert!(fault(r#"{"name":"","then":{"lose":true}}"#).unwrap_err().contains("needs a name"));
+        assert!(fault(r#"{"name":"","then":{"lose":true}}"#).unwrap_err().contains("needs a `name`"));
     }
 
     /// A fault is shown as it was ordered, with what the server has added.

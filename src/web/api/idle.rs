@@ -33,7 +33,7 @@ pub(super) fn resource() -> Resource {
              with a similar name has pending messages",
             idle,
         )
-        .rejects::<IdleEvidence>(StatusCode::REQUEST_TIMEOUT, "Timed out; `detail` says which work is left")
+        .rejects::<IdleEvidence>(StatusCode::REQUEST_TIMEOUT, "Timed out; `detail` lists the remaining work")
 }
 
 /// The work to wait for.
@@ -115,7 +115,7 @@ async fn idle(State(state): Shared, JsonBody(request): JsonBody<IdleRequest>) ->
     {
         return Err(Problem::not_found(coded!(
             "idle-group-not-found",
-            "there is no consumer group {group}",
+            "consumer group \"{group}\" does not exist",
             group
         )));
     }
@@ -166,7 +166,7 @@ async fn unreadable(broker: &Broker, deadline: &Deadline) {
 fn unconfirmed(timeout: Duration) -> Problem {
     let text = coded!(
         "idle-messages-unconfirmed",
-        "after {timeout} stored messages are not confirmed, and cannot be counted",
+        "timed out after {timeout}: stored messages are still unconfirmed and cannot be counted",
         timeout = format!("{timeout:?}")
     );
     with_evidence(Problem::new(StatusCode::REQUEST_TIMEOUT, text), &IdleEvidence::default())
@@ -176,7 +176,7 @@ fn reject_misspelt(broker: &Broker, topic: &str) -> Result<(), Problem> {
     let Some(similar) = broker.similar_topic_with_lag(topic) else { return Ok(()) };
     Err(Problem::not_found(coded!(
         "idle-topic-misspelt",
-        "there is no topic {topic}; did you mean {similar}?",
+        "topic \"{topic}\" does not exist; did you mean \"{similar}\"?",
         topic,
         similar
     )))
@@ -184,9 +184,14 @@ fn reject_misspelt(broker: &Broker, topic: &str) -> Result<(), Problem> {
 
 fn timed_out(work: UnfinishedWork, timeout: Duration, diagnosis: Diagnosis) -> Problem {
     let mut parts = Vec::new();
-    parts.extend(work.groups.iter().map(|(group, pending)| format!("{group} has not finished {pending}")));
-    parts
-        .extend(work.unstarted.iter().map(|(group, topic)| format!("{group} has not begun to read {topic}")));
+    parts.extend(
+        work.groups.iter().map(|(group, pending)| format!("group \"{group}\" has not finished {pending}")),
+    );
+    parts.extend(
+        work.unstarted
+            .iter()
+            .map(|(group, topic)| format!("group \"{group}\" has not started consuming topic \"{topic}\"")),
+    );
     for (count, what) in [(work.half_messages, UNDECIDED), (work.delayed, DELAYED)] {
         if count > 0 {
             parts.push(format!("{} {what}", messages(count as i64)));
@@ -194,7 +199,7 @@ fn timed_out(work: UnfinishedWork, timeout: Duration, diagnosis: Diagnosis) -> P
     }
     let text = coded!(
         "idle-timed-out",
-        "after {timeout} {reasons}{diagnosis}",
+        "timed out after {timeout}: {reasons}{diagnosis}",
         timeout = format!("{timeout:?}"),
         reasons = parts.join("; "),
         diagnosis = explain(&diagnosis)

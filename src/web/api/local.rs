@@ -142,7 +142,8 @@ impl Backend for LocalBackend {
             self.flush_offsets(|cause| {
                 coded!(
                     "cloned-offsets-not-saved",
-                    "the copy may begin with the first message after a restart: {cause}",
+                    "the copied offsets were not saved, so the new group may start at the first message \
+                     after a restart: {cause}",
                     cause
                 )
             })
@@ -194,7 +195,11 @@ impl Backend for LocalBackend {
         Box::pin(async move {
             self.blocking(move |broker| broker.reset_offsets(&group, &topic, &offsets)).await?;
             self.flush_offsets(|cause| {
-                coded!("reset-not-saved", "the offsets were reset, but a restart undoes that: {cause}", cause)
+                coded!(
+                    "reset-not-saved",
+                    "the offsets were reset but not saved, so a restart will undo the reset: {cause}",
+                    cause
+                )
             })
             .await
         })
@@ -290,7 +295,7 @@ impl Backend for LocalBackend {
 fn still_open(cause: CodedText) -> CodedText {
     coded!(
         "dead-letter-offset-not-saved",
-        "the dead letters may count as open after a restart: {cause}",
+        "the change was not saved, so the dead letters may be open again after a restart: {cause}",
         cause
     )
 }
@@ -302,17 +307,17 @@ async fn client_response<T: DeserializeOwned>(outcome: CodedOutcome) -> Result<T
     let text = match &reply.body {
         _ if reply.code != response::SUCCESS => {
             let (code, remark) = (reply.code, reply.remark.as_deref().unwrap_or_default());
-            coded!("client-rejected", "the client answers {code}: {remark}", code, remark)
+            coded!("client-rejected", "the client responded with code {code}: {remark}", code, remark)
         }
         Body::One(body) => match crate::wire::fastjson::from_slice(body) {
             Ok(response) => return Ok(response),
             Err(cause) => coded!(
                 "client-response-invalid",
-                "the client's answer cannot be read: {cause}",
+                "cannot parse the client's response: {cause}",
                 cause = CodedText::of_error(cause)
             ),
         },
-        _ => coded!("client-response-empty", "the client answers nothing"),
+        _ => coded!("client-response-empty", "the client's response is empty"),
     };
     Err(Problem::new(StatusCode::BAD_GATEWAY, text))
 }

@@ -8,8 +8,8 @@ use crate::broker::Broker;
 use crate::broker::held_queues::QueueLock;
 
 pub(super) fn resource() -> Resource {
-    let summary =
-        "Lists the queues that orderly consumers hold, by a lock or by unacknowledged popped messages";
+    let summary = "Lists the queues that ordered consumers hold, through a lock or through unacknowledged POP \
+         messages";
     Resource::new().on(Method::GET, "/locks", summary, locks)
 }
 

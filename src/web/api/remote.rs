@@ -57,7 +57,7 @@ async fn events(State(remote): Remote, RawQuery(query): RawQuery) -> Result<Resp
     if query.as_deref() != Some("changes=true") {
         return Err(Problem::not_found(coded!(
             "remote-events-changes-only",
-            "a console of a cluster has only /events?changes=true"
+            "`rmq-lite console` supports only /events?changes=true"
         )));
     }
     Ok(Changed::respond(stream::unfold((remote, None), async |(remote, previous)| {

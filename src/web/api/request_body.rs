@@ -61,12 +61,13 @@ pub(in crate::web) async fn changes_are_json(request: Request, next: Next) -> Re
             let detail = if takes_documents {
                 coded!(
                     "unsupported-document-type",
-                    "send Content-Type: application/json, application/jsonl or application/yaml; without it nothing is changed"
+                    "unsupported content type; send Content-Type: application/json, application/jsonl or \
+                     application/yaml"
                 )
             } else {
                 coded!(
                     "unsupported-content-type",
-                    "send Content-Type: application/json; without it nothing is changed"
+                    "unsupported content type; send Content-Type: application/json"
                 )
             };
             Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, detail).into_response()
@@ -120,7 +121,7 @@ fn with_field<T: DeserializeOwned>(cause: &str) -> String {
 
 pub(super) fn query_problem(rejection: &QueryRejection) -> Problem {
     let cause = explain(cause(&rejection.body_text()));
-    Problem::bad_request(coded!("invalid-query", "in the query: {cause}", cause))
+    Problem::bad_request(coded!("invalid-query", "invalid query string: {cause}", cause))
 }
 
 pub(super) fn path_problem(rejection: &PathRejection) -> Problem {
@@ -172,7 +173,7 @@ fn syntax_error(cause: &str) -> CodedText {
 fn syntax_fix(cause: &str) -> CodedText {
     match cause {
         _ if cause.starts_with("EOF") => {
-            coded!("json-fix-unclosed", "it ends too early; close every quote and bracket")
+            coded!("json-fix-unclosed", "unexpected end of input; close every quote and bracket")
         }
         _ if cause.contains("escape") || cause.contains("surrogate") => {
             coded!("json-fix-backslash", "write a backslash in a string as \\\\")
@@ -192,10 +193,12 @@ fn syntax_fix(cause: &str) -> CodedText {
         "invalid number" | "number out of range" => {
             coded!("json-fix-number", "correct the number, or put the value in double quotes")
         }
-        "recursion limit exceeded" => coded!("json-fix-depth", "nest lists and objects at most 128 deep"),
+        "recursion limit exceeded" => {
+            coded!("json-fix-depth", "nest lists and objects at most 128 levels deep")
+        }
         _ => coded!(
             "json-fix-value",
-            "expected a value of the type that /api/v1/openapi.json gives; put text in double quotes"
+            "expected a value of the type listed in /api/v1/openapi.json; put text in double quotes"
         ),
     }
 }

@@ -26,9 +26,9 @@ pub(super) fn resource() -> Resource {
         .on(
             Method::GET,
             "/requests",
-            "Streams the requests of clients and the responses to them, one JSON object per line, until the client \
-             disconnects or the broker stops. Credentials are replaced, empty lines mean nothing, and at most 16 clients may \
-             listen",
+            "Streams client requests and their responses, one JSON object per line, until the client \
+             disconnects or the broker stops. Credentials are redacted. Ignore empty lines. At most 16 \
+             clients can listen at a time",
             requests,
         )
         .returns::<Either<Recorded, LostLines>>("application/jsonl")

@@ -14,10 +14,10 @@ pub(super) fn resource() -> Resource {
     Resource::new().on(
         Method::POST,
         "/reset",
-        "Resets the server: deletes all messages, offsets and faults, and resets the clock. Clients stay connected and \
-         continue with the next message; consumers finish the messages that they already have. A server started with `--seed` \
-         loads that file again, and the faults of `rmq-lite run --fault` are injected again. The reset is atomic, and on disk \
-         before the response",
+        "Resets the server: deletes all messages, offsets and faults, and resets the clock. Clients stay \
+         connected and continue with the next message; consumers finish the messages that they already \
+         have. A server started with `--seed` reloads that file, and the faults of `rmq-lite run --fault` \
+         are injected again. The reset is atomic, and is on disk before the response",
         reset,
     )
 }
@@ -44,7 +44,7 @@ pub(crate) struct ResetResult {
 
 async fn reset(State(state): Shared, JsonBody(request): JsonBody<ResetRequest>) -> JsonResult<ResetResult> {
     let ResetRequest { keep, seed } = request;
-    tracing::info!(?keep, "everything is forgotten");
+    tracing::info!(?keep, "server reset");
     let messages = state.control().reset_state(keep, seed.unwrap_or(true)).await.map_err(unavailable)?;
     Ok(Json(ResetResult { messages }))
 }

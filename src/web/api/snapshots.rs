@@ -43,20 +43,27 @@ pub(super) fn resource() -> Resource {
         .on(
             Method::POST,
             "/snapshot",
-            "Saves the topics, groups, messages (delayed and half messages too) and offsets under a name, until the broker stops",
+            "Saves a named snapshot of the topics, groups, messages (including delayed and half messages) \
+             and offsets. It is kept until the broker stops",
             take,
         )
         .wrap(|route| route.route_layer(permits.clone()))
         .on(
             Method::POST,
             "/restore",
-            "Replaces the server's state and clock with a snapshot. Clients stay connected and continue from their groups' \
-             offsets; sends wait meanwhile. The restore is atomic, and on disk before the response",
+            "Replaces the server's state and clock with a snapshot. Clients stay connected and continue \
+             from their groups' offsets; sends block until the restore is done. The restore is atomic, \
+             and is on disk before the response",
             restore,
         )
         .on(Method::GET, "/snapshots", "Lists the snapshots", list)
         .on(Method::DELETE, "/snapshots/{name}", "Deletes a snapshot", remove)
-        .on(Method::POST, "/seed", "Replaces the server's state with a seed file. The same file always has the same effect", load_seed)
+        .on(
+            Method::POST,
+            "/seed",
+            "Replaces the server's state with a seed file. The same file always has the same effect",
+            load_seed,
+        )
         .takes::<SeedFile>(JSON)
         .takes::<Line>(JSON_LINES)
         .takes::<SeedFile>("application/yaml")
@@ -64,8 +71,9 @@ pub(super) fn resource() -> Resource {
         .on(
             Method::GET,
             "/export",
-            "Exports the server's state as a file for `/seed` and `rmq-lite start --seed`, or, without its delayed and half \
-             messages, for `rmq-lite store import`. A large export is streamed; at most 16 are sent at a time",
+            "Exports the server's state as a file for `/seed` and `rmq-lite start --seed`. `rmq-lite \
+             store import` also reads it, but skips delayed and half messages. Large exports are \
+             streamed, at most 16 at a time",
             export,
         )
         .returns::<Line>(JSON_LINES)
@@ -155,7 +163,10 @@ async fn take(
 ) -> JsonResult<SavedSnapshot> {
     let SnapshotName { name } = request;
     if name.is_empty() || name.len() > 255 {
-        return Err(Problem::bad_request(coded!("invalid-snapshot-name", "a name has 1 to 255 bytes")));
+        return Err(Problem::bad_request(coded!(
+            "invalid-snapshot-name",
+            "a snapshot name must be 1 to 255 bytes long"
+        )));
     }
     let saved = permits.snapshot(&state, move |broker, snapshot| {
         let saved = SavedSnapshot::of(name.clone(), &snapshot);
@@ -164,7 +175,7 @@ async fn take(
         }
         let detail = coded!(
             "too-many-snapshots",
-            "there are too many snapshots: a server keeps {max}, with {messages} messages in all; delete some",
+            "too many snapshots: the limit is {max}, with {messages} messages in total; delete some first",
             max = SNAPSHOTS_MAX,
             messages = MESSAGES_MAX
         );
@@ -182,7 +193,7 @@ fn reject_in_raft_group(state: &AppState) -> Result<(), Problem> {
         StatusCode::CONFLICT,
         coded!(
             "raft-snapshot-unsupported",
-            "a Raft group has no snapshots; `rmq-lite store export` reads a stopped member"
+            "snapshots are not supported in a Raft group; stop a member and use `rmq-lite store export`"
         ),
     ))
 }
@@ -204,7 +215,7 @@ async fn replace_state(
 }
 
 fn missing(name: &str) -> Problem {
-    Problem::not_found(coded!("snapshot-not-found", "there is no snapshot {name}", name))
+    Problem::not_found(coded!("snapshot-not-found", "snapshot \"{name}\" not found", name))
 }
 
 async fn list(State(state): Shared) -> JsonResult<SnapshotList> {
@@ -263,7 +274,8 @@ async fn export(State(state): Shared, Extension(permits): Extension<Permits>) ->
     let busy = || {
         unavailable(coded!(
             "too-many-exports",
-            "the server sends at most {max} exports at a time, with {messages} messages in all; try again when one has ended",
+            "too many exports in progress: the limit is {max}, with {messages} messages in total; try \
+             again when one has finished",
             max = EXPORTS_MAX,
             messages = EXPORTED_MESSAGES_MAX
         ))

@@ -43,7 +43,7 @@ pub(super) fn document() -> Value {
                 "token": {
                     "type": "http",
                     "scheme": "bearer",
-                    "description": "The server's `--web-token`. Only changes from other machines need it.",
+                    "description": "The server's `--web-token`. Required only for changes from other machines.",
                 },
             },
             "responses": {
@@ -62,8 +62,8 @@ fn paths_without_types() -> Value {
     };
     json!({
         "/healthz": get("Checks that the process is alive", JSON, "object"),
-        "/readyz": get("Checks that the server accepts messages; a 503 says why not", JSON, "object"),
-        "/metrics": get("Returns metrics under the names of Apache's exporter", "application/openmetrics-text", "string"),
+        "/readyz": get("Checks that the server accepts messages; a 503 response gives the reason if it does not", JSON, "object"),
+        "/metrics": get("Returns Prometheus metrics, named as in Apache's rocketmq-exporter", "application/openmetrics-text", "string"),
         "/api/v1/openapi.json": get("Returns this document", JSON, "object"),
     })
 }

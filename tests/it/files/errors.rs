@@ -115,7 +115,7 @@ async fn mistakes_in_other_requests() {
         ("/seed", "topic：T\nbody: x", "line 1: invalid YAML at `topic：T`: write an ASCII colon"),
         ("/await", r#"{"topic": ["T"]}"#, "`topic` is a list"),
         ("/await", r#"{"topic": "T",}"#, "remove the comma"),
-        ("/await", r#"{"topic": "T"#, "ends too early"),
+        ("/await", r#"{"topic": "T"#, "unexpected end of input"),
         ("/await", "", "the request body is empty"),
         ("/snapshot", "7", "expected an object"),
         ("/snapshot", "[]", "expected an object"),

@@ -67,7 +67,11 @@ async fn verdicts_among_many_messages() {
     assert_eq!(ok(&rig, "expect", all).await["matched"], 21_001);
     send(&rig, "0", "last").await;
     assert!(violation(&rig, json!({"unique": "body"})).await.contains("have the same body"));
-    assert!(violation(&rig, json!({"none": true, "tag": "last"})).await.contains("1 message came, not 0"));
+    assert!(
+        violation(&rig, json!({"none": true, "tag": "last"}))
+            .await
+            .contains("expected 0, but found 1 message")
+    );
     let found = json(&rig.server, "/api/v1/topics/T/messages?newest=true&tag=rare").await;
     assert_eq!(found["messages"][0]["id"], "oldest");
 
@@ -108,7 +112,7 @@ async fn order_compares_numbers_exactly() {
     }
     ok(&rig, "expect", json!({"topic": "T", "order": order, "settle": "1ms"})).await;
     rig.send("T", 0, "x", "KEYS\u{1}k\u{2}n\u{1}NaN\u{2}").await;
-    assert!(violation(&rig, json!({"order": order})).await.contains("has no number"));
+    assert!(violation(&rig, json!({"order": order})).await.contains("has no numeric"));
     rig.server.stop().await;
 }
 

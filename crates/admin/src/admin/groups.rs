@@ -37,7 +37,7 @@ impl Admin {
         if detail.group.online {
             let text = coded!(
                 "group-online",
-                "{group} has {members} consumers; it can be deleted when they have gone",
+                "cannot delete group \"{group}\" while it has consumers online ({members}); stop them first",
                 group,
                 members = detail.group.members
             );
@@ -56,7 +56,7 @@ impl Admin {
             let (source, group) = names;
             require_group(view, &source)?;
             if view.has_group(&group, None) {
-                let text = coded!("group-exists", "there is a group {group} already", group);
+                let text = coded!("group-exists", "consumer group \"{group}\" already exists", group);
                 return Err(Problem::new(StatusCode::CONFLICT, text));
             }
             check_group(&group).map_err(Problem::bad_request)?;
@@ -87,7 +87,7 @@ impl Admin {
             (None, None) => {
                 return Err(Problem::bad_request(coded!(
                     "reset-target-missing",
-                    "give `to` (begin, end or a time) or `offsets`"
+                    "specify `to` (`begin`, `end` or a timestamp) or `offsets`"
                 )));
             }
         };
@@ -101,7 +101,8 @@ impl Admin {
             if let Some(offset) = offset.filter(|offset| *offset > bounds.max) {
                 let text = coded!(
                     "reset-beyond-max-offset",
-                    "queue {queue_id} of {topic} ends at {max_offset}, before {offset}",
+                    "offset {offset} is past the max offset {max_offset} of queue {queue_id} in topic \
+                     \"{topic}\"",
                     queue_id,
                     topic,
                     max_offset = bounds.max,
@@ -130,7 +131,11 @@ impl Admin {
 /// Rejects the broker's own groups, whose offsets mark the open dead letters, among other things.
 fn reject_system_group(group: &str) -> Result<(), Problem> {
     if is_system_group(group) {
-        return Err(Problem::bad_request(coded!("system-group", "{group} belongs to the broker", group)));
+        return Err(Problem::bad_request(coded!(
+            "system-group",
+            "\"{group}\" is a system group and cannot be changed",
+            group
+        )));
     }
     Ok(())
 }
@@ -153,7 +158,7 @@ fn select_queues(
     if !keeps_offsets(view.online_group(group).as_ref()) {
         let text = coded!(
             "group-broadcasts",
-            "{group} uses broadcasting, so each consumer keeps its own offsets",
+            "group \"{group}\" uses broadcasting, so each consumer keeps its own offsets",
             group
         );
         return Err(Problem::new(StatusCode::CONFLICT, text));
@@ -165,7 +170,7 @@ fn select_queues(
     if queues.is_empty() {
         let text = coded!(
             "no-queue-for-group",
-            "no broker that knows {group} has a read queue of {topic}",
+            "no broker has both group \"{group}\" and a readable queue of topic \"{topic}\"",
             group,
             topic
         );
@@ -190,8 +195,12 @@ fn select_queues(
         let named: Vec<_> =
             named.filter(|queue| broker.is_none_or(|broker| broker == &*queue.broker)).collect();
         if named.is_empty() {
-            let text =
-                coded!("queue-not-found", "{topic} has no queue {queue}", topic, queue = shorten(&key));
+            let text = coded!(
+                "queue-not-found",
+                "topic \"{topic}\" has no queue {queue}",
+                topic,
+                queue = shorten(&key)
+            );
             return Err(Problem::bad_request(text));
         }
         offsets.extend(named.into_iter().map(|queue| ((queue.broker.clone(), queue.queue_id), offset)));

@@ -77,7 +77,7 @@ impl Wanted {
         if let Some(text) = &self.body_contains
             && (text.len() > body.len() || memmem::find(body, text.as_bytes()).is_none())
         {
-            return Some(format!("its body of {} bytes does not contain {}", body.len(), quoted(text)));
+            return Some(format!("its body ({} bytes) does not contain {}", body.len(), quoted(text)));
         }
         json_difference(body, self.json.as_ref()?)
     }
@@ -93,13 +93,13 @@ fn quoted(text: &str) -> String {
 fn json_difference(body: &[u8], wanted: &str) -> Option<String> {
     let (place, value) = wanted.split_once('=').map_or((wanted, None), |(place, value)| (place, Some(value)));
     let Ok(found) = json_path::find(body, place.trim()) else {
-        return Some("its body is no JSON".to_owned());
+        return Some("its body is not JSON".to_owned());
     };
     let place = shorten(place.trim());
-    let Some(found) = found else { return Some(format!("its body has no {place}")) };
+    let Some(found) = found else { return Some(format!("its body has no field `{place}`")) };
     let value = value?.trim();
     let shown = json_path::text(found);
-    (shown != value).then(|| format!("{place} in its body is {}, not {}", shorten(&shown), shorten(value)))
+    (shown != value).then(|| format!("`{place}` in its body is {}, not {}", shorten(&shown), shorten(value)))
 }
 
 #[cfg(test)]
@@ -132,6 +132,6 @@ mod tests {
         let wide = format!(r#"{{"a": [{} "x \" y"]}}"#, "1, ".repeat(30_000));
         let compact = format!(r#"a=[{}"x \" y"]"#, "1,".repeat(30_000));
         assert_eq!(json_difference(wide.as_bytes(), &compact), None);
-        assert_eq!(json_difference(b"{", "order").as_deref(), Some("its body is no JSON"));
+        assert_eq!(json_difference(b"{", "order").as_deref(), Some("its body is not JSON"));
     }
 }

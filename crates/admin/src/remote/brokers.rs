@@ -50,7 +50,7 @@ pub async fn address_of(cluster: &Cluster, name: &str) -> anyhow::Result<String>
     let brokers = registered(cluster).await?;
     let found = brokers.iter().find(|broker| broker.name == name || broker.address == name);
     let suggestion = || did_you_mean(name, brokers.iter().map(|broker| &*broker.name));
-    Ok(found.with_context(|| format!("there is no broker {name}{}", suggestion()))?.address.clone())
+    Ok(found.with_context(|| format!("broker \"{name}\" not found{}", suggestion()))?.address.clone())
 }
 
 /// Requests the traffic of each broker.

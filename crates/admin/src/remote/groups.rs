@@ -140,7 +140,8 @@ impl RemoteBackend {
                 if snapshot.consumers(group).is_some() {
                     let text = coded!(
                         "reset-needs-offline-group",
-                        "{version} resets offsets only while the group has no consumers",
+                        "{version} can reset offsets only while the group is offline; stop its consumers \
+                         first",
                         version
                     );
                     return Err(Problem::new(StatusCode::CONFLICT, text));

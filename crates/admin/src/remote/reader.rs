@@ -81,7 +81,7 @@ impl<'a> Tail<'a> {
             }
             match (self.open(&topic, last).await, self.warn) {
                 (Ok(readers), _) => self.readers.extend(readers),
-                (Err(cause), Some(warn)) => warn(&format!("{topic} is left out: {cause:#}")),
+                (Err(cause), Some(warn)) => warn(&format!("skipped topic \"{topic}\": {cause:#}")),
                 (Err(cause), None) => return Err(cause),
             }
         }
@@ -115,7 +115,7 @@ impl<'a> Tail<'a> {
                     }
                     (Err(cause), Some(warn)) => {
                         if !std::mem::replace(&mut reader.has_failed, true) {
-                            warn(&format!("{} cannot be read now: {cause:#}", reader.queue.topic));
+                            warn(&format!("cannot read \"{}\": {cause:#}", reader.queue.topic));
                         }
                         break;
                     }

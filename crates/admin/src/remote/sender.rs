@@ -74,7 +74,7 @@ impl RemoteBackend {
         else {
             return Err(Problem::bad_request(coded!(
                 "no-writable-queue",
-                "no broker takes messages for {topic}",
+                "no broker has a writable queue for topic \"{topic}\"",
                 topic
             )));
         };

@@ -100,7 +100,7 @@ impl ClusterSnapshot {
                 previous.and_then(|all| all.brokers.iter().find(|known| known.address == *address));
             match tokio::time::timeout(limits.broker, BrokerSnapshot::take(cluster, broker, previous)).await {
                 Ok(read) => read.map_err(|cause| error_text(&cause)),
-                Err(_) => Err(coded!("broker-timeout", "{address} does not answer", address)),
+                Err(_) => Err(coded!("broker-timeout", "{address} is not responding", address)),
             }
         });
         let (mut brokers, mut unreachable) = (Vec::new(), Vec::new());
@@ -113,7 +113,7 @@ impl ClusterSnapshot {
         let number = previous.map_or(1, |previous| previous.number + 1);
         let mut snapshot = Self { number, taken_ns, brokers, registered, unreachable };
         if let Some(cause) = snapshot.why_incomplete().filter(|_| snapshot.brokers.is_empty()) {
-            return Err(coded!("brokers-unreachable", "no broker answers: {cause}", cause).into());
+            return Err(coded!("brokers-unreachable", "no broker is responding: {cause}", cause).into());
         }
         renew_details(cluster, clock, limits.details, watched, &mut snapshot.brokers).await;
         Ok(snapshot)
@@ -138,7 +138,8 @@ impl ClusterSnapshot {
     /// Returns the address of a queue, for requests.
     pub(super) fn locate(&self, topic: &str, queue: &QueueState) -> Result<Queue, CodedText> {
         let broker_name = queue.broker.to_string();
-        let gone = || coded!("broker-gone", "broker {broker} is no longer available", broker = broker_name);
+        let gone =
+            || coded!("broker-gone", "broker \"{broker}\" is no longer available", broker = broker_name);
         let address = self.broker_of(queue).ok_or_else(gone)?.address.clone();
         Ok(Queue { topic: topic.to_owned(), broker_name, address, queue_id: queue.queue_id })
     }
@@ -313,7 +314,7 @@ async fn renew_details(
                 broker.consumers.insert(name, Cached { requested_ns, value: Arc::new(consumers) });
             }
             Err(cause) => {
-                tracing::debug!(target: "rmq_lite::cli", "the details of {name} were not renewed: {cause:#}");
+                tracing::debug!(target: "rmq_lite::cli", "cannot refresh the details of \"{name}\": {cause:#}");
             }
         }
     }

@@ -76,7 +76,7 @@ async fn levels_out_of_range() {
     assert_eq!(MessageRecord::decode(&hidden[0]).unwrap().property("DELAY"), Some("2"));
     let refused = client.send_message("T", 0, "x", "DELAY\u{1}soon\u{2}").await;
     let remark =
-        "the message is illegal, property DELAY is \"soon\", and a delay level is a whole number from 1";
+        "the message is illegal, property DELAY is \"soon\"; a delay level must be an integer of 1 or more";
     assert_eq!(refusal(&refused), (response::MESSAGE_ILLEGAL, remark));
     kit.clock.travel(Duration::from_secs(2));
     assert_eq!(bodies(&kit.records("T", 0, 3).await)[2], "far");

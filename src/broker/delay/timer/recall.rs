@@ -94,7 +94,8 @@ pub(crate) fn recall(broker: &Broker, call: &Call<RecallMessageRequestHeader>) -
     // A separator in the key would add properties to the cancelling message.
     if left_ms <= 0 || left_ms >= max_ms || key.is_empty() || key.contains(['\u{1}', '\u{2}']) {
         return Err(illegal(format!(
-            "recall failed, timestamp invalid: {deliver_ms} is {left_ms} ms away, and up to {max_ms} is possible"
+            "recall failed, timestamp invalid: {deliver_ms} is {left_ms} ms from now; the limit is \
+             {max_ms} ms"
         )));
     }
     cancel(broker, &call.peer, topic, key, deliver_ms)?;

@@ -135,7 +135,7 @@ async fn refusals() {
         ("TIMER_DELAY_MS\u{1}9223372036854775807\u{2}", too_far),
         ("TIMER_DELIVER_MS\u{1}9223372036854775807\u{2}", too_far),
         ("TIMER_DELAY_SEC\u{1}-1\u{2}TIMER_DEL_UNIQKEY\u{1}T+K\u{2}", too_far),
-        ("TIMER_DELAY_SEC\u{1}1.5\u{2}", "property TIMER_DELAY_SEC is \"1.5\", which is no whole number"),
+        ("TIMER_DELAY_SEC\u{1}1.5\u{2}", "property TIMER_DELAY_SEC is \"1.5\"; it must be an integer"),
         ("TIMER_DELIVER_MS\u{1}tomorrow\u{2}", "property TIMER_DELIVER_MS is \"tomorrow\""),
     ] {
         let answer = client.send_message("T", 0, "m", properties).await;

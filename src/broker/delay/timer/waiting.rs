@@ -161,7 +161,7 @@ impl Waiting {
     pub(super) fn take(&mut self, record: &MessageRecord<'_>, now_ms: i64) {
         let Some(out_ms) = out_ms(record) else {
             let physical_offset = record.physical_offset;
-            tracing::error!(physical_offset, "a timer does not say when it is due; passed over");
+            tracing::error!(physical_offset, "skipped a scheduled message without a delivery time");
             return;
         };
         let offset = record.queue_offset;

@@ -41,8 +41,8 @@ impl TopicTable {
         let Some((_, spellings)) = &mut state.caseless else { return };
         if let Some(other) = spellings.other(topic, |other| self.contains(other)) {
             tracing::error!(
-                "topics \"{topic}\" and \"{other}\" overwrite each other's queues, because the store's volume ignores \
-                 case; delete one of them, or use a volume that distinguishes case"
+                "topics \"{topic}\" and \"{other}\" overwrite each other's queues because the store's \
+                 file system is case-insensitive; delete one of them, or use a case-sensitive file system"
             );
         }
         spellings.prune(self.topics.len(), |other| self.contains(other));

@@ -42,7 +42,8 @@ impl Order {
         }
         Err(Problem::bad_request(coded!(
             "invalid-expected-order",
-            "order: `by` is key, sharding_key or property:<name>, `ascending_by` queue_offset or property:<name>"
+            "invalid order: `by` must be key, sharding_key or property:<name>, and `ascending_by` must be \
+             queue_offset or property:<name>"
         )))
     }
 
@@ -151,7 +152,8 @@ impl Checks {
         }
         if self.has_overflowed {
             violations.push(format!(
-                "`order` and `unique` compare at most {VALUES_MAX} distinct values, and there are more; add a filter or `since`"
+                "`order` and `unique` can compare at most {VALUES_MAX} distinct values; add a filter or \
+                 `since`"
             ));
         }
         violations
@@ -160,23 +162,29 @@ impl Checks {
     fn check_order(&mut self, broker: &Broker, record: &MessageRecord<'_>) -> Option<String> {
         let order = self.order.as_ref()?;
         let Some(value) = value_of(record, &order.by) else {
-            return Some(format!("{} has no {}", id_of(record), shorten(&order.by)));
+            return Some(format!("message {} has no {}", id_of(record), shorten(&order.by)));
         };
         let rank = match order.ascending_by() {
             "queue_offset" => Some(Rank::Integer(record.queue_offset)),
             by => value_of(record, by).and_then(Rank::parse),
         };
         let by = shorten(order.ascending_by());
-        let Some(rank) = rank else { return Some(format!("{} has no number as {by}", id_of(record))) };
+        let Some(rank) = rank else { return Some(format!("message {} has no numeric {by}", id_of(record))) };
         let own = (record.physical_offset, record.queue_id, rank);
         let (former, queue_id, before) = self.last.insert(Md5::digest(value).into(), own)?;
         let value = shorten(value);
         if queue_id != record.queue_id {
-            return Some(format!("{value} is in queues {queue_id} and {}", record.queue_id));
+            return Some(format!(
+                "messages with \"{value}\" are in different queues, {queue_id} and {}",
+                record.queue_id
+            ));
         }
         (!rank.is_after(before)).then(|| {
             let (id, former) = (id_of(record), id_at(broker, former));
-            format!("{value}: {id} with {by} {rank} came after {former} with {before}")
+            format!(
+                "messages with \"{value}\" are out of order: {id} with {by} {rank} was stored after \
+                 {former} with {before}"
+            )
         })
     }
 
@@ -190,7 +198,7 @@ impl Checks {
         let (what, digest) = match self.unique? {
             Unique::Key => match value_of(record, "key") {
                 Some(key) => ("key", Md5::digest(key)),
-                None => return Some(format!("{} has no key", id_of(record))),
+                None => return Some(format!("message {} has no key", id_of(record))),
             },
             Unique::Body => {
                 let body = unpacker.unpack(record, BODY_BYTES_MAX);
@@ -198,7 +206,8 @@ impl Checks {
                 if body.extent != Extent::Whole {
                     let (id, limit) = (id_of(record), BODY_BYTES_MAX >> 20);
                     return Some(format!(
-                        "the body of {id} cannot be compared: only zlib is unpacked, up to {limit} MiB"
+                        "the body of message {id} cannot be compared: only zlib is decompressed, up to \
+                         {limit} MiB"
                     ));
                 }
                 ("body", Md5::digest(body.bytes))

@@ -85,7 +85,8 @@ pub(in crate::web::api) async fn respond(
         let Ok(Ok(share)) = tokio::time::timeout(SHARE_WAIT, share).await else {
             return Err(unavailable(coded!(
                 "too-many-large-responses",
-                "large responses take their limit of {mebibytes} MiB; try again, or request fewer messages",
+                "large responses in progress have reached the limit of {mebibytes} MiB; try again, or \
+                 request fewer messages",
                 mebibytes = LARGE_BYTES_MAX >> 20
             )));
         };

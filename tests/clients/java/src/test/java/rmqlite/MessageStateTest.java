@@ -46,7 +46,7 @@ class MessageStateTest extends ClientTest {
         for (String tag : List.of("PAID", "BB")) {
             await(topic, group, tag, "filtered", 200);
             String failure = await(topic, group, tag, "consumed", 408);
-            assertTrue(failure.contains("is filtered so far"), failure);
+            assertTrue(failure.contains("is currently filtered"), failure);
         }
         assertEquals(List.of("paid"), tags);
     }

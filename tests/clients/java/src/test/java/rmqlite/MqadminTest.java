@@ -142,7 +142,7 @@ class MqadminTest extends ClientTest {
         Oracle.apacheFails(server, "it has compacted topics and queues of batches");
         String topic = Names.unique("adm");
         for (String unserved : List.of("cleanup.policy=COMPACTION", "queue.type=BatchCQ")) {
-            mqadmin("updateTopic", "-b", broker, "-t", topic, "-a", "+" + unserved).tells(unserved + " is not supported: .* are not available");
+            mqadmin("updateTopic", "-b", broker, "-t", topic, "-a", "+" + unserved).tells(unserved + " is not supported: .* are not implemented");
         }
         assertFalse(mqadmin("topicList").matches("^" + topic + "$"), "nothing is there");
         mqadmin("updateTopic", "-b", broker, "-t", topic, "-a", "+message.type=FIFO,+cleanup.policy=DELETE").says("create topic to .* success",

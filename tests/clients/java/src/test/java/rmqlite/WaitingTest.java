@@ -45,9 +45,9 @@ class WaitingTest extends ClientTest {
         String delivered = server.post("/api/v1/await", "{" + asked + json(", 'state': 'delivered'}"), 200);
         assertTrue(delivered.contains(json("'body':'hello'")) && delivered.contains(json("'tag':'paid'")), delivered);
         String open = server.post("/api/v1/await", "{" + asked + json(", 'state': 'consumed', 'timeout': '300ms'}"), 408);
-        assertTrue(open.contains("0 of 1 came within 300ms") && open.contains("is delivered so far"), open);
+        assertTrue(open.contains("timed out after 300ms with 0 of 1 matching messages") && open.contains("is currently delivered"), open);
         String busy = server.post("/api/v1/idle", json("{'group': '" + group + "', 'timeout': '300ms'}"), 408);
-        assertTrue(busy.contains(group + " has not finished 1 message, 1 with its consumers"), busy);
+        assertTrue(busy.contains(group + "\" has not finished 1 message, 1 in flight"), busy);
         mayEnd.countDown();
         server.post("/api/v1/await", "{" + asked + json(", 'state': 'consumed'}"), 200);
         String idle = server.post("/api/v1/idle", json("{'group': '" + group + "'}"), 200);
@@ -71,11 +71,11 @@ class WaitingTest extends ClientTest {
         String of = json("{'topic': '" + topic + "', 'group': '" + group + "', ");
         own.post("/api/v1/await", of + json("'state': 'retried'}"), 200);
         String waits = own.post("/api/v1/idle", json("{'group': '" + group + "', 'timeout': '200ms'}"), 408);
-        assertTrue(waits.contains("1 to be retried later"), waits);
+        assertTrue(waits.contains("1 scheduled for retry"), waits);
         own.post("/api/v1/clock", json("{'advance_to_next': 'retry'}"), 200);
         own.post("/api/v1/clock", json("{'advance_to_next': 'retry'}"), 200);
         String nothing = own.post("/api/v1/clock", json("{'advance_to_next': 'any'}"), 409);
-        assertTrue(nothing.contains("nothing is waiting"), nothing);
+        assertTrue(nothing.contains("nothing is scheduled"), nothing);
         own.post("/api/v1/await", of + json("'state': 'consumed', 'timeout': '3s'}"), 200);
         assertEquals(3, attempts.get());
         own.post("/api/v1/idle", json("{'group': '" + group + "'}"), 200);
@@ -90,9 +90,9 @@ class WaitingTest extends ClientTest {
         String vain = server.post("/api/v1/await", json("{'topic': '" + topic + "', 'tag': 'paid', 'timeout': '50ms'}"), 408);
         assertTrue(vain.contains("its tag is \\\"other\\\", not \\\"paid\\\""), vain);
         String absent = server.post("/api/v1/await", json("{'topic': 'nowhere', 'timeout': '50ms'}"), 408);
-        assertTrue(absent.contains("there is no topic nowhere"), absent);
+        assertTrue(absent.contains("topic \"nowhere\" does not exist"), absent);
         String misspelt = server.post("/api/v1/await", json("{'topic': '" + topic + "', 'tga': 'paid'}"), 400);
-        assertTrue(misspelt.contains("there is no field tga"), misspelt);
+        assertTrue(misspelt.contains("unknown field `tga`"), misspelt);
     }
 
     /** Messages are what they should be: how many, in which order, none twice. */
@@ -114,7 +114,7 @@ class WaitingTest extends ClientTest {
         server.post("/api/v1/expect", json("{" + of + "'key': 'c', 'none': true}"), 200);
         server.post("/api/v1/expect", json("{" + of + "'none': true, 'count': 2}"), 400);
         String many = server.post("/api/v1/expect", json("{" + of + "'key': 'a', 'max': 2}"), 409);
-        assertTrue(many.contains("3 messages came, not 0 to 2"), many);
+        assertTrue(many.contains("expected 0 to 2, but found 3 messages"), many);
         String twice = server.post("/api/v1/expect", json("{" + of + "'unique': 'key'}"), 409);
         assertTrue(twice.contains("have the same key"), twice);
         String apart = Admin.of(server).createTopic(server, Names.unique("apart"), 2);
@@ -124,7 +124,7 @@ class WaitingTest extends ClientTest {
             producer.send(message, (queues, it, at) -> queues.get((int) at), queue);
         }
         String lanes = server.post("/api/v1/expect", json("{'topic': '" + apart + "', 'settle': '50ms', 'order': {'by': 'key'}}"), 409);
-        assertTrue(lanes.contains("a is in queues 0 and 1"), lanes);
+        assertTrue(lanes.contains("messages with \"a\" are in different queues, 0 and 1"), lanes);
     }
 
     /** Messages of every kind are sent over HTTP, and real consumers get them as from a producer. */

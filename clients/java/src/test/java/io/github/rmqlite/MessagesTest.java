@@ -60,7 +60,7 @@ class MessagesTest {
         rmq.send(message("refunds", "one book"));
         rmq.await(topic("refunds").retriedBy("stubborn"));
         AssertionError busy = assertThrows(AssertionError.class, () -> rmq.within(Duration.ofMillis(100)).idle("stubborn"));
-        assertTrue(busy.getMessage().contains("1 to be retried later"), busy.getMessage());
+        assertTrue(busy.getMessage().contains("1 scheduled for retry"), busy.getMessage());
         rmq.clock().advanceToNext("retry");
         rmq.clock().advanceToNext("retry");
         rmq.await(topic("refunds").consumedBy("stubborn"));
@@ -74,7 +74,7 @@ class MessagesTest {
         AssertionError vain = assertThrows(AssertionError.class,
             () -> rmq.within(Duration.ofMillis(100)).await(topic("letters").tag("business")));
         String text = vain.getMessage();
-        assertTrue(text.startsWith("0 of 1 came within 100ms; letters got 1 message that is not meant; "), text);
+        assertTrue(text.startsWith("timed out after 100ms with 0 of 1 matching messages; topic \"letters\" received 1 message that does not match; "), text);
         assertTrue(text.endsWith("\n  others: " + other + ": its tag is \"private\", not \"business\""), text);
     }
 
@@ -96,7 +96,7 @@ class MessagesTest {
             () -> rmq.within(Duration.ofMillis(100)).await(topic("parcels").key("7").consumedBy("slow")));
         mayEnd.countDown();
         String text = vain.getMessage();
-        assertTrue(text.contains(id + " is delivered so far\n  on their way: " + id + " (delivered, tag null, keys [7], "), text);
+        assertTrue(text.contains(id + " is currently delivered\n  on their way: " + id + " (delivered, tag null, keys [7], "), text);
         assertTrue(text.contains("): a vase\n  timeline: "), text);
         String last = text.substring(text.lastIndexOf('\n'));
         assertTrue(last.matches("\n  timeline: \\S+ delivered, group slow, client 127\\.0\\.0\\.1:\\d+"), text);
@@ -114,7 +114,7 @@ class MessagesTest {
         rmq.expect(steps.min(1).max(3).orderedBy("sharding_key", "step"));
         rmq.expect(steps.tag("none").none());
         AssertionError many = assertThrows(AssertionError.class, () -> rmq.expect(steps.max(2)));
-        assertTrue(many.getMessage().startsWith("3 messages came, not 0 to 2\n  messages: "), many.getMessage());
+        assertTrue(many.getMessage().startsWith("expected 0 to 2, but found 3 messages\n  messages: "), many.getMessage());
         assertTrue(many.getMessage().endsWith("step 3"), many.getMessage());
     }
 
