@@ -9,17 +9,17 @@ use super::Broker;
 use super::event::What;
 use super::pop::order::BlockedQueue;
 
-/// A queue that only one client of an orderly group may consume for now.
+/// A queue that is reserved for one consumer of a group, for ordered consumption.
 #[derive(Debug, Hash, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct QueueLock {
     group: String,
     topic: String,
     queue_id: i32,
-    /// The client that holds the queue. After a pop: its address if it is not a member, and null if the delivery is no longer
-    /// recorded.
+    /// The client that holds the queue. For POP consumption, this is its address if it is not a registered consumer, and
+    /// null if the delivery is no longer recorded.
     client_id: Option<String>,
-    /// When the lock was last renewed or the queue popped, in milliseconds since 1970.
+    /// When the lock was last renewed or the queue was last popped, in milliseconds since 1970.
     renewed_ms: i64,
     /// When the lock expires unless it is renewed, in milliseconds since 1970.
     expires_ms: i64,

@@ -42,13 +42,13 @@ pub struct RecordedAnswer {
     pub answers: i32,
     /// The client's address, `host:port`.
     pub client: String,
-    /// A name of Apache's `ResponseCode`, or its number; absent for a gRPC call.
+    /// The name of an Apache `ResponseCode`, or its number; absent for a gRPC call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
-    /// The text of a rejection.
+    /// The remark of an error response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remark: Option<String>,
-    /// How long the server took, milliseconds.
+    /// The processing time, in milliseconds.
     pub took_ms: f64,
 }
 
@@ -57,22 +57,22 @@ pub struct RecordedAnswer {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RecordedRequest {
-    /// When it came, milliseconds since 1970 on the server's clock.
+    /// When the request arrived, in milliseconds since 1970 on the server's clock.
     pub at_ms: i64,
     /// The client's address, `host:port`.
     pub client: String,
-    /// A name of Apache's `RequestCode`, or its number; for a gRPC call the method.
+    /// The name of an Apache `RequestCode`, or its number; for a gRPC call, the method.
     pub request: String,
-    /// Identifies the request among the client's; the response repeats it.
+    /// Identifies the request among those of the client; the response repeats it.
     #[serde(default)]
     pub number: i32,
     /// Whether the client expects no response.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub oneway: bool,
-    /// The header's fields; of a call by gRPC what its metadata says of the client, and its topic and group.
+    /// The header fields. For a gRPC call: the client's metadata, the topic and the group.
     #[serde(default)]
     pub fields: BTreeMap<String, String>,
-    /// The body, base64.
+    /// The body, in base64.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub body: String,
 }

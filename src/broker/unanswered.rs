@@ -51,9 +51,9 @@ impl Due {
 pub struct Unanswered {
     /// The group.
     pub group: String,
-    /// The topic, which may be that of the group's retries.
+    /// The topic, which may be the group's retry topic.
     pub topic: String,
-    /// How many.
+    /// The number of messages.
     pub messages: i64,
 }
 

@@ -119,7 +119,7 @@ fn with_evidence(problem: Problem, evidence: &impl Serialize) -> Problem {
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Removed {
-    /// How many were deleted.
+    /// The number of deleted items.
     removed: usize,
 }
 

@@ -115,23 +115,23 @@ impl Row for DeadLetters {
 pub struct ListQuery {
     /// Only the row with this name.
     pub name: Option<String>,
-    /// Only names that contain this, ignoring case; also groups that read such a topic.
+    /// Only names that contain this text, ignoring case. Also matches groups that consume a matching topic.
     pub contains: String,
-    /// Leaves out the broker's own topics and groups, and retry and dead-letter topics.
+    /// Lists only user topics and groups: omits system, retry and dead-letter topics, and system groups.
     pub own: bool,
     /// `name` (the default) or `rate`; for topics also `write_queues` or `messages`; for groups `members` or `outstanding`; for
     /// dead letters `messages`, `open` or `last_stored_ms`.
     #[cfg_attr(feature = "schema", schemars(extend("enum" = ["name", "rate", "write_queues", "messages", "members", "outstanding", "open", "last_stored_ms"])))]
     pub sort: Option<String>,
-    /// The greatest first; rows with the same figure stay sorted by name.
+    /// Sorts in descending order. Ties stay sorted by name.
     pub descending: bool,
-    /// The `next` of the previous page; when sorted by name, that is its last name.
+    /// The `next` value of the previous page. When sorting by name, this is the last name on that page.
     pub after: Option<String>,
-    /// Rows to skip, for a scroll bar that jumps.
+    /// The number of rows to skip.
     pub skip: usize,
-    /// The most rows to return; all by default.
+    /// The maximum number of rows to return. Default: all.
     pub max: Option<usize>,
-    /// Returns a page instead of the bare rows.
+    /// Returns a page object instead of a plain array.
     pub page: bool,
 }
 
@@ -140,7 +140,7 @@ pub struct ListQuery {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "{R}List"))]
 #[serde(untagged)]
 pub enum List<R> {
-    /// The bare rows.
+    /// A plain array of rows.
     Rows(Vec<R>),
     /// With `page=true`.
     Page(Page<R>),
@@ -162,9 +162,9 @@ impl<R> List<R> {
 pub struct Page<R> {
     /// The rows of this page.
     pub rows: Vec<Rated<R>>,
-    /// Rows on all pages.
+    /// The number of matching rows on all pages.
     pub matching: usize,
-    /// The same without `name` and `contains`.
+    /// The number of rows without the `name` and `contains` filters.
     pub total: usize,
     /// The value for `after`; null on the last page.
     pub next: Option<String>,

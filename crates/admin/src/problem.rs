@@ -101,15 +101,15 @@ impl From<anyhow::Error> for Problem {
     }
 }
 
-/// An error response (RFC 9457). Some have further members: `missing` (`topic` or `group`) in a 404, `line` for a
-/// mistake in a document, and the evidence that an operation lists.
+/// An error response (RFC 9457). Some have additional fields: `missing` (`topic` or `group`) in a 404, `line` for an
+/// error in a document, and the details listed under each operation.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "Problem"))]
 pub struct ProblemBody {
     /// `urn:rmq-lite:` and the code.
     #[serde(rename = "type")]
     pub kind: String,
-    /// The HTTP status in words.
+    /// The HTTP reason phrase.
     pub title: String,
     /// The HTTP status.
     pub status: u16,

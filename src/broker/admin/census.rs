@@ -17,19 +17,20 @@ const NEWS_MAX: usize = 8;
 /// How far the news of the first event go back.
 const NEWS_MS: i64 = 60_000;
 
-/// A change that a person should not miss.
+/// A notable change, which the console shows as a notification.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct News {
     at_ms: i64,
     what: NewsKind,
-    /// The topic that was created or deleted, otherwise the group.
+    /// The topic that was created or deleted; otherwise the group.
     name: String,
-    /// The group's members now, or its new dead letters.
+    /// The group's current number of consumers, or its number of new dead letters.
     count: i64,
 }
 
-/// A topic was created (`made`) or `deleted`, the `members` of a group changed, or it has new `dead` letters.
+/// `made`: a topic was created. `deleted`: a topic was deleted. `members`: a group's consumers changed. `dead`: a group
+/// has new dead letters.
 #[derive(Clone, Copy, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::broker::pop::log_record::{Key, LogRecord};
 use crate::wire::message::MessageRecord;
 
-/// The messages of one queue that a group has received and not acknowledged, although its offset has passed them.
+/// The messages of one queue that a group has received but not acknowledged, although its committed offset is past them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

@@ -39,7 +39,7 @@ const DOCTOR_PAUSES: u32 = 10;
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ChangedPart"))]
 #[serde(rename_all = "snake_case")]
 enum Subject {
-    /// Everything but the other two.
+    /// All data except clients and findings.
     Figures,
     /// The heartbeats, subscriptions and locks of clients.
     Clients,
@@ -51,10 +51,10 @@ enum Subject {
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct Changed {
-    /// The parts to read again.
+    /// The parts to reload.
     what: Vec<Subject>,
     news: Vec<News>,
-    /// The time between two events while changes go on.
+    /// The interval between events while changes continue, in milliseconds.
     pause_ms: u64,
 }
 

@@ -39,11 +39,11 @@ pub(super) fn resource() -> Resource {
 pub(crate) struct ClockState {
     /// The time, in milliseconds since 1970.
     pub(crate) now_ms: i64,
-    /// How far it is ahead of the machine's clock, in milliseconds.
+    /// How far the clock is ahead of the system clock, in milliseconds.
     pub(crate) skew_ms: i64,
-    /// How many times as fast as the machine's clock it runs; 0 if it is frozen.
+    /// The clock's speed relative to the system clock; 0 if it is frozen.
     pub(crate) scale: f64,
-    /// After an advance: how often the clock stopped because something was due.
+    /// After an advance: how many times the clock paused for work that was due.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) stops: Option<usize>,
     /// After an advance: messages that were delivered, for the first time or again.
@@ -52,7 +52,8 @@ pub(crate) struct ClockState {
     /// After an advance: transaction checks that were sent to producers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) checks: Option<u64>,
-    /// After an advance, or on request: messages that push consumers have or can get, and have not responded to.
+    /// After an advance, or on request: messages that were delivered or are available to push consumers, and that they
+    /// have not responded to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unanswered: Option<Vec<Unanswered>>,
     /// After an advance, or on request: transaction checks that producers have not responded to.
@@ -74,7 +75,7 @@ fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> R
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ClockRequest {
-    /// Advances by a span such as `500ms`, `90s`, `2h 30m` or `3d`; at most `365d`.
+    /// Advances by a duration such as `500ms`, `90s`, `2h 30m` or `3d`; at most `365d`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) advance: Option<String>,
     /// Advances to a time within the next year, such as `2027-01-01T00:00:00Z`.
@@ -87,13 +88,13 @@ pub(crate) struct ClockRequest {
     /// `false` advances without waiting for consumers and producers. Due messages are still delivered before the response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) wait: Option<bool>,
-    /// `true` returns to the machine's time and speed, and keeps all messages.
+    /// `true` returns to the system clock's time and speed. All messages are kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reset: Option<bool>,
     /// Freezes or unfreezes the clock. A frozen clock can still be advanced.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) freeze: Option<bool>,
-    /// Runs the clock this many times as fast as the machine's, until the server stops.
+    /// Runs the clock at this multiple of real time, until the server stops.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(range(min = 0, max = 100_000)))]
     pub(crate) scale: Option<f64>,
@@ -107,11 +108,11 @@ struct ClockQuery {
     unanswered: bool,
 }
 
-/// The evidence of a failed advance or reset of the clock.
+/// The details of a failed clock advance or reset.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ClockEvidence {
-    /// The work that is left; null while the broker is stopped.
+    /// The remaining work; null while the broker is stopped.
     overdue: Option<Overdue>,
 }
 

@@ -113,11 +113,11 @@ struct MatchSummary {
     matched: usize,
     /// Pass it as `since` to continue after these messages.
     cursor: String,
-    /// Whether messages were left out because they exceed 64 MiB.
+    /// Whether messages were omitted because the response would exceed 64 MiB.
     truncated: bool,
 }
 
-/// The evidence of an `/await` that timed out.
+/// The details of an `/await` that timed out.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 struct AwaitEvidence {
@@ -127,17 +127,17 @@ struct AwaitEvidence {
     others: Vec<OtherMessage>,
     /// Matching messages that have not reached the state yet.
     on_their_way: Vec<FoundMessage>,
-    /// The timeline of the first of these, one line per step.
+    /// The timeline of the first message in `on_their_way`, one line per event.
     timeline: Vec<String>,
 }
 
-/// The evidence of a failed `/expect`.
+/// The details of a failed `/expect`.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ExpectEvidence {
     /// The doctor's findings about the topic, which `detail` repeats.
     findings: Vec<CodedFinding>,
-    /// Each condition that does not hold.
+    /// The conditions that failed.
     violations: Vec<String>,
     /// The first matching messages.
     messages: Vec<FoundMessage>,
@@ -180,7 +180,7 @@ struct AwaitRequest {
     /// How many messages to wait for. Default: 1.
     #[cfg_attr(test, schemars(range(min = 1, max = 1_000)))]
     count: Option<usize>,
-    /// The `cursor` of an earlier response: older messages do not count.
+    /// The `cursor` of an earlier response; older messages are ignored.
     since: Option<String>,
     /// In real time, such as `500ms` or `10s`; at most `10m`. Default: `5s`.
     timeout: Option<String>,
@@ -509,7 +509,7 @@ impl CommitPrompts {
 struct ExpectRequest {
     #[serde(flatten)]
     wanted: Wanted,
-    /// The `cursor` of an earlier response: older messages do not count.
+    /// The `cursor` of an earlier response; older messages are ignored.
     since: Option<String>,
     /// Exactly this many messages.
     count: Option<usize>,
@@ -523,9 +523,9 @@ struct ExpectRequest {
     order: Option<Order>,
     /// No two messages may have the same key, or the same body.
     unique: Option<Unique>,
-    /// How long no further message may arrive. Default: `200ms`.
+    /// How long to wait without a new message before checking. Default: `200ms`.
     settle: Option<String>,
-    /// How long messages may take to arrive, in real time. The request ends at most `settle` later. Default: `5s`.
+    /// How long to wait for messages, in real time. The response comes at most `settle` later. Default: `5s`.
     timeout: Option<String>,
     #[serde(flatten)]
     #[cfg_attr(test, schemars(skip))]

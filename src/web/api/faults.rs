@@ -55,7 +55,7 @@ pub(super) fn resource() -> Resource {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct FaultRequest {
-    /// The name by which the fault is replaced and removed.
+    /// The name that is used to replace or remove the fault.
     name: String,
     #[serde(default)]
     at: Scope,
@@ -69,13 +69,13 @@ pub(crate) struct FaultRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 struct FaultEffect {
-    /// Rejects the request with this name of Apache's `ResponseCode`, such as `SYSTEM_BUSY`. The request has no effect.
+    /// Rejects the request with this Apache `ResponseCode`, such as `SYSTEM_BUSY`. The request has no effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     code: Option<String>,
-    /// The text of that response.
+    /// The remark of that response.
     #[serde(skip_serializing_if = "Option::is_none")]
     remark: Option<String>,
-    /// Delays the response by a span of real time, such as `200ms`; at most `10m`.
+    /// Delays the response by a duration in real time, such as `200ms`; at most `10m`.
     #[serde(skip_serializing_if = "Option::is_none")]
     delay: Option<String>,
     /// Closes the connection without a response, before or after the request takes effect.
@@ -91,13 +91,13 @@ struct FaultEffect {
     /// Acknowledges the message without storing it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     lose: bool,
-    /// Rejects every message, as on a full disk. Leave out `at`.
+    /// Rejects every message, as if the disk were full. Cannot be combined with `at`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     disk_full: bool,
-    /// Makes the members of `at.group` rebalance once, immediately. Leave out `when`.
+    /// Makes the consumers of `at.group` rebalance once, immediately. Cannot be combined with `when`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     rebalance: bool,
-    /// Stops replication to slaves until the fault is removed. Leave out `at` and `when`.
+    /// Stops replication to slaves until the fault is removed. Cannot be combined with `at` or `when`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     cut_replication: bool,
 }
@@ -120,7 +120,7 @@ struct InjectedFault {
     #[serde(serialize_with = "without_nulls")]
     when: When,
     then: FaultEffect,
-    /// How often it has fired; always 0 for `cut_replication`.
+    /// How many times the fault has fired; always 0 for `cut_replication`.
     hits: u64,
     /// The last 20 times that it fired, oldest first.
     last_hits: Vec<Hit>,

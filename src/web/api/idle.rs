@@ -76,7 +76,7 @@ struct Idle {
     groups: Vec<String>,
 }
 
-/// The evidence of an `/idle` that timed out.
+/// The details of an `/idle` that timed out.
 #[derive(Default, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 struct IdleEvidence {
@@ -93,7 +93,7 @@ struct BusyGroup {
     group: String,
     /// All pending messages.
     messages: i64,
-    /// Messages that consumers have and have not finished.
+    /// Messages that consumers have received but not finished.
     in_flight: i64,
     /// Failed messages that can be consumed again now.
     retrying: i64,

@@ -34,11 +34,11 @@ pub(super) fn resource() -> Resource {
         .returns::<Either<Recorded, LostLines>>("application/jsonl")
 }
 
-/// Stands for the lines that a slow client has lost. A client may be 16,384 lines or 64 MiB behind.
+/// Replaces the lines that were dropped for a slow client. A client may lag by up to 16,384 lines or 64 MiB.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 struct LostLines {
-    /// How many.
+    /// The number of messages.
     lost: u64,
 }
 

@@ -38,7 +38,7 @@ pub(crate) struct ResetRequest {
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ResetResult {
-    /// How many messages the server had.
+    /// The number of messages that the server had before the reset.
     messages: i64,
 }
 

@@ -80,8 +80,8 @@ pub(super) fn resource() -> Resource {
         .wrap(|route| route.route_layer(permits))
 }
 
-/// A seed file in YAML, JSON or JSON Lines, as `rmq-lite start --seed` reads it; at most 64 MiB. `docs/files.md` describes
-/// its forms.
+/// A seed file in YAML, JSON or JSON Lines, as `rmq-lite start --seed` reads it; at most 64 MiB. `docs/files.md`
+/// describes the format.
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(extend("type" = ["object", "array"])))]
 struct SeedFile;
 
@@ -126,9 +126,9 @@ struct SnapshotName {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 struct SavedSnapshot {
     name: String,
-    /// Its messages, including delayed and half messages.
+    /// The number of messages, including delayed and half messages.
     messages: usize,
-    /// When it was taken, milliseconds since 1970 on the server's clock.
+    /// When the snapshot was taken, in milliseconds since 1970 on the server's clock.
     taken_ms: i64,
 }
 
@@ -151,7 +151,7 @@ struct SnapshotList {
 struct Restored {
     /// How many messages the server has now, including delayed and half messages.
     messages: usize,
-    /// Lines of a seed file that may not mean what their author intended; absent if there are none.
+    /// Warnings about likely mistakes in the seed file; absent if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }

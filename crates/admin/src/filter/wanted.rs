@@ -17,20 +17,20 @@ const KEYS_SHOWN_MAX: usize = 8;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Wanted {
-    /// The topic. In a search, empty means all topics of applications.
+    /// The topic. In a search, an empty value means all user topics.
     pub topic: String,
-    /// Its tag.
+    /// The message tag.
     pub tag: Option<String>,
-    /// One of its keys, or its message ID.
+    /// A message key, or the message ID.
     pub key: Option<String>,
-    /// Properties that it has, with their values.
+    /// Properties that the message must have, with their values.
     #[serde(default)]
     pub property: BTreeMap<String, String>,
-    /// Text or bytes that its body has somewhere.
+    /// Text that the body must contain.
     pub body_contains: Option<String>,
-    /// A path that exists in its JSON body, such as `order.lines[0].sku`, optionally followed by `=` and the value.
+    /// A path that must exist in the JSON body, such as `order.lines[0].sku`, optionally followed by `=` and the value.
     pub json: Option<String>,
-    /// An SQL92 filter on its properties, such as `price > 10`.
+    /// An SQL92 filter on the message properties, such as `price > 10`.
     pub sql: Option<String>,
 }
 

@@ -13,10 +13,10 @@ pub struct Client {
     pub address: String,
     pub language: String,
     pub version: String,
-    /// Not from `rmq-lite console`.
+    /// Not available in `rmq-lite console`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocol: Option<ClientProtocol>,
-    /// The time of its last heartbeat; null from `rmq-lite console`.
+    /// The time of the last heartbeat; null in `rmq-lite console`.
     pub last_heard_ms: Option<i64>,
 }
 
@@ -61,19 +61,19 @@ pub struct ConnectedClient {
     pub consumes: Vec<String>,
 }
 
-/// The state of a consumer, as it reports it.
+/// The running state that a consumer reports.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RunningClient {
     pub client_id: String,
-    /// Its settings, by Apache's names.
+    /// The consumer's settings, under Apache's property names.
     pub properties: BTreeMap<String, String>,
     pub queues: Vec<AssignedQueue>,
-    /// The stack of each of its threads; null from clients that do not report it.
+    /// The stack trace of each thread; null if the client does not report them.
     pub threads: Option<String>,
 }
 
-/// A queue that a consumer reads.
+/// A queue that is assigned to a consumer.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AssignedQueue {
@@ -81,7 +81,7 @@ pub struct AssignedQueue {
     pub queue_id: i32,
     /// Messages that the consumer has received and not finished.
     pub messages: i32,
-    /// Whether the consumer has locked the queue, to consume it in order.
+    /// Whether the consumer has locked the queue for ordered consumption.
     pub locked: bool,
 }
 
@@ -115,7 +115,7 @@ pub struct DisconnectedClient {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ConsumeRequest {
-    /// As in `/messages/{id}`.
+    /// The message ID or offset message ID, as in `/messages/{id}`.
     pub id: String,
 }
 
@@ -123,11 +123,11 @@ pub struct ConsumeRequest {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConsumeResult {
-    /// Whether it reported success.
+    /// Whether the listener reported success.
     pub consumed: bool,
-    /// A name of Apache's `CMResult`.
+    /// The name of an Apache `CMResult` value.
     pub result: Option<CMResult>,
-    /// The exception that it threw, if any.
+    /// The exception that the listener threw, if any.
     pub remark: Option<String>,
     pub took_ms: i64,
 }

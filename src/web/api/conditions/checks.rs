@@ -29,7 +29,7 @@ const VIOLATIONS_MAX: usize = 100;
 pub(super) struct Order {
     /// `key`, `sharding_key` or `property:<name>`.
     by: String,
-    /// `queue_offset` (the default), or `property:<name>` of a number.
+    /// `queue_offset` (the default), or `property:<name>` for a numeric property.
     ascending_by: Option<String>,
 }
 
