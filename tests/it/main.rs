@@ -60,3 +60,4 @@ mod updates;
 mod user_text;
 mod verdicts;
 mod web;
+mod wording;
