@@ -1,8 +1,8 @@
 name: rmq-lite
-description: Installs rmq-lite and runs a command with an Apache RocketMQ server of its own, which it finds by NAMESRV_ADDR
+description: Installs rmq-lite and runs a command against its own RocketMQ-compatible server, whose address is in NAMESRV_ADDR
 inputs:
   run:
-    description: the command, such as mvn test; without it the action only puts rmq-lite on PATH
+    description: the command to run, such as mvn test; if omitted, the action only adds rmq-lite to PATH
     required: false
   download-url:
     description: a URL that serves SHA256SUMS and the archives; the default is the release whose tag follows the @ in `uses`

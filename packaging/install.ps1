@@ -2,7 +2,7 @@
 .SYNOPSIS
 Installs rmq-lite for Windows from its archive after verifying the archive's checksum.
 .PARAMETER From
-The directory or URL that has SHA256SUMS and the archive. Default: beside this script, or else its release.
+The directory or URL that has SHA256SUMS and the archive. Default: this script's directory, or its release.
 .PARAMETER Destination
 The directory for rmq-lite.exe. Default: %LOCALAPPDATA%\Programs\rmq-lite.
 .PARAMETER NoModifyPath
@@ -59,9 +59,9 @@ param([string]$From, [string]$Destination, [switch]$NoModifyPath)
         if ($listed -or -not $releaseUrl) { $From = $PSScriptRoot }
     }
     if (-not $From) { $From = $releaseUrl }
-    if (-not $From) { throw 'No SHA256SUMS is beside this script; name a directory or URL with -From.' }
+    if (-not $From) { throw 'SHA256SUMS not found next to this script; pass a directory or URL with -From.' }
     if (-not $Destination) {
-        if (-not $env:LOCALAPPDATA) { throw 'LOCALAPPDATA is not set; name a directory with -Destination.' }
+        if (-not $env:LOCALAPPDATA) { throw 'LOCALAPPDATA is not set; pass a directory with -Destination.' }
         $Destination = Join-Path (Join-Path $env:LOCALAPPDATA 'Programs') 'rmq-lite'
     }
     $Destination = $ExecutionContext.SessionState.Path.GetUnresolvedProviderPathFromPSPath($Destination)

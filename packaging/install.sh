@@ -9,13 +9,13 @@ usage() {
     cat << 'END'
 Usage: install.sh [--from DIR|URL] [--prefix DIR] [--target TARGET]
 
-  --from    where SHA256SUMS and the archives are (default: beside this script, or else its release)
+  --from    directory or URL with SHA256SUMS and the archives (default: this script's directory, or its release)
   --prefix  install into DIR/bin and DIR/share (default: ~/.local)
   --target  the platform, such as aarch64-apple-darwin (default: this machine's)
 
 A value may also follow an equals sign: --prefix=DIR.
 
-Exit status: 0 installed, 2 wrong usage, 3 no archive is available, 1 any other error, such as a wrong checksum.
+Exit status: 0 installed, 2 usage error, 3 no archive is available, 1 any other error, such as a wrong checksum.
 END
 }
 
@@ -60,7 +60,7 @@ detect_target() {
         # A shell under Rosetta reports x86_64 on Apple silicon.
         if [ "$(sysctl -n hw.optional.arm64 2> /dev/null)" = 1 ]; then echo aarch64-apple-darwin; else echo x86_64-apple-darwin; fi ;;
     MINGW*-x86_64 | MSYS*-x86_64 | CYGWIN*-x86_64) echo x86_64-pc-windows-gnu ;;
-    *) fail 3 "there is no binary for $(uname -sm); build rmq-lite from source" ;;
+    *) fail 3 "no prebuilt binary is available for $(uname -sm); build rmq-lite from source" ;;
     esac
 }
 
@@ -127,7 +127,7 @@ main() {
         if [ -z "$release_url" ] || grep -qs '[ *]rmq-lite-' "$beside/SHA256SUMS"; then from=$beside; fi
     fi
     from=${from:-$release_url}
-    [ -n "$from" ] || fail 2 "no SHA256SUMS is beside this script; name a directory or URL with --from"
+    [ -n "$from" ] || fail 2 "SHA256SUMS not found next to this script; pass a directory or URL with --from"
     prefix=${prefix:-$HOME/.local}
     case $prefix in /* | ?:*) ;; *) prefix=$PWD/$prefix ;; esac
     prefix=$(trim_slashes "$prefix")

@@ -290,7 +290,7 @@ impl Settings {
         if web_port.is_some() && !bind.is_loopback() && web_changes == WebChanges::Allowed {
             web_changes = WebChanges::Refused;
             warnings.push(format!(
-                "listening on {bind} without --web-token: the console and the HTTP API are read-only for other machines"
+                "listening on {bind} without `--web-token`: the console and the HTTP API are read-only for other machines"
             ));
         }
         let broker_port = broker.listen_port as u16;
@@ -376,12 +376,12 @@ impl Settings {
         ];
         if self.broker_port != 0 {
             taken.push(("--broker-port", self.broker_port));
-            taken.push(("the fast port (two below --broker-port)", self.broker_port - 2));
+            taken.push(("the VIP channel (--broker-port minus 2)", self.broker_port - 2));
         }
         if slave_port != 0 {
             taken.push(("--slave-port", slave_port));
-            taken.push(("the slave's fast port (two below --slave-port)", slave_port - 2));
-            taken.push(("the slave's replication port (one above --slave-port)", slave_port + 1));
+            taken.push(("the slave's VIP channel (--slave-port minus 2)", slave_port - 2));
+            taken.push(("the slave's replication port (--slave-port plus 1)", slave_port + 1));
         }
         // Settled by now: one above the broker's port, unless it was set.
         taken.push(("the replication port (haListenPort)", self.broker.ha_listen_port as u16));
@@ -416,7 +416,7 @@ fn data_dir_on(
         return Ok(std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned()));
     }
     let data_home =
-        machine.data_home.as_ref().ok_or(SettingsError::NoHome("give a directory with --data-dir"))?;
+        machine.data_home.as_ref().ok_or(SettingsError::NoHome("choose a directory with `--data-dir`"))?;
     Ok(data_home.join("rmq-lite").join(name))
 }
 
@@ -562,8 +562,8 @@ fn bind(
         (None, _) if role == Role::Everything => IpAddr::V4(Ipv4Addr::LOCALHOST),
         (None, _) => {
             warnings.push(
-                "listening on every address of this machine (0.0.0.0), as Apache's scripts do; --bind 127.0.0.1 \
-                 keeps it to this machine"
+                "listening on all addresses of this machine (0.0.0.0), as Apache's scripts do; use \
+                 `--bind 127.0.0.1` to accept only local connections"
                     .to_owned(),
             );
             IpAddr::V4(Ipv4Addr::UNSPECIFIED)
@@ -627,7 +627,9 @@ fn place_alone(
 ) -> Result<Place, SettingsError> {
     if role == Role::Broker {
         if machine.home.is_none() && !broker.is_explicit("storePathRootDir") {
-            return Err(SettingsError::NoHome("set storePathRootDir in the file or with --set"));
+            return Err(SettingsError::NoHome(
+                "set storePathRootDir in the configuration file or with `--set`",
+            ));
         }
         let usual = match (broker.broker_id, &broker.dledger_self_id) {
             (_, Some(id)) if broker.enable_dledger_commit_log => format!("{}-{id}", broker.broker_name),
@@ -638,7 +640,7 @@ fn place_alone(
         return Ok(Place { name, data_dir: broker.store_root().to_owned(), ephemeral: false });
     }
     if machine.home.is_none() && !namesrv.is_explicit("kvConfigPath") {
-        return Err(SettingsError::NoHome("set kvConfigPath in the file or with --set"));
+        return Err(SettingsError::NoHome("set kvConfigPath in the configuration file or with `--set`"));
     }
     if let Some(path) = &choices.config_file {
         namesrv.config_store_path = path.to_string_lossy().into_owned();

@@ -59,7 +59,7 @@ fn broker_gauges(sheet: &mut Sheet<'_>, broker: &Broker, routes: &[Arc<Routes<Br
     }
     let processors =
         waiting.into_iter().map(|(lane, requests)| (vec![("processor", lane.to_owned())], requests));
-    sheet.gauge("rocketmq_processor_watermark", "Requests that wait, by lane", None, processors);
+    sheet.gauge("rocketmq_processor_watermark", "Queued requests, by lane", None, processors);
     let permission = i64::from(broker.keys().broker_permission);
     sheet.gauge("rocketmq_broker_permission", "Broker permission: 4 read, 2 write", None, one(permission));
     sheet.gauge("rocketmq_topic_number", "Topics", None, one(broker.topic_count() as i64));
@@ -97,10 +97,10 @@ fn traffic(sheet: &mut Sheet<'_>, broker: &Broker) {
         }
     }
     sheet.counter("rocketmq_messages_in", "Messages stored", messages_in);
-    sheet.counter("rocketmq_messages_out", "Messages handed to consumers", messages_out);
+    sheet.counter("rocketmq_messages_out", "Messages delivered to consumers", messages_out);
     sheet.counter("rocketmq_throughput_in", "Bytes of messages stored", bytes_in);
-    sheet.counter("rocketmq_throughput_out", "Bytes of messages handed to consumers", bytes_out);
-    sheet.counter("rocketmq_send_to_dlq_messages", "Messages that became dead letters", dead);
+    sheet.counter("rocketmq_throughput_out", "Bytes of messages delivered to consumers", bytes_out);
+    sheet.counter("rocketmq_send_to_dlq_messages", "Messages sent to a dead-letter queue", dead);
 }
 
 fn connections(sheet: &mut Sheet<'_>, broker: &Broker) {
@@ -123,8 +123,8 @@ fn connections(sheet: &mut Sheet<'_>, broker: &Broker) {
             *consumers.entry(labels).or_default() += 1;
         }
     }
-    sheet.gauge("rocketmq_producer_connections", "Connections of producers, by client", None, producers);
-    sheet.gauge("rocketmq_consumer_connections", "Connections of consumers, by client", None, consumers);
+    sheet.gauge("rocketmq_producer_connections", "Producer connections, by client", None, producers);
+    sheet.gauge("rocketmq_consumer_connections", "Consumer connections, by client", None, consumers);
 }
 
 fn client(language: code::LanguageCode, version: i32) -> Labels {
@@ -162,10 +162,10 @@ fn lag(sheet: &mut Sheet<'_>, broker: &Broker) {
     let milliseconds = || Some(Unit::Other("milliseconds".to_owned()));
     for (at, name, help, unit) in [
         (0, "rocketmq_consumer_lag_messages", "Messages not consumed yet", None),
-        (1, "rocketmq_consumer_inflight_messages", "Messages handed out and not consumed yet", None),
-        (2, "rocketmq_consumer_ready_messages", "Messages not handed out yet", None),
-        (3, "rocketmq_consumer_lag_latency", "Age of the oldest message not consumed", milliseconds()),
-        (4, "rocketmq_consumer_queueing_latency", "Age of the oldest message not handed out", milliseconds()),
+        (1, "rocketmq_consumer_inflight_messages", "Messages delivered but not consumed yet", None),
+        (2, "rocketmq_consumer_ready_messages", "Messages not delivered yet", None),
+        (3, "rocketmq_consumer_lag_latency", "Age of the oldest unconsumed message", milliseconds()),
+        (4, "rocketmq_consumer_queueing_latency", "Age of the oldest undelivered message", milliseconds()),
     ] {
         sheet.gauge(name, help, unit, rows.iter().map(|(labels, row)| (labels.clone(), row[at])));
     }
@@ -183,17 +183,17 @@ fn outstanding(sheet: &mut Sheet<'_>, broker: &Broker) {
         };
         names.iter().zip(&left).map(row).collect::<Vec<_>>()
     };
-    let help = "Messages that a group has yet to finish, wherever they are; 0 only when nothing but dead letters is left";
+    let help = "Pending messages of a group (lag, in flight and retrying), excluding dead letters";
     sheet.gauge("rocketmq_consumer_outstanding_messages", help, None, of(|left| left.messages));
-    let help = "Outstanding messages that failed before and can be consumed again now";
+    let help = "Failed messages that are ready to be retried";
     sheet.gauge("rocketmq_consumer_retrying_messages", help, None, of(|left| left.retrying));
-    let help = "Outstanding messages that failed before and wait for the time of their next try";
+    let help = "Failed messages that are waiting for their next retry";
     sheet.gauge("rocketmq_consumer_delayed_messages", help, None, of(|left| left.delayed));
     let dead = names.iter().map(|group| {
         let system = name::is_system_group(group).to_string();
         (vec![("consumer_group", group.clone()), ("is_system", system)], broker.open_dead_letters(group))
     });
-    let help = "Dead letters that were neither sent again nor set aside";
+    let help = "Dead letters that have not been resent or dismissed";
     sheet.gauge("rocketmq_consumer_dead_messages", help, None, dead);
 }
 
@@ -205,7 +205,7 @@ fn transactions(sheet: &mut Sheet<'_>, broker: &Broker) {
         committed.push((labels.clone(), counts.committed));
         rolled_back.push((labels, counts.rolled_back));
     }
-    sheet.gauge("rocketmq_half_messages", "Half messages that wait for a decision", None, undecided);
+    sheet.gauge("rocketmq_half_messages", "Half messages waiting for a commit or rollback", None, undecided);
     sheet.counter("rocketmq_commit_messages", "Half messages committed", committed);
     sheet.counter("rocketmq_rollback_messages", "Half messages rolled back", rolled_back);
 }
@@ -216,16 +216,21 @@ fn storage(sheet: &mut Sheet<'_>, broker: &Broker) {
     let local = || vec![("storage_type", "local".to_owned()), ("storage_medium", "disk".to_owned())];
     sheet.gauge(
         "rocketmq_storage_size",
-        "Used space of the store's volume",
+        "Used space on the store's volume",
         Some(Unit::Bytes),
         [(local(), space.used_bytes as i64)],
     );
     let behind = (store.max_physical_offset().0 - store.flushed_offset().0).max(0);
-    sheet.gauge("rocketmq_storage_flush_behind", "Not flushed yet", Some(Unit::Bytes), [(local(), behind)]);
+    sheet.gauge(
+        "rocketmq_storage_flush_behind",
+        "Commit log bytes not flushed yet",
+        Some(Unit::Bytes),
+        [(local(), behind)],
+    );
     let behind = store.dispatch_behind_bytes();
     sheet.gauge(
         "rocketmq_storage_dispatch_behind",
-        "Not dispatched yet",
+        "Commit log bytes not dispatched to consume queues yet",
         Some(Unit::Bytes),
         [(local(), behind)],
     );
@@ -252,17 +257,17 @@ fn replication(sheet: &mut Sheet<'_>, broker: &Broker) {
         slaves.iter().map(row).collect::<Vec<_>>()
     };
     let in_sync = slaves.iter().filter(|slave| slave.in_sync).count() as i64;
-    sheet.gauge("rocketmq_ha_slaves_in_sync", "Slaves that count as copies", None, one(in_sync));
-    let help = "Log that a slave has not acknowledged";
+    sheet.gauge("rocketmq_ha_slaves_in_sync", "Slaves that are in sync with the master", None, one(in_sync));
+    let help = "Commit log bytes that a slave has not acknowledged";
     sheet.gauge("rocketmq_ha_slave_lag", help, Some(Unit::Bytes), of(|slave| slave.lag_bytes));
     let unit = Some(Unit::Other("milliseconds".to_owned()));
-    let help = "Age of the first message that a slave has not acknowledged";
+    let help = "Age of the oldest message that a slave has not acknowledged";
     sheet.gauge("rocketmq_ha_slave_lag", help, unit, of(|slave| slave.lag_ms));
     let sent = slaves.iter().map(|slave| slave.bytes_per_second as i64).sum();
-    let help = "Log sent to slaves in the last second";
+    let help = "Commit log bytes sent to slaves in the last second";
     sheet.gauge("rocketmq_ha_sent_per_second", help, Some(Unit::Bytes), one(sent));
     let paused = i64::from(broker.is_replication_paused());
-    sheet.gauge("rocketmq_ha_paused", "Whether replication is held back by order", None, one(paused));
+    sheet.gauge("rocketmq_ha_paused", "Whether replication is paused", None, one(paused));
     if let Some(member) = broker.member() {
         group(sheet, &member.status());
     }
@@ -270,7 +275,7 @@ fn replication(sheet: &mut Sheet<'_>, broker: &Broker) {
         let connected = i64::from(slave.replica.is_connected());
         sheet.gauge(
             "rocketmq_ha_master_connected",
-            "Whether this slave hears its master",
+            "Whether this slave is connected to its master",
             None,
             one(connected),
         );
@@ -280,10 +285,10 @@ fn replication(sheet: &mut Sheet<'_>, broker: &Broker) {
 /// A Raft group, for which Apache has none either.
 fn group(sheet: &mut Sheet<'_>, status: &Status) {
     for (name, help, value) in [
-        ("rocketmq_raft_term", "The latest term", status.term),
-        ("rocketmq_raft_elections", "Leaders that the group has had", status.elections),
-        ("rocketmq_raft_committed_index", "Last entry that a majority has", status.committed_index),
-        ("rocketmq_raft_applied_index", "Last entry whose messages can be read", status.applied_index),
+        ("rocketmq_raft_term", "Current Raft term", status.term),
+        ("rocketmq_raft_elections", "Leaders elected so far", status.elections),
+        ("rocketmq_raft_committed_index", "Index of the last committed entry", status.committed_index),
+        ("rocketmq_raft_applied_index", "Index of the last applied entry", status.applied_index),
     ] {
         sheet.gauge(name, help, None, one(value as i64));
     }
@@ -292,16 +297,16 @@ fn group(sheet: &mut Sheet<'_>, status: &Status) {
         status.members.iter().filter_map(row).collect::<Vec<_>>()
     };
     let leads = of(&|peer| Some((status.leader.as_ref() == Some(&peer.id)).into()));
-    sheet.gauge("rocketmq_raft_leader", "Whether a member leads", None, leads);
+    sheet.gauge("rocketmq_raft_leader", "Whether a member is the leader", None, leads);
     sheet.gauge(
         "rocketmq_raft_voter",
-        "Whether a member counts for a majority",
+        "Whether a member is a voter",
         None,
         of(&|peer| Some(peer.votes.into())),
     );
     sheet.gauge(
         "rocketmq_raft_lag",
-        "Log that a member has not confirmed",
+        "Commit log bytes that a member has not acknowledged",
         Some(Unit::Bytes),
         of(&|peer| peer.lag_bytes),
     );

@@ -44,7 +44,7 @@ pub enum Error {
     #[error(transparent)]
     File(#[from] crate::store::persist::PersistError),
     /// The key-value configuration would grow beyond its limit.
-    #[error("the key-value configuration would be longer than {} bytes", kv::KV_BYTES_MAX)]
+    #[error("the key-value configuration would exceed {} bytes", kv::KV_BYTES_MAX)]
     Full,
 }
 

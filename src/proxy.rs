@@ -104,13 +104,13 @@ impl Proxy {
             large_settings: MemoryBudget::new("the settings of gRPC clients"),
             life: life.clone(),
         });
-        life.spawn_until_cancelled("look after gRPC clients", clients::look_after(proxy.clone()));
+        life.spawn_until_cancelled("maintain gRPC clients", clients::look_after(proxy.clone()));
         life.spawn_until_cancelled("renew receipt handles", renewal::run(proxy.clone()));
         proxy
     }
 
     fn broker(&self) -> Result<Arc<Broker>, Failure> {
-        let stopped = "no master runs; `rmq-lite replication` shows why, and starts one";
+        let stopped = "no master broker is running; run `rmq-lite replication` to see why and to start one";
         let broker = (self.broker)().ok_or_else(|| Failure::new(v2::Code::InternalServerError, stopped))?;
         if broker.has_lost_lease() {
             return Err(Failure::new(v2::Code::InternalServerError, broker.not_leader().remark));

@@ -390,7 +390,7 @@ impl MessageStore {
         let bits = self.running_flags.bits.fetch_or(refusal as u32, Ordering::SeqCst);
         let reason = reason();
         if bits & refusal as u32 == 0 && !matches!(refusal, RunningFlag::Stopped | RunningFlag::Forbidden) {
-            tracing::error!(%reason, "the store takes no more messages");
+            tracing::error!(%reason, "the store is rejecting new messages");
         }
         reasons.insert(refusal, reason);
     }

@@ -74,7 +74,7 @@ impl TestServer {
             };
             match self.keep_evidence(test).await {
                 Ok(()) => panic!("{refusal:#}, {caller}"),
-                Err(cause) => panic!("{refusal:#}, {caller}; no evidence was kept: {cause:#}"),
+                Err(cause) => panic!("{refusal:#}, {caller}; no evidence was saved: {cause:#}"),
             }
         }
     }
@@ -96,7 +96,7 @@ impl TestServer {
 pub(crate) async fn inject_faults(server: &Server, faults: &[FaultRequest]) -> anyhow::Result<()> {
     for fault in faults {
         let web =
-            server.endpoints().web.as_deref().context("--fault needs the HTTP API; remove --headless")?;
+            server.endpoints().web.as_deref().context("`--fault` needs the HTTP API; remove `--headless`")?;
         http::post::<IgnoredAny>(web, "/api/v1/faults", fault).await?;
     }
     server.keep_faults_across_resets();

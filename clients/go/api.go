@@ -120,7 +120,7 @@ func (q NewMessage) MarshalJSON() ([]byte, error) {
 	body := []byte(q.Body)
 	if q.JSON != nil {
 		if q.Body != "" {
-			return nil, errors.New("a message has Body or JSON, not both")
+			return nil, errors.New("set either Body or JSON on a message, not both")
 		}
 		var text bytes.Buffer
 		encoder := json.NewEncoder(&text)

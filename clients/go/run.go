@@ -68,7 +68,7 @@ func askRun(request map[string]string) (*net.TCPConn, runResponse, error) {
 	}
 	connection, err := net.Dial("tcp", address)
 	if err != nil {
-		return nil, response, fmt.Errorf("no `rmq-lite run` answers; unset RMQ_LITE_RUN if it has ended (%w)", err)
+		return nil, response, fmt.Errorf("cannot reach `rmq-lite run`; unset RMQ_LITE_RUN if it has exited (%w)", err)
 	}
 	request["token"] = token
 	if err = json.NewEncoder(connection).Encode(request); err == nil {

@@ -51,7 +51,7 @@ type Server struct {
 }
 
 const installHint = "Install it with `cargo install --locked --path <checkout of rmq-lite>`, or after `make dist` with\n" +
-	"`sh dist/install.sh` (docs/install.md). It must be in your PATH, or named by RMQ_LITE_BIN."
+	"`sh dist/install.sh` (docs/install.md). Add it to your PATH, or set RMQ_LITE_BIN to its path."
 
 // StartServer starts a server on free ports whose data go with it. It runs until [Server.Stop], or until ctx is done, and
 // takes the flags of `rmq-lite start`, such as "--slave".

@@ -45,7 +45,7 @@ func owned(t testing.TB, s *Server, err error) *TestServer {
 	}
 	t.Cleanup(func() {
 		if err := s.Stop(); err != nil {
-			t.Errorf("rmq-lite ended before the test: %v", err)
+			t.Errorf("rmq-lite exited before the test finished: %v", err)
 		}
 	})
 	reportIfFailed(t, s)
@@ -59,7 +59,7 @@ func reportIfFailed(t testing.TB, s *Server) {
 			return
 		}
 		if err := s.ReportFailure(t.Name()); err != nil {
-			t.Logf("rmq-lite: no evidence was kept: %v", err)
+			t.Logf("rmq-lite: no evidence was saved: %v", err)
 		}
 	})
 }
@@ -129,7 +129,7 @@ func Connect(t testing.TB) *TestServer {
 		Web:     os.Getenv("RMQ_LITE_WEB"),
 	}
 	if s.Web == "" {
-		t.Fatal("RMQ_LITE_WEB names no server: set it, or run the tests by `rmq-lite run -- go test ./...`")
+		t.Fatal("RMQ_LITE_WEB is not set: set it, or run the tests with `rmq-lite run -- go test ./...`")
 	}
 	return Attach(t, s)
 }

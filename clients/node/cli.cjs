@@ -20,8 +20,8 @@ function isThisScript(command) {
 const named = process.env.RMQ_LITE_BIN;
 const binary = named && !isThisScript(named) ? named : bundledBinary();
 if (!binary) {
-  console.error(`rmq-lite: the package @rmq-lite/${process.platform}-${process.arch} is not installed. Install again from a`
-    + ' directory that has its tarball and without --omit=optional, or name the executable in RMQ_LITE_BIN.');
+  console.error(`rmq-lite: the package @rmq-lite/${process.platform}-${process.arch} is not installed. Reinstall from a`
+    + ' directory that has its tarball, without --omit=optional, or set RMQ_LITE_BIN to the executable.');
   process.exit(127);
 }
 

@@ -93,7 +93,7 @@ export class RmqLite {
       throw new Error(`${label} printed ${line} instead of the server's addresses; check that it is rmq-lite`);
     }
     const [code] = await ended;
-    throw new Error(`${label} has ended with code ${code} instead of starting; its standard error says why`);
+    throw new Error(`${label} exited with code ${code} during startup; see its standard error`);
   }
 
   static attach(web, { namesrv = '', grpc = '', token = '' } = {}) {
@@ -115,7 +115,7 @@ export class RmqLite {
 
   static connect() {
     if (process.env.RMQ_LITE_WEB) return new RmqLite({ ...process.env });
-    throw new Error('RMQ_LITE_WEB names no server: set it, or start the tests with `rmq-lite run -- ...`');
+    throw new Error('RMQ_LITE_WEB is not set: set it, or start the tests with `rmq-lite run -- ...`');
   }
 
   async close() {
@@ -206,7 +206,7 @@ export class RmqLite {
     try {
       if (response.headers['content-type'] !== 'application/jsonl') answer = JSON.parse(answer);
     } catch {
-      throw new Error(`no rmq-lite answers at ${this.web}: status ${response.statusCode} and no JSON`);
+      throw new Error(`${this.web} is not an rmq-lite server: status ${response.statusCode} without JSON`);
     }
     if (response.statusCode === 200) return answer;
     const message = sentence(answer);
@@ -273,7 +273,7 @@ class Faults {
  */
 function cannotRun(label, named, cause) {
   if (!named) {
-    const remedy = 'put rmq-lite in your PATH, or name the executable in RMQ_LITE_BIN';
+    const remedy = 'add rmq-lite to your PATH, or set RMQ_LITE_BIN to the executable';
     return new Error(`cannot run ${label}: ${remedy}; the npm packages that \`make dist\` builds include it`, { cause });
   }
   const isDirectory = existsSync(named) && statSync(named).isDirectory();

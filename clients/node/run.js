@@ -87,9 +87,9 @@ async function ask(request) {
       if (text.endsWith('\n')) resolve(text);
     });
     socket.on('error', cause => {
-      reject(new Error(`no \`rmq-lite run\` answers at ${host}:${port}; unset RMQ_LITE_RUN if it has ended`, { cause }));
+      reject(new Error(`cannot reach \`rmq-lite run\` at ${host}:${port}; unset RMQ_LITE_RUN if it has exited`, { cause }));
     });
-    socket.on('close', () => reject(new Error('rmq-lite run: it ended without a response')));
+    socket.on('close', () => reject(new Error('rmq-lite run: the connection closed without a response')));
   });
   const { error, server } = JSON.parse(line);
   if (!error) return { socket, server };

@@ -31,6 +31,6 @@ impl FromStr for Advertise {
 
     fn from_str(text: &str) -> Result<Self, String> {
         Self::read(text)
-            .ok_or_else(|| "allowed is HOST or HOST:PORT, with IPv6 addresses as [::1]:10911".to_owned())
+            .ok_or_else(|| "expected HOST or HOST:PORT; write IPv6 addresses as [::1]:10911".to_owned())
     }
 }

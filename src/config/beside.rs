@@ -37,12 +37,15 @@ pub(super) fn members(
     };
     if choices.raft.is_some() || first.enable_dledger_commit_log {
         if choices.slave {
-            return wrong("--slave", "the members of the group are each other's slaves; leave it out");
+            return wrong(
+                "--slave",
+                "the members of a Raft group already replicate each other; remove this flag",
+            );
         }
         if choices.seed.is_some() {
             return wrong(
                 "--seed",
-                "start a plain server with the file once, and then the group on its directory",
+                "start a standalone server with the seed file once, then start the Raft group on its data directory",
             );
         }
     }
@@ -50,13 +53,13 @@ pub(super) fn members(
     if first.enable_dledger_commit_log {
         return wrong(
             "--raft",
-            "say either this, for a whole group, or enableDLegerCommitLog, for one member",
+            "use either this flag (for a whole group) or enableDLegerCommitLog (for one member), not both",
         );
     }
     if !(1..=MEMBERS_MAX).contains(&size) {
         return wrong(
             "--raft",
-            &format!("a group has 1 to {MEMBERS_MAX} members; 3 outlive the loss of one, 5 that of two"),
+            &format!("a Raft group needs 1 to {MEMBERS_MAX} members; 3 tolerate one failure, 5 tolerate two"),
         );
     }
     (first.broker_role, first.broker_id) = (BrokerRole::AsyncMaster, 0);

@@ -112,7 +112,7 @@ impl BrokerKeys {
                 if self.broker_id != 0 {
                     let (id, origin) = (self.broker_id, origin(self, "brokerId"));
                     notes.push(format!(
-                        "{origin}: brokerId={id} is taken as 0, because a master's id is always 0"
+                        "{origin}: brokerId={id} is ignored because a master's ID is always 0"
                     ));
                 }
                 self.broker_id = 0;

@@ -44,7 +44,7 @@ impl FromStr for PeerAddress {
             (peer.port() != 0 && !address.starts_with(':')).then_some(peer)
         };
         peer().ok_or_else(|| {
-            format!("\"{text:.80}\" is not a letter, a number, host and port, as in n0-127.0.0.1:40911")
+            format!("\"{text:.80}\" is not a valid member; expected a letter, a number, a host and a port, as in n0-127.0.0.1:40911")
         })
     }
 }
@@ -68,12 +68,12 @@ impl BrokerKeys {
         };
         let mut peers = Vec::<PeerAddress>::new();
         for item in items(&self.dledger_peers) {
-            let peer: PeerAddress = item.parse().map_err(|problem| format!("in dLegerPeers {problem}"))?;
+            let peer: PeerAddress = item.parse().map_err(|problem| format!("dLegerPeers entry {problem}"))?;
             if let Some(same) =
                 peers.iter().find(|known| known.id == peer.id || known.address == peer.address)
             {
                 return Err(format!(
-                    "in dLegerPeers {} and {} have the same number or address",
+                    "members \"{}\" and \"{}\" in dLegerPeers have the same number or address",
                     same.name, peer.name
                 ));
             }
@@ -81,7 +81,7 @@ impl BrokerKeys {
         }
         if !(1..=MEMBERS_MAX).contains(&peers.len()) {
             return Err(format!(
-                "dLegerPeers must name 1 to {MEMBERS_MAX} members, as in n0-HOST:40911;n1-HOST:40912;n2-HOST:40913"
+                "dLegerPeers must list 1 to {MEMBERS_MAX} members, as in n0-HOST:40911;n1-HOST:40912;n2-HOST:40913"
             ));
         }
         let own =
@@ -91,7 +91,7 @@ impl BrokerKeys {
         })?;
         let name = self.dledger_group.clone().unwrap_or_else(|| self.broker_name.clone());
         if name.len() > TEXT_BYTES_MAX {
-            return Err(format!("dLegerGroup may have {TEXT_BYTES_MAX} bytes"));
+            return Err(format!("dLegerGroup can have at most {TEXT_BYTES_MAX} bytes"));
         }
         Ok(Some(GroupKeys { name, own: own.clone(), peers, preferred: items(&self.preferred_leader_id) }))
     }

@@ -14,7 +14,7 @@ pub enum SettingsError {
     #[error(transparent)]
     Key(#[from] KeyError),
     /// The file cannot be read.
-    #[error("cannot read the configuration file {}: {source}; check the path given with -c", path.display())]
+    #[error("cannot read the configuration file {}: {source}; check the path given with `-c`", path.display())]
     File {
         /// The file as it was named.
         path: PathBuf,
@@ -31,7 +31,7 @@ pub enum SettingsError {
     },
     /// A slave has the id of a master.
     #[error(
-        "{origin}: Slave's brokerId must be > 0, and it is {id}; set brokerId=1 or use a master's brokerRole"
+        "{origin}: Slave's brokerId must be > 0, but it is {id}; set brokerId=1 or use a master's brokerRole"
     )]
     SlaveId {
         /// Where the id or the role came from.
@@ -40,7 +40,7 @@ pub enum SettingsError {
         id: i64,
     },
     /// The keys of a Raft group are missing or wrong.
-    #[error("{origin}: for automatic failover, {problem}")]
+    #[error("{origin}: invalid Raft configuration: {problem}")]
     Raft {
         /// Where it was asked for.
         origin: String,
@@ -49,17 +49,17 @@ pub enum SettingsError {
     },
     /// Never returned: a console that other machines reach is read-only for them unless it has a token.
     #[error(
-        "on {0} other machines reach the console, where they could change everything: say --web-read-only, or --web-token TOKEN for \
-those who may change something, or --headless"
+        "on {0}, other machines could change everything through the console; use `--web-read-only`, \
+         `--web-token TOKEN` or `--headless`"
     )]
     OpenConsole(IpAddr),
     /// A broker was told to have a proxy for others.
     #[error(
-        "a proxy in {0} mode serves other brokers, and this is a broker: leave the mode out, or start `mqproxy -n HOST:9876`"
+        "a broker cannot run a proxy in {0} mode; remove the mode, or run `mqproxy -n HOST:9876` separately"
     )]
     ProxyMode(String),
     /// The proxy's file is not a JSON object.
-    #[error("{}: {problem}; a file like rmq-proxy.json is one JSON object", path.display())]
+    #[error("{}: {problem}; the proxy configuration must be one JSON object, like rmq-proxy.json", path.display())]
     ProxyFile {
         /// The file as it was named.
         path: PathBuf,
@@ -67,19 +67,19 @@ those who may change something, or --headless"
         problem: String,
     },
     /// `--slave` was given to a slave.
-    #[error("--slave starts a slave beside a master, and brokerRole is SLAVE; leave one of them out")]
+    #[error("`--slave` adds a slave to a master, but brokerRole is SLAVE; remove one of them")]
     SlaveOfSlave,
     /// The name cannot be a directory's name.
     #[error(
-        "--name {0:?} is not possible: use 1 to 64 of the characters A-Z a-z 0-9 . _ - and do not begin with ."
+        "invalid --name {0:?}: use 1 to 64 of the characters A-Z a-z 0-9 . _ - and do not start with a dot"
     )]
     Name(String),
     /// There is no place to keep data.
-    #[error("there is no home directory to keep data in (HOME is not set); {0}")]
+    #[error("cannot find a home directory for the data (HOME is not set); {0}")]
     NoHome(&'static str),
     /// `bindAddress` is not an IP address.
     #[error(
-        "{origin}: bindAddress={value} is not an IP address; allowed is an address of this machine, 127.0.0.1 or 0.0.0.0"
+        "{origin}: bindAddress={value} is not an IP address; use an address of this machine, 127.0.0.1 or 0.0.0.0"
     )]
     Bind {
         /// Where the value came from.
@@ -89,7 +89,7 @@ those who may change something, or --headless"
     },
     /// Two listeners have the same port.
     #[error(
-        "{one} and {other} both need port {port}; choose another port for one of them (0 is any free one)"
+        "{one} and {other} both need port {port}; choose another port for one of them (0 picks a free one)"
     )]
     SamePort {
         /// The first listener and how its port is set.
@@ -101,7 +101,8 @@ those who may change something, or --headless"
     },
     /// A port that is derived from the broker's port would be out of range.
     #[error(
-        "broker port {0} is not possible: it needs the ports two below and one above as well; use 3 to 65534, or 0 for any"
+        "invalid broker port {0}: the broker also uses this port minus 2 and plus 1; use 3 to 65534, or \
+         0 to pick a free one"
     )]
     BrokerPort(u16),
 }

@@ -3,7 +3,7 @@
 //! Text goes in ([`BrokerKeys::set`], [`BrokerKeys::apply`]), typed fields and the text of GET_BROKER_CONFIG come
 //! out. A table line names the Rust field, its type, Apache's default, the Java key, whether a running server
 //! follows a change, whether the key has an effect here, and what it is for; everything else, the page
-//! `docs/configuration.md` included, is made from those lines. Mirrors BrokerConfig, MessageStoreConfig,
+//! `docs/reference/configuration.md` included, is made from those lines. Mirrors BrokerConfig, MessageStoreConfig,
 //! NettyServerConfig, NettyClientConfig, AuthConfig and NamesrvConfig of 5.3.3, and `MixAll.properties2Object`
 //! with one difference: a value that Apache would silently replace by its default is an error here.
 //! Rules between keys, and settings that are not RocketMQ keys, are in [`crate::config`].
@@ -142,7 +142,7 @@ impl Key {
     /// Returns the words for what is allowed, such as "a whole number from 0 to 65535".
     pub fn allowed(&self) -> String {
         match (self.limit, self.kind) {
-            (Limit::Range(from, to), _) => format!("a whole number from {from} to {to}"),
+            (Limit::Range(from, to), _) => format!("an integer from {from} to {to}"),
             (Limit::Rule(words, _), _) => words.to_owned(),
             (Limit::Any, kind) => kind.allowed(),
         }
@@ -185,11 +185,11 @@ impl fmt::Display for KeyError {
                 "{origin}: The Name Server Address[{value}] illegal, please set it as follows, {allowed}"
             );
         }
-        write!(out, "{origin}: {key}={value} is not valid; allowed is {allowed}")?;
+        write!(out, "{origin}: {key}={value} is not valid; expected {allowed}")?;
         if matches!(origin, Origin::File { .. })
             && ["#", "//", " ;", " !"].iter().any(|mark| value.contains(mark))
         {
-            out.write_str(". Put a comment on a line of its own, starting with #")?;
+            out.write_str(". Put the comment on its own line, starting with #")?;
         } else if super::properties::is_quoted(value) {
             out.write_str(". Remove the quotes")?;
         }

@@ -31,14 +31,16 @@ pub fn read(path: &Path, warnings: &mut Vec<String>) -> Result<ProxyFile, Settin
         let text = value.as_text().map_or_else(|| value.to_json(), str::to_owned);
         match key.as_str() {
             "grpcServerPort" => {
-                let port = text.parse().map_err(|_| broken(format!("{key} is {text}, which is no port")))?;
+                let port = text
+                    .parse()
+                    .map_err(|_| broken(format!("{key} is {text}, which is not a valid port")))?;
                 file.port = Some(port);
             }
             "rocketMQClusterName" => file.cluster = Some(text),
             "namesrvAddr" => file.name_servers = Some(text),
             // They say what is so anyway: the mode is on the command line, and this is the only proxy of its cluster.
             "proxyMode" | "proxyClusterName" => {}
-            _ => warnings.push(format!("{}: {key} has no effect here", path.display())),
+            _ => warnings.push(format!("{}: {key} has no effect in rmq-lite", path.display())),
         }
     }
     Ok(file)

@@ -79,7 +79,7 @@ fn mission_files() {
         assert_eq!(settings.data_dir, Path::new(root));
         assert!(settings.bind.is_unspecified());
         let [only] = settings.warnings.as_slice() else { panic!("{:?}", settings.warnings) };
-        assert!(only.starts_with("listening on every address"), "{only}");
+        assert!(only.starts_with("listening on all addresses"), "{only}");
 
         // The commented keys are accepted, too; those without effect cause a warning.
         let settings = with_file(Role::Broker, &text.replace("\n#", "\n")).unwrap();
@@ -158,7 +158,7 @@ fn alone_defaults() {
     assert_eq!((namesrv.namesrv_port, namesrv.bind.is_loopback()), (7, true));
     assert_eq!(Path::new(&namesrv.namesrv.config_store_path), file.path());
     assert!(
-        namesrv.warnings[0].ends_with(":3: brokerName is not a known key and is ignored"),
+        namesrv.warnings[0].ends_with(":3: unknown key \"brokerName\" is ignored"),
         "{:?}",
         namesrv.warnings
     );
@@ -314,7 +314,7 @@ fn ids() {
     assert!(error.starts_with("--set: Slave's brokerId must be > 0"), "{error}");
     let settings = with_set(Role::Broker, &[("brokerRole", "SYNC_MASTER"), ("brokerId", "3")]).unwrap();
     assert_eq!(settings.broker.broker_id, 0);
-    assert!(settings.warnings.iter().any(|line| line.contains("brokerId=3 is taken as 0")));
+    assert!(settings.warnings.iter().any(|line| line.contains("brokerId=3 is ignored")));
 }
 
 /// A member's port is that of its peer, whatever role its file names; wrong keys are named with the remedy.
@@ -328,13 +328,13 @@ fn keys_of_a_raft_group() {
     assert_eq!(found.preferred, ["n0", "n7"]);
     for (more, said) in [
         ("dLegerSelfId=n1", "dLegerSelfId must be one of the names in dLegerPeers"),
-        ("dLegerPeers=", "dLegerPeers must name 1 to 9 members"),
-        ("dLegerPeers=n7-host", "\"n7-host\" is not a letter, a number, host and port"),
-        ("dLegerPeers=node-host:1", "\"node-host:1\" is not a letter"),
-        ("dLegerPeers=n7-a:1;m7-b:1", "n7 and m7 have the same number or address"),
+        ("dLegerPeers=", "dLegerPeers must list 1 to 9 members"),
+        ("dLegerPeers=n7-host", "\"n7-host\" is not a valid member"),
+        ("dLegerPeers=node-host:1", "\"node-host:1\" is not a valid member"),
+        ("dLegerPeers=n7-a:1;m7-b:1", "\"n7\" and \"m7\" in dLegerPeers have the same number or address"),
     ] {
         let error = with(more).unwrap_err().to_string();
-        assert!(error.contains(":1: for automatic failover") && error.contains(said), "{error}");
+        assert!(error.contains(":1: invalid Raft configuration") && error.contains(said), "{error}");
     }
     assert!(with("enableDLegerCommitLog=false\ndLegerPeers=x").unwrap().broker.group().unwrap().is_none());
 }

@@ -96,7 +96,7 @@ pub(crate) fn check(options: &StoreOptions, listener: super::Listener<'_>) -> Re
         log_end: 0,
     };
     if check.unclean {
-        let what = "the last server did not stop in order; the next start recovers the store";
+        let what = "the server did not shut down cleanly; the next start will recover the store";
         check.report.note(&options.abort_file, what);
     }
     check.config()?;
@@ -121,7 +121,7 @@ impl Check<'_> {
             && self.options.commit_log_file_bytes != StoreOptions::default().commit_log_file_bytes
         {
             let bytes = self.options.commit_log_file_bytes;
-            self.report.note(&first.path, format!("a broker needs {key}={bytes} to start on this log"));
+            self.report.note(&first.path, format!("a broker needs {key}={bytes} to open this commit log"));
         }
         self.report.figures.log_files = listing.files.len();
         self.log.clone_from(&listing.files);
@@ -130,7 +130,7 @@ impl Check<'_> {
                 self.report.damage(
                     dir,
                     None,
-                    "there is no commit log, but there are consume queues; a start deletes them",
+                    "consume queues exist without a commit log; the next start will delete them",
                 );
             }
             return Ok(());
@@ -175,13 +175,18 @@ impl Check<'_> {
                         break;
                     }
                     let range = BadRange { from: at, to: next, before_ms };
-                    let found = format!("{} bytes of zeros, and something behind them", next - at);
-                    pending.push((range, "a hole".to_owned(), "a message".to_owned(), found));
+                    let found = format!("{} bytes of zeros, followed by more data", next - at);
+                    pending.push((
+                        range,
+                        "a gap in the commit log".to_owned(),
+                        "a message".to_owned(),
+                        found,
+                    ));
                     at = next;
                 }
                 Some(LogPiece::Damaged { end: next, damage }) => {
                     let whole = at == file.offset && next == file.end();
-                    let what = if whole { "this is no commit log file" } else { "this is no whole message" };
+                    let what = if whole { "not a commit log file" } else { "incomplete or corrupt message" };
                     pending.push((
                         BadRange { from: at, to: next, before_ms },
                         what.to_owned(),
@@ -198,7 +203,7 @@ impl Check<'_> {
             if self.unclean && range.from == end {
                 let file = looking.file_of(range.from).map_or(dir.clone(), |file| file.path.clone());
                 let what =
-                    format!("an unfinished message at physical offset {end}, which the next start cuts off");
+                    format!("incomplete message at physical offset {end}; the next start will truncate it");
                 self.report.note(&file, what);
             } else {
                 bad_range(&mut self.report, &looking, range, &what, expected, found);
@@ -211,18 +216,17 @@ impl Check<'_> {
     fn files(&mut self, listing: &Listing, expected: u64, key: &str) {
         for foreign_file in &listing.foreign_files {
             if !foreign_file.is_dir() {
-                let what = "this file does not belong here: only files named by their offset in 20 digits do; a start refuses it";
+                let what = "unexpected file, not named after a 20-digit offset; the server will not start until it is moved away";
                 self.report.damage(foreign_file, None, what);
             }
         }
         let files = &listing.files;
         for (number, file) in files.iter().enumerate() {
             if file.bytes == 0 && number + 1 == files.len() {
-                self.report
-                    .note(&file.path, "it is empty, left by a crash while it was made; a start deletes it");
+                self.report.note(&file.path, "empty file left by a crash; the next start will delete it");
             } else if file.bytes != expected {
                 let what =
-                    if file.bytes < expected { "the file is cut short" } else { "the file is too long" };
+                    if file.bytes < expected { "the file is truncated" } else { "the file is too long" };
                 let found = format!("{} bytes", file.bytes);
                 self.report.differs(&file.path, None, what, format!("{expected} bytes ({key})"), found);
             }
@@ -232,7 +236,7 @@ impl Check<'_> {
             if before.is_some_and(|before| before != file.offset) {
                 let expected = format!("{:020}", before.unwrap_or(should));
                 let found = file.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-                self.report.differs(&file.path, None, "a file before this one is missing", expected, found);
+                self.report.differs(&file.path, None, "the previous file is missing", expected, found);
             }
         }
     }
@@ -265,7 +269,13 @@ impl Check<'_> {
                 "topic {:?}, queue {}, offset {}",
                 record.topic, record.queue_id, record.queue_offset
             );
-            self.report.differs(&file.path, position, "no queue can hold this message", "a queue", found);
+            self.report.differs(
+                &file.path,
+                position,
+                "the message has an invalid topic, queue ID or offset",
+                "a valid queue position",
+                found,
+            );
             return Ok(());
         }
         let key = (record.topic.to_owned(), record.queue_id);
@@ -297,7 +307,7 @@ impl Check<'_> {
             tally.wrong += 1;
             if tally.wrong <= DETAILS_MAX {
                 let (path, position) = place(queue, index);
-                let what = format!("entry {index} does not say what its message says");
+                let what = format!("entry {index} does not match its message");
                 self.report.differs(&path, Some(position), &what, tell(&wanted), tell(&entry));
             }
         }
@@ -308,32 +318,33 @@ impl Check<'_> {
         let path = &self.options.checkpoint_file;
         let Some(checkpoint) = self.checkpoint else {
             if self.report.figures.messages > 0 {
-                self.report.note(path, "there is none; the next start looks at the whole store");
+                self.report
+                    .note(path, "the checkpoint is missing; the next start will check the whole store");
             }
             return;
         };
         if checkpoint.bytes < 40 {
             let found = format!("{} bytes", checkpoint.bytes);
-            self.report.differs(path, None, "the checkpoint is cut short", "4096 bytes", found);
+            self.report.differs(path, None, "the checkpoint is truncated", "4096 bytes", found);
         }
         let confirmed = checkpoint.confirm_phy_offset;
         if confirmed < 0 || (confirmed > 0 && confirmed >= self.log_end) {
-            let expected = format!("an offset before the log's end at {}", self.log_end);
-            let what = "the checkpoint knows of messages that the log does not have";
+            let expected = format!("an offset before the end of the commit log at {}", self.log_end);
+            let what = "the checkpoint refers to messages that are not in the commit log";
             self.report.differs(path, Some(32), what, expected, confirmed.to_string());
         }
         if [checkpoint.physic_msg_timestamp, checkpoint.logics_msg_timestamp, checkpoint.index_msg_timestamp]
             .iter()
             .any(|&stamp| stamp < 0)
         {
-            self.report.damage(path, Some(0), "a time stamp is negative");
+            self.report.damage(path, Some(0), "a timestamp is negative");
         }
     }
 
     fn queues(&mut self) -> Result<(), Error> {
         let mut table = std::mem::take(&mut self.queues);
         for foreign_file in &table.foreign_files {
-            self.report.note(foreign_file, "this is no consume queue and is not looked at");
+            self.report.note(foreign_file, "not a consume queue; skipped");
         }
         self.report.figures.queues = table.queues.len();
         let mut looking = LogReader::new(self.log.clone(), false);
@@ -351,8 +362,9 @@ impl Check<'_> {
         }
         for (topic, count) in &self.of_deleted {
             let dir = self.options.consume_queue_dir.join(topic);
-            let text =
-                format!("{count} messages of {topic} are in the log, from before the topic was deleted");
+            let text = format!(
+                "the commit log has {count} messages of topic \"{topic}\" from before the topic was deleted"
+            );
             self.report.note(&dir, text);
         }
         let mut restarted: BTreeMap<&str, i64> = BTreeMap::new();
@@ -363,13 +375,14 @@ impl Check<'_> {
             }
         }
         for ((topic, queue_id), tally) in &self.tallies {
-            let name = format!("{topic} queue {queue_id}");
+            let name = format!("topic \"{topic}\" queue {queue_id}");
             let dir = self.options.consume_queue_dir.join(topic).join(queue_id.to_string());
             if tally.absent > 0 {
                 let text = format!("{} messages of {name}", tally.absent);
                 match &self.topics {
                     Some(topics) if !topics.contains(topic) => {
-                        self.report.note(&dir, format!("{text} are in the log, of a topic that was deleted"));
+                        self.report
+                            .note(&dir, format!("{text} are in the commit log, but the topic was deleted"));
                     }
                     _ if tally.last.is_some_and(|(_, at)| {
                         restarted.get(topic.as_str()).is_some_and(|&new| at < new)
@@ -377,30 +390,34 @@ impl Check<'_> {
                     {
                         self.report.note(
                             &dir,
-                            format!("{text} are from before the topic was deleted and made again"),
+                            format!("{text} are from before the topic was deleted and recreated"),
                         );
                     }
-                    _ => self.report.damage(&dir, None, format!("the queue is missing, and with it {text}")),
+                    _ => self.report.damage(
+                        &dir,
+                        None,
+                        format!("the consume queue is missing, so {text} cannot be read"),
+                    ),
                 }
             }
             if tally.superseded > 0 {
                 let text = format!("{} messages of {name}", tally.superseded);
-                self.report
-                    .note(&dir, format!("{text} are from before the topic was deleted and made again"));
+                self.report.note(&dir, format!("{text} are from before the topic was deleted and recreated"));
             }
             if let Some((physical, index)) = tally.first_missing {
                 let text = format!(
-                    "{} messages of {name} have no entry; the first is offset {index} at physical offset {physical}",
+                    "{} messages of {name} have no consume queue entry; the first is offset {index} at \
+                     physical offset {physical}",
                     tally.missing
                 );
                 if self.unclean && self.is_dispatched_again(physical) {
-                    self.report.note(&dir, format!("{text}; the next start makes them"));
+                    self.report.note(&dir, format!("{text}; the next start will rebuild the entries"));
                 } else {
                     self.report.damage(&dir, None, text);
                 }
             }
             if tally.wrong > DETAILS_MAX {
-                let text = format!("{} entries of {name} do not say what their messages say", tally.wrong);
+                let text = format!("{} entries of {name} do not match their messages", tally.wrong);
                 self.report.damage(&dir, None, text);
             }
         }
@@ -435,7 +452,7 @@ impl Check<'_> {
             if entry.is_unused() {
                 let Some(next) = queue.next_used(index)? else { break };
                 let (path, position) = place(queue, index);
-                let what = format!("{} entries from {index} on are zeros", next - index);
+                let what = format!("{} entries starting at entry {index} are all zeros", next - index);
                 self.report.damage(&path, Some(position), what);
                 index = next;
                 continue;
@@ -447,7 +464,7 @@ impl Check<'_> {
                     disorder += 1;
                     if disorder <= DETAILS_MAX {
                         let (path, position) = place(queue, index);
-                        let expected = format!("a physical offset behind {last} and a size");
+                        let expected = format!("a physical offset after {last} and a valid size");
                         let what = format!("entry {index} is out of order");
                         self.report.differs(&path, Some(position), &what, expected, tell(&entry));
                     }
@@ -483,7 +500,7 @@ impl Check<'_> {
                             |message| {
                                 let (topic, queue_id) = (message.topic, message.queue_id);
                                 format!(
-                                    "a message of {topic} queue {queue_id} offset {}",
+                                    "a message of topic \"{topic}\" queue {queue_id} offset {}",
                                     message.queue_offset
                                 )
                             },
@@ -498,10 +515,12 @@ impl Check<'_> {
         }
         let dir = self.options.consume_queue_dir.join(&queue.topic).join(queue.queue_id.to_string());
         if lost > DETAILS_MAX {
-            self.report.damage(&dir, None, format!("{lost} entries point to no message of theirs"));
+            self.report.damage(&dir, None, format!("{lost} entries do not point to a message of this queue"));
         }
         if beyond > 0 {
-            let what = format!("{beyond} entries point behind the log's end; the next start drops them");
+            let what = format!(
+                "{beyond} entries point past the end of the commit log; the next start will drop them"
+            );
             self.report.note(&dir, what);
         }
         Ok(())
@@ -510,7 +529,7 @@ impl Check<'_> {
     fn index(&mut self) -> Result<(), Error> {
         let (paths, foreign_files) = list_index(&self.options.index_dir)?;
         for foreign_file in foreign_files {
-            self.report.note(&foreign_file, "this is no index file and is not looked at");
+            self.report.note(&foreign_file, "not an index file; skipped");
         }
         self.report.figures.index_files = paths.len();
         let mut newest = None;
@@ -518,19 +537,14 @@ impl Check<'_> {
         for path in paths {
             let bytes = std::fs::metadata(&path).map_or(0, |meta| meta.len());
             if bytes == 0 {
-                self.report.note(&path, "it is empty, left by a crash while it was made");
+                self.report.note(&path, "empty file left by a crash");
                 continue;
             }
             let Some(sizes) = index_sizes(self.options, bytes) else {
                 let found = format!("{bytes} bytes");
-                let expected = "40 + 4 × maxHashSlotNum + 20 × maxIndexNum bytes; if those keys are not the defaults, give them with --set";
-                self.report.differs(
-                    &path,
-                    None,
-                    "the index file has a length that cannot be",
-                    expected,
-                    found,
-                );
+                let expected = "40 + 4 × maxHashSlotNum + 20 × maxIndexNum bytes; if the store uses non-default values, \
+                 pass them with `--set`";
+                self.report.differs(&path, None, "the index file has an invalid size", expected, found);
                 continue;
             };
             let Some(index) = IndexReader::open(&path, sizes)? else { continue };
@@ -547,7 +561,7 @@ impl Check<'_> {
                 self.report.differs(
                     &path,
                     Some(0),
-                    "the index file's header is damaged; a start deletes the file",
+                    "the index file's header is damaged; the next start will delete the file",
                     expected,
                     found,
                 );
@@ -560,7 +574,7 @@ impl Check<'_> {
             && last > newest
         {
             let what = format!(
-                "messages with keys from physical offset {newest} to {last} are not in the index: they are not found by key"
+                "messages with keys from physical offset {newest} to {last} are not in the index and cannot be found by key"
             );
             if self.unclean {
                 self.report.note(&self.options.index_dir, format!("{what} until the next start"));
@@ -568,8 +582,7 @@ impl Check<'_> {
                 self.report.damage(&self.options.index_dir, None, what);
             }
         } else if newest.is_none() && self.last_keyed.is_some() && self.log_min == 0 {
-            let what =
-                "there is no index: messages are not found by key (right only with messageIndexEnable=false)";
+            let what = "the index is missing, so messages cannot be found by key (expected with messageIndexEnable=false)";
             self.report.note(&self.options.index_dir, what);
         }
         Ok(())
@@ -597,7 +610,7 @@ impl Check<'_> {
             };
             if entry.older >= entry.number || entry.older < 0 {
                 let expected = format!("an entry before {}", entry.number);
-                tell("its chain goes wrong", expected, entry.older.to_string());
+                tell("its hash chain is broken", expected, entry.older.to_string());
                 return Ok(());
             }
             if physical < log_min {
@@ -607,8 +620,8 @@ impl Check<'_> {
                 if unclean {
                     beyond += 1;
                 } else {
-                    let expected = format!("an offset before the log's end at {log_end}");
-                    tell("it points behind the log", expected, physical.to_string());
+                    let expected = format!("an offset before the end of the commit log at {log_end}");
+                    tell("it points past the end of the commit log", expected, physical.to_string());
                 }
                 return Ok(());
             }
@@ -634,7 +647,7 @@ impl Check<'_> {
         if beyond > 0 {
             report.note(
                 &index.path,
-                format!("{beyond} entries point behind the log's end, which harms nobody"),
+                format!("{beyond} entries point past the end of the commit log; this is harmless"),
             );
         }
         Ok(())
@@ -652,7 +665,7 @@ fn bad_range(
     if let Some(file) = log.file_of(range.from) {
         let position = (range.from - file.offset) as u64;
         let what = format!(
-            "{what}; {} bytes from physical offset {} on cannot be used",
+            "{what}; {} bytes starting at physical offset {} are unusable",
             range.to - range.from,
             range.from
         );

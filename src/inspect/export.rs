@@ -87,7 +87,7 @@ pub(crate) enum Line {
     },
 }
 
-/// Whether a group pulls or pops a topic.
+/// Whether a group consumes a topic in PULL or POP mode.
 #[cfg(test)]
 #[derive(schemars::JsonSchema)]
 #[schemars(inline, rename_all = "camelCase")]

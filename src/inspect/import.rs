@@ -191,29 +191,31 @@ fn for_each_line(
             break;
         }
         ensure!(read <= line_max, "line {number} is longer than {line_max} bytes");
-        ensure!(!ended, "line {number} stands behind the end line");
-        ensure!(bytes.last() == Some(&b'\n'), "line {number} is cut short: the file is not complete");
+        ensure!(!ended, "unexpected line {number} after the `end` line");
+        ensure!(bytes.last() == Some(&b'\n'), "line {number} is truncated; the file is incomplete");
         let line: Line = serde_json::from_slice(&bytes).map_err(|cause| match newer_version(&bytes) {
             Some(version) => {
-                anyhow::anyhow!("the file has version {version}, and this rmq-lite reads {VERSION}")
+                anyhow::anyhow!(
+                    "the file has version {version}, but this rmq-lite supports version {VERSION}"
+                )
             }
-            None => anyhow::anyhow!("line {number} cannot be read: {cause}"),
+            None => anyhow::anyhow!("cannot parse line {number}: {cause}"),
         })?;
         match (&line, number) {
             (Line::Begin { version, .. }, 1) => {
                 ensure!(
                     (1..=VERSION).contains(version),
-                    "the file has version {version}, and this rmq-lite reads 1 to {VERSION}"
+                    "the file has version {version}, but this rmq-lite supports versions 1 to {VERSION}"
                 );
             }
-            (_, 1) => bail!("line 1 is not the first line of an export"),
-            (Line::Begin { .. }, _) => bail!("line {number} begins another export"),
+            (_, 1) => bail!("line 1 is not an export header"),
+            (Line::Begin { .. }, _) => bail!("line {number} starts a second export"),
             _ => {}
         }
         ended = matches!(line, Line::End { .. });
         each(&line).with_context(|| format!("line {number}"))?;
     }
-    ensure!(ended, "the file ends before its end line: it is not complete");
+    ensure!(ended, "the `end` line is missing; the file is incomplete");
     Ok(())
 }
 
@@ -238,7 +240,7 @@ impl Plan {
         let entries = entries + self.unacknowledged.len() + self.request_modes.len() + self.forbidden.len();
         ensure!(
             entries < ENTRIES_MAX,
-            "there are more than {ENTRIES_MAX} topics, groups, offsets and queues"
+            "the file has more than {ENTRIES_MAX} topics, groups, offsets and queues"
         );
         match line {
             Line::Begin { .. } | Line::Clock { .. } => {}
@@ -248,17 +250,17 @@ impl Plan {
                 for queues in [config.read_queue_nums, config.write_queue_nums] {
                     ensure!(
                         (0..=QUEUES_MAX).contains(&queues),
-                        "topic {name} has {queues} queues; 0 to {QUEUES_MAX} are allowed"
+                        "topic \"{name}\" has {queues} queues; 0 to {QUEUES_MAX} are allowed"
                     );
                 }
                 ensure!(
                     (0..16).contains(&config.perm),
-                    "topic {name} has the permission {}; 0 to 15 are allowed",
+                    "topic \"{name}\" has permission {}; 0 to 15 are allowed",
                     config.perm
                 );
                 ensure!(
                     self.topics.insert(name.clone(), config.clone()).is_none(),
-                    "topic {name} comes twice"
+                    "duplicate topic \"{name}\""
                 );
             }
             Line::Group { config } => {
@@ -266,7 +268,7 @@ impl Plan {
                 legal_group(name)?;
                 ensure!(
                     self.groups.insert(name.clone(), config.clone()).is_none(),
-                    "group {name} comes twice"
+                    "duplicate group \"{name}\""
                 );
             }
             Line::Offset { topic, group, queue_id, offset } => {
@@ -277,7 +279,7 @@ impl Plan {
                 let key = (topic.clone(), group.clone(), *queue_id);
                 ensure!(
                     self.offsets.insert(key, *offset).is_none(),
-                    "the offset of {group} on {topic} queue {queue_id} comes twice"
+                    "duplicate offset for group \"{group}\" on topic \"{topic}\" queue {queue_id}"
                 );
             }
             Line::Unacknowledged(queue) => {
@@ -308,7 +310,7 @@ impl Plan {
                 );
                 ensure!(
                     said == had,
-                    "the file should have (messages, topics, groups, offsets) {said:?} and has {had:?}"
+                    "the `end` line counts (messages, topics, groups, offsets) {said:?}, but the file has {had:?}"
                 );
             }
         }
@@ -328,13 +330,13 @@ impl Plan {
         legal_topic(&message.topic)?;
         let (queue_id, queue_offset) = place(message)?;
         legal_queue(queue_id)?;
-        ensure!((0..=i64::MAX / 64).contains(&queue_offset), "the queue offset {queue_offset} cannot be");
+        ensure!((0..=i64::MAX / 64).contains(&queue_offset), "invalid queue offset {queue_offset}");
         let ready = ready(message, body_max)?;
         let part = self.queues.entry((message.topic.clone(), queue_id)).or_default();
         if let Some(last) = part.last() {
             ensure!(
                 queue_offset > last,
-                "offset {queue_offset} of {} queue {queue_id} stands behind offset {last}",
+                "offset {queue_offset} of topic \"{}\" queue {queue_id} is out of order: it follows offset {last}",
                 message.topic
             );
         }
@@ -349,13 +351,14 @@ impl Plan {
 fn place(message: &MessageLine) -> anyhow::Result<(i32, i64)> {
     let place = message.queue_id.zip(message.queue_offset);
     place.filter(|_| message.deliver_ms.is_none() && !message.half).context(
-        "the message has no place in a queue, or waits; only a running server takes such a file (rmq-lite start --seed)",
+        "the message has no queue ID or offset, or is a delayed or half message; load this file with \
+         `rmq-lite start --seed` instead",
     )
 }
 
 pub(super) fn legal_topic(topic: &str) -> anyhow::Result<()> {
     validate_kept_topic(topic).map_err(anyhow::Error::msg)?;
-    ensure!(holds_topic(topic), "the topic {topic} belongs to the broker itself");
+    ensure!(holds_topic(topic), "topic \"{topic}\" is a system topic");
     Ok(())
 }
 
@@ -366,7 +369,7 @@ pub(super) fn legal_group(group: &str) -> anyhow::Result<()> {
 fn legal_queue(queue_id: i32) -> anyhow::Result<()> {
     ensure!(
         (0..QUEUES_MAX).contains(&queue_id),
-        "the queue {queue_id} cannot be; 0 to {} are allowed",
+        "invalid queue ID {queue_id}; 0 to {} are allowed",
         QUEUES_MAX - 1
     );
     Ok(())
@@ -386,7 +389,7 @@ pub(super) fn ready(message: &MessageLine, body_max: usize) -> anyhow::Result<Re
         let marks = [NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR];
         ensure!(
             !name.contains(marks) && !value.contains(PROPERTY_SEPARATOR),
-            "the property {name:?} holds a separator"
+            "property {name:?} contains a separator character"
         );
         append_property(&mut properties, name, value);
         ensure!(
@@ -394,10 +397,9 @@ pub(super) fn ready(message: &MessageLine, body_max: usize) -> anyhow::Result<Re
             "the properties have more than {PROPERTIES_BYTES_MAX} bytes"
         );
     }
-    let born_host = message
-        .born_host
-        .parse()
-        .map_err(|_| anyhow::anyhow!("the born host {:?} is no address with a port", message.born_host))?;
+    let born_host = message.born_host.parse().map_err(|_| {
+        anyhow::anyhow!("invalid born host {:?}; expected an IP address and a port", message.born_host)
+    })?;
     let flags = message.sys_flag & !ADDRESS_FLAGS;
     ensure!(
         flags & !SYS_FLAGS == 0 && sys_flag::is_queued(flags),
@@ -419,14 +421,14 @@ fn fill(
     crate::raft::check_directory(options, None)?;
     let store = match MessageStore::open(options.clone(), clock.clone(), Faults::default()) {
         Err(Error::Locked { .. }) => {
-            bail!("a server uses {}; stop it first (rmq-lite stop)", options.root.display())
+            bail!("a server is using {}; stop it first with `rmq-lite stop`", options.root.display())
         }
         store => store?,
     };
     let free = store.disk_space().0.free_bytes;
     ensure!(
         free == 0 || free > plan.bytes + options.disk_full_free_bytes,
-        "the messages take {} MB, and the disk has {} MB free",
+        "the messages need {} MB, but the disk has only {} MB free",
         plan.bytes >> 20,
         free >> 20
     );

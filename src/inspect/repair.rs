@@ -59,7 +59,8 @@ pub(crate) fn repair(
         && report.bad_ranges.iter().any(|range| range.to == only.end())
     {
         bail!(
-            "{} has {} bytes and ends within a message, so it may have been cut short; say how long the log's files were with --set mappedFileSizeCommitLog=BYTES",
+            "{} has {} bytes and ends inside a message, so it may be truncated; pass the original file \
+             size with `--set mappedFileSizeCommitLog=BYTES`",
             only.path.display(),
             only.bytes
         );
@@ -68,7 +69,7 @@ pub(crate) fn repair(
     let stamp = jiff::Timestamp::from_millisecond(now_ms)?.to_zoned(jiff::tz::TimeZone::system());
     name.push(format!(".repair-{}", stamp.strftime("%Y%m%d-%H%M%S")));
     let backup = PathBuf::from(name);
-    fs::create_dir(&backup).with_context(|| format!("cannot make {}", backup.display()))?;
+    fs::create_dir(&backup).with_context(|| format!("cannot create {}", backup.display()))?;
     let mut done = Repaired { backup, steps: Vec::new() };
     right_files(options, &mut done)?;
     // Every file has its length and place now, so all remaining damage lies within single files.
@@ -85,7 +86,7 @@ pub(crate) fn repair(
         [&options.consume_queue_dir, &options.index_dir, &options.checkpoint_file, &options.abort_file]
     {
         if path.exists() {
-            take_out(path, &mut done, "the next start makes it again")?;
+            take_out(path, &mut done, "the next start will rebuild it")?;
         }
     }
     Ok(done)
@@ -93,9 +94,9 @@ pub(crate) fn repair(
 
 /// Moves a file or directory to the backup.
 fn take_out(path: &Path, done: &mut Repaired, why: &str) -> anyhow::Result<()> {
-    let to = done.backup.join(path.file_name().context("a file has a name")?);
+    let to = done.backup.join(path.file_name().context("the path has no file name")?);
     fs::rename(path, &to).with_context(|| format!("cannot move {} to {}", path.display(), to.display()))?;
-    done.steps.push(format!("{} moved out: {why}", path.display()));
+    done.steps.push(format!("moved {} to the backup: {why}", path.display()));
     Ok(())
 }
 
@@ -129,14 +130,14 @@ fn right_files(options: &StoreOptions, done: &mut Repaired) -> anyhow::Result<()
     let file_bytes = options.commit_log_file_bytes;
     let listing = list(&options.commit_log_dir)?;
     for foreign_file in listing.foreign_files.iter().filter(|foreign_file| !foreign_file.is_dir()) {
-        take_out(foreign_file, done, "it does not belong into the log")?;
+        take_out(foreign_file, done, "it is not a commit log file")?;
     }
     let mut expected = listing.files.first().map_or(0, |file| file.offset);
     let count = listing.files.len();
     for (number, file) in listing.files.iter().enumerate() {
         ensure!(
             file.offset >= expected && (file.offset - expected).unsigned_abs().is_multiple_of(file_bytes),
-            "{} overlaps the file before it; move one of them away by hand",
+            "{} overlaps the previous file; move one of them away manually",
             file.path.display()
         );
         while expected < file.offset {
@@ -144,7 +145,7 @@ fn right_files(options: &StoreOptions, done: &mut Repaired) -> anyhow::Result<()
             let made = File::create_new(&path)?;
             os::set_sparse_len(&made, file_bytes)?;
             blank(&made, 0, file_bytes)?;
-            done.steps.push(format!("{} made, holding nothing: it was missing", path.display()));
+            done.steps.push(format!("created an empty {} in place of the missing file", path.display()));
             expected = expected.saturating_add_unsigned(file_bytes);
         }
         expected = expected.saturating_add_unsigned(file_bytes);
@@ -156,7 +157,7 @@ fn right_files(options: &StoreOptions, done: &mut Repaired) -> anyhow::Result<()
             let made = File::create_new(&file.path)?;
             os::set_sparse_len(&made, file_bytes)?;
             copy(&taken, 0, file.bytes.min(file_bytes), &made)?;
-            done.steps.push(format!("{} made again with what could be read", file.path.display()));
+            done.steps.push(format!("recreated {} from the readable data", file.path.display()));
         }
     }
     Ok(())
@@ -202,7 +203,7 @@ fn cover(files: &[DirFile], range: BadRange, done: &mut Repaired) -> anyhow::Res
         opened.sync_all()?;
     }
     done.steps.push(format!(
-        "{} bytes at physical offset {} of the log are passed over from now on",
+        "marked {} bytes at physical offset {} of the commit log to be skipped",
         bytes, range.from
     ));
     Ok(true)
@@ -233,7 +234,7 @@ fn record(body: &[u8], range: BadRange) -> NewRecord<'_> {
 fn cut(files: &[DirFile], at: i64, done: &mut Repaired) -> anyhow::Result<()> {
     for file in files.iter().rev() {
         if file.offset >= at && file.offset != files[0].offset {
-            take_out(&file.path, done, "it stands behind the last good message")?;
+            take_out(&file.path, done, "it comes after the last valid message")?;
         } else if file.end() > at {
             let within = (at - file.offset) as u64;
             keep(file, within, file.bytes - within, done)?;
@@ -242,7 +243,7 @@ fn cut(files: &[DirFile], at: i64, done: &mut Repaired) -> anyhow::Result<()> {
             opened.set_len(within)?;
             os::set_sparse_len(&opened, file.bytes)?;
             opened.sync_all()?;
-            done.steps.push(format!("the log ends at physical offset {at} now"));
+            done.steps.push(format!("truncated the commit log at physical offset {at}"));
         }
     }
     Ok(())

@@ -208,7 +208,7 @@ impl Seed<'_> {
             Line::Begin { version, .. } => {
                 ensure!(
                     version <= VERSION,
-                    "the file has version {version}, and this rmq-lite reads {VERSION}"
+                    "the file has version {version}, but this rmq-lite supports version {VERSION}"
                 );
             }
             Line::End { .. } => {}
@@ -221,7 +221,7 @@ impl Seed<'_> {
                 for queues in [config.read_queue_nums, config.write_queue_nums] {
                     ensure!(
                         (0..=QUEUES_MAX).contains(&queues),
-                        "a topic has 0 to {QUEUES_MAX} queues, not {queues}"
+                        "a topic can have 0 to {QUEUES_MAX} queues, not {queues}"
                     );
                 }
                 self.topics.insert(config.topic_name.clone(), config);
@@ -253,8 +253,8 @@ impl Seed<'_> {
             }
             Line::Message(message) => self.add_message(message)?,
         }
-        ensure!(self.topics.len() <= TOPICS_MAX, "a server has at most {TOPICS_MAX} topics");
-        ensure!(self.groups.len() <= GROUPS_MAX, "a server has at most {GROUPS_MAX} consumer groups");
+        ensure!(self.topics.len() <= TOPICS_MAX, "a server can have at most {TOPICS_MAX} topics");
+        ensure!(self.groups.len() <= GROUPS_MAX, "a server can have at most {GROUPS_MAX} consumer groups");
         Ok(())
     }
 
@@ -323,7 +323,11 @@ impl Seed<'_> {
         let config = self.topics.entry(message.topic.clone());
         let config = config.or_insert_with(|| TopicConfig::new(message.topic.clone(), QUEUES, 6));
         let queue_id = message.queue_id.unwrap_or(self.records.len() as i32 % config.write_queue_nums.max(1));
-        ensure!((0..QUEUES_MAX).contains(&queue_id), "a queue id is 0 to {}, not {queue_id}", QUEUES_MAX - 1);
+        ensure!(
+            (0..QUEUES_MAX).contains(&queue_id),
+            "a queue ID must be 0 to {}, not {queue_id}",
+            QUEUES_MAX - 1
+        );
         if !queue_ids(config).contains(&queue_id) {
             (config.read_queue_nums, config.write_queue_nums) = (queue_id + 1, queue_id + 1);
         }
@@ -380,7 +384,7 @@ impl Seed<'_> {
         let queues: i64 = self.topics.values().map(|config| i64::from(queue_ids(config).end)).sum();
         ensure!(
             queues <= ALL_QUEUES_MAX,
-            "the topics have {queues} queues; a seed file may have {ALL_QUEUES_MAX}"
+            "the topics have {queues} queues in total; a seed file can have at most {ALL_QUEUES_MAX}"
         );
         Ok(Snapshot {
             taken_ms: self.now_ms + self.skew_ms,
@@ -454,7 +458,7 @@ mod tests {
                 r#"{"kind": "message", "topic": "t", "text": "x", "tagg": "y"}"#,
                 "line 2: unknown field `tagg`",
             ),
-            (r#"{"kind": "message", "topic": "TBW102", "text": "x"}"#, "belongs to the broker"),
+            (r#"{"kind": "message", "topic": "TBW102", "text": "x"}"#, "is a system topic"),
         ] {
             let error =
                 read(format!("\n{line}").as_bytes(), 100, &[], 0).err().map(|error| format!("{error:#}"));

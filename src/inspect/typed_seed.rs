@@ -211,10 +211,11 @@ impl Reader<'_> {
             let Line::Offset { topic, queue_id, offset, .. } = line else { continue };
             let text = match self.topics.get(&topic) {
                 None => format!(
-                    "this offset is ignored, because the file has no topic `{topic}`; add it to `topics`"
+                    "this offset is ignored because the file has no topic \"{topic}\"; add it to `topics`"
                 ),
                 Some(Queues { count, lengths: Some(_), .. }) if queue_id >= *count => format!(
-                    "this offset is ignored, because topic `{topic}` has {count} queues, counted from 0; correct `queue_id`"
+                    "this offset is ignored because topic \"{topic}\" has {count} queues, counted from \
+                     0; correct `queue_id`"
                 ),
                 Some(Queues { lengths: Some(lengths), .. }) => {
                     let end = lengths.get(&queue_id).copied().unwrap_or(0);
@@ -222,8 +223,9 @@ impl Reader<'_> {
                         continue;
                     }
                     format!(
-                        "`offset` is {offset}, but queue {queue_id} of topic `{topic}` ends at {end}; an offset counts in one \
-                         queue, so give the topic `queues: 1` or each queue its offset"
+                        "`offset` is {offset}, but queue {queue_id} of topic \"{topic}\" ends at {end}; \
+                         offsets are per queue, so set `queues: 1` on the topic or give each queue its \
+                         own offset"
                     )
                 }
                 Some(_) => continue,
@@ -285,7 +287,7 @@ impl Reader<'_> {
             let topic = &message.topic;
             self.warn(
                 message.line,
-                format_args!("this message creates topic `{topic}`; did you mean `{other}`?"),
+                format_args!("this message creates topic \"{topic}\"; did you mean \"{other}\"?"),
             );
         }
     }
@@ -300,12 +302,12 @@ impl Reader<'_> {
                 let fix = "write `text` instead of `body`, or add \"body_encoding\": \"base64\"";
                 self.warn(
                     number,
-                    format_args!("`body` \"{body}\" could be base64 and is stored as text; {fix}"),
+                    format_args!("`body` \"{body}\" looks like base64 but is stored as text; {fix}"),
                 );
                 line.text = Some(std::mem::take(&mut line.body));
             }
             Ok(_) if !line.body.ends_with('=') => {
-                let fix = "for a text, write `text` instead of `body` or leave out `kind`";
+                let fix = "for plain text, write `text` instead of `body` or remove `kind`";
                 self.warn(
                     number,
                     format_args!("`body` \"{body}\" is read as base64, as in an export; {fix}"),

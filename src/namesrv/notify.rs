@@ -43,7 +43,9 @@ pub(super) fn min_broker_id_changed(change: MinBrokerChange, clock: &Clock, life
                 Ok(client) => {
                     client.oneway(request);
                 }
-                Err(cause) => tracing::warn!(addr, %cause, "a broker was not told of its group's least id"),
+                Err(cause) => {
+                    tracing::warn!(addr, %cause, "cannot notify a broker of its group's minimum broker ID")
+                }
             }
         });
     }

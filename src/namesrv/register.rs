@@ -42,7 +42,7 @@ const ZLIB: u8 = 0x78;
 pub(super) fn register_broker(namesrv: &Arc<NameServer>, call: Call<RegisterBrokerRequestHeader>) -> Answer {
     let header = &call.header;
     if header.body_crc32 != 0 && header.body_crc32 != (crc32fast::hash(&call.body) & 0x7FFF_FFFF) as i32 {
-        tracing::warn!(peer = %call.peer.address(), "a registration whose body does not fit its crc32");
+        tracing::warn!(peer = %call.peer.address(), "rejected a broker registration: the body does not match its CRC32");
         return Err(Refusal::new(response::SYSTEM_ERROR, "crc32 not match"));
     }
     check_name("clusterName", &header.cluster_name)?;
@@ -88,7 +88,7 @@ pub(super) fn register_broker(namesrv: &Arc<NameServer>, call: Call<RegisterBrok
         broker_name = %header.broker_name,
         addr = %header.broker_addr,
         topics = registration.topics.len(),
-        "a broker registers"
+        "received a broker registration"
     );
     let keys = namesrv.keys.load();
     let now_ms = namesrv.clock.liveness_ms();
@@ -129,7 +129,7 @@ pub(super) fn registration_body(
     let mut body = RegisterBrokerBody::default();
     if version < VERSION_WITH_BODY {
         if !bytes.is_empty() {
-            let table: TopicConfigSerializeWrapper = body::decode("a table of topics", bytes)?;
+            let table: TopicConfigSerializeWrapper = body::decode("a topic table", bytes)?;
             body.topic_config_serialize_wrapper.data_version = table.data_version;
             body.topic_config_serialize_wrapper.topic_config_table = table.topic_config_table;
         }
@@ -157,7 +157,7 @@ fn topics(broker_name: &str, table: BTreeMap<String, TopicConfig>) -> Vec<TopicC
         .collect();
     if topics.len() < named {
         let count = named - topics.len();
-        tracing::warn!(broker_name, count, "left out topics whose names cannot be names");
+        tracing::warn!(broker_name, count, "ignored topics with invalid names");
     }
     topics
 }
@@ -227,7 +227,7 @@ pub(super) fn wipe_write_perm_of_broker(
     call: Call<WipeWritePermOfBrokerRequestHeader>,
 ) -> Answer {
     let count = namesrv.write(|table| table.set_writable(&call.header.broker_name, false));
-    tracing::info!(broker_name = shown(&call.header.broker_name), count, peer = %call.peer.address(), "write permission taken");
+    tracing::info!(broker_name = shown(&call.header.broker_name), count, peer = %call.peer.address(), "write permission removed");
     Ok(Reply::success().field("wipeTopicCount", count as i64))
 }
 
@@ -237,7 +237,7 @@ pub(super) fn add_write_perm_of_broker(
     call: Call<AddWritePermOfBrokerRequestHeader>,
 ) -> Answer {
     let count = namesrv.write(|table| table.set_writable(&call.header.broker_name, true));
-    tracing::info!(broker_name = shown(&call.header.broker_name), count, peer = %call.peer.address(), "write permission given");
+    tracing::info!(broker_name = shown(&call.header.broker_name), count, peer = %call.peer.address(), "write permission added");
     Ok(Reply::success().field("addTopicCount", count as i64))
 }
 
@@ -295,7 +295,7 @@ fn name_problem(name: &str) -> Option<&'static str> {
     } else if name.len() > NAME_BYTES_MAX {
         Some("is longer than 1024 bytes")
     } else if name.chars().any(char::is_control) {
-        Some("has a control character in it")
+        Some("contains a control character")
     } else {
         None
     }

@@ -140,13 +140,13 @@ pub enum RegisterError {
     #[error("register broker failed")]
     ChangeWithoutRegistration,
     /// The table is full of brokers.
-    #[error("there are already {BROKERS_MAX} brokers")]
+    #[error("the limit of {BROKERS_MAX} brokers is reached")]
     TooManyBrokers,
     /// The table is full of topics.
-    #[error("there would be more than {TOPICS_MAX} topics")]
+    #[error("the limit of {TOPICS_MAX} topics would be exceeded")]
     TooManyTopics,
     /// The topics would take more memory than is allowed.
-    #[error("topics and their queues would take more than {} MiB", TOPIC_BYTES_MAX >> 20)]
+    #[error("topics and their queues would use more than {} MiB of memory", TOPIC_BYTES_MAX >> 20)]
     Full,
 }
 
@@ -154,13 +154,13 @@ pub enum RegisterError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RegisterTopicError {
     /// A queue is on this broker, which is not registered.
-    #[error("broker {} is not registered", crate::wire::fields::shown(.0))]
+    #[error("broker \"{}\" is not registered", crate::wire::fields::shown(.0))]
     UnknownBroker(String),
     /// The table is full of topics.
-    #[error("there would be more than {TOPICS_MAX} topics")]
+    #[error("the limit of {TOPICS_MAX} topics would be exceeded")]
     TooManyTopics,
     /// The topics would take more memory than is allowed.
-    #[error("topics and their queues would take more than {} MiB", TOPIC_BYTES_MAX >> 20)]
+    #[error("topics and their queues would use more than {} MiB of memory", TOPIC_BYTES_MAX >> 20)]
     Full,
 }
 
@@ -223,7 +223,7 @@ impl RouteTable {
                 broker_id,
                 registered = former,
                 ignored = address.addr,
-                "two brokers claim one id; the one with the older state is ignored"
+                "two brokers have the same name and ID; ignoring the one with the older state"
             );
             // The address may still be registered under an id that it no longer claims.
             let address = address.clone();
@@ -240,7 +240,7 @@ impl RouteTable {
         {
             // Read late, from a connection that the broker no longer uses. On the same or a later connection an older
             // version is accepted, as in Apache: a broker may have lost its data and started again.
-            tracing::debug!(broker_name, addr = address.addr, "an overtaken registration is ignored");
+            tracing::debug!(broker_name, addr = address.addr, "ignored a stale broker registration");
             return Ok(Registered { accepted: true, ..Registered::default() });
         }
         if former.is_none() && registration.topics.len() == 1 {
@@ -336,7 +336,7 @@ impl RouteTable {
         }
         let former_live = self.live.remove(&address);
         if former_live.is_none() {
-            tracing::info!(broker_name, broker_id, addr = address.addr, "a broker has registered");
+            tracing::info!(broker_name, broker_id, addr = address.addr, "broker registered");
         }
         // A registration from the former connection may be read after one from a new connection. It must not tie the
         // broker to the former one, which is about to end.
@@ -475,7 +475,7 @@ impl RouteTable {
             let Some(broker) = self.brokers.get_mut(broker_name.as_str()) else { continue };
             let former_min = broker.broker_addrs.first_key_value().map(|(id, addr)| (*id, addr.clone()));
             broker.broker_addrs.retain(|_, addr| *addr != address.addr);
-            tracing::info!(broker_name, addr = address.addr, "a broker has gone");
+            tracing::info!(broker_name, addr = address.addr, "broker unregistered");
             let Some((min_id, min_addr)) = broker.broker_addrs.first_key_value() else {
                 self.brokers.remove(broker_name.as_str());
                 self.clusters.retain(|_, names| {
@@ -528,7 +528,7 @@ impl RouteTable {
         let connections = silent.map(|live| live.connection).collect();
         let gone = self.addresses(|_, live| live.is_silent(now_ms));
         for (address, broker_name) in &gone {
-            tracing::warn!(broker_name, addr = address.addr, "a broker has been silent for too long");
+            tracing::warn!(broker_name, addr = address.addr, "broker heartbeat timed out");
         }
         (connections, self.unregister(&gone))
     }

@@ -70,7 +70,7 @@ impl Change {
         for entry in properties.effective() {
             let Some(known) = NamesrvKeys::find(&entry.key) else {
                 let guess = did_you_mean(&entry.key, NamesrvKeys::table().iter().map(|known| known.name));
-                return Err(refused(format!("{} is not a known key{guess}", shorten(&entry.key))));
+                return Err(refused(format!("unknown key \"{}\"{guess}", shorten(&entry.key))));
             };
             let applied = change.keys.set(&entry.key, &entry.value, Origin::Admin).map_err(refused)?;
             if !applied.changed {
@@ -79,15 +79,17 @@ impl Change {
             let name = known.name;
             if with_broker && BrokerKeys::find(name).is_some() {
                 return Err(refused(format!(
-                    "{name} is a key of the broker beside this NameServer, too: it is changed there, \
-                     or given to a NameServer that is started alone"
+                    "{name} is shared with the broker in this process; change it on the broker, or run \
+                     the NameServer separately"
                 )));
             }
             change.names.push(name);
             match known.effect {
-                Effect::None(reason) => change.notes.push(format!("{name} has no effect here: {reason}")),
+                Effect::None(reason) => {
+                    change.notes.push(format!("{name} has no effect in rmq-lite: {reason}"))
+                }
                 Effect::Works if !applied.live => {
-                    change.notes.push(format!("counts after a restart: {name}"));
+                    change.notes.push(format!("takes effect after a restart: {name}"));
                 }
                 Effect::Works => {}
             }
@@ -121,7 +123,7 @@ mod tests {
         for (text, problem) in [
             (
                 "orderMesageEnable=true",
-                "orderMesageEnable is not a known key; did you mean \"orderMessageEnable\"?",
+                "unknown key \"orderMesageEnable\"; did you mean \"orderMessageEnable\"?",
             ),
             ("waitSecondsForService=soon", "waitSecondsForService=soon is not valid"),
             ("orderMessageEnable=\\u12", "hexadecimal"),
@@ -150,13 +152,17 @@ mod tests {
         assert_eq!(
             notes,
             [
-                "counts after a restart: serverSocketBacklog",
-                "clusterTest has no effect here: nothing reads this label"
+                "takes effect after a restart: serverSocketBacklog",
+                "clusterTest has no effect in rmq-lite: this label is not used"
             ]
         );
         let keys = NamesrvKeys::default_for(Timings::Fast);
         let refusal = Change::of(&keys, b"enableTopicList=false\nserverSocketBacklog=5", true).unwrap_err();
-        assert!(refusal.remark.contains("serverSocketBacklog is a key of the broker"), "{}", refusal.remark);
+        assert!(
+            refusal.remark.contains("serverSocketBacklog is shared with the broker"),
+            "{}",
+            refusal.remark
+        );
         assert!(
             Change::of(&keys, b"enableTopicList=false\nserverSocketBacklog=1024", true).unwrap().is_some()
         );

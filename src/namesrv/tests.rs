@@ -356,7 +356,7 @@ async fn refused_registrations() {
         ("heartbeatTimeoutMillis", "0", good.clone(), "heartbeatTimeoutMillis must be positive"),
         ("brokerName", " ", good.clone(), "brokerName is empty"),
         ("brokerName", &long, good.clone(), "brokerName is longer than 1024 bytes"),
-        ("clusterName", "a\nb", good.clone(), "clusterName has a control character"),
+        ("clusterName", "a\nb", good.clone(), "clusterName contains a control character"),
         ("brokerAddr", "10.0.0.1", good.clone(), "brokerAddr must be host:port"),
         ("brokerAddr", ":10911", good.clone(), "brokerAddr must be host:port"),
         ("brokerAddr", "h:0", good.clone(), "brokerAddr must be host:port"),

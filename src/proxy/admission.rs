@@ -118,7 +118,7 @@ impl RequestReader {
         let Some(mut length) = start.get(1..PREFIX_BYTES) else { return Ok(PREFIX_BYTES) };
         let (length, max) = (length.get_u32() as usize, self.method.bytes_max);
         if length > max {
-            let text = format!("the request has {length} bytes, at most {max} are allowed for this call");
+            let text = format!("the request has {length} bytes; at most {max} are allowed for this call");
             return Err(Status::out_of_range(text));
         }
         Ok(PREFIX_BYTES + length)
@@ -146,7 +146,7 @@ impl RequestReader {
             let request = inflated.map_err(|error| match error {
                 InflateError::Corrupt => Status::internal("the compressed request is not valid gzip"),
                 InflateError::TooLarge => Status::resource_exhausted(format!(
-                    "the decompressed request is too large, at most {max} bytes are allowed for this call"
+                    "the decompressed request is too large; at most {max} bytes are allowed for this call"
                 )),
             })?;
             framed = [&[0][..], &(request.len() as u32).to_be_bytes(), &request].concat().into();

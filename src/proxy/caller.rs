@@ -39,7 +39,7 @@ impl Caller {
         }
         if client_id.len() > CLIENT_NAME_BYTES_MAX {
             let message = format!(
-                "the client id has {} bytes, at most {CLIENT_NAME_BYTES_MAX} are allowed",
+                "the client ID has {} bytes; at most {CLIENT_NAME_BYTES_MAX} are allowed",
                 client_id.len()
             );
             return Err(Failure::new(Code::BadRequest, message));

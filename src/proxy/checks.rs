@@ -171,8 +171,8 @@ pub(super) fn type_matches(
     }
     let expected = accepted.first().map_or("UNSPECIFIED", MessageType::as_str_name);
     let message = format!(
-        "TopicMessageType validate failed, the expected type is {expected}, but actual type is {}; the attribute \
-         message.type of topic {} decides",
+        "TopicMessageType validate failed, the expected type is {expected}, but actual type is {}; check \
+         the message.type attribute of topic \"{}\"",
         actual.as_str_name(),
         config.topic_name
     );

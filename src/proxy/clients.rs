@@ -167,7 +167,7 @@ impl Proxy {
             return Ok(known.clone());
         }
         if table.len() >= CLIENTS_MAX {
-            let message = format!("{CLIENTS_MAX} gRPC clients are connected, no more are taken");
+            let message = format!("the limit of {CLIENTS_MAX} connected gRPC clients is reached");
             return Err(Failure::new(Code::TooManyRequests, message));
         }
         let (peer, outbox) = Peer::grpc(caller.ends.remote, caller.ends.local, &self.clock);
@@ -210,7 +210,7 @@ impl Proxy {
             broker.disconnected(&client.peer);
             client.in_flight.give_back(&broker, &client.peer, None);
         }
-        tracing::debug!(client = client.id, "a gRPC client is gone");
+        tracing::debug!(client = client.id, "gRPC client disconnected");
     }
 
     /// Takes a telemetry stream of a client; the newest one gets the commands. Returns its number.

@@ -35,7 +35,7 @@ pub(super) struct Charge(Option<OwnedSemaphorePermit>);
 
 /// A budget is used up.
 #[derive(Debug, thiserror::Error)]
-#[error("{0} may take at most {mib} MiB of memory together; try again later", mib = BUDGET_BYTES >> 20)]
+#[error("{0} may use at most {mib} MiB of memory in total; try again later", mib = BUDGET_BYTES >> 20)]
 pub(super) struct BudgetExceeded(&'static str);
 
 impl MemoryBudget {

@@ -46,16 +46,18 @@ impl Handle {
         }
         let items: Vec<&str> = text.split(' ').collect();
         if !(RECEIPT_ITEMS..=RECEIPT_ITEMS + 2).contains(&items.len()) {
-            return Err(broken(&format!("has {} items, not 9", items.len())));
+            return Err(broken(&format!("has {} fields instead of 9", items.len())));
         }
         let number = |at: usize| {
-            items[at].parse::<i64>().map_err(|_| broken(&format!("has no number as item {}", at + 1)))
+            items[at]
+                .parse::<i64>()
+                .map_err(|_| broken(&format!("has an invalid number in field {}", at + 1)))
         };
         Ok(Self {
             pop: PopHandle {
                 receipt: ReceiptHandle::of_items(&items, broker_name, revive_queue_nums).map_err(invalid)?,
-                kind: TopicKind::parse(items[4]).ok_or_else(|| broken("has an unknown kind of topic"))?,
-                queue_id: i32::try_from(number(6)?).map_err(|_| broken("has an illegal queue"))?,
+                kind: TopicKind::parse(items[4]).ok_or_else(|| broken("has an unknown topic type"))?,
+                queue_id: i32::try_from(number(6)?).map_err(|_| broken("has an invalid queue ID"))?,
                 queue_offset: QueueOffset(number(7)?),
             },
             // Apache's local mode puts a zero before it after a change of the time.
@@ -97,7 +99,7 @@ impl Handle {
     ) -> Result<Self, Failure> {
         let changed = broker.set_invisible_time(group, topic, &self.pop, invisible_ms, peer.address());
         let Some(receipt) = changed.map_err(invalid)? else {
-            let text = "the group no longer holds the message by this receipt handle";
+            let text = "the receipt handle is no longer valid for this message";
             return Err(Failure::new(Code::InvalidReceiptHandle, text));
         };
         Ok(Self { pop: PopHandle { receipt, ..self.pop }, ..*self })

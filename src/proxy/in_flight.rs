@@ -145,7 +145,7 @@ impl InFlight {
         let messages = self.0.lock().take(attempt);
         for ((group, _), Message { topic, handle, .. }) in messages {
             if let Err(failure) = handle.set_invisible_time(broker, peer, &group, &topic, 0) {
-                tracing::debug!(topic, %group, problem = failure.message, "a message comes again later");
+                tracing::debug!(topic, %group, problem = failure.message, "cannot release a message now; it will be redelivered when its invisible time ends");
             }
         }
     }
@@ -187,7 +187,12 @@ impl Message {
             }
             Err(failure) => {
                 let (topic, problem) = (&self.topic, failure.message);
-                tracing::warn!(topic, group, problem, "a message cannot be kept for its consumer");
+                tracing::warn!(
+                    topic,
+                    group,
+                    problem,
+                    "cannot extend the invisible time of a message; it may be redelivered"
+                );
                 false
             }
         }

@@ -104,7 +104,7 @@ pub(super) async fn call(
     }
     // The call ends before, when the client gives it up.
     proxy.life.cancelled().await;
-    tonic::Status::unavailable("the server stops").into_http()
+    tonic::Status::unavailable("the server is stopping").into_http()
 }
 
 /// What a call is about.

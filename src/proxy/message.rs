@@ -114,7 +114,7 @@ pub(super) fn check_digest(message: &v2::Message, digest: Option<&v2::Digest>) -
     if is_right {
         return Ok(());
     }
-    Err(Failure::new(Code::MessageCorrupted, "the body does not have the digest that was sent with it"))
+    Err(Failure::new(Code::MessageCorrupted, "the message body does not match its digest"))
 }
 
 fn host(address: SocketAddr) -> String {

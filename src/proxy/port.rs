@@ -62,8 +62,7 @@ const HTTP2: &[u8] = b"PRI ";
 /// Room for the first bytes of a connection.
 const FIRST_BYTES: usize = 4 << 10;
 /// What a client of another protocol is told.
-const OTHERS: &str = "this port serves the gRPC protocol of RocketMQ's 5.x clients; 4.x clients and mqadmin need the \
-                      NameServer's port\n";
+const OTHERS: &str = "this port serves gRPC for RocketMQ 5.x clients; remoting (4.x) clients and mqadmin must use the NameServer port\n";
 /// Pause after the system refused a connection, usually for lack of descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -150,7 +149,7 @@ pub fn serve(socket: TcpListener, proxy: Arc<Proxy>) {
     let services = match Services::new(proxy.clone()) {
         Ok(services) => services,
         Err(problem) => {
-            tracing::error!(%problem, "the gRPC endpoint is not served");
+            tracing::error!(%problem, "cannot serve the gRPC endpoint");
             return;
         }
     };
@@ -163,13 +162,13 @@ pub fn serve(socket: TcpListener, proxy: Arc<Proxy>) {
                     let (caller, services) = (proxy.clone(), services.clone());
                     proxy.life.spawn("gRPC connection", async move {
                         if let Err(problem) = connect(&caller, services, stream, remote).await {
-                            tracing::debug!(%remote, %problem, "a gRPC connection has ended");
+                            tracing::debug!(%remote, %problem, "gRPC connection closed");
                         }
                         drop(place);
                     });
                 }
                 Err(problem) => {
-                    tracing::warn!(%problem, "cannot accept gRPC connections, will keep trying");
+                    tracing::warn!(%problem, "cannot accept gRPC connections, retrying");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
             }
@@ -201,7 +200,7 @@ async fn connect(
             serve_http2(life, services, Begun { first, stream }, ends).await
         }
         Some(_) => {
-            tracing::info!(remote = %ends.remote, "a client that does not speak HTTP/2 came to the gRPC port");
+            tracing::info!(remote = %ends.remote, "a client connected to the gRPC port without HTTP/2; remoting clients must use the NameServer port");
             if let Ok(broker) = proxy.broker() {
                 // The length of a remoting frame begins with a zero.
                 let wanted = if first[0] == 0 { Purpose::NameServer } else { Purpose::Console };
@@ -230,7 +229,7 @@ async fn first_bytes(stream: &mut TcpStream, remote: &mut SocketAddr) -> io::Res
                 // The client's own first bytes may have come with it.
                 continue;
             }
-            Beginning::Broken => return Err(io::Error::other("a broken header of the PROXY protocol")),
+            Beginning::Broken => return Err(io::Error::other("malformed PROXY protocol header")),
             Beginning::Plain if !bytes.is_empty() => return Ok(bytes),
             Beginning::Incomplete | Beginning::Plain => {}
         }
@@ -355,7 +354,7 @@ where
     let ended = tokio::select! {
         ended = &mut connection => ended,
         () = unsent.must_end() => {
-            tracing::warn!(peer = %ends.remote, "a gRPC connection is given up: its client does not read the answers");
+            tracing::warn!(peer = %ends.remote, "closed a gRPC connection: the client is not reading its responses");
             Ok(())
         }
         () = closed.cancelled() => Ok(()),

@@ -26,7 +26,7 @@ pub(super) fn ack_message(
     let group = checks::group(request.group.as_ref())?;
     let client = proxy.client(caller)?;
     if request.entries.is_empty() {
-        return Err(Failure::new(Code::BadRequest, "there is no receipt handle to acknowledge"));
+        return Err(Failure::new(Code::BadRequest, "the request has no receipt handle to acknowledge"));
     }
     let acked = |entry: &v2::AckMessageEntry| {
         client.in_flight.finish(group, &Handle::of_client(&broker, &entry.receipt_handle)?, |handle| {
@@ -62,7 +62,7 @@ pub(super) fn change_invisible_duration(
     let group = checks::group(request.group.as_ref())?;
     let invisible_ms = request.invisible_duration.as_ref().map_or(0, duration_ms);
     if !(0..=INVISIBLE_MS_MAX).contains(&invisible_ms) {
-        let text = format!("the invisibleTime is {invisible_ms} ms; 0 to {INVISIBLE_MS_MAX} are possible");
+        let text = format!("the invisibleTime is {invisible_ms} ms; it must be 0 to {INVISIBLE_MS_MAX}");
         return Err(Failure::new(Code::IllegalInvisibleTime, text));
     }
     let client = proxy.client(caller)?;

@@ -120,7 +120,12 @@ impl Drop for Unread {
             });
             if let Err(failure) = given_back {
                 let problem = failure.message;
-                tracing::debug!(topic, group, problem, "an unread message comes again later");
+                tracing::debug!(
+                    topic,
+                    group,
+                    problem,
+                    "cannot release an unread message now; it will be redelivered when its invisible time ends"
+                );
             }
         }
     }
@@ -207,7 +212,7 @@ async fn receive(
                 Ok(true) => continue,
                 Err(refusal) => {
                     let problem = refusal.remark;
-                    tracing::warn!(topic, group, problem, "an undeliverable message cannot be removed yet");
+                    tracing::warn!(topic, group, problem, "cannot remove an undeliverable message yet");
                     may_have_more = false;
                     continue;
                 }

@@ -98,7 +98,7 @@ fn check_size(topic: Option<&v2::Resource>, at: &v2::Broker, queues: usize) -> R
     let hosts = addresses.iter().map(|address| ("host name", address.host.len(), Code::IllegalAccessPoint));
     let namespace = topic.map(|topic| ("namespace", topic.resource_namespace.len(), Code::IllegalTopic));
     if let Some((name, bytes, code)) = hosts.chain(namespace).find(|(_, bytes, _)| *bytes > NAME_BYTES_MAX) {
-        let text = format!("the {name} has {bytes} bytes, at most {NAME_BYTES_MAX} are allowed");
+        let text = format!("the {name} has {bytes} bytes; at most {NAME_BYTES_MAX} are allowed");
         return Err(Failure::new(code, text));
     }
     let per_queue =
@@ -106,8 +106,8 @@ fn check_size(topic: Option<&v2::Resource>, at: &v2::Broker, queues: usize) -> R
     let bytes = per_queue * queues;
     if bytes > ROUTE_BYTES_MAX {
         let text = format!(
-            "the route of {queues} queues would take {bytes} bytes, at most {ROUTE_BYTES_MAX} are allowed; configure \
-             fewer endpoints"
+            "the route of {queues} queues would take {bytes} bytes, but at most {ROUTE_BYTES_MAX} are \
+             allowed; configure fewer endpoints"
         );
         return Err(Failure::new(Code::IllegalAccessPoint, text));
     }
@@ -139,8 +139,8 @@ pub(super) fn unknown_topic(broker: &Broker, topic: &str) -> Failure {
         return Failure::new(Code::IllegalTopic, problem);
     }
     let message = format!(
-        "CODE: 17  DESC: No topic route info in name server for the topic: {topic}\nMake it with mqadmin updateTopic -c {} -t \
-         {}",
+        "CODE: 17  DESC: No topic route info in name server for the topic: {topic}\nCreate it with \
+         mqadmin updateTopic -c {} -t {}",
         shell_word(&broker.keys().broker_cluster_name),
         shell_word(topic)
     );

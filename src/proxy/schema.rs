@@ -168,7 +168,7 @@ impl Schema {
     /// Recurses as deep as the types nest; none of them contains itself.
     fn count(&self, message: usize, mut bytes: &[u8], counts: &mut Counts) -> Result<(), Invalid> {
         let too_many = |code, max: usize, name: &str| {
-            let text = format!("too many {name} in one request, at most {max} are allowed");
+            let text = format!("too many {name} in one request; at most {max} are allowed");
             Err(Invalid::TooMany(Failure::new(code, text)))
         };
         while !bytes.is_empty() {

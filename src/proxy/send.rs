@@ -43,7 +43,7 @@ pub(super) async fn send_message(
     let topic = checks::topic(&broker, first.topic.as_ref())?.to_owned();
     if request.messages.len() > MESSAGES_MAX {
         return corrupted(&format!(
-            "{} messages in one request, at most {MESSAGES_MAX} are allowed",
+            "{} messages in one request; at most {MESSAGES_MAX} are allowed",
             request.messages.len()
         ));
     }
@@ -106,14 +106,14 @@ impl InflatedBodies {
         let inflated = proxy.inflater.inflate(message.body.clone(), max, self.bytes).await;
         let body = inflated.map_err(|error| match error {
             InflateError::Corrupt => {
-                Failure::new(Code::MessageCorrupted, "the body is called GZIP and cannot be inflated")
+                Failure::new(Code::MessageCorrupted, "the body encoding is GZIP, but the body cannot be decompressed")
             }
             InflateError::TooLarge if max == checks::BODY_BYTES_MAX => {
                 Failure::new(Code::MessageBodyTooLarge, format!("message body cannot exceed the max {max}"))
             }
             InflateError::TooLarge => Failure::new(
                 Code::PayloadTooLarge,
-                format!("the decompressed bodies are too large, at most {SEND_BYTES_MAX} bytes are allowed in one request"),
+                format!("the decompressed bodies are too large; at most {SEND_BYTES_MAX} bytes are allowed in one request"),
             ),
         })?;
         self.packed_bytes += message.body.len();
@@ -266,7 +266,9 @@ pub(super) fn end_transaction(
         let message = match error {
             DecisionError::Rejected(refusal) => return refusal.into(),
             DecisionError::Unknown => {
-                format!("cannot found transaction data: topic {topic} has no undecided transaction {id}")
+                format!(
+                    "cannot found transaction data: topic \"{topic}\" has no pending transaction \"{id}\""
+                )
             }
             DecisionError::Conflict(outcome) => {
                 let conflict = match outcome {
@@ -276,7 +278,7 @@ pub(super) fn end_transaction(
                         "was discarded after its last transaction check and cannot be committed"
                     }
                 };
-                format!("transaction {id} of topic {topic} {conflict}")
+                format!("transaction \"{id}\" of topic \"{topic}\" {conflict}")
             }
         };
         Failure::new(Code::InvalidTransactionId, message)

@@ -128,7 +128,7 @@ pub(super) fn take_settings(
     let broker = proxy.broker()?;
     let bytes = settings.encoded_len();
     if bytes > SETTINGS_BYTES_MAX {
-        let text = format!("the settings have {bytes} bytes, at most {SETTINGS_BYTES_MAX} are allowed");
+        let text = format!("the settings have {bytes} bytes; at most {SETTINGS_BYTES_MAX} are allowed");
         return Err(Failure::new(Code::BadRequest, text));
     }
     match &settings.pub_sub {

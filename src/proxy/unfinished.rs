@@ -108,7 +108,7 @@ where
             }
         }
         if let Err(too_slow) = this.share.keep(this.total.unwrap_or(this.message.arrived), &this.task) {
-            tracing::warn!(peer = %this.remote, "a gRPC call is given up: {too_slow}");
+            tracing::warn!(peer = %this.remote, "cancelled a gRPC call: {too_slow}");
             return Poll::Ready(Some(Err(Status::resource_exhausted(too_slow.to_string()).into())));
         }
         Poll::Ready(ready!(polled).map(|frame| frame.map_err(Into::into)))

@@ -237,7 +237,7 @@ impl Journal {
 
 fn create(disk: &dyn FileSystem, dir: &Path, position: i64) -> Result<Arc<File>, store::Error> {
     let path = dir.join(file_name(position));
-    disk.create(&path, 0).map(Arc::new).map_err(store::Error::io("make", &path))
+    disk.create(&path, 0).map(Arc::new).map_err(store::Error::io("create", &path))
 }
 
 fn load<T: Message + Default>(path: &Path) -> Result<T, Error> {

@@ -14,7 +14,7 @@ pub(crate) async fn run(
     env: &BTreeMap<String, String>,
     signals: &mut Signals,
 ) -> anyhow::Result<ExitStatus> {
-    let (program, arguments) = command.split_first().context("no command is given")?;
+    let (program, arguments) = command.split_first().context("no command was given")?;
     let child = tokio::process::Command::new(os::find_program(program))
         .args(arguments)
         .envs(env)

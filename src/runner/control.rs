@@ -85,10 +85,11 @@ impl<'a> Control<'a> {
     async fn read_request(&self, stream: &mut TcpStream) -> anyhow::Result<Request> {
         let (mut reader, mut line) = (BufReader::new(stream.take(REQUEST_BYTES_MAX)), Vec::new());
         let read = tokio::time::timeout(REQUEST_TIMEOUT, reader.read_until(b'\n', &mut line)).await;
-        read.with_context(|| format!("no request came within {} s", REQUEST_TIMEOUT.as_secs()))??;
-        ensure!(line.ends_with(b"\n"), "a request is one line of at most {REQUEST_BYTES_MAX} bytes");
-        let envelope: Envelope = serde_json::from_slice(&line)
-            .map_err(|_| anyhow!("the request is not understood; use a library of the same release"))?;
+        read.with_context(|| format!("no request was received within {} s", REQUEST_TIMEOUT.as_secs()))??;
+        ensure!(line.ends_with(b"\n"), "a request must be one line of at most {REQUEST_BYTES_MAX} bytes");
+        let envelope: Envelope = serde_json::from_slice(&line).map_err(|_| {
+            anyhow!("cannot parse the request; use a test library from the same rmq-lite release")
+        })?;
         ensure!(envelope.token == self.token, "the token belongs to another run");
         Ok(envelope.request)
     }
@@ -115,7 +116,7 @@ impl<'a> Control<'a> {
 fn random_token() -> anyhow::Result<String> {
     let mut bytes = [0; 16];
     let filled = rustls::crypto::ring::default_provider().secure_random.fill(&mut bytes);
-    filled.map_err(|_| anyhow!("the system provides no random numbers"))?;
+    filled.map_err(|_| anyhow!("cannot get random numbers from the operating system"))?;
     Ok(bytes.iter().fold(String::new(), |mut token, byte| {
         let _ = write!(token, "{byte:02x}");
         token

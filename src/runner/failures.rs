@@ -72,7 +72,7 @@ impl<'a> Failures<'a> {
         let name: String = test.chars().take(NAME_CHARS_MAX).collect();
         let directory = self.evidence.and_then(|evidence| {
             let created = evidence.create_test_directory(&name);
-            created.context("cannot keep the evidence of a failed test").inspect_err(stderr::error).ok()
+            created.context("cannot save the evidence of a failed test").inspect_err(stderr::error).ok()
         });
         report.tests.push(FailedTest { name, findings: Vec::new(), directory: directory.clone() });
         Some((report.tests.len() - 1, directory))

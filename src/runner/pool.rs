@@ -88,12 +88,12 @@ impl<'a> Pool<'a> {
     /// Leases `run`'s own server if it is free, or else a copy. `None` means that the worker must start a server itself.
     pub(crate) async fn join(&self) -> anyhow::Result<Option<Lease<'_>>> {
         if let Some(reason) = self.unfit_for_fixtures() {
-            self.explain_once(&format!("test fixtures start their own servers, because {reason}"));
+            self.explain_once(&format!("test fixtures will start their own servers because {reason}"));
             return Ok(None);
         }
         if self.had_data {
             self.explain_once(
-                "test fixtures get temporary servers, because a reset would delete the data that this store already had",
+                "test fixtures will use temporary servers because a reset would delete this store's existing data",
             );
         } else if self.take_own().await {
             return Ok(Some(Lease::Own));
@@ -143,7 +143,7 @@ impl<'a> Pool<'a> {
 
     fn unfit_for_fixtures(&self) -> Option<&'static str> {
         if self.own.endpoints().web.is_none() {
-            Some("--headless turns off the HTTP API that they need")
+            Some("`--headless` turns off the HTTP API that they need")
         } else if self.settings.members.is_some() || self.settings.broker.enable_dledger_commit_log {
             Some("a Raft group cannot be reset between tests")
         } else {

@@ -18,7 +18,7 @@ pub(crate) fn make_rereadable(settings: &mut Settings) -> anyhow::Result<Option<
     if !crate::os::is_pipe(path) {
         return Ok(None);
     }
-    let context = || format!("cannot read the seed {}", path.display());
+    let context = || format!("cannot read the seed file {}", path.display());
     let mut copy = tempfile::Builder::new().prefix("piped-seed-").tempfile().with_context(context)?;
     let mut pipe = File::open(path).with_context(context)?.take(PIPED_BYTES_MAX + 1);
     let bytes = io::copy(&mut pipe, &mut copy).with_context(context)?;

@@ -29,7 +29,7 @@ pub(crate) fn findings(report: &Report) {
     let mut heading = None;
     for (test, finding) in report.findings().take(SHOWN_MAX) {
         if heading.is_none() {
-            note("the command has failed. The doctor found:");
+            note("the command failed. Doctor findings:");
         }
         match (heading.replace(test), test) {
             (Some(before), _) if before == test => {}
@@ -53,9 +53,9 @@ pub(crate) fn findings(report: &Report) {
 pub(crate) fn evidence(report: &Report, directory: &Path) {
     let kept = report.tests.iter().filter_map(|test| Some((&test.name, test.directory.as_ref()?)));
     for (test, directory) in kept.take(SHOWN_MAX) {
-        note(&format!("the evidence of {test} is in {}", directory.display()));
+        note(&format!("the evidence for {test} is in {}", directory.display()));
     }
-    note(&format!("all that the server knew is in {}", directory.display()));
+    note(&format!("the server's state was saved in {}", directory.display()));
 }
 
 fn print(line: &str) {

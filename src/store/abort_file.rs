@@ -69,7 +69,7 @@ pub(crate) fn mark_rebuilding(disk: &dyn FileSystem, path: &Path) -> Result<(), 
 
 fn mark(disk: &dyn FileSystem, path: &Path, what: &str) -> Result<(), Error> {
     let text = format!("{} {what}", std::process::id());
-    let file = disk.create(path, text.len() as u64).map_err(Error::io("make", path))?;
+    let file = disk.create(path, text.len() as u64).map_err(Error::io("create", path))?;
     file.write_all_at(text.as_bytes(), 0).map_err(Error::io("write", path))?;
     disk.sync(&file).map_err(Error::io("flush", path))?;
     let dir = path.parent().unwrap_or(Path::new("."));

@@ -58,7 +58,7 @@ impl Checkpoint {
     pub(crate) fn open(path: &Path, disk: &dyn FileSystem) -> Result<Self, Error> {
         let file = disk.create(path, CHECKPOINT_BYTES as u64).map_err(Error::io("open", path))?;
         // Writing to a mapped page for which the volume has no space would kill the process.
-        disk.allocate(&file, 0, CHECKPOINT_BYTES as u64).map_err(Error::io("make room in", path))?;
+        disk.allocate(&file, 0, CHECKPOINT_BYTES as u64).map_err(Error::io("allocate space in", path))?;
         let map = map_owned(&file, CHECKPOINT_BYTES).map_err(Error::io("map", path))?;
         Ok(Self { path: path.to_owned(), map: Mutex::new(map) })
     }

@@ -16,7 +16,7 @@ const AWAY: &str = "consumequeue.deleted";
 
 /// Files of queues that are no more.
 #[derive(Debug)]
-#[must_use = "they take space until they are deleted"]
+#[must_use = "the files use disk space until they are deleted"]
 pub struct Leftovers(PathBuf);
 
 impl Leftovers {
@@ -25,7 +25,7 @@ impl Leftovers {
         if let Err(error) = std::fs::remove_dir_all(&self.0)
             && error.kind() != std::io::ErrorKind::NotFound
         {
-            tracing::warn!(%error, path = %self.0.display(), "files of former queues are still there");
+            tracing::warn!(%error, path = %self.0.display(), "cannot delete the files of old queues");
         }
     }
 }

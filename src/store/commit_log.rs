@@ -136,7 +136,7 @@ impl CommitLog {
     /// Takes the put lock; fails after a put has panicked while holding it.
     pub(crate) fn lock(&self) -> Result<std::sync::MutexGuard<'_, Tail>, PutError> {
         self.tail.lock().map_err(|_| PutError::NotWriteable {
-            reason: "a put panicked half way; restart the broker, which checks the log".to_owned(),
+            reason: "a write panicked; restart the broker to recover the commit log".to_owned(),
         })
     }
 
@@ -159,7 +159,7 @@ impl CommitLog {
             return Ok(());
         }
         self.room.make(&self.files, end).map_err(|error| PutError::NotWriteable {
-            reason: format!("there is no room for more messages: {error}"),
+            reason: format!("no disk space for more messages: {error}"),
         })
     }
 

@@ -381,7 +381,7 @@ impl ConsumeQueue {
             if index - max > GAP_UNITS_MAX {
                 return Ok(Place::Nowhere(Appended::Impossible));
             }
-            tracing::warn!(topic = %self.topic, queue_id = self.queue_id, from = max, to = index, "messages are missing from the log; their places stay empty");
+            tracing::warn!(topic = %self.topic, queue_id = self.queue_id, from = max, to = index, "messages are missing from the commit log; their queue offsets stay empty");
             self.fill(space, files, max, index)?;
             // A queue without messages begins with this one: a power cut may have left a part of the blanks before its first.
             let _ = self.min.compare_exchange(max, index, Ordering::Release, Ordering::Relaxed);
@@ -476,7 +476,7 @@ impl ConsumeQueue {
             }
             taken => taken.map(|()| to),
         };
-        let to = taken.map_err(Error::io("make room in", &self.path(space, byte)))?;
+        let to = taken.map_err(Error::io("allocate space in", &self.path(space, byte)))?;
         Ok(byte - in_file as i64 + to as i64)
     }
 
@@ -496,7 +496,7 @@ impl ConsumeQueue {
             return self.open(space, byte);
         }
         let path = self.path(space, byte);
-        let file = space.disk.create(&path, space.file_bytes).map_err(Error::io("make", &path))?;
+        let file = space.disk.create(&path, space.file_bytes).map_err(Error::io("create", &path))?;
         let start = byte - byte.rem_euclid(space.file_bytes as i64);
         files.first.get_or_insert(start);
         files.end = start + space.file_bytes as i64;
@@ -676,7 +676,7 @@ impl ConsumeQueue {
             _ => {}
         }
         if let Err(error) = space.disk.remove_dir(&away) {
-            tracing::warn!(%error, path = %away.display(), "the files of a deleted queue are still there");
+            tracing::warn!(%error, path = %away.display(), "cannot delete the files of a deleted queue");
         }
         *files = Files::default();
         self.max.store(0, Ordering::Release);

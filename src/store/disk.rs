@@ -222,9 +222,10 @@ impl Error {
     ) -> Self {
         let suits = |file: &NamedFile| file.bytes == actual && (file.offset as u64).is_multiple_of(actual);
         let remedy = if files.iter().all(suits) {
-            format!("set {key}={actual}, with which the store was made")
+            format!("set {key}={actual}, the value that the store was created with")
         } else {
-            "the files beside it have other lengths, so it is damaged: `rmq-lite store check` says more"
+            "the other files in its directory have a different size, so this one is damaged; run \
+             `rmq-lite store check` for details"
                 .to_owned()
         };
         Self::WrongSize { path, actual, expected, key, remedy }
@@ -251,7 +252,8 @@ pub(crate) fn list_offsets(dir: &Path) -> Result<Vec<NamedFile>, Error> {
             continue;
         }
         // Not the entry's own metadata: on Windows that is stale while the file is open.
-        let meta = fs::symlink_metadata(entry.path()).map_err(Error::io("look at", &entry.path()))?;
+        let meta =
+            fs::symlink_metadata(entry.path()).map_err(Error::io("read the metadata of", &entry.path()))?;
         if meta.is_dir() {
             continue;
         }
@@ -262,7 +264,8 @@ pub(crate) fn list_offsets(dir: &Path) -> Result<Vec<NamedFile>, Error> {
                 return Err(Error::Corrupt {
                     path: entry.path(),
                     position: 0,
-                    what: "only files named by their offset belong here; move it away".to_owned(),
+                    what: "unexpected file, not named after an offset; move it out of this directory"
+                        .to_owned(),
                 });
             }
         }

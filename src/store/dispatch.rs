@@ -130,7 +130,7 @@ impl Dispatcher {
             Found::Nothing => {
                 self.failures += 1;
                 let next = skip_from(bytes, at, until).unwrap_or_else(|| targets.log.next_file(at));
-                tracing::error!(physical_offset = at, next, "what stands here is no message; passed over");
+                tracing::error!(physical_offset = at, next, "skipped invalid data in the commit log");
                 Ok(next)
             }
         });
@@ -175,7 +175,7 @@ impl Dispatcher {
         };
         let Some(queue) = queue else {
             self.failures += 1;
-            tracing::error!(physical_offset = self.at, topic = ?record.topic, queue_id = record.queue_id, "no queue can have this name; message passed over");
+            tracing::error!(physical_offset = self.at, topic = ?record.topic, queue_id = record.queue_id, "skipped a message with an invalid topic or queue ID");
             return Ok(());
         };
         let entry = QueueEntry {
@@ -206,7 +206,7 @@ impl Dispatcher {
                     topic = record.topic,
                     queue_id = record.queue_id,
                     queue_offset = record.queue_offset,
-                    "the message's queue offset cannot be; passed over"
+                    "skipped a message with an invalid queue offset"
                 );
             }
         }
@@ -254,7 +254,7 @@ fn index_record(
         Err(error) if error.is_passing() || error.is_failed_flush() => return Err(error),
         // The message itself is stored and in its queue: only finding it by key fails.
         Err(error) if !LOGGED.swap(true, Ordering::Relaxed) => {
-            tracing::error!(%error, "messages cannot be indexed");
+            tracing::error!(%error, "cannot index messages");
         }
         Ok(None) | Err(_) => {}
     }
@@ -463,7 +463,7 @@ impl Runner<Dispatcher> for Dispatch<'_> {
                     store.refuse(RunningFlag::QueueError, || {
                         coded!(
                             "queue-write-failed",
-                            "a consume queue cannot be written, or the index: {cause}",
+                            "cannot write a consume queue or the index: {cause}",
                             cause = CodedText::of_error(&error)
                         )
                     });

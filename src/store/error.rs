@@ -32,7 +32,7 @@ pub enum Error {
         what: String,
     },
     /// A file has another length than the configuration says.
-    #[error("{} has {actual} bytes, but {key} says {expected}; {remedy}", path.display())]
+    #[error("{} has {actual} bytes, but {expected} are expected from {key}; {remedy}", path.display())]
     WrongSize {
         /// The file.
         path: PathBuf,
@@ -52,7 +52,7 @@ pub enum Error {
         path: PathBuf,
     },
     /// An option cannot be used.
-    #[error("{key} = {value} is not possible: {why}")]
+    #[error("invalid value {key}={value}: {why}")]
     Option {
         /// The configuration key.
         key: &'static str,
@@ -62,13 +62,13 @@ pub enum Error {
         why: &'static str,
     },
     /// A flush failed earlier, so it is unknown what the disk holds. Reads still work.
-    #[error("the store takes no more messages since a flush failed: {reason}")]
+    #[error("the store rejects new messages because a flush failed: {reason}")]
     Poisoned {
         /// The failure.
         reason: String,
     },
     /// The last messages are not on the disk, so nothing that depends on them may be saved.
-    #[error("the last messages could not be flushed")]
+    #[error("cannot flush the latest messages")]
     Unflushed,
 }
 
@@ -144,7 +144,7 @@ impl PutError {
             ),
             Self::TooLong { field, bytes, limit } => coded!(
                 "message-field-too-long",
-                "the message is illegal: {field} of {bytes} bytes, at most {limit} are allowed",
+                "the message is illegal: {field} of {bytes} bytes; at most {limit} are allowed",
                 field,
                 bytes,
                 limit
@@ -168,7 +168,7 @@ impl From<Error> for CodedText {
         match error {
             Error::Poisoned { reason } => coded!(
                 "store-poisoned",
-                "the store takes no more messages since a flush failed: {reason}",
+                "the store rejects new messages because a flush failed: {reason}",
                 reason = Self::of_error(reason)
             ),
             _ => Self::of_error(error),

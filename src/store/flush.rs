@@ -204,7 +204,7 @@ pub(crate) fn start_threads(store: &Arc<MessageStore>, lifecycle: &Lifecycle) ->
         let _ = making.threads.room.set(std::thread::current());
         making.room_loop();
     };
-    lifecycle.thread("store-room", body).map_err(no_thread("room in the commit log"))?;
+    lifecycle.thread("store-room", body).map_err(no_thread("commit log preallocation"))?;
     let keeping = Arc::clone(store);
     let body = move || {
         let _ = keeping.threads.keeper.set(std::thread::current());
@@ -228,35 +228,32 @@ pub(crate) fn stop_within(store: &MessageStore, flush_ns: u64) {
     drop(store.log.lock());
     store.threads.wake();
     if let Err(error) = store.log.give_back_room() {
-        tracing::warn!(%error, "space that was taken ahead stays taken");
+        tracing::warn!(%error, "cannot release preallocated disk space");
     }
     let finished = finish(store, flush_ns);
     if let Err(error) = &finished {
         store.poison(error);
-        tracing::error!(%error, "the store could not be closed in order; the next start will check it");
+        tracing::error!(%error, "cannot close the store cleanly; the next start will recover it");
     }
     let abort_file = store.options.load().abort_file.clone();
     let behind = store.dispatch_behind_bytes();
     match finished {
         Ok(0) if behind == 0 && !store.is_refused(RunningFlag::Poisoned) => {
             if let Err(error) = super::queue_inventory::write(store) {
-                tracing::warn!(%error, "the next start will not notice queues that are taken away");
+                tracing::warn!(%error, "cannot write the queue list; the next start will not detect missing queues");
             }
             if let Err(error) = store.disk.remove(&abort_file) {
-                tracing::error!(%error, path = %abort_file.display(), "the mark of a store in use could not be removed");
+                tracing::error!(%error, path = %abort_file.display(), "cannot remove the abort file");
             }
         }
         Ok(left) if behind == 0 && !store.is_refused(RunningFlag::Poisoned) => {
             tracing::info!(
                 queues = left,
-                "the system will write these queues; a start after the system went down checks them"
+                "left some consume queues for the operating system to flush; they will be checked if it crashes first"
             );
         }
         _ => {
-            tracing::warn!(
-                behind,
-                "the store keeps its mark of a store in use; the next start will check it"
-            );
+            tracing::warn!(behind, "keeping the abort file; the next start will recover the store");
         }
     }
 }
@@ -349,14 +346,14 @@ impl MessageStore {
         self.refuse(RunningFlag::Poisoned, || {
             coded!(
                 "flush-failed",
-                "a flush failed, so what the disk holds is unknown; restart the broker: {cause}",
+                "a flush failed, so the data on disk may be incomplete; restart the broker: {cause}",
                 cause = CodedText::of_error(error)
             )
         });
         self.flushed.fail();
         if let Err(error) = super::abort_file::mark_flush_failed(&*self.disk, &self.options.load().abort_file)
         {
-            tracing::error!(%error, "the next start will not know that a flush failed");
+            tracing::error!(%error, "cannot record the failed flush for the next start");
         }
     }
 
@@ -402,7 +399,7 @@ impl MessageStore {
         if let Err(error) = &flushed
             && !self.flushed.failing.load(Ordering::Relaxed)
         {
-            tracing::error!(%error, "the commit log was not flushed");
+            tracing::error!(%error, "cannot flush the commit log");
         }
         self.flushed.failing.store(flushed.is_err(), Ordering::Relaxed);
         flushed.unwrap_or(false)
@@ -421,7 +418,7 @@ impl MessageStore {
                 && let Err(error) = self.log.make_room()
             {
                 // The put that needs the room tries again and reports the error to its client.
-                tracing::debug!(%error, "no room ahead");
+                tracing::debug!(%error, "cannot preallocate commit log space");
                 std::thread::park_timeout(FAULT_PAUSE);
             }
             if !self.log.wants_room() {

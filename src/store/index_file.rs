@@ -109,11 +109,12 @@ pub(crate) fn names_of(dir: &Path, slots: u32, entries: u32) -> Result<Vec<u64>,
         let name = entry.file_name();
         let digits = name.to_str().filter(|name| name.len() == NAME_DIGITS);
         let Some(name) = digits.and_then(|name| name.parse::<u64>().ok()) else { continue };
-        let bytes = entry.metadata().map_err(Error::io("look at", &entry.path()))?.len();
+        let bytes = entry.metadata().map_err(Error::io("read the metadata of", &entry.path()))?.len();
         let expected = file_bytes(slots, entries);
         if bytes != expected && bytes != 0 {
             let key = "maxHashSlotNum and maxIndexNum";
-            let remedy = format!("set {key} to what they were when the file was made, or move it away");
+            let remedy =
+                format!("set {key} to the values that the file was created with, or move the file away");
             return Err(Error::WrongSize { path: entry.path(), actual: bytes, expected, key, remedy });
         }
         names.push(name);
@@ -140,7 +141,7 @@ impl Index {
                 || header.slots_used < 0
                 || header.end_physical < header.begin_physical
             {
-                tracing::warn!(path = %file.path.display(), "index file is damaged; deleted with those behind it");
+                tracing::warn!(path = %file.path.display(), "deleting a damaged index file and all newer ones");
                 for path in names[number..].iter().rev().map(|&name| index.path(name)) {
                     index.disk.remove(&path).map_err(Error::io("delete", &path))?;
                 }
@@ -158,7 +159,7 @@ impl Index {
     fn open(&self, name: u64) -> Result<IndexFile, Error> {
         let path = self.path(name);
         let bytes = file_bytes(self.slots, self.entries);
-        let file = self.disk.create(&path, bytes).map_err(Error::io("make", &path))?;
+        let file = self.disk.create(&path, bytes).map_err(Error::io("create", &path))?;
         let map = map_owned(&file, bytes as usize).map_err(Error::io("map", &path))?;
         let groups = (HEADER_BYTES + 4 * self.slots as usize) / SPACE_BYTES + 1;
         Ok(IndexFile {
@@ -362,7 +363,7 @@ impl IndexFile {
     fn allocate(&self, disk: &dyn FileSystem, from: usize, to: usize) -> Result<(), Error> {
         let to = to.min(file_bytes(self.slots, self.entries) as usize);
         let allocated = disk.allocate(&self.file, from as u64, (to - from) as u64);
-        allocated.map_err(|error| Error::io("make room in", &self.path)(error))
+        allocated.map_err(|error| Error::io("allocate space in", &self.path)(error))
     }
 
     /// Enters as many of `hashes` as there is room for, except those that are here or in one of the `older` files

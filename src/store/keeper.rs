@@ -92,7 +92,7 @@ impl MessageStore {
         if self.has_to_keep()
             && let Err(error) = self.keep(least_pages)
         {
-            tracing::error!(%error, "consume queues could not be flushed");
+            tracing::error!(%error, "cannot flush consume queues");
         }
         if now_ns - rounds.idle_ns >= IDLE_NS {
             rounds.idle_ns = now_ns;

@@ -184,6 +184,6 @@ pub(crate) fn map_owned(file: &File, len: usize) -> io::Result<MmapMut> {
 /// costs a hundred pages of zeros, but the file can be used.
 fn scattered(advised: io::Result<()>) {
     if let Err(error) = advised {
-        tracing::debug!(%error, "the kernel takes no advice about a mapping");
+        tracing::debug!(%error, "madvise failed");
     }
 }

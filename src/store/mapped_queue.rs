@@ -41,7 +41,7 @@ impl MappedQueue {
             // The files before it were deleted because they were old: its name says where the log continues.
             [only] if only.bytes == 0 && only.offset > 0 => {
                 let path = dir.join(file_name(only.offset));
-                disk.create(&path, file_bytes).map_err(Error::io("make", &path))?;
+                disk.create(&path, file_bytes).map_err(Error::io("create", &path))?;
                 only.bytes = file_bytes;
             }
             [.., last] if last.bytes == 0 => {
@@ -105,7 +105,7 @@ impl MappedQueue {
     pub(crate) fn create(&self, offset: i64) -> Result<Appender, Error> {
         let path = self.path(offset);
         self.flush_last_file()?;
-        let file = self.disk.create(&path, self.file_bytes).map_err(Error::io("make", &path))?;
+        let file = self.disk.create(&path, self.file_bytes).map_err(Error::io("create", &path))?;
         let appender = MappedFile::map(&file, 0, self.file_bytes as usize, offset, 0)
             .map_err(Error::io("map", &path))?;
         self.add(&appender);
@@ -167,7 +167,7 @@ impl MappedQueue {
 
     /// Removes every file from the list and moves it, oldest first, to another directory of the same volume.
     pub(crate) fn move_to(&self, dir: &Path) -> Result<(), Error> {
-        make_dirs(dir).map_err(Error::io("make", dir))?;
+        make_dirs(dir).map_err(Error::io("create", dir))?;
         self.named.store(i64::MIN, Ordering::Release);
         for file in self.files.load().iter() {
             let path = self.path(file.offset());

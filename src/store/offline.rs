@@ -67,7 +67,7 @@ pub fn list(dir: &Path) -> Result<Listing, Error> {
             continue;
         }
         let path = entry.path();
-        let meta = std::fs::metadata(&path).map_err(Error::io("look at", &path))?;
+        let meta = std::fs::metadata(&path).map_err(Error::io("read the metadata of", &path))?;
         let name = entry.file_name();
         let offset = name.to_str().and_then(|name| name.parse::<i64>().ok()).filter(|offset| *offset >= 0);
         match offset.filter(|offset| meta.is_file() && name.to_str() == Some(&file_name(*offset))) {
@@ -144,7 +144,7 @@ impl CheckpointFields {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(Error::io("open", path)(error)),
         };
-        let bytes = file.metadata().map_err(Error::io("look at", path))?.len();
+        let bytes = file.metadata().map_err(Error::io("read the metadata of", path))?.len();
         let mut head = Vec::new();
         file.by_ref().take(64).read_to_end(&mut head).map_err(Error::io("read", path))?;
         let field = |field: Field| {

@@ -168,18 +168,18 @@ impl StoreOptions {
     pub(crate) fn checked(mut self) -> Result<Self, Error> {
         let refuse = |key, value: u64, why| Err(Error::Option { key, value: value.to_string(), why });
         if !(4_096..=i32::MAX as u64).contains(&self.commit_log_file_bytes) {
-            let why = "a commit-log file has 4096 to 2147483647 bytes";
+            let why = "a commit log file must have 4096 to 2147483647 bytes";
             return refuse("mappedFileSizeCommitLog", self.commit_log_file_bytes, why);
         }
         self.consume_queue_file_bytes =
             self.consume_queue_file_bytes.max(1).next_multiple_of(UNIT_BYTES as u64);
         if self.consume_queue_file_bytes > i32::MAX as u64 {
-            let why = "a consume-queue file has at most 2147483647 bytes";
+            let why = "a consume queue file can have at most 2147483647 bytes";
             return refuse("mappedFileSizeConsumeQueue", self.consume_queue_file_bytes, why);
         }
         let index_bytes = super::index_file::file_bytes(self.max_hash_slot_num, self.max_index_num);
         if self.max_hash_slot_num == 0 || self.max_index_num < 2 || index_bytes > i32::MAX as u64 {
-            let why = "an index file needs a slot and two entries, and has at most 2147483647 bytes";
+            let why = "an index file needs at least one slot and two entries, and can have at most 2147483647 bytes";
             return refuse("maxIndexNum", u64::from(self.max_index_num), why);
         }
         Ok(self)

@@ -47,10 +47,10 @@ pub enum PersistError {
         problem: properties::MalformedEscape,
     },
     /// The next start would refuse the new content.
-    #[error("no start would accept that: {0}")]
+    #[error("the change would prevent the next start: {0}")]
     Refused(String),
     /// Neither the file nor its backup can be understood.
-    #[error("{} and its .bak cannot be read: {problem}; repair one of them or move both away", path.display())]
+    #[error("cannot read {} or its .bak: {problem}; repair one of them or move both away", path.display())]
     Broken {
         /// The file.
         path: PathBuf,
@@ -63,13 +63,13 @@ pub enum PersistError {
 pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, PersistError> {
     let (problem, missing) = match read(path)? {
         Read::Value(value) => return Ok(Some(value)),
-        Read::Nothing => ("it is empty".to_owned(), true),
+        Read::Nothing => ("the file is empty".to_owned(), true),
         Read::Broken(problem) => (problem, false),
     };
     let backup = beside(path, ".bak");
     match read(&backup)? {
         Read::Value(value) => {
-            tracing::warn!(file = %path.display(), "read from its .bak, because {problem}");
+            tracing::warn!(file = %path.display(), "loaded the .bak file instead: {problem}");
             if !missing {
                 // Kept for a person to look at, but renamed, so that the next save does not make it the backup.
                 let aside = beside(path, ".broken");
@@ -132,7 +132,7 @@ enum Read<T> {
 fn read<T: DeserializeOwned>(path: &Path) -> Result<Read<T>, PersistError> {
     match fs::metadata(path) {
         Ok(about) if about.len() > FILE_BYTES_MAX => {
-            return Ok(Read::Broken(format!("it has more than {FILE_BYTES_MAX} bytes")));
+            return Ok(Read::Broken(format!("the file is larger than {FILE_BYTES_MAX} bytes")));
         }
         _ => {}
     }
@@ -261,7 +261,7 @@ mod tests {
         let path = folder.path().join("t.json");
         fs::write(&path, "{").unwrap();
         let problem = load::<Table>(&path).unwrap_err().to_string();
-        assert!(problem.contains("t.json and its .bak cannot be read"), "{problem}");
+        assert!(problem.contains("t.json or its .bak"), "{problem}");
         fs::write(beside(&path, ".bak"), "{").unwrap();
         assert!(load::<Table>(&path).is_err());
     }

@@ -174,7 +174,7 @@ impl Making {
             // A put has meanwhile prepared more than the thread was going to.
             return Ok(());
         }
-        let failed = |source| Error::io("make room in", &files.path(mapped.offset()))(source);
+        let failed = |source| Error::io("allocate space in", &files.path(mapped.offset()))(source);
         if to > self.space {
             if self.file.is_none() {
                 self.file = Some(files.open(mapped.offset())?);

@@ -18,7 +18,7 @@ const STEPS: u32 = 256;
 pub(super) static CHECKING: LazyLock<CodedText> =
     LazyLock::new(|| coded!("recovery-checking", "checking messages"));
 pub(super) static REBUILDING: LazyLock<CodedText> =
-    LazyLock::new(|| coded!("recovery-rebuilding-queues", "building queues whose files are gone"));
+    LazyLock::new(|| coded!("recovery-rebuilding-queues", "rebuilding missing consume queues"));
 pub(super) static DISPATCHING: LazyLock<CodedText> =
     LazyLock::new(|| coded!("recovery-dispatching", "building consume queues and index"));
 
@@ -46,7 +46,7 @@ impl RecoveryLine {
         let (done_mb, all_mb) = (self.done_bytes / 1_000_000, self.all_bytes / 1_000_000);
         coded!(
             "recovery-progress",
-            "{pass}: {percent} %, {done_mb} of {all_mb} MB of the log at {rate} MB/s",
+            "{pass}: {percent}%, {done_mb} of {all_mb} MB of the commit log at {rate} MB/s",
             pass = self.pass,
             percent = format!("{percent:.0}"),
             done_mb,
@@ -132,10 +132,13 @@ mod tests {
         let heard = std::sync::Mutex::new(Vec::new());
         let listener = |line: &RecoveryLine| heard.lock().unwrap().push(line.to_string());
         let mut progress = RecoveryProgress::new(&clock, &listener, &CHECKING, 1_000_000_000, 5_000_000_000);
-        assert_eq!(*heard.lock().unwrap(), ["checking messages: 0 %, 0 of 4000 MB of the log at 0 MB/s"]);
+        assert_eq!(
+            *heard.lock().unwrap(),
+            ["checking messages: 0%, 0 of 4000 MB of the commit log at 0 MB/s"]
+        );
         let began_ns = progress.began_ns;
         let line = progress.line(2_000_000_000, began_ns + 2_000_000_000);
-        assert_eq!(line.to_string(), "checking messages: 25 %, 1000 of 4000 MB of the log at 500 MB/s");
+        assert_eq!(line.to_string(), "checking messages: 25%, 1000 of 4000 MB of the commit log at 500 MB/s");
         assert!(
             progress.line(9_000_000_000, began_ns + 1).to_string().starts_with("checking messages: 100 %")
         );

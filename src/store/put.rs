@@ -132,7 +132,8 @@ impl MessageStore {
         let (space, _) = self.disk_space();
         let free = space.free_bytes.saturating_sub(self.options.load().disk_full_free_bytes);
         if space.total_bytes > 0 && free < bytes {
-            let reason = format!("the messages need {bytes} bytes, and the disk has room for {free}");
+            let reason =
+                format!("the messages need {bytes} bytes, but only {free} bytes of disk space are available");
             return Err(PutError::NotWriteable { reason });
         }
         Ok(())
@@ -149,7 +150,7 @@ impl MessageStore {
             return Err(PutError::TooLong { field: "topic", bytes, limit });
         }
         if first.queue_id < 0 {
-            return Err(PutError::Illegal { what: "a negative queue id" });
+            return Err(PutError::Illegal { what: "a negative queue ID" });
         }
         let body_max = self.options.load().max_message_bytes;
         let records_max = body_max + RECORD_OVERHEAD_BYTES_MAX;
@@ -157,7 +158,7 @@ impl MessageStore {
         let mut checked = SmallVec::with_capacity(messages.len());
         for message in messages {
             if message.topic != first.topic || message.queue_id != first.queue_id {
-                return Err(PutError::Illegal { what: "a batch over several queues" });
+                return Err(PutError::Illegal { what: "a batch that spans several queues" });
             }
             bodies += message.body.len();
             if bodies > body_max {
@@ -190,7 +191,7 @@ impl MessageStore {
         let queue_of = || {
             let queue =
                 self.queues.get_or_new(first.topic, first.queue_id).map_err(PutError::CreateMappedFile)?;
-            queue.ok_or(PutError::Illegal { what: "the topic cannot be a directory's name" })
+            queue.ok_or(PutError::Illegal { what: "the topic is not a valid directory name" })
         };
         let queued = sys_flag::is_queued(first.sys_flag);
         let mut queue = match slot.map(|slot| (slot, slot.0.get())) {

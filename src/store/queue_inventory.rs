@@ -125,7 +125,7 @@ pub(crate) fn clear(
     checkpoint.flush(disk)?;
     super::abort_file::mark_rebuilding(disk, &options.abort_file)?;
     for (topic, queue_id) in missing {
-        tracing::warn!(%topic, queue_id, "files of this queue are gone; it is built again from the log");
+        tracing::warn!(%topic, queue_id, "consume queue files are missing; rebuilding the queue from the commit log");
         let dir = topic_dir(&options.consume_queue_dir, topic).join(queue_id.to_string());
         disk.remove_dir(&dir).map_err(Error::io("delete", &dir))?;
     }

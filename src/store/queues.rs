@@ -313,7 +313,7 @@ impl Queues {
         let table = self.table.pin();
         let topics: BTreeSet<_> = table.keys().map(|key| &*key.topic).filter(|topic| goes(topic)).collect();
         if !topics.is_empty() {
-            make_dirs(away).map_err(Error::io("make", away))?;
+            make_dirs(away).map_err(Error::io("create", away))?;
         }
         for queue in table.values().filter(|queue| topics.contains(&*queue.topic)) {
             queue.close_files();

@@ -112,7 +112,7 @@ impl MessageStore {
                 return nothing(GetMessageStatus::NoMatchedLogicQueue, 0, 0, 0);
             }
             Err(error) => {
-                tracing::error!(%error, topic, queue_id, "queue cannot be read");
+                tracing::error!(%error, topic, queue_id, "cannot read a consume queue");
                 return nothing(GetMessageStatus::OffsetFoundNull, offset.0, 0, 0);
             }
         };
@@ -213,7 +213,7 @@ impl MessageStore {
                 Ok(Some(units)) => units,
                 Ok(None) => break,
                 Err(error) => {
-                    tracing::error!(%error, topic = %queue.topic, queue_id = queue.queue_id, "queue cannot be read");
+                    tracing::error!(%error, topic = %queue.topic, queue_id = queue.queue_id, "cannot read a consume queue");
                     if gathered.count > 0 {
                         break;
                     }
@@ -321,7 +321,7 @@ impl MessageStore {
     /// Returns a queue; one that cannot be read is reported in the log and treated as absent.
     fn queue(&self, topic: &str, queue_id: i32) -> Option<Arc<ConsumeQueue>> {
         self.queues.get(topic, queue_id).unwrap_or_else(|error| {
-            tracing::error!(%error, topic, queue_id, "queue cannot be read");
+            tracing::error!(%error, topic, queue_id, "cannot read a consume queue");
             None
         })
     }

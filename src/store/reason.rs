@@ -6,19 +6,23 @@ use rmq_lite_text::{CodedText, coded};
 
 pub(crate) static NOT_LEADER: LazyLock<CodedText> =
     LazyLock::new(|| coded!("not-leader", "this broker is not the leader of its group"));
-pub(crate) static HANDING_OVER: LazyLock<CodedText> =
-    LazyLock::new(|| coded!("leader-handing-over", "this broker hands the lead of its group to another one"));
+pub(crate) static HANDING_OVER: LazyLock<CodedText> = LazyLock::new(|| {
+    coded!("leader-handing-over", "this broker is transferring leadership to another member")
+});
 pub(crate) static TOPIC_DELETION: LazyLock<CodedText> =
     LazyLock::new(|| coded!("topic-being-deleted", "the topic is being deleted"));
 pub(crate) static TOO_MANY_UNCOMMITTED: LazyLock<CodedText> = LazyLock::new(|| {
-    coded!("too-many-uncommitted-messages", "too many messages wait for a majority of the group")
+    coded!(
+        "too-many-uncommitted-messages",
+        "too many messages are waiting for acknowledgement by a majority of the Raft group"
+    )
 });
 pub(crate) static SLAVE: LazyLock<CodedText> =
     LazyLock::new(|| coded!("store-of-slave", "this broker is a slave"));
 pub(crate) static DISK_FULL_FAULT: LazyLock<CodedText> =
-    LazyLock::new(|| coded!("disk-full-fault", "a fault was ordered, by which the disk counts as full"));
+    LazyLock::new(|| coded!("disk-full-fault", "the disk is full (injected fault)"));
 pub(crate) static FIELD_TOO_LARGE: LazyLock<CodedText> =
-    LazyLock::new(|| coded!("record-field-too-large", "a field that no record can hold"));
+    LazyLock::new(|| coded!("record-field-too-large", "a field is too large for a message record"));
 
 /// Returns the reason above that has this text; any other text is wrapped as it is.
 pub(crate) fn with_code(text: &str) -> CodedText {

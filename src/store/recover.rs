@@ -130,7 +130,11 @@ pub(crate) fn open(
 
     let log = CommitLog::new(files, appender, walked.end, walked.timestamp);
     if last_exit == LastExit::FlushFailed {
-        tracing::warn!(from, to = walked.end, "a flush failed; the log is written again");
+        tracing::warn!(
+            from,
+            to = walked.end,
+            "a flush failed in the previous run; rewriting that part of the commit log"
+        );
         log.rewrite(&*disk, from, walked.end)?;
     }
     let flushed = flush(&*disk, &options, &log, &checkpoint, last_exit, from)?;
@@ -224,7 +228,7 @@ impl OnDisk {
         queues.note_topics(log_min.max(deleted.cleared()))?;
         if appenders.is_empty() {
             if !queues.topics().is_empty() {
-                tracing::warn!("the commit log is gone, so its queues are deleted");
+                tracing::warn!("the commit log is missing; deleting its consume queues");
             }
             queues.delete_all()?;
             index.delete_all()?;
@@ -243,8 +247,9 @@ impl OnDisk {
     ) -> Result<(), Error> {
         if end > log_end || end < self.log_min || end < reached && self.last_exit.lost_nothing() {
             let what = format!(
-                "the files in raft/ say that the log ends there, and it has bytes {} to {log_end}; move this member's \
-                 directory away, and it gets a copy from its group",
+                "the files in raft/ say that the commit log ends at this byte, but it covers {} to \
+                 {log_end}; move this member's data directory away, and the member will resync from its \
+                 group",
                 self.log_min
             );
             return Err(Error::Corrupt { path: options.commit_log_dir.clone(), position: end as u64, what });
@@ -297,7 +302,7 @@ impl OnDisk {
                             tracing::warn!(
                                 from = end,
                                 to = reached,
-                                "messages are missing from the index, and are entered again"
+                                "messages are missing from the index; reindexing them"
                             );
                             return end;
                         }
@@ -350,7 +355,7 @@ impl OnDisk {
     fn cut(&mut self, beginning: Beginning, end: i64) -> Result<Option<Appender>, Error> {
         let is_cut = self.has_data_behind(end)?;
         if is_cut {
-            tracing::warn!(end, "the log is cut behind its last whole message");
+            tracing::warn!(end, "truncating the commit log after its last complete message");
             self.queues.load_all()?;
             self.index.after_cut(end, &mut stored_in(&mut self.appenders))?;
         }
@@ -444,7 +449,7 @@ fn lock(path: &Path) -> Result<FileLock, Error> {
     let file = open_or_make(path).map_err(Error::io("open", path))?;
     let lock = FileLock::take(file, true).map_err(Error::io("lock", path))?;
     let lock = lock.ok_or_else(|| Error::Locked { path: path.to_owned() })?;
-    if lock.file().metadata().map_err(Error::io("look at", path))?.len() == 0 {
+    if lock.file().metadata().map_err(Error::io("read the metadata of", path))?.len() == 0 {
         lock.file().write_all(b"lock").map_err(Error::io("write", path))?;
     }
     Ok(lock)

@@ -34,7 +34,7 @@ pub(super) struct WrittenSignal {
 #[derive(Debug, thiserror::Error)]
 pub enum ReplicaError {
     /// They do not begin where the log ends.
-    #[error("the master's bytes begin at {at}, and the log here ends at {end}")]
+    #[error("the master's data starts at offset {at}, but the local commit log ends at {end}")]
     Gap {
         /// Where the bytes begin.
         at: i64,
@@ -42,7 +42,7 @@ pub enum ReplicaError {
         end: i64,
     },
     /// They are no message of this place in the log.
-    #[error("the master's log has no message at {at}")]
+    #[error("the master's commit log has no message at offset {at}")]
     NoMessage {
         /// Where the message should be.
         at: i64,
@@ -208,7 +208,7 @@ impl MessageStore {
         (dispatcher.at, dispatcher.last_record) = (0, -1);
         self.dispatched.publish(&dispatcher);
         if let Err(error) = self.forget_messages() {
-            tracing::warn!(%error, "the queues of the log that was put aside are deleted before the next message");
+            tracing::warn!(%error, "cannot delete the queues of the replaced commit log; retrying before the next message");
         }
         keep_two_aside(&*self.disk, aside.parent().unwrap_or(Path::new(".")), &prefix);
         moved.map(|()| aside)
@@ -242,7 +242,7 @@ fn keep_two_aside(disk: &dyn FileSystem, dir: &Path, prefix: &str) {
             .try_for_each(|path| disk.remove_dir(&path).map_err(Error::io("delete", &path)))
     });
     if let Err(error) = kept {
-        tracing::warn!(%error, "older logs that were put aside are still there");
+        tracing::warn!(%error, "cannot delete older copies of replaced commit logs");
     }
 }
 

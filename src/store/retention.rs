@@ -52,10 +52,10 @@ impl MessageStore {
         match deleted {
             Ok(0) => {}
             Ok(files) => {
-                tracing::info!(files, log_begins = self.log.min(), "old commit-log files deleted");
+                tracing::info!(files, log_begins = self.log.min(), "deleted old commit log files");
                 self.check_disk_space();
             }
-            Err(error) => tracing::error!(%error, "old files could not be deleted"),
+            Err(error) => tracing::error!(%error, "cannot delete old files"),
         }
     }
 
@@ -90,7 +90,7 @@ impl MessageStore {
             // The queues are flushed first, because entries of messages that are deleted now could not be built again.
             match self.keep(0) {
                 Err(error) if scope == Scope::Oldest => {
-                    tracing::warn!(%error, "files are deleted before their queues are on the disk");
+                    tracing::warn!(%error, "cannot flush consume queues; deleting the oldest commit log files anyway");
                 }
                 kept => kept?,
             }
@@ -119,7 +119,7 @@ impl MessageStore {
             return self.refuse(RunningFlag::DiskFull, || {
                 coded!(
                     "volume-read-only",
-                    "the volume of {directory} is read-only; messages are taken again when it is not",
+                    "the volume of {directory} is read-only; messages are rejected until it is writable",
                     directory = dir.display().to_string()
                 )
             });
@@ -131,8 +131,8 @@ impl MessageStore {
             Some((space, dir)) => self.refuse(RunningFlag::DiskFull, || {
                 coded!(
                     "volume-full",
-                    "the volume of {directory} has {free_mib} MiB left of {total_mib} MiB; messages are \
-                     taken again from {needed_mib} MiB on",
+                    "the volume of {directory} has {free_mib} MiB free of {total_mib} MiB; messages are \
+                     rejected until {needed_mib} MiB are free",
                     directory = dir.display().to_string(),
                     free_mib = space.free_bytes >> 20,
                     total_mib = space.total_bytes >> 20,

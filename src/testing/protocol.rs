@@ -62,7 +62,7 @@ pub(super) async fn ask_run(request: Request) -> anyhow::Result<Response> {
     let variable = std::env::var(VARIABLE).unwrap_or_default();
     let Some((address, token)) = variable.split_once('/') else { return Ok(Response::default()) };
     let mut stream = TcpStream::connect(address).await.with_context(|| {
-        format!("no `rmq-lite run` answers at {address}; unset {VARIABLE} if it has ended")
+        format!("cannot reach `rmq-lite run` at {address}; unset {VARIABLE} if it has exited")
     })?;
     write_line(&mut stream, &Envelope { token: token.to_owned(), request }).await?;
     let mut line = String::new();

@@ -354,7 +354,7 @@ fn a_full_volume_is_not_ready() {
     assert_eq!(ready.status.code(), Some(1), "{}", out(&ready));
     let reason = err(&ready);
     assert!(
-        reason.contains("the broker takes no messages: the volume of ") && reason.contains("MiB left"),
+        reason.contains("the broker takes no messages: the volume of ") && reason.contains("MiB free"),
         "{reason}"
     );
     let status = home.run(&["status", "--data-dir", "small"]);
@@ -632,10 +632,7 @@ fn refused_starts() {
     let strange = home.start(&["--ephemeral", "--set", "brokerNmae=x"]);
     let (code, _, told) = strange.terminate();
     assert_eq!(code, Some(0));
-    assert!(
-        told.contains("brokerNmae is not a known key and is ignored; did you mean brokerName?"),
-        "{told}"
-    );
+    assert!(told.contains("unknown key \"brokerNmae\" is ignored; did you mean brokerName?"), "{told}");
 }
 
 /// `make start` runs the program that cargo has built, wherever that is.
@@ -757,7 +754,8 @@ fn run_keeps_the_evidence() {
         assert!(text.contains(finding), "{file}: {text}");
     }
     let said = err(&fails);
-    let kept = home.path(said.trim_end().rsplit_once("knew is in ").unwrap_or_else(|| panic!("{said}")).1);
+    let kept =
+        home.path(said.trim_end().rsplit_once("state was saved in ").unwrap_or_else(|| panic!("{said}")).1);
     let read = |name: &str| std::fs::read_to_string(kept.join(name)).unwrap();
     assert!(read("findings.txt").contains(finding) && read("server.log").contains(" INFO "));
     let messages = read("messages.txt");

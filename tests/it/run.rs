@@ -200,7 +200,7 @@ fn fixtures_never_get_a_store_that_had_data_before() {
     assert_ne!(worker.web, run.web);
     call(&worker.web, "reset", &json!({}));
     assert_eq!(bodies(&run.web), ["seeded"]);
-    assert!(run.finish(0).contains("test fixtures get temporary servers"));
+    assert!(run.finish(0).contains("test fixtures will use temporary servers"));
 }
 
 #[test]
@@ -210,7 +210,7 @@ fn libraries_start_their_own_server_where_run_has_nothing_to_offer() {
     assert_eq!(run.request("separate").response, json!({}));
     assert_eq!(run.finish(0), "");
     for (flags, reason) in
-        [("--headless", "--headless turns off"), ("--raft 1", "a Raft group cannot be reset")]
+        [("--headless", "`--headless` turns off"), ("--raft 1", "a Raft group cannot be reset")]
     {
         let run = Run::start(&home, flags);
         assert_eq!(run.request("join").response, json!({}));
@@ -225,7 +225,7 @@ fn bad_requests_are_refused() {
     let other_token = json!({"token": "other", "request": "failed", "test": "t", "web": run.web});
     for (line, error) in [
         (format!("{other_token}\n"), "the token belongs to another run"),
-        ("POST / HTTP/1.1\n".to_owned(), "the request is not understood"),
+        ("POST / HTTP/1.1\n".to_owned(), "cannot parse the request"),
         ("x".repeat(64 << 10), "at most 65536 bytes"),
     ] {
         let response = run.send_line(&line).response;
@@ -311,7 +311,7 @@ fn the_kept_store_is_small_and_usable() {
         call(&again.web, "clock", &json!({"advance": "48h"}));
         call(&again.web, "await", &json!({"topic": "orders", "count": 2}));
         let stderr = again.finish(0);
-        assert!(!stderr.contains("built again"), "{flags}: {stderr}");
+        assert!(!stderr.contains("rebuilding the queue"), "{flags}: {stderr}");
     }
 }
 

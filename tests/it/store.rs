@@ -109,7 +109,7 @@ fn a_store_in_use_is_left_alone() {
     let _store = MessageStore::open(options, Clock::new(), Faults::default()).unwrap();
     let done = store(&["check"], dir.path(), &[]);
     assert_eq!(done.status.code(), Some(2));
-    assert!(text(&done.stderr).contains("a server uses"), "{}", text(&done.stderr));
+    assert!(text(&done.stderr).contains("a server is using"), "{}", text(&done.stderr));
     let done = store(&["dump"], dir.path(), &[]);
     assert_eq!(done.status.code(), Some(0));
     assert!(text(&done.stderr).contains("may change meanwhile"));
@@ -139,7 +139,7 @@ async fn a_recovery_is_seen_from_outside() {
     for ((line, answer), what) in
         answers.iter().zip(["checking messages", "building consume queues and index"])
     {
-        assert_eq!(line, &format!("{what}: 0 %, 0 of 0 MB of the log at 0 MB/s"));
+        assert_eq!(line, &format!("{what}: 0%, 0 of 0 MB of the commit log at 0 MB/s"));
         assert!(answer.starts_with("HTTP/1.1 503") && answer.contains(line.as_str()), "{answer}");
     }
     let ready = tokio::task::spawn_blocking(move || readyz(port)).await.unwrap();

@@ -152,7 +152,7 @@ async fn what_no_start_accepts() {
         assert_eq!(rig.send("T", 0, "body", "KEYS\u{1}k\u{2}").await.code, response::SUCCESS);
         for (text, reason) in [
             ("brokerRole=SLAVE", "Slave's brokerId must be > 0"),
-            ("enableDLegerCommitLog=true", "automatic failover"),
+            ("enableDLegerCommitLog=true", "invalid Raft configuration"),
             ("bindAddress=nowhere", "bindAddress=nowhere is not"),
             ("mappedFileSizeCommitLog=65536", "set mappedFileSizeCommitLog=1073741824"),
             ("mappedFileSizeConsumeQueue=2000", "set mappedFileSizeConsumeQueue="),

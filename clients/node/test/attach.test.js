@@ -27,7 +27,7 @@ test('https never falls back to plain text', async () => {
 });
 
 test('the response of another program is named', async () => {
-  await assert.rejects(RmqLite.attach(echo).faults.remove(), /status 200 and no JSON/);
+  await assert.rejects(RmqLite.attach(echo).faults.remove(), /status 200 without JSON/);
 });
 
 test('an attached server outlives close', async t => {

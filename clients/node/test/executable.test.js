@@ -31,5 +31,5 @@ test('without the variable, the error says how to provide the executable', async
   const { PATH } = process.env;
   t.after(() => Object.assign(process.env, { PATH }));
   Object.assign(process.env, { RMQ_LITE_BIN: '', PATH: directory });
-  await assert.rejects(RmqLite.start('--slave'), /^Error: cannot run rmq-lite: put rmq-lite in your PATH, or/);
+  await assert.rejects(RmqLite.start('--slave'), /^Error: cannot run rmq-lite: add rmq-lite to your PATH, or/);
 });

@@ -166,7 +166,7 @@ for (const end of ['', 'process.exit(1)', 'process.kill(process.pid, "SIGKILL")'
 }
 
 test('a server that cannot start says so', async () => {
-  await assert.rejects(RmqLite.start('--no-such-flag'), /has ended with code 2 instead of starting/);
+  await assert.rejects(RmqLite.start('--no-such-flag'), /exited with code 2 during startup/);
   process.env.RMQ_LITE_BIN = '/nowhere/rmq-lite';
   try {
     await assert.rejects(RmqLite.start(), /^Error: cannot run \/nowhere\/rmq-lite \(from RMQ_LITE_BIN\): no such file/);

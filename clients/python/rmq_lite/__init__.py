@@ -133,7 +133,7 @@ class RmqLite:
     def connect(cls) -> Self:
         """Uses the server that ``RMQ_LITE_WEB`` names: that of ``rmq-lite run``, or one that runs elsewhere."""
         if not os.environ.get("RMQ_LITE_WEB"):
-            raise RuntimeError("RMQ_LITE_WEB names no server: set it, or start the tests with `rmq-lite run -- ...`")
+            raise RuntimeError("RMQ_LITE_WEB is not set: set it, or start the tests with `rmq-lite run -- ...`")
         return cls(os.environ)
 
     def close(self) -> None:
@@ -221,14 +221,14 @@ class RmqLite:
             response = connection.getresponse()
             answer: Any = response.read().decode()
         except (OSError, http.client.HTTPException) as cause:
-            raise ConnectionError(f"no rmq-lite answers at {self.web}: {cause}") from cause
+            raise ConnectionError(f"cannot reach rmq-lite at {self.web}: {cause}") from cause
         finally:
             connection.close()
         if response.getheader("Content-Type") != "application/jsonl":
             try:
                 answer = json.loads(answer)
             except ValueError:
-                raise ConnectionError(f"no rmq-lite answers at {self.web}: status {response.status} and no JSON") from None
+                raise ConnectionError(f"{self.web} is not an rmq-lite server: status {response.status} without JSON") from None
         if response.status == 200:
             return answer
         raise (Unmet if response.status in (408, 409) else Refused)(answer)

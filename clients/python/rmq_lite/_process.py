@@ -40,7 +40,7 @@ def start(flags: Sequence[str]) -> tuple[dict[str, str], subprocess.Popen[bytes]
                 f"cannot run {label}: {reason}; set the variable to the rmq-lite executable, or unset it"
             ) from cause
         raise FileNotFoundError(
-            f"cannot run {binary}: put rmq-lite in your PATH, or name the executable in RMQ_LITE_BIN; "
+            f"cannot run {binary}: add rmq-lite to your PATH, or set RMQ_LITE_BIN to the executable; "
             "the wheels that `make dist` builds include it"
         ) from cause
     assert process.stdin and process.stdout
@@ -58,7 +58,7 @@ def start(flags: Sequence[str]) -> tuple[dict[str, str], subprocess.Popen[bytes]
         line = ready.decode(errors="replace").strip()[:_QUOTED_MAX]
         raise RuntimeError(f"{label} printed {line!r} instead of the server's addresses; check that it is rmq-lite")
     code = process.wait()
-    raise RuntimeError(f"{label} has ended with code {code} instead of starting; its standard error says why")
+    raise RuntimeError(f"{label} exited with code {code} during startup; see its standard error")
 
 
 def stop(process: subprocess.Popen[bytes]) -> None:

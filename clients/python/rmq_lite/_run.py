@@ -72,12 +72,12 @@ def _ask(**request: str) -> tuple[socket.socket | None, dict[str, Any]]:
     try:
         connection = socket.create_connection((host, int(port)), timeout=None)
     except OSError as cause:
-        raise ConnectionError(f"no `rmq-lite run` answers at {address}; unset RMQ_LITE_RUN if it has ended") from cause
+        raise ConnectionError(f"cannot reach `rmq-lite run` at {address}; unset RMQ_LITE_RUN if it has exited") from cause
     try:
         line = json.dumps({"token": token, **request}, ensure_ascii=False)
         connection.sendall(line.encode(errors="replace") + b"\n")
         with connection.makefile("rb") as lines:
-            response = json.loads(lines.readline() or '{"error": "it ended without a response"}')
+            response = json.loads(lines.readline() or '{"error": "the connection closed without a response"}')
         if "error" in response:
             raise ConnectionError(f"rmq-lite run: {response['error']}")
     except BaseException:

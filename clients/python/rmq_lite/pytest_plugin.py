@@ -42,4 +42,4 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
             try:
                 server.report_failure(item.nodeid)
             except OSError as cause:
-                report.sections.append(("rmq-lite", f"no evidence was kept: {cause}"))
+                report.sections.append(("rmq-lite", f"no evidence was saved: {cause}"))

@@ -42,7 +42,7 @@ def test_https_never_falls_back_to_plain_text(echo: str) -> None:
 
 
 def test_response_of_another_program_is_named(echo: str) -> None:
-    with pytest.raises(ConnectionError, match="status 501 and no JSON"):
+    with pytest.raises(ConnectionError, match="status 501 without JSON"):
         RmqLite.attach(echo).request("DELETE", "/faults")
 
 

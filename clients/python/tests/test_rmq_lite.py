@@ -26,7 +26,7 @@ class FailsOnce(MessageListener):
 
 
 def refuses_to_connect(web):
-    with pytest.raises(ConnectionError, match=f"no rmq-lite answers at {web}"):
+    with pytest.raises(ConnectionError, match=f"cannot reach rmq-lite at {web}"):
         RmqLite({"NAMESRV_ADDR": "", "ROCKETMQ_ENDPOINTS": "", "RMQ_LITE_WEB": web}).request("GET", "/clock")
     return True
 
@@ -163,13 +163,13 @@ def test_server_ends_with_the_test_process(end):
 
 
 def test_server_that_cannot_start_says_so(monkeypatch, capfd):
-    with pytest.raises(RuntimeError, match="has ended with code 2 instead of starting"):
+    with pytest.raises(RuntimeError, match="exited with code 2 during startup"):
         RmqLite.start("--no-such-flag")
     assert "--no-such-flag" in capfd.readouterr().err
     monkeypatch.setenv("RMQ_LITE_BIN", "")
     monkeypatch.setenv("PATH", "/nowhere")
     monkeypatch.setattr("rmq_lite._process._bundled_binary", lambda: None)
-    with pytest.raises(FileNotFoundError, match="^cannot run rmq-lite: put rmq-lite in your PATH, or"):
+    with pytest.raises(FileNotFoundError, match="^cannot run rmq-lite: add rmq-lite to your PATH, or"):
         RmqLite.start()
 
 

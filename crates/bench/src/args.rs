@@ -13,13 +13,13 @@ use rmq_lite_terminal::NameServerOf;
 pub enum BenchArgs {
     /// Send messages as fast as they are acknowledged, or at a given rate
     Producer(ProducerArgs),
-    /// Pull the messages of topics
+    /// Pull messages from topics
     Consumer(ConsumerArgs),
     /// Send at a given rate and measure the time until a held pull receives each message
     Latency(LatencyArgs),
-    /// Measure the memory that idle connections cost a server
+    /// Measure a server's memory use per idle connection
     Idle(IdleArgs),
-    /// Wait until a master's slaves have its whole log, and measure how fast they get there
+    /// Measure how fast slaves catch up with their master
     CatchUp(CatchUpArgs),
     /// Start a server and measure the time from exec to its first acknowledged message
     First(FirstArgs),
@@ -28,26 +28,26 @@ pub enum BenchArgs {
 /// The server to load, and the form of the result.
 #[derive(Args, Clone, Debug)]
 pub struct TargetArgs {
-    /// NameServers to ask for the broker, `host:port` separated by `;` [default: $NAMESRV_ADDR, else the server that runs here,
-    /// else 127.0.0.1:9876]
+    /// NameServers to query for the broker, as `host:port` separated by `;` [default: $NAMESRV_ADDR, then the local
+    /// server, then 127.0.0.1:9876]
     #[arg(long, short = 'n', value_name = "LIST")]
     pub(super) namesrv: Option<String>,
-    /// Which server's, instead.
+    /// Selects a local server instead.
     #[command(flatten)]
     pub(super) server: NameServerOf,
-    /// Broker to connect to, without asking a NameServer
+    /// Broker to connect to, without querying a NameServer
     #[arg(long, short = 'b', value_name = "HOST:PORT")]
     pub(super) broker: Option<String>,
     /// Topic; created by the first send
     #[arg(long, short = 't', default_value = "rmq-lite-bench")]
     pub(super) topic: String,
-    /// Measure CPU time and memory of these processes, too (the server, on this machine)
+    /// Also measure the CPU time and memory of these local server processes
     #[arg(long, value_name = "PID", value_delimiter = ',')]
     pub(super) server_pid: Vec<u32>,
     /// Print the result as one JSON object
     #[arg(long)]
     pub(super) json: bool,
-    /// Show no progress
+    /// Do not show progress
     #[arg(long, short)]
     pub(super) quiet: bool,
 }
@@ -61,7 +61,7 @@ pub struct AmountArgs {
     /// Stop after this many seconds
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub(super) duration: Option<Duration>,
-    /// Queues of each topic [default: those of the topic if it exists, else 4]
+    /// Queues per topic [default: the existing topic's count, or 4]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1024))]
     pub(super) queues: Option<u32>,
 }
@@ -69,10 +69,10 @@ pub struct AmountArgs {
 /// How the load is spread.
 #[derive(Args, Clone, Debug)]
 pub struct SpreadArgs {
-    /// Topics, named TOPIC-00000 and so on where there is more than one
+    /// Number of topics, named TOPIC-00000 and so on if there is more than one
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=99_999))]
     pub(super) topics: u32,
-    /// Connections, each with its own thread; consumers divide the queues among them
+    /// Number of connections, each with its own thread; consumer connections share the queues
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(super) connections: u32,
     /// Requests in flight per connection; consumers have at most one per queue
@@ -89,22 +89,22 @@ pub struct ProducerArgs {
     pub(super) amount: AmountArgs,
     #[command(flatten)]
     pub(super) spread: SpreadArgs,
-    /// Bytes of a message's body
+    /// Message body size in bytes
     #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u32).range(1..=16_000_000))]
     pub(super) size: u32,
-    /// Messages per second over all connections; without it as fast as possible
+    /// Messages per second across all connections [default: unlimited]
     #[arg(long, value_parser = rate)]
     pub(super) rate: Option<f64>,
-    /// A property of each message, such as DELAY=3 or TRAN_MSG=true; may be repeated
+    /// A property to set on each message, such as DELAY=3 or TRAN_MSG=true; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = property)]
     pub(super) property: Vec<(String, String)>,
-    /// Consumer groups of the topic that are online during the load, each with one member
+    /// Number of consumer groups to keep online during the run, each with one consumer
     #[arg(long, default_value_t = 0, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(..=100_000))]
     pub(super) groups: u32,
-    /// Pulls that the server holds during the load, each for a tag that no message has
+    /// Number of long-polling pulls to hold during the run, each for a tag that no message has
     #[arg(long, default_value_t = 0, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(..=100_000))]
     pub(super) held: u32,
-    /// Hold them on this topic instead of the one that is sent to
+    /// Hold the pulls on this topic instead of --topic
     #[arg(long, value_name = "TOPIC", requires = "held")]
     pub(super) held_topic: Option<String>,
 }
@@ -118,10 +118,10 @@ pub struct ConsumerArgs {
     pub(super) amount: AmountArgs,
     #[command(flatten)]
     pub(super) spread: SpreadArgs,
-    /// Consumer group named in the pulls
+    /// Consumer group to pull as
     #[arg(long, default_value = "rmq-lite-bench")]
     pub(super) group: String,
-    /// Start again at the end of a queue, until --messages or --duration is reached
+    /// Rewind at the end of each queue, until --messages or --duration is reached
     #[arg(long)]
     pub(super) rewind: bool,
     /// Pull with an SQL92 expression, and count the messages that the server examines
@@ -142,10 +142,10 @@ pub struct LatencyArgs {
     /// Messages per second
     #[arg(long, default_value = "1000", value_parser = rate)]
     pub(super) rate: f64,
-    /// Bytes of a message's body
+    /// Message body size in bytes
     #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u32).range(16..=16_000_000))]
     pub(super) size: u32,
-    /// Consumer group named in the pulls
+    /// Consumer group to pull as
     #[arg(long, default_value = "rmq-lite-bench")]
     pub(super) group: String,
 }
@@ -155,10 +155,10 @@ pub struct LatencyArgs {
 pub struct IdleArgs {
     #[command(flatten)]
     pub(super) target: TargetArgs,
-    /// Connections to open
+    /// Number of connections to open
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=60_000))]
     pub(super) connections: u32,
-    /// Bytes of the one message that each connection sends
+    /// Size in bytes of the one message that each connection sends
     #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u32).range(1..=16_000_000))]
     pub(super) size: u32,
 }
@@ -166,13 +166,13 @@ pub struct IdleArgs {
 /// `bench first`
 #[derive(Args, Clone, Debug)]
 pub struct FirstArgs {
-    /// Where the broker will listen
+    /// The address that the broker will listen on
     #[arg(long, short = 'b', value_name = "HOST:PORT")]
     pub(super) broker: String,
     /// Topic; created by the send
     #[arg(long, short = 't', default_value = "rmq-lite-bench")]
     pub(super) topic: String,
-    /// Give up after this many seconds
+    /// Time out after this many seconds
     #[arg(long, value_name = "SECONDS", default_value = "120", value_parser = seconds)]
     pub(super) limit: Duration,
     /// Print the result as one JSON object
@@ -186,42 +186,42 @@ pub struct FirstArgs {
 /// `bench catch-up`
 #[derive(Args, Clone, Debug)]
 pub struct CatchUpArgs {
-    /// The master
+    /// The master's address
     #[arg(long, short = 'b', value_name = "HOST:PORT")]
     pub(super) broker: String,
-    /// Measure CPU time of these processes, too (the master, on this machine)
+    /// Also measure the CPU time of these local master processes
     #[arg(long, value_name = "PID", value_delimiter = ',')]
     pub(super) server_pid: Vec<u32>,
-    /// Slaves to wait for
+    /// Number of slaves to wait for
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(super) slaves: u32,
-    /// Give up after this many seconds
+    /// Time out after this many seconds
     #[arg(long, value_name = "SECONDS", default_value = "120", value_parser = seconds)]
     pub(super) limit: Duration,
     /// Print the result as one JSON object
     #[arg(long)]
     pub(super) json: bool,
-    /// A command that starts a slave, which is stopped afterwards; without it, the slave must run already
+    /// A command that starts a slave, which is stopped afterwards; without it, the slave must already be running
     #[arg(last = true)]
     pub(super) command: Vec<String>,
 }
 
 fn seconds(text: &str) -> Result<Duration, String> {
-    let value = text.trim_end_matches('s').parse().map_err(|_| "not a number of seconds".to_owned())?;
+    let value = text.trim_end_matches('s').parse().map_err(|_| "expected a number of seconds".to_owned())?;
     Duration::try_from_secs_f64(value)
         .ok()
         .filter(|it| !it.is_zero())
-        .ok_or_else(|| "must be more than 0".to_owned())
+        .ok_or_else(|| "must be greater than 0".to_owned())
 }
 
 fn property(text: &str) -> Result<(String, String), String> {
     let plain =
         |part: &str| !part.is_empty() && part.chars().all(|c| c.is_ascii_graphic() && c != '"' && c != '\\');
-    let (name, value) = text.split_once('=').ok_or("allowed is NAME=VALUE")?;
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     if plain(name) && plain(value) {
         return Ok((name.to_owned(), value.to_owned()));
     }
-    Err("allowed are visible ASCII characters without quotes and backslashes".to_owned())
+    Err("use only visible ASCII characters, without quotes or backslashes".to_owned())
 }
 
 fn in_header(text: &str) -> Result<String, String> {
@@ -229,10 +229,10 @@ fn in_header(text: &str) -> Result<String, String> {
     if !text.is_empty() && text.chars().all(plain) {
         return Ok(text.to_owned());
     }
-    Err("allowed are ASCII characters without double quotes and backslashes".to_owned())
+    Err("use only ASCII characters, without double quotes or backslashes".to_owned())
 }
 
 fn rate(text: &str) -> Result<f64, String> {
-    let value: f64 = text.parse().map_err(|_| "not a number".to_owned())?;
-    if value > 0.0 && value <= 1e9 { Ok(value) } else { Err("must be more than 0".to_owned()) }
+    let value: f64 = text.parse().map_err(|_| "expected a number".to_owned())?;
+    if value > 0.0 && value <= 1e9 { Ok(value) } else { Err("must be greater than 0".to_owned()) }
 }

@@ -35,7 +35,7 @@ impl Connection {
     pub(super) fn open(address: SocketAddr) -> anyhow::Result<Self> {
         let stream = TcpStream::connect_timeout(&address, CONNECT_WAIT)
             .with_context(|| format!("cannot connect to {address}"))?;
-        Self::over(stream).with_context(|| format!("cannot prepare the connection to {address}"))
+        Self::over(stream).with_context(|| format!("cannot configure the connection to {address}"))
     }
 
     /// Wraps a connected socket.
@@ -82,7 +82,7 @@ impl Connection {
             Ok(count) => count,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => 0,
             Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
-                bail!("no answer within {} s", ANSWER_WAIT.as_secs())
+                bail!("no response within {} s", ANSWER_WAIT.as_secs())
             }
             Err(error) => return Err(error.into()),
         };
@@ -147,10 +147,10 @@ pub(super) struct Target {
 pub(super) fn find_broker(namesrv: &str, topic: &str, queues: Option<u32>) -> anyhow::Result<Target> {
     let open = |address: &str| {
         let address = resolve(address).context("--namesrv")?;
-        Connection::open(address).context("the NameServer does not answer")
+        Connection::open(address).context("the NameServer did not respond")
     };
     let mut opened = namesrv.split(';').map(str::trim).filter(|address| !address.is_empty()).map(open);
-    let first = opened.next().context("--namesrv is empty")?;
+    let first = opened.next().context("`--namesrv` is empty")?;
     let mut connection = first.or_else(|cause| opened.find_map(Result::ok).ok_or(cause))?;
     let mut candidates = [(topic, true), ("TBW102", false)];
     if queues.is_some() {
@@ -161,13 +161,14 @@ pub(super) fn find_broker(namesrv: &str, topic: &str, queues: Option<u32>) -> an
             return Ok(Target { queues: target.queues.filter(|_| known), ..target });
         }
     }
-    bail!("the NameServer {namesrv} knows no broker that serves {topic} or creates topics")
+    bail!("the NameServer at {namesrv} has no broker that serves topic \"{topic}\" or auto-creates topics")
 }
 
 /// Turns `host:port` into an address.
 pub(super) fn resolve(text: &str) -> anyhow::Result<SocketAddr> {
-    let mut found = text.to_socket_addrs().with_context(|| format!("{text} is not host:port"))?;
-    found.next().with_context(|| format!("{text} has no address"))
+    let mut found =
+        text.to_socket_addrs().with_context(|| format!("invalid address \"{text}\"; expected host:port"))?;
+    found.next().with_context(|| format!("cannot resolve \"{text}\""))
 }
 
 #[derive(serde::Deserialize)]
@@ -210,6 +211,6 @@ fn route(connection: &mut Connection, topic: &str) -> anyhow::Result<Option<Targ
             Ok(Some(Target { broker: resolve(address)?, queues }))
         }
         code::TOPIC_NOT_EXIST => Ok(None),
-        other => bail!("the NameServer answered {other}: {}", answer.remark()),
+        other => bail!("the NameServer returned code {other}: {}", answer.remark()),
     })
 }

@@ -126,7 +126,7 @@ impl<'a> Puller<'a> {
             // Otherwise the next run would find them locked for a minute: Apache keeps locks of lost clients.
             let request = self.lock_request(code::UNLOCK_BATCH_MQ);
             if let Err(error) = self.connection.call(&request, |_| Ok(())) {
-                self.outcome.fail(format!("the queues stay locked: {error:#}"), 1);
+                self.outcome.fail(format!("cannot unlock the queues: {error:#}"), 1);
             }
         }
         self.outcome
@@ -171,7 +171,7 @@ impl<'a> Puller<'a> {
             let locked = locked.lock_ok_mq_set.len();
             anyhow::ensure!(
                 locked == queues,
-                "{locked} of {queues} queues were locked: {}",
+                "could lock only {locked} of {queues} queues: {}",
                 answer.refusal()
             );
             Ok(())
@@ -297,7 +297,7 @@ fn take_answer(
     outcome: &mut Outcome,
 ) -> anyhow::Result<(u64, bool)> {
     let next = answer.number("nextBeginOffset");
-    let next = || next.ok_or_else(|| anyhow::anyhow!("a pull answer has no nextBeginOffset"));
+    let next = || next.ok_or_else(|| anyhow::anyhow!("a pull response has no nextBeginOffset"));
     match answer.code {
         code::SUCCESS => {
             let mut count = 0;

@@ -76,7 +76,7 @@ impl Crowd {
                 return Ok(crowd);
             }
         }
-        bail!("{} of {} pulls were answered, not held", crowd.answered.len(), plan.held)
+        bail!("{} of {} pulls returned instead of being held", crowd.answered.len(), plan.held)
     }
 
     /// Disconnects the crowd; returns how many held pulls were answered.
@@ -140,7 +140,7 @@ pub(super) fn heartbeat(
     push_request(&mut request, code::HEART_BEAT, 0, &[], body.as_bytes());
     connection.call(&request, |answer| match answer.code {
         code::SUCCESS => Ok(()),
-        _ => bail!("a heartbeat was refused: {}", answer.refusal()),
+        _ => bail!("a heartbeat was rejected: {}", answer.refusal()),
     })
 }
 

@@ -262,7 +262,7 @@ impl Answer<'_> {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FrameError {
     /// A length that no server may send.
-    #[error("the server sent a frame of {0} bytes, which cannot be")]
+    #[error("the server sent a frame with an invalid length of {0} bytes")]
     Length(usize),
     /// A header in the binary encoding, or one without code and opaque.
     #[error("the server sent a header without a JSON code and opaque")]
@@ -332,7 +332,7 @@ pub(super) fn records(mut input: &[u8]) -> impl Iterator<Item = Result<&[u8], To
 
 /// A pull answer whose records do not add up.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a pull answer held a message record that does not fit")]
+#[error("a pull response contains a truncated message record")]
 pub(super) struct TornRecord;
 
 fn first_record(input: &[u8]) -> Option<(&[u8], usize)> {

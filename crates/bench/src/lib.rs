@@ -238,7 +238,7 @@ fn produce(options: &BenchOptions) -> anyhow::Result<ExitCode> {
     let cost = meter.stop()?;
     let answered = crowd.map_or(Ok(0), Crowd::leave)?;
     if answered > 0 {
-        outcome.fail("a held pull was answered, which no message is for".to_owned(), answered);
+        outcome.fail("a held pull returned although no message matches its tag".to_owned(), answered);
     }
     finish(&Report::new("producer", &outcome, cost), &outcome, options)
 }
@@ -303,7 +303,7 @@ fn latency(options: &BenchOptions) -> anyhow::Result<ExitCode> {
     }
     let missing = sent.messages.saturating_sub(received.messages);
     if missing > 0 {
-        let text = format!("acknowledged and not received within {} s", RECEIVE_GRACE.as_secs());
+        let text = format!("acknowledged but not received within {} s", RECEIVE_GRACE.as_secs());
         received.fail(text, missing);
     }
     let report = Report::new("latency", &received, meter.stop()?).acknowledged(&sent.latency);
@@ -315,7 +315,7 @@ fn prepare_queues(connection: &mut Connection, options: &BenchOptions) -> anyhow
     let frame = options.plan(0, None).frame;
     connection.call(frame.bytes(), |answer| match answer.code {
         code::SUCCESS => Ok(()),
-        other => bail!("the first message was refused with {other}: {}", answer.remark()),
+        other => bail!("the first message was rejected with code {other}: {}", answer.remark()),
     })?;
     let mut queues = Vec::new();
     for queue_id in 0..options.queues {
@@ -323,9 +323,9 @@ fn prepare_queues(connection: &mut Connection, options: &BenchOptions) -> anyhow
         let fields = [("topic", options.topic.as_str()), ("queueId", &queue_id.to_string())];
         push_request(&mut request, code::GET_MAX_OFFSET, 0, &fields, &[]);
         let end = connection.call(&request, |answer| {
-            answer
-                .number("offset")
-                .with_context(|| format!("no end of queue {queue_id}: {}", answer.remark()))
+            answer.number("offset").with_context(|| {
+                format!("cannot get the max offset of queue {queue_id}: {}", answer.remark())
+            })
         })?;
         queues.push(Queue::new(options.topic.clone(), queue_id, end));
     }

@@ -29,7 +29,7 @@ pub(super) fn first_acknowledged(
     limit: Duration,
 ) -> anyhow::Result<Duration> {
     if TcpStream::connect(broker).is_ok() {
-        bail!("something already listens on {broker}");
+        bail!("{broker} is already in use");
     }
     let frame = SendFrame::new(topic, 1, 1, 4, 1_024);
     let started = Instant::now();
@@ -42,7 +42,7 @@ pub(super) fn first_acknowledged(
             break Err(anyhow::anyhow!("no message was acknowledged within {} s", limit.as_secs()));
         }
         if let Some(status) = child.try_wait()? {
-            bail!("{} ended with {status} before it acknowledged a message", command[0]);
+            bail!("{} exited with {status} before acknowledging a message", command[0]);
         }
         std::thread::sleep(RETRY_PAUSE);
     };
@@ -52,7 +52,7 @@ pub(super) fn first_acknowledged(
 
 /// Starts a server in the background; what it prints on stdout is lost.
 pub(super) fn spawn(command: &[String]) -> anyhow::Result<Child> {
-    let (program, arguments) = command.split_first().context("a command to start is missing")?;
+    let (program, arguments) = command.split_first().context("no command to start the server was given")?;
     let mut process = Command::new(program);
     process.args(arguments).stdin(Stdio::null()).stdout(Stdio::null());
     process.spawn().with_context(|| format!("cannot start {program}"))
@@ -106,7 +106,7 @@ pub(super) fn idle_memory(
     server: &Processes,
 ) -> anyhow::Result<IdleMemory> {
     if server.is_empty() {
-        bail!("--server-pid is missing: whose memory is to be read?");
+        bail!("`--server-pid` is required to measure the server's memory");
     }
     let frame = SendFrame::new(topic, 1, 1, 4, size);
     send_one(broker, &frame)?;
@@ -143,8 +143,11 @@ impl IdleMemory {
         if json {
             println!("{}", serde_json::to_string(self)?);
         } else {
-            println!("{} idle connections: {:.1} KiB each before", self.connections, self.silent_kib_each);
-            println!("  and {:.1} KiB each after one message over each of them", self.used_kib_each);
+            println!(
+                "{} idle connections: {:.1} KiB each when unused",
+                self.connections, self.silent_kib_each
+            );
+            println!("  and {:.1} KiB each after sending one message", self.used_kib_each);
             println!("  the server's anonymous memory without them: {} KiB", self.before_kib);
         }
         Ok(())

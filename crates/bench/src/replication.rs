@@ -94,7 +94,10 @@ fn watch(
         }
         if now - started > limit {
             let there = acks.len();
-            bail!("{there} slaves have {acks:?} of {end} bytes after {} s", limit.as_secs());
+            bail!(
+                "timed out: {there} slaves have acknowledged {acks:?} of {end} bytes after {} s",
+                limit.as_secs()
+            );
         }
         std::thread::sleep(ASK_PAUSE);
     }
@@ -119,8 +122,8 @@ fn ask(connection: &mut Connection) -> anyhow::Result<(i64, Vec<i64>)> {
     let mut request = Vec::new();
     push_request(&mut request, code::GET_BROKER_HA_STATUS, 0, &[], &[]);
     let status: HaStatus = connection.call(&request, |answer| match answer.code {
-        code::SUCCESS => serde_json::from_slice(answer.body).context("the state of replication is not JSON"),
-        _ => bail!("the master does not tell of its slaves: {}", answer.refusal()),
+        code::SUCCESS => serde_json::from_slice(answer.body).context("the replication status is not JSON"),
+        _ => bail!("cannot get the master's replication status: {}", answer.refusal()),
     })?;
     let mut acks: Vec<_> = status.ha_connection_info.iter().map(|slave| slave.slave_ack_offset).collect();
     acks.sort_unstable_by(|a, b| b.cmp(a));
@@ -133,7 +136,7 @@ impl CatchUp {
         if json {
             println!("{}", serde_json::to_string(self)?);
         } else {
-            println!("the slaves have everything after {:.0} ms", self.caught_up_ms);
+            println!("the slaves caught up after {:.0} ms", self.caught_up_ms);
             println!("  {:.0} MB/s for the last {} bytes", self.mb_per_second, self.bytes);
             for (who, cost) in [("master", self.master_cpu_us_per_mb), ("slave", self.slave_cpu_us_per_mb)] {
                 if let Some(cost) = cost {

@@ -133,7 +133,7 @@ impl Report {
         };
         println!("  {what}  p50 {:.0} µs  p99 {:.0} µs  p99.9 {:.0} µs", lat.p50_us, lat.p99_us, lat.p999_us);
         if let Some(passed) = self.passed {
-            println!("  the filter let {passed} messages pass");
+            println!("  {passed} messages matched the filter");
         }
         if let Some(ack) = &self.acknowledged {
             let (p50, p99, p999) = (ack.p50_us, ack.p99_us, ack.p999_us);

@@ -22,18 +22,18 @@ const SOME_OR_ALL: [Flag; 2] = [
 pub(super) const COMMANDS: &[Command] = &[
     Command {
         name: "clusterList",
-        about: "List all brokers with their load",
+        about: "List all brokers and their load",
         example: "-c DefaultCluster",
         flags: &[
             flag('c', "clusterName", Text, "Only this cluster"),
-            flag('m', "moreStats", Switch, "The messages of today and yesterday instead"),
+            flag('m', "moreStats", Switch, "Show today's and yesterday's message counts instead"),
             INTERVAL,
         ],
         run: |tool| Box::pin(list(tool)),
     },
     Command {
         name: "brokerStatus",
-        about: "Show all figures of a broker",
+        about: "Show a broker's runtime statistics",
         example: "-b 127.0.0.1:10911",
         flags: &[ON_BROKER, ON_CLUSTER],
         run: |tool| Box::pin(status(tool)),
@@ -47,14 +47,14 @@ pub(super) const COMMANDS: &[Command] = &[
     },
     Command {
         name: "updateBrokerConfig",
-        about: "Set a key of a broker's configuration",
+        about: "Update a broker configuration key",
         example: "-c DefaultCluster -k deleteWhen -v 05",
-        flags: &[ON_BROKER, ON_CLUSTER, KEY, VALUE, flag('a', "updateAllBroker", Bool, "On slaves, too")],
+        flags: &[ON_BROKER, ON_CLUSTER, KEY, VALUE, flag('a', "updateAllBroker", Bool, "Update slaves too")],
         run: |tool| Box::pin(update_config(tool)),
     },
     Command {
         name: "haStatus",
-        about: "Show how far the slaves of a master are",
+        about: "Show the replication status of a master's slaves",
         example: "-c DefaultCluster",
         flags: &[ON_BROKER, ON_CLUSTER, INTERVAL],
         run: |tool| Box::pin(replication(tool)),
@@ -75,7 +75,7 @@ pub(super) const COMMANDS: &[Command] = &[
     },
     Command {
         name: "deleteExpiredCommitLog",
-        about: "Delete expired files of the commit log now",
+        about: "Delete expired commit log files now",
         example: "-c DefaultCluster",
         flags: &SOME_OR_ALL,
         run: |tool| Box::pin(clean(tool, request::DELETE_EXPIRED_COMMITLOG)),

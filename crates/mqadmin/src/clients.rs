@@ -24,38 +24,38 @@ use rmq_lite_text::escape;
 
 mod status;
 
-const ASKED_BROKER: Flag = flag('b', "brokerAddr", Text, "Ask this broker, host:port");
+const ASKED_BROKER: Flag = flag('b', "brokerAddr", Text, "Query this broker, host:port");
 
 pub(super) const COMMANDS: &[Command] = &[
     Command {
         name: "consumerConnection",
-        about: "Show the members of a consumer group and what they subscribe to",
+        about: "Show a consumer group's connections and subscriptions",
         example: "-g billing",
         flags: &[GROUP.called("consumerGroup"), ASKED_BROKER],
         run: |tool| Box::pin(consumers(tool)),
     },
     Command {
         name: "consumerStatus",
-        about: "Save the inner state of each member of a group in a new directory, and check it",
+        about: "Save the runtime state of each consumer in a group to a new directory, and check it",
         example: "-g billing",
         flags: &[
             GROUP.called("consumerGroup"),
-            flag('i', "clientId", Text, "Print that of this member instead"),
+            flag('i', "clientId", Text, "Print only this consumer's state instead"),
             ASKED_BROKER,
-            flag('s', "jstack", Switch, "With the stacks of its threads"),
+            flag('s', "jstack", Switch, "Include thread stacks"),
         ],
         run: |tool| Box::pin(status::show(tool)),
     },
     Command {
         name: "allocateMQ",
-        about: "Show how members of a group would share the queues of a topic",
+        about: "Show how a topic's queues would be allocated to consumers",
         example: "-t orders -i 10.0.0.1,10.0.0.2",
-        flags: &[TOPIC, flag('i', "ipList", Text, "The members, between commas").required()],
+        flags: &[TOPIC, flag('i', "ipList", Text, "The consumers, separated by commas").required()],
         run: |tool| Box::pin(allocate(tool)),
     },
     Command {
         name: "producerConnection",
-        about: "Show the members of a producer group",
+        about: "Show a producer group's connections",
         example: "-g shop -t orders",
         flags: &[flag('g', "producerGroup", Text, "The producer group").required(), TOPIC],
         run: |tool| Box::pin(producers(tool)),
@@ -84,7 +84,7 @@ async fn allocate(tool: &Tool) -> anyhow::Result<()> {
     queues.sort_unstable();
     let share = |(at, member)| (member, &queues[average_share(at, members.len(), queues.len())]);
     let shares: BTreeMap<_, _> = members.iter().enumerate().map(share).collect();
-    ensure!(!shares.is_empty() && shares.len() == members.len(), "-i must name each member once");
+    ensure!(!shares.is_empty() && shares.len() == members.len(), "-i must list each consumer only once");
     print_line(json!({"result": shares}))
 }
 

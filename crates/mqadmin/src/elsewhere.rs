@@ -24,9 +24,12 @@ pub const REFUSED: &[(&[&str], &str)] = &[
             "updateGlobalWhiteAddr",
             "clusterAclConfigVersion",
         ],
-        "there is no access control yet: a permission that nobody checks would only look like one",
+        "access control is not supported",
     ),
-    (&["resetMasterFlushOffset"], "a slave follows what its master has written, and keeps no other mark"),
+    (
+        &["resetMasterFlushOffset"],
+        "a slave only replicates its master's commit log and keeps no master flush offset",
+    ),
     (
         &[
             "getControllerConfig",
@@ -37,20 +40,23 @@ pub const REFUSED: &[(&[&str], &str)] = &[
             "electMaster",
             "cleanBrokerMetadata",
         ],
-        "there is no controller: this is a broker for one machine",
+        "controller mode is not supported",
     ),
-    (&["addBroker", "removeBroker"], "there is no broker container"),
-    (&["updateStaticTopic", "remappingStaticTopic"], "static topics spread over brokers, and there is one"),
+    (&["addBroker", "removeBroker"], "broker containers are not supported"),
+    (
+        &["updateStaticTopic", "remappingStaticTopic"],
+        "static topics span several brokers, and rmq-lite is a single broker",
+    ),
     (
         &["checkRocksdbCqWriteProgress", "exportMetadataInRocksDB", "rocksDBConfigToJson"],
-        "there is no RocksDB: queues and configuration are files",
+        "queues and configuration are stored in files, not in RocksDB",
     ),
-    (&["dumpCompactionLog"], "there are no compacted topics"),
+    (&["dumpCompactionLog"], "compacted topics are not supported"),
     (
         &["getColdDataFlowCtrInfo", "updateColdDataFlowCtrGroupConfig", "removeColdDataFlowCtrGroupConfig"],
-        "there is no control of cold reads",
+        "cold data flow control is not supported",
     ),
-    (&["setCommitLogReadAheadMode"], "what is read ahead is left to the operating system"),
+    (&["setCommitLogReadAheadMode"], "read-ahead is left to the operating system"),
 ];
 
 /// Returns what to tell somebody who calls one of these commands.
@@ -60,5 +66,5 @@ pub(super) fn advice(name: &str) -> Option<String> {
     }
     let (_, reason) =
         REFUSED.iter().find(|(names, _)| names.iter().any(|known| known.eq_ignore_ascii_case(name)))?;
-    Some(format!("rmq-lite has nothing like {name}, because {reason}"))
+    Some(format!("{name} is not available in rmq-lite, because {reason}"))
 }

@@ -28,7 +28,7 @@ use rmq_lite_system::clock::Clock;
 use rmq_lite_terminal::print_line;
 
 const FOLDER: Flag =
-    flag('f', "filePath", Text, "The directory [default: rocketmq/export in $TMPDIR or /tmp]");
+    flag('f', "filePath", Text, "The output directory [default: rocketmq/export in $TMPDIR or /tmp]");
 /// The keys that `exportConfigs` writes.
 const KEYS: [&str; 16] = [
     "autoCreateSubscriptionGroup",
@@ -68,35 +68,35 @@ const TRAFFIC: [[&str; 3]; 4] = [
 pub(super) const COMMANDS: &[Command] = &[
     Command {
         name: "exportMetadata",
-        about: "Write topics and consumer groups to metadata.json",
+        about: "Export topics and consumer groups to metadata.json",
         example: "-c DefaultCluster -f export",
         flags: &[
             ON_BROKER,
             ON_CLUSTER,
             FOLDER,
-            flag('t', "topic", Switch, "Only topics, to topic.json"),
-            flag('g', "subscriptionGroup", Switch, "Only groups, to subscriptionGroup.json"),
-            flag('s', "specialTopic", Switch, "With the topics of retries and dead letters"),
+            flag('t', "topic", Switch, "Export only topics, to topic.json"),
+            flag('g', "subscriptionGroup", Switch, "Export only groups, to subscriptionGroup.json"),
+            flag('s', "specialTopic", Switch, "Include retry and dead-letter topics"),
         ],
         run: |tool| Box::pin(metadata(tool)),
     },
     Command {
         name: "exportConfigs",
-        about: "Write the size of a cluster and the main keys of its masters to configs.json",
+        about: "Export a cluster's size and its masters' main configuration to configs.json",
         example: "-c DefaultCluster -f export",
         flags: &[ON_CLUSTER.required(), FOLDER],
         run: |tool| Box::pin(configs(tool)),
     },
     Command {
         name: "exportMetrics",
-        about: "Write the load of a cluster and the versions of its consumers to metrics.json",
+        about: "Export a cluster's load and its consumers' versions to metrics.json",
         example: "-c DefaultCluster -f export",
         flags: &[ON_CLUSTER.required(), FOLDER],
         run: |tool| Box::pin(metrics(tool)),
     },
     Command {
         name: "exportPopRecord",
-        about: "Have brokers move their pop records from RocksDB to the revive log, where rmq-lite has them anyway",
+        about: "Move POP records from RocksDB to the revive log (rmq-lite always keeps them there)",
         example: "-c DefaultCluster",
         flags: &[ON_BROKER, ON_CLUSTER, flag('d', "dryRun", Bool, "Only list the brokers")],
         run: |tool| Box::pin(pop_records(tool)),
@@ -271,5 +271,5 @@ fn master(broker: &BrokerData) -> anyhow::Result<&String> {
     broker
         .broker_addrs
         .get(&0)
-        .with_context(|| format!("the master of {name} is not running; start it first"))
+        .with_context(|| format!("the master of broker \"{name}\" is not running; start it first"))
 }

@@ -47,14 +47,15 @@ pub(super) const UTF_8: Kind = Kind::OneOf(&["UTF-8", "utf-8", "UTF8", "utf8"]);
 pub(super) const TOPIC: Flag = flag('t', "topic", Kind::Text, "The topic").required();
 pub(super) const GROUP: Flag = flag('g', "groupName", Kind::Text, "The consumer group").required();
 pub(super) const KEY: Flag = flag('k', "key", Kind::Text, "The key").required();
-pub(super) const VALUE: Flag = flag('v', "value", Kind::Text, "Its value").required();
+pub(super) const VALUE: Flag = flag('v', "value", Kind::Text, "The value").required();
 pub(super) const FILE: Flag = flag('f', "filename", Kind::Text, "A JSON array of configurations").required();
 /// A command with this flag needs either it or [`ON_CLUSTER`].
-pub(super) const ON_BROKER: Flag = flag('b', "brokerAddr", Kind::Text, "On one broker, host:port");
-pub(super) const ON_CLUSTER: Flag = flag('c', "clusterName", Kind::Text, "On the brokers of this cluster");
+pub(super) const ON_BROKER: Flag = flag('b', "brokerAddr", Kind::Text, "Apply to one broker, host:port");
+pub(super) const ON_CLUSTER: Flag =
+    flag('c', "clusterName", Kind::Text, "Apply to all brokers of this cluster");
 pub(super) const ROUTE_OF: Flag =
-    flag('c', "cluster", Kind::Text, "Ask the brokers of this cluster, for a topic without a route");
-pub(super) const INTERVAL: Flag = flag('i', "interval", Kind::Int, "Repeat every so many seconds");
+    flag('c', "cluster", Kind::Text, "Query this cluster's brokers if the topic has no route");
+pub(super) const INTERVAL: Flag = flag('i', "interval", Kind::Int, "Repeat at this interval, in seconds");
 
 /// Makes an optional flag.
 pub(super) const fn flag(letter: char, long: &'static str, kind: Kind, help: &'static str) -> Flag {
@@ -115,5 +116,5 @@ fn time_ms(text: &str) -> Result<i64, &'static str> {
     let now = (text == "now").then(|| Clock::new().now_ms());
     now.or(text.parse().ok())
         .or_else(local)
-        .ok_or("allowed are now, milliseconds since 1970, or 2027-01-31#08:00:00:000")
+        .ok_or("expected `now`, milliseconds since 1970, or a time such as 2027-01-31#08:00:00:000")
 }

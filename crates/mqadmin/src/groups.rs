@@ -29,23 +29,32 @@ pub(super) const COMMANDS: &[Command] = &[
             ON_BROKER,
             ON_CLUSTER,
             GROUP,
-            flag('s', "consumeEnable", Bool, "Whether it may consume").or("true"),
-            flag('m', "consumeFromMinEnable", Bool, "Whether it may begin at the start").or("false"),
-            flag('d', "consumeBroadcastEnable", Bool, "Whether it may broadcast").or("false"),
+            flag('s', "consumeEnable", Bool, "Whether the group may consume").or("true"),
+            flag('m', "consumeFromMinEnable", Bool, "Whether the group may consume from the min offset")
+                .or("false"),
+            flag('d', "consumeBroadcastEnable", Bool, "Whether the group may use broadcasting").or("false"),
             flag('o', "consumeMessageOrderly", Bool, "Whether 5.x clients consume in order").or("false"),
-            flag('q', "retryQueueNums", Int, "Queues of its retry topic").or("1"),
-            flag('r', "retryMaxTimes", Int, "Retries before a message is a dead letter").or("16"),
-            flag('p', "groupRetryPolicy", Text, "The waits between retries, as JSON").or("{}"),
-            flag('i', "brokerId", Long, "The broker that it reads from").or("0"),
-            flag('w', "whichBrokerWhenConsumeSlowly", Long, "The same when it is far behind").or("1"),
-            flag('a', "notifyConsumerIdsChanged", Bool, "Whether members hear of each other").or("true"),
-            flag(NO_LETTER, "attributes", Text, "Changes of attributes, such as +a=1,-b"),
+            flag('q', "retryQueueNums", Int, "Number of queues in the retry topic").or("1"),
+            flag('r', "retryMaxTimes", Int, "Maximum retries before a message goes to the dead-letter queue")
+                .or("16"),
+            flag('p', "groupRetryPolicy", Text, "The retry policy, as JSON").or("{}"),
+            flag('i', "brokerId", Long, "ID of the broker to consume from").or("0"),
+            flag(
+                'w',
+                "whichBrokerWhenConsumeSlowly",
+                Long,
+                "ID of the broker to consume from when the lag is high",
+            )
+            .or("1"),
+            flag('a', "notifyConsumerIdsChanged", Bool, "Whether to notify consumers when the group changes")
+                .or("true"),
+            flag(NO_LETTER, "attributes", Text, "Attribute changes, such as +a=1,-b"),
         ],
         run: |tool| Box::pin(update(tool)),
     },
     Command {
         name: "updateSubGroupList",
-        about: "Create or replace the consumer groups of a file",
+        about: "Create or replace consumer groups from a file",
         example: "-c DefaultCluster -f groups.json",
         flags: &[ON_BROKER, ON_CLUSTER, FILE],
         run: |tool| Box::pin(update_list(tool)),
@@ -59,23 +68,34 @@ pub(super) const COMMANDS: &[Command] = &[
     },
     Command {
         name: "setConsumeMode",
-        about: "Have a group pull or pop a topic",
+        about: "Set a group's consumption mode for a topic",
         example: "-c DefaultCluster -t orders -g archive -m POP",
         flags: &[
             ON_BROKER,
             ON_CLUSTER,
             TOPIC.called("topicName"),
             GROUP,
-            flag('m', "mode", OneOf(&["PULL", "POP"]), "How it consumes").required(),
-            flag('q', "popShareQueueNum", Int, "Other members whose queues each one pops; 0 is all").or("0"),
+            flag('m', "mode", OneOf(&["PULL", "POP"]), "The consumption mode").required(),
+            flag(
+                'q',
+                "popShareQueueNum",
+                Int,
+                "Number of other consumers whose queues each POP consumer shares; 0 means all",
+            )
+            .or("0"),
         ],
         run: |tool| Box::pin(set_mode(tool)),
     },
     Command {
         name: "deleteSubGroup",
-        about: "Delete a consumer group; with -c also its retries and dead letters",
+        about: "Delete a consumer group; with -c, also its retry and dead-letter topics",
         example: "-c DefaultCluster -g archive",
-        flags: &[ON_BROKER, ON_CLUSTER, GROUP, flag('r', "removeOffset", Bool, "Delete its offsets, too")],
+        flags: &[
+            ON_BROKER,
+            ON_CLUSTER,
+            GROUP,
+            flag('r', "removeOffset", Bool, "Delete the group's offsets too"),
+        ],
         run: |tool| Box::pin(delete(tool)),
     },
 ];
@@ -130,7 +150,7 @@ async fn update(tool: &Tool) -> anyhow::Result<()> {
         retry_queue_nums: tool.get('q'),
         retry_max_times: tool.get('r'),
         group_retry_policy: fastjson::from_slice(tool.text('p').as_bytes())
-            .context("-p is no retry policy in JSON")?,
+            .context("-p is not a valid JSON retry policy")?,
         broker_id: tool.get('i'),
         which_broker_when_consume_slowly: tool.get('w'),
         notify_consumer_ids_changed_enable: tool.get('a'),
@@ -162,7 +182,7 @@ async fn show(tool: &Tool) -> anyhow::Result<()> {
     let known = || tables.iter().flat_map(|table| table.subscription_group_table.keys()).map(String::as_str);
     ensure!(
         known().any(|name| name == group),
-        "there is no consumer group {group}{}",
+        "consumer group \"{group}\" does not exist{}",
         did_you_mean(group, known())
     );
     for (broker, table) in brokers.iter().zip(&tables) {

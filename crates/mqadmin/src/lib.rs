@@ -60,7 +60,7 @@ fn commands() -> impl Iterator<Item = &'static Command> {
 /// Describes the command line of `mqadmin`.
 pub fn command() -> clap::Command {
     let name_servers = Arg::new("namesrvAddr").short('n').long("namesrvAddr").value_name("LIST").global(true).help(
-        "NameServers, `host:port` separated by `;` [default: $NAMESRV_ADDR, then the server that runs here, then 127.0.0.1:9876]",
+        "NameServers, as `host:port` separated by `;` [default: $NAMESRV_ADDR, then the local server, then 127.0.0.1:9876]",
     );
     let described = commands().map(|command| {
         let has_target = command.flags.contains(&ON_BROKER);
@@ -74,7 +74,7 @@ pub fn command() -> clap::Command {
     clap::Command::new("mqadmin")
         .version(VERSION)
         .about("Administer a RocketMQ cluster with the commands, flags and output of Apache's mqadmin")
-        .after_help("Apache's other commands say what to use instead.\n\nExample:\n  mqadmin topicList")
+        .after_help("Apache commands that are not built in print an alternative or a reason.\n\nExample:\n  mqadmin topicList")
         .subcommand_required(true)
         .arg_required_else_help(true)
         .arg(name_servers)

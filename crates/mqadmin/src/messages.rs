@@ -33,31 +33,31 @@ use stored::Stored;
 
 /// Copies of one message that are looked for, as by Apache's tool.
 const COPIES_MAX: i32 = 32;
-const ID: Flag = flag('i', "msgId", Text, "The message's id").required();
+const ID: Flag = flag('i', "msgId", Text, "The message ID").required();
 const TO_GROUP: Flag =
-    flag('g', "consumerGroup", Text, "Have a member of this group consume it now").needs("clientId");
-const TO_CLIENT: Flag = flag('d', "clientId", Text, "That member").needs("consumerGroup");
-const BODY_FORMAT: Flag = flag('f', "bodyFormat", UTF_8, "Print the body, too");
-const CHARSET: Flag = flag('c', "charsetName", UTF_8, "The encoding of bodies");
+    flag('g', "consumerGroup", Text, "Deliver the message to a consumer of this group now").needs("clientId");
+const TO_CLIENT: Flag = flag('d', "clientId", Text, "The client ID of that consumer").needs("consumerGroup");
+const BODY_FORMAT: Flag = flag('f', "bodyFormat", UTF_8, "Print the body too, in this encoding");
+const CHARSET: Flag = flag('c', "charsetName", UTF_8, "The character encoding of bodies");
 const TAGS: Flag = flag('s', "subExpression", Text, "Only these tags, such as 'new || paid'").or("*");
-const BEGIN: Flag = flag('b', "beginTimestamp", Time, "Only those stored from this time on");
-const END: Flag = flag('e', "endTimestamp", Time, "Only those stored before this time");
-pub(super) const QUEUE: Flag = flag('i', "queueId", Int, "The queue");
+const BEGIN: Flag = flag('b', "beginTimestamp", Time, "Only messages stored at or after this time");
+const END: Flag = flag('e', "endTimestamp", Time, "Only messages stored before this time");
+pub(super) const QUEUE: Flag = flag('i', "queueId", Int, "The queue ID");
 
 pub(super) const COMMANDS: &[Command] = &[
     Command {
         name: "consumeMessage",
-        about: "Print the first messages of a topic; commits nothing",
+        about: "Print a topic's first messages without committing offsets",
         example: "-t orders -c 3",
         flags: &[
             TOPIC,
-            flag('b', "brokerName", Text, "Only of this broker"),
+            flag('b', "brokerName", Text, "Only from this broker"),
             QUEUE.needs("brokerName"),
-            flag('o', "offset", Long, "From this offset on").needs("queueId"),
+            flag('o', "offset", Long, "Start at this offset").needs("queueId"),
             flag('g', "consumerGroup", Text, "Pull as this group").or(TOOLS_CONSUMER_GROUP),
-            flag('s', "beginTimestamp", Time, "Only those stored from this time on"),
+            flag('s', "beginTimestamp", Time, "Only messages stored at or after this time"),
             END,
-            flag('c', "MessageNumber", Long, "At most so many").or("128"),
+            flag('c', "MessageNumber", Long, "Maximum number of messages").or("128"),
         ],
         run: |tool| Box::pin(consume(tool)),
     },
@@ -71,8 +71,8 @@ pub(super) const COMMANDS: &[Command] = &[
             TAGS,
             BEGIN,
             END,
-            flag('d', "printBody", Bool, "With bodies as text").or("true"),
-            flag('l', "lmqParentTopic", Unsupported, "Not supported: there are no light message queues"),
+            flag('d', "printBody", Bool, "Print bodies as text").or("true"),
+            flag('l', "lmqParentTopic", Unsupported, "Not supported: rmq-lite has no light message queues"),
         ],
         run: |tool| Box::pin(print_topic(tool)),
     },
@@ -89,14 +89,14 @@ pub(super) const COMMANDS: &[Command] = &[
             BEGIN,
             END,
             flag('p', "printMsg", Bool, "Print the messages"),
-            flag('d', "printBody", Bool, "With bodies as text"),
-            flag('f', "calculate", Bool, "Count them by tag"),
+            flag('d', "printBody", Bool, "Print bodies as text"),
+            flag('f', "calculate", Bool, "Count the messages by tag"),
         ],
         run: |tool| Box::pin(print_queue(tool)),
     },
     Command {
         name: "queryMsgById",
-        about: "Show messages by either kind of id, separated by commas",
+        about: "Show messages by message ID or offset message ID, separated by commas",
         example: "-t orders -i 7F00000100002A139A5576C3A0A80001 -f UTF-8",
         flags: &[
             TOPIC,
@@ -105,28 +105,40 @@ pub(super) const COMMANDS: &[Command] = &[
             TO_CLIENT,
             BODY_FORMAT,
             ROUTE_OF,
-            flag('s', "sendMessage", Unsupported, "Not supported: `rmq-lite console` sends a message again"),
-            flag('u', "unitName", Unsupported, "Not supported: it belongs to -s"),
+            flag(
+                's',
+                "sendMessage",
+                Unsupported,
+                "Not supported: use `rmq-lite console` to resend a message",
+            ),
+            flag('u', "unitName", Unsupported, "Not supported: only used with -s"),
         ],
         run: |tool| Box::pin(by_id(tool)),
     },
     Command {
         name: "queryMsgByUniqueKey",
-        about: "Show a message by the id that its producer knows",
+        about: "Show a message by its producer-assigned message ID",
         example: "-t orders -i 7F00000100002A139A5576C3A0A80001",
-        flags: &[TOPIC, ID, TO_GROUP, TO_CLIENT, ROUTE_OF, flag('a', "showAll", Switch, "All of its copies")],
+        flags: &[
+            TOPIC,
+            ID,
+            TO_GROUP,
+            TO_CLIENT,
+            ROUTE_OF,
+            flag('a', "showAll", Switch, "Show all messages with this ID"),
+        ],
         run: |tool| Box::pin(by_unique_key(tool)),
     },
     Command {
         name: "queryMsgByKey",
-        about: "List the messages with a key",
+        about: "List messages by key",
         example: "-t orders -k order-1",
         flags: &[
             TOPIC,
             flag('k', "msgKey", Text, "The key").required(),
             BEGIN,
             END,
-            flag('m', "maxNum", Int, "At most so many of each broker").or("64"),
+            flag('m', "maxNum", Int, "Maximum number of messages per broker").or("64"),
             ROUTE_OF,
         ],
         run: |tool| Box::pin(by_key(tool)),
@@ -146,14 +158,14 @@ pub(super) const COMMANDS: &[Command] = &[
     },
     Command {
         name: "queryMsgTraceById",
-        about: "Show who sent and who consumed a message, if their clients write traces",
+        about: "Show a message's trace, if its clients have tracing enabled",
         example: "-i 7F00000100002A139A5576C3A0A80001",
         flags: &[
             ID,
-            flag('t', "traceTopic", Text, "The topic of the traces").or(TRACE_TOPIC),
+            flag('t', "traceTopic", Text, "The trace topic").or(TRACE_TOPIC),
             BEGIN,
             END,
-            flag('c', "maxNum", Int, "At most so many messages with traces of each broker").or("64"),
+            flag('c', "maxNum", Int, "Maximum number of trace messages per broker").or("64"),
         ],
         run: |tool| Box::pin(trace::show(tool)),
     },
@@ -163,11 +175,11 @@ pub(super) const COMMANDS: &[Command] = &[
         example: "-t orders -q 0 -i 0",
         flags: &[
             TOPIC,
-            flag('q', "queue", Int, "The queue").required(),
+            flag('q', "queue", Int, "The queue ID").required(),
             flag('i', "index", Long, "The first offset").required(),
-            flag('c', "count", Int, "How many").or("10"),
+            flag('c', "count", Int, "Number of entries").or("10"),
             flag('b', "broker", Text, "The broker, host:port [default: the first that has the topic]"),
-            flag('g', "consumer", Text, "Show this group's subscription, too"),
+            flag('g', "consumer", Text, "Show this group's subscription too"),
         ],
         run: |tool| Box::pin(entries(tool)),
     },
@@ -184,7 +196,7 @@ pub(super) fn select(
     });
     ensure!(
         !queues.is_empty(),
-        "the topic has no such queue, or it is closed; topicRoute shows what there is"
+        "the topic has no such queue, or it is not readable; run topicRoute to list its queues"
     );
     Ok(queues)
 }
@@ -322,7 +334,9 @@ async fn by_offset(tool: &Tool) -> anyhow::Result<()> {
     let records = tool.cluster.pull(queue, offset).await?.records;
     let record = MessageRecord::decode_all(&records).next();
     let record = record.with_context(|| {
-        format!("no message is at {offset}; the queue goes from {first} to before {end}")
+        format!(
+            "no message at offset {offset}; the queue's min offset is {first} and its max offset is {end}"
+        )
     })??;
     Stored { record, bounds: Some((first, end)) }.print_with_offset_id(tool, &queue.address).await
 }
@@ -350,7 +364,7 @@ async fn search(
             }
         }
     }
-    ensure!(!found.is_empty(), "there is no message {key} in {topic}");
+    ensure!(!found.is_empty(), "message \"{key}\" not found in topic \"{topic}\"");
     Ok(found.into_values().collect())
 }
 

@@ -30,46 +30,46 @@ pub(super) const COMMANDS: &[Command] = &[
     },
     Command {
         name: "updateNamesrvConfig",
-        about: "Set a key of the NameServers' configuration",
+        about: "Update a NameServer configuration key",
         example: "-k orderMessageEnable -v true",
         flags: &[KEY, VALUE],
         run: |tool| Box::pin(update_config(tool)),
     },
     Command {
         name: "updateKvConfig",
-        about: "Set an entry of the NameServers' key-value table",
+        about: "Set an entry in the NameServers' key-value table",
         example: "-s shop -k owner -v anna",
         flags: &[NAMESPACE, KEY, VALUE],
         run: |tool| Box::pin(update_entry(tool)),
     },
     Command {
         name: "deleteKvConfig",
-        about: "Delete an entry of the NameServers' key-value table",
+        about: "Delete an entry from the NameServers' key-value table",
         example: "-s shop -k owner",
         flags: &[NAMESPACE, KEY],
         run: |tool| Box::pin(delete_entry(tool)),
     },
     Command {
         name: "updateOrderConf",
-        about: "Show, set or delete the fixed queues of an ordered topic",
+        about: "Show, set or delete the order configuration of a topic",
         example: "-t orders -m put -v broker-a:4",
         flags: &[
             TOPIC,
-            flag('m', "method", OneOf(&["get", "put", "delete"]), "What to do").required(),
-            flag('v', "orderConf", Text, "Queues by broker, such as broker-a:4;broker-b:4"),
+            flag('m', "method", OneOf(&["get", "put", "delete"]), "The operation").required(),
+            flag('v', "orderConf", Text, "Number of queues per broker, such as broker-a:4;broker-b:4"),
         ],
         run: |tool| Box::pin(update_order(tool)),
     },
     Command {
         name: "wipeWritePerm",
-        about: "Route no more producers to a broker",
+        about: "Remove a broker's write permission, so that producers stop sending to it",
         example: "-b broker-a",
         flags: &[BROKER],
         run: |tool| Box::pin(write_perm(tool, request::WIPE_WRITE_PERM_OF_BROKER, "wipe")),
     },
     Command {
         name: "addWritePerm",
-        about: "Route producers to a broker again",
+        about: "Restore a broker's write permission",
         example: "-b broker-a",
         flags: &[BROKER],
         run: |tool| Box::pin(write_perm(tool, request::ADD_WRITE_PERM_OF_BROKER, "add")),
@@ -125,8 +125,9 @@ async fn update_order(tool: &Tool) -> anyhow::Result<()> {
     let (topic, queues) = (tool.text('t'), tool.text('v'));
     match tool.text('m') {
         "get" => {
-            let queues =
-                order_conf(tool, topic).await?.with_context(|| format!("{topic} has no fixed queues"))?;
+            let queues = order_conf(tool, topic)
+                .await?
+                .with_context(|| format!("topic \"{topic}\" has no order configuration"))?;
             print_line(format_args!("get orderConf success. topic=[{topic}], orderConf=[{queues}] "))
         }
         "put" => {

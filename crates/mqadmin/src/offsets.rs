@@ -28,17 +28,17 @@ use rmq_lite_terminal::print_line;
 
 /// The time that stands for the end of a queue.
 const END: i64 = -1;
-const FORCE: Flag = flag('f', "force", Bool, "Also move forward, past messages").or("true");
+const FORCE: Flag = flag('f', "force", Bool, "Allow moving offsets forward, which skips messages").or("true");
 
 pub(super) const COMMANDS: &[Command] = &[
     Command {
         name: "consumerProgress",
-        about: "Show the lag of all groups, or of one by queue",
+        about: "Show the lag of all groups, or of one group by queue",
         example: "-g billing",
         flags: &[
             flag('g', "groupName", Text, "The consumer group"),
             flag('t', "topicName", Text, "Only this topic"),
-            flag('s', "showClientIP", Bool, "Ask the members who has which queue"),
+            flag('s', "showClientIP", Bool, "Show the consumer that each queue is assigned to"),
             ROUTE_OF,
         ],
         run: |tool| Box::pin(progress(tool)),
@@ -49,7 +49,7 @@ pub(super) const COMMANDS: &[Command] = &[
         example: "-b 127.0.0.1:10911",
         flags: &[
             flag('b', "brokerAddr", Text, "The broker, host:port").required(),
-            flag('t', "timeoutMillis", Long, "Give up earlier than after ten seconds").or("10000"),
+            flag('t', "timeoutMillis", Long, "Timeout in milliseconds, at most 10000").or("10000"),
             flag('l', "level", Long, "Only queues with at least this lag"),
             flag('o', "order", Bool, "Only ordered topics"),
         ],
@@ -57,34 +57,35 @@ pub(super) const COMMANDS: &[Command] = &[
     },
     Command {
         name: "resetOffsetByTime",
-        about: "Have a group go on with what was stored at a time",
+        about: "Reset a group's offsets to a timestamp",
         example: "-g billing -t orders -s 2025-01-31#08:00:00:000",
         flags: &[
             GROUP.called("group"),
             TOPIC,
-            flag('s', "timestamp", Time, "now, milliseconds since 1970, or a local time").required(),
+            flag('s', "timestamp", Time, "`now`, milliseconds since 1970, or a local time").required(),
             FORCE,
-            flag('b', "broker", Text, "Only a queue of this broker, host:port").needs("queue"),
-            flag('q', "queue", Int, "That queue").needs("broker"),
-            flag('o', "offset", Long, "Its next offset, instead of the time").needs("queue"),
+            flag('b', "broker", Text, "Reset only one queue on this broker, host:port").needs("queue"),
+            flag('q', "queue", Int, "The ID of that queue").needs("broker"),
+            flag('o', "offset", Long, "Reset that queue to this offset instead of the timestamp")
+                .needs("queue"),
             ROUTE_OF,
         ],
         run: |tool| Box::pin(reset_by_time(tool)),
     },
     Command {
         name: "skipAccumulatedMessage",
-        about: "Have a group skip all that it has not consumed",
+        about: "Skip all messages that a group has not consumed",
         example: "-g billing -t orders",
         flags: &[GROUP.called("group"), TOPIC, FORCE, ROUTE_OF],
         run: |tool| Box::pin(skip(tool)),
     },
     Command {
         name: "cloneGroupOffset",
-        about: "Give a group the offsets that another has in a topic",
+        about: "Copy one group's offsets for a topic to another group",
         example: "-s billing -d audit -t orders",
         flags: &[
-            flag('s', "srcGroup", Text, "From this group").required(),
-            flag('d', "destGroup", Text, "To this group").required(),
+            flag('s', "srcGroup", Text, "The source group").required(),
+            flag('d', "destGroup", Text, "The destination group").required(),
             TOPIC,
             flag('o', "offline", Bool, "Has no effect, as in Apache's tool"),
         ],
@@ -98,7 +99,7 @@ async fn progress(tool: &Tool) -> anyhow::Result<()> {
     let progress = tool.progress(&brokers, group, tool.given_text('t')).await?;
     ensure!(
         !progress.offset_table.is_empty(),
-        "no broker has offsets of {group}; without -g all groups are listed"
+        "no broker has offsets for group \"{group}\"; omit -g to list all groups"
     );
     let owners = if tool.get('s') { Some(owners(tool, &brokers, group).await?) } else { None };
     let (column, heading) = if owners.is_some() { ("%-20s ", "Client IP,") } else { ("", "") };
@@ -179,7 +180,7 @@ async fn of_broker(tool: &Tool) -> anyhow::Result<()> {
     let asked = tool.cluster.read(tool.text('b'), request::GET_BROKER_CONSUME_STATS, &header);
     let limit = Duration::from_millis(tool.get::<i64>('t').max(0) as u64);
     let told: ConsumeStatsList =
-        tokio::time::timeout(limit, asked).await.context("the broker does not answer in time")??;
+        tokio::time::timeout(limit, asked).await.context("the broker did not respond in time")??;
     let table = Layout("%-64s  %-64s  %-32s  %-4s  %-20s  %-20s  %-20s  %s")
         .head("Topic,Group,Broker Name,QID,Broker Offset,Consumer Offset,Diff,LastTime")?;
     for (group, topics) in told.consume_stats_list.iter().flatten() {
@@ -284,6 +285,9 @@ async fn copy(tool: &Tool) -> anyhow::Result<()> {
             has_any = true;
         }
     }
-    ensure!(has_any, "{from} has no offsets in {topic}; consumerProgress shows who has");
+    ensure!(
+        has_any,
+        "group \"{from}\" has no offsets for topic \"{topic}\"; run consumerProgress to list groups"
+    );
     print_line(format_args!("clone group offset success. srcGroup[{from}], destGroup=[{to}], topic[{topic}]"))
 }

@@ -22,8 +22,8 @@ use rmq_lite_terminal::print_line;
 
 /// The largest body that Java's producer sends.
 const BODY_BYTES_MAX: u32 = 4 << 20;
-const AMOUNT: Flag = flag('a', "amount", UpTo(u32::MAX), "How many messages").or("100");
-const SIZE: Flag = flag('s', "size", UpTo(BODY_BYTES_MAX), "Bytes of each body").or("128");
+const AMOUNT: Flag = flag('a', "amount", UpTo(u32::MAX), "Number of messages").or("100");
+const SIZE: Flag = flag('s', "size", UpTo(BODY_BYTES_MAX), "Body size in bytes").or("128");
 const RESULTS: Layout<'_> = Layout("%-32s  %-4s  %-20s    %s");
 
 pub(super) const COMMANDS: &[Command] = &[
@@ -34,43 +34,48 @@ pub(super) const COMMANDS: &[Command] = &[
         flags: &[
             TOPIC,
             flag('p', "body", Text, "The body").required(),
-            flag('k', "key", Text, "Keys, between blanks"),
+            flag('k', "key", Text, "Keys, separated by spaces"),
             flag('c', "tags", Text, "The tag"),
-            flag('b', "broker", Text, "To the broker of this name"),
+            flag('b', "broker", Text, "Send to the broker with this name"),
             QUEUE.called("qid").needs("broker"),
-            flag('m', "msgTraceEnable", Unsupported, "Not supported: `rmq-lite message show` needs no trace"),
+            flag(
+                'm',
+                "msgTraceEnable",
+                Unsupported,
+                "Not supported: `rmq-lite message show` works without traces",
+            ),
         ],
         run: |tool| Box::pin(send(tool)),
     },
     Command {
         name: "checkMsgSendRT",
-        about: "Send to the queues of a topic in turn, and show the milliseconds of each send",
+        about: "Send to a topic's queues round robin, and show each send's latency",
         example: "-t orders -a 8",
         flags: &[TOPIC, AMOUNT, SIZE],
         run: |tool| Box::pin(measure_topic(tool)),
     },
     Command {
         name: "sendMsgStatus",
-        about: "Send to the topic that is named after a broker, and show each answer",
+        about: "Send to the topic named after a broker, and show each result",
         example: "-b broker-a -c 3",
         flags: &[
             flag('b', "brokerName", Text, "The broker's name").required(),
             SIZE.called("messageSize"),
-            flag('c', "count", UpTo(u32::MAX), "How many messages").or("50"),
+            flag('c', "count", UpTo(u32::MAX), "Number of messages").or("50"),
         ],
         run: |tool| Box::pin(measure_broker(tool)),
     },
     Command {
         name: "clusterRT",
-        about: "Show the average milliseconds of a send to each broker, until Ctrl-C",
+        about: "Show the average send latency of each broker, until Ctrl-C",
         example: "-c DefaultCluster -a 10",
         flags: &[
             AMOUNT,
             SIZE,
             flag('c', "cluster", Text, "Only this cluster"),
-            flag('p', "printLog", Bool, "Lines for a log, with the time at UTC+8, instead of a table"),
-            flag('m', "machineRoom", Text, "A name for those lines").or("noname"),
-            flag('i', "interval", UpTo(u32::MAX), "Seconds between two rounds").or("10"),
+            flag('p', "printLog", Bool, "Print log lines with UTC+8 timestamps instead of a table"),
+            flag('m', "machineRoom", Text, "The machine room name in those log lines").or("noname"),
+            flag('i', "interval", UpTo(u32::MAX), "Seconds between rounds").or("10"),
         ],
         run: |tool| Box::pin(measure_clusters(tool)),
     },
@@ -106,7 +111,7 @@ async fn send_to(tool: &Tool, queue: &Queue, message: Value) -> anyhow::Result<S
         response::FLUSH_DISK_TIMEOUT => "FLUSH_DISK_TIMEOUT",
         response::FLUSH_SLAVE_TIMEOUT => "FLUSH_SLAVE_TIMEOUT",
         response::SLAVE_NOT_AVAILABLE => "SLAVE_NOT_AVAILABLE",
-        code => bail!("{} answers {code}: {}", queue.address, answer.remark.unwrap_or_default()),
+        code => bail!("{} returned code {code}: {}", queue.address, answer.remark.unwrap_or_default()),
     };
     let id = property(header.properties.as_deref().unwrap_or_default(), property_name::UNIQ_KEY);
     let [id, offset_id, queue_offset] = [id, answer.fields.get("msgId"), answer.fields.get("queueOffset")]
@@ -181,7 +186,7 @@ async fn measure_topic(tool: &Tool) -> anyhow::Result<()> {
 async fn measure_broker(tool: &Tool) -> anyhow::Result<()> {
     let name = tool.text('b');
     // A misspelt name must not become a topic.
-    tool.cluster.topics_with(&[name]).await.context("cannot find the broker's own topic")?;
+    tool.cluster.topics_with(&[name]).await.context("cannot find the topic named after the broker")?;
     let (queues, mut series) = (queues(tool, name).await?, Series::default());
     // Not shown: it includes connecting.
     series.send(tool, &queues[0]).await?;

@@ -69,7 +69,7 @@ impl Tool {
     pub(super) fn list_in_file<T: DeserializeOwned>(&self) -> anyhow::Result<Vec<T>> {
         let path = self.text('f');
         let text = std::fs::read(path).with_context(|| format!("cannot read {path}"))?;
-        fastjson::from_slice(&text).with_context(|| format!("{path} is no JSON array of configurations"))
+        fastjson::from_slice(&text).with_context(|| format!("{path} is not a JSON array of configurations"))
     }
 
     /// Makes the request that sets the key of `-k` to the value of `-v`.
@@ -82,7 +82,7 @@ impl Tool {
         let known = self.cluster.brokers().await?;
         if let Some(name) = cluster {
             let near = did_you_mean(name, known.cluster_addr_table.keys().map(String::as_str));
-            ensure!(known.cluster_addr_table.contains_key(name), "there is no cluster {name}{near}");
+            ensure!(known.cluster_addr_table.contains_key(name), "cluster \"{name}\" does not exist{near}");
         }
         let brokers = known.broker_addr_table.into_values();
         Ok(brokers.filter(|broker| cluster.is_none_or(|name| broker.cluster == name)).collect())
@@ -94,7 +94,7 @@ impl Tool {
         let brokers = self.brokers(Some(cluster)).await?;
         let masters: Vec<_> =
             brokers.into_iter().filter_map(|mut broker| broker.broker_addrs.remove(&0)).collect();
-        ensure!(!masters.is_empty(), "no master of {cluster} is running; start one first");
+        ensure!(!masters.is_empty(), "no master of cluster \"{cluster}\" is running; start one first");
         Ok(masters)
     }
 
@@ -125,7 +125,7 @@ impl Tool {
 
     /// Does the same for a topic from the NameServer's list.
     pub(super) async fn listed_route(&self, topic: &str) -> anyhow::Result<TopicRouteData> {
-        self.cluster.route(topic).await?.with_context(|| format!("no broker has the topic {topic}"))
+        self.cluster.route(topic).await?.with_context(|| format!("no broker has topic \"{topic}\""))
     }
 
     /// Returns the brokers of the cluster of `-c`, else those that have the topic of `-t`.

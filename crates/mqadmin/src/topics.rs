@@ -27,39 +27,39 @@ use rmq_lite_terminal::print_line;
 pub(super) const COMMANDS: &[Command] = &[
     Command {
         name: "updateTopic",
-        about: "Create a topic, or change it",
+        about: "Create or update a topic",
         example: "-c DefaultCluster -t invoices -r 4 -w 4",
         flags: &[
             ON_BROKER,
             ON_CLUSTER,
             TOPIC,
-            flag('r', "readQueueNums", Int, "Queues that are read").or("8"),
-            flag('w', "writeQueueNums", Int, "Queues that are written").or("8"),
+            flag('r', "readQueueNums", Int, "Number of read queues").or("8"),
+            flag('w', "writeQueueNums", Int, "Number of write queues").or("8"),
             flag('p', "perm", Int, "2 write, 4 read, 6 both").or("6"),
-            flag('a', "attributes", Text, "Changes of attributes, such as +message.type=FIFO"),
-            flag('o', "order", Bool, "Fix its queues at the NameServer, for strict order"),
-            flag('u', "unit", Bool, "Mark it as a unit's topic"),
-            flag('s', "hasUnitSub", Bool, "Mark it as subscribed to by a unit"),
+            flag('a', "attributes", Text, "Attribute changes, such as +message.type=FIFO"),
+            flag('o', "order", Bool, "Register the topic's queues with the NameServer, for strict ordering"),
+            flag('u', "unit", Bool, "Mark the topic as a unit topic"),
+            flag('s', "hasUnitSub", Bool, "Mark the topic as having a unit subscription"),
         ],
         run: |tool| Box::pin(update(tool)),
     },
     Command {
         name: "updateTopicList",
-        about: "Create or change the topics of a file",
+        about: "Create or update topics from a file",
         example: "-c DefaultCluster -f topics.json",
         flags: &[ON_BROKER, ON_CLUSTER, FILE],
         run: |tool| Box::pin(update_list(tool)),
     },
     Command {
         name: "updateTopicPerm",
-        about: "Allow or forbid reading and writing a topic",
+        about: "Set a topic's read and write permission",
         example: "-c DefaultCluster -t invoices -p 4",
         flags: &[ON_BROKER, ON_CLUSTER, TOPIC, flag('p', "perm", Int, "2 write, 4 read, 6 both").required()],
         run: |tool| Box::pin(update_perm(tool)),
     },
     Command {
         name: "deleteTopic",
-        about: "Delete a topic with its messages",
+        about: "Delete a topic and its messages",
         example: "-c DefaultCluster -t invoices",
         flags: &[ON_CLUSTER.required(), TOPIC],
         run: |tool| Box::pin(delete(tool)),
@@ -68,19 +68,19 @@ pub(super) const COMMANDS: &[Command] = &[
         name: "topicList",
         about: "List all topics",
         example: "-c",
-        flags: &[flag('c', "clusterModel", Switch, "With cluster and consumer groups")],
+        flags: &[flag('c', "clusterModel", Switch, "Include clusters and consumer groups")],
         run: |tool| Box::pin(list(tool)),
     },
     Command {
         name: "topicRoute",
         about: "Show the brokers and queues of a topic",
         example: "-t orders -l",
-        flags: &[TOPIC, flag('l', "list", Switch, "As a table instead of JSON")],
+        flags: &[TOPIC, flag('l', "list", Switch, "Print a table instead of JSON")],
         run: |tool| Box::pin(route(tool)),
     },
     Command {
         name: "topicStatus",
-        about: "Show where each queue of a topic begins and ends",
+        about: "Show the min and max offset of each queue of a topic",
         example: "-t orders",
         flags: &[TOPIC, ROUTE_OF],
         run: |tool| Box::pin(status(tool)),
@@ -98,7 +98,7 @@ pub(super) const COMMANDS: &[Command] = &[
         example: "-t orders",
         flags: &[
             flag('t', "topic", Text, "Only this topic"),
-            flag('a', "activeTopic", Switch, "Only those with messages in the last 24 hours"),
+            flag('a', "activeTopic", Switch, "Only topics with messages in the last 24 hours"),
         ],
         run: |tool| Box::pin(stats(tool)),
     },
@@ -142,7 +142,7 @@ async fn fix_queues(tool: &Tool, config: &TopicConfig) -> anyhow::Result<()> {
         .retain(|broker| only.is_none_or(|only| broker.broker_addrs.values().any(|address| address == only)));
     anyhow::ensure!(
         !brokers.is_empty(),
-        "the NameServer knows no broker at {}; see clusterList",
+        "no broker is registered at {}; run clusterList to list brokers",
         tool.text('b')
     );
     let mut entries: Vec<_> =
@@ -176,7 +176,10 @@ async fn update_perm(tool: &Tool) -> anyhow::Result<()> {
         let mut all: TopicConfigSerializeWrapper =
             tool.cluster.read(&address, request::GET_ALL_TOPIC_CONFIG, &NoHeader).await?;
         let Some(known) = all.topic_config_table.remove(topic) else {
-            anyhow::ensure!(!is_one, "{address} does not have the topic {topic}; see topicRoute");
+            anyhow::ensure!(
+                !is_one,
+                "the broker at {address} does not have topic \"{topic}\"; run topicRoute to list its brokers"
+            );
             continue;
         };
         let before = known.perm;

@@ -86,7 +86,7 @@ async fn the_log_cannot_be_flushed() {
     let answer = client.call(request::UPDATE_CONSUMER_OFFSET, &commit, "").await;
     let (code, remark) = refusal(&answer);
     assert_eq!(code, response::SYSTEM_ERROR);
-    assert!(remark.ends_with("the last messages could not be flushed"), "{remark}");
+    assert!(remark.ends_with("cannot flush the latest messages"), "{remark}");
     kit.faults.clear();
     assert_eq!(client.call(request::UPDATE_CONSUMER_OFFSET, &commit, "").await.code, 0);
 }

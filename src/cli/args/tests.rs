@@ -72,9 +72,9 @@ fn slave_beside_the_master() {
     assert_eq!(other.slave.unwrap().port, 12000);
     assert!(start("rmq-lite start").settings().unwrap().slave.is_none());
     for (line, text) in [
-        ("rmq-lite start --slave --set brokerRole=SLAVE --set brokerId=1", "leave one of them out"),
+        ("rmq-lite start --slave --set brokerRole=SLAVE --set brokerId=1", "remove one of them"),
         ("rmq-lite start --slave-port 10912", "both need port 10912"),
-        ("rmq-lite start --slave-port 2", "broker port 2 is not possible"),
+        ("rmq-lite start --slave-port 2", "invalid broker port 2"),
     ] {
         let refused = start(line).settings().unwrap_err().to_string();
         assert!(refused.contains(text), "{line}: {refused}");

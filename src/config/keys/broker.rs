@@ -17,62 +17,63 @@ const fn idle(reason: &'static str) -> Effect {
 }
 
 // Features that are not available, or that do not need these keys.
-const RETRY_FILTER: &str = "a message is retried by the group that took it: it is not filtered again; Apache's filter lets everything pass there too, \
-     as clients read their retry topics by tag";
-const POP: &str = "check points are in memory and in the revive log, and are revived when they are due";
-const REPLICATION: &str = "inSyncReplicas alone says how many copies a send waits for";
-const PROXY: &str = "the gRPC endpoint serves consumers that share their messages; broadcast consumers keep their own progress";
-const ACCESS: &str = "access control is not available yet: every client may do everything";
+const RETRY_FILTER: &str = "retried messages are not filtered again; Apache also lets all of them through, because clients \
+ subscribe to retry topics by tag";
+const POP: &str = "POP checkpoints are kept in memory and in the revive log, and are revived when due";
+const REPLICATION: &str = "only inSyncReplicas determines how many replicas a send waits for";
+const PROXY: &str =
+    "the gRPC endpoint serves clustering consumers; broadcasting consumers store their own offsets";
+const ACCESS: &str = "access control is not supported: every client has full access";
 
 // Parts that work differently here and have nothing to set.
-const RETRY_V1: &str =
-    "retries of popped messages are read in both forms of their topic, whichever is written";
-const DELAYS: &str = "what was delivered is written down within half a second";
-const AT_ONCE: &str = "a broker registers, and delivers what is due, as soon as it runs";
-const TIMERS: &str = "timers wait in memory in the order of their times, not in slots";
-const RECALL: &str = "a broker without write permission refuses recalls";
-const NO_SLOTS: &str = "there are no slots that could be congested: timers of one time wait in memory, and are delivered in order";
-const DISK_GUARD: &str = "the disk guard goes by free bytes: writes are refused only below 256 MiB";
-const UNLINK: &str =
-    "a file that is still being read is deleted at once and stays readable until the reader is done";
-const NOTHING_HANGS: &str = "no file hangs: its name goes at once, its bytes when the last reader lets go, at the latest when a connection that takes nothing is closed (serverChannelMaxIdleTimeSeconds)";
-pub(super) const THREADS: &str = "requests share one pool of threads that follows the machine's processors";
-pub(super) const QUEUES: &str = "requests do not wait in queues of their own kind";
-pub(super) const NETTY: &str = "it tunes Netty, which is not used here";
-const MAPPING: &str = "what is mapped, warmed and swapped is left to the operating system";
-const LOCKS: &str = "it chooses between locks of the Java store";
-const STATS: &str = "statistics and logs have one form here";
-const METRICS: &str = "metrics are always served at /metrics of the web port";
-const BITMAP: &str = "consume queues need no bit maps or extensions here";
-const COLD: &str = "there is no control of cold reads";
-const ROCKSDB: &str = "there is no RocksDB here: queues and configuration are files";
-const ENDED: &str = "the end of a transaction is recorded at once";
-const OWN_BROKER: &str = "it tunes a detail of Apache's broker that does not exist here";
-const OWN_STORE: &str = "it tunes a detail of Apache's store that does not exist here";
+const RETRY_V1: &str = "POP retries are read from both the v1 and the v2 retry topic";
+const DELAYS: &str = "delivery progress is saved within half a second";
+const AT_ONCE: &str = "a broker registers and delivers due messages as soon as it starts";
+const TIMERS: &str = "timers are kept in memory in order of delivery time, not in slots";
+const RECALL: &str = "a broker without write permission always rejects recalls";
+const NO_SLOTS: &str = "timers are kept in memory and delivered in order, so there are no slots to congest";
+const DISK_GUARD: &str = "the disk guard uses free bytes: writes are rejected only below 256 MiB";
+const UNLINK: &str = "a file is deleted immediately and stays readable until its readers finish";
+const NOTHING_HANGS: &str = "deletion never hangs: a file is unlinked immediately, and its space is freed when the last reader \
+ finishes or its idle connection is closed (serverChannelMaxIdleTimeSeconds)";
+pub(super) const THREADS: &str = "all requests share one thread pool, sized by the number of processors";
+pub(super) const QUEUES: &str = "there are no separate queues per request type";
+pub(super) const NETTY: &str = "it tunes Netty, which rmq-lite does not use";
+const MAPPING: &str = "mapping, warming and swapping of files are left to the operating system";
+const LOCKS: &str = "it selects a lock implementation in Apache's Java store";
+const STATS: &str = "statistics and logs have a fixed format";
+const METRICS: &str = "metrics are always served at /metrics on the console port";
+const BITMAP: &str = "consume queues use no bitmaps or extension files";
+const COLD: &str = "cold data flow control is not supported";
+const ROCKSDB: &str = "queues and configuration are stored in files, not in RocksDB";
+const ENDED: &str = "commits and rollbacks are recorded immediately";
+const OWN_BROKER: &str = "it tunes an implementation detail of Apache's broker";
+const OWN_STORE: &str = "it tunes an implementation detail of Apache's store";
 
 // Features that are not planned.
-const CONTROLLER: &str = "there is no controller mode: this is a broker for one machine";
+const CONTROLLER: &str = "controller mode is not supported";
 const RAFT: &str =
-    "a Raft group keeps its messages in the usual commit log, and always sends them in batches";
-const ACTING: &str = "a slave never acts as master here";
-const COMPACTION: &str = "compacted topics are not available";
-const LMQ: &str = "light message queues (MQTT) are not available";
-const CRC: &str = "properties carry no checksum of their own";
-const CONTAINER: &str = "there is no broker container";
-const DISCOVERY: &str = "NameServers are taken from namesrvAddr only";
-const REGISTER: &str = "every registration carries all topics";
-pub(super) const PLACES: &str = "there is no installation directory";
-const NEWER: &str = "it is newer than RocketMQ 5.3.3";
-const OLDER: &str = "RocketMQ dropped it before 5.3";
+    "a Raft group stores its messages in the normal commit log and always replicates them in batches";
+const ACTING: &str = "a slave never acts as the master";
+const COMPACTION: &str = "compacted topics are not supported";
+const LMQ: &str = "light message queues (MQTT) are not supported";
+const CRC: &str = "message properties have no separate checksum";
+const CONTAINER: &str = "broker containers are not supported";
+const DISCOVERY: &str = "NameServer addresses come only from namesrvAddr";
+const REGISTER: &str = "every registration includes all topics";
+pub(super) const PLACES: &str = "rmq-lite has no installation directory";
+const NEWER: &str = "it was added after RocketMQ 5.3.3";
+const OLDER: &str = "RocketMQ removed it before 5.3";
 
 const PORT: Limit = Limit::Range(0, 65_535);
 const POSITIVE: Limit = Limit::Range(1, i32::MAX as i64);
 const POSITIVE_LONG: Limit = Limit::Range(1, i64::MAX);
 const NATURAL: Limit = Limit::Range(0, i32::MAX as i64);
 const RATIO: Limit = Limit::Range(0, 100);
-const NOT_EMPTY: Limit = Limit::Rule("any text but an empty one", |text| !text.is_empty());
+const NOT_EMPTY: Limit = Limit::Rule("a non-empty string", |text| !text.is_empty());
 const HOURS: Limit = Limit::Rule("hours from 00 to 23 separated by `;`", are_hours);
-const DELAY_LEVELS: Limit = Limit::Rule("times such as `5s 10m 2h 1d` separated by blanks", are_delay_levels);
+const DELAY_LEVELS: Limit =
+    Limit::Rule("durations such as `5s 10m 2h 1d`, separated by spaces", are_delay_levels);
 const NAME_SERVERS: Limit = Limit::Rule("\"127.0.0.1:9876;192.168.0.1:9876\"", |text| {
     text.is_empty() || name_servers(text).is_some()
 });
@@ -127,157 +128,166 @@ key_table! {
     pub struct BrokerKeys |machine| {
         fields {
             // Identity and addresses.
-            broker_cluster_name: String = "DefaultCluster".into(), limit NOT_EMPTY, "brokerClusterName", restart, WORKS, "cluster that routes and cluster lists show; with clusterTopicEnable also a topic";
-            broker_name: String = "broker-a".into(), limit NOT_EMPTY, "brokerName", restart, WORKS, "name that a master and its slaves share; a broker started alone takes the host's name, as Apache's";
-            broker_id: i64 = 0, limit Limit::Range(-1, i64::MAX), "brokerId", restart, WORKS, "0 is the master, which a master role forces; a slave needs more than 0";
-            broker_role: BrokerRole = BrokerRole::AsyncMaster, "brokerRole", restart, WORKS, "what the broker is in its group; SYNC_MASTER answers a send when a slave has the message too, see inSyncReplicas";
-            listen_port: i32 = 10911, limit PORT, "listenPort", restart, WORKS, "port for clients; the fast port is two below it; 0 is any free port";
-            bind_address: String = "0.0.0.0".into(), limit NOT_EMPTY, "bindAddress", restart, WORKS, "address to listen on; `rmq-lite start` listens on 127.0.0.1 unless told otherwise";
-            broker_ip1: Option<String> = None, limit NOT_EMPTY, "brokerIP1", live, WORKS, "address given to clients; unset, each client is given the address by which it reached the NameServer";
-            broker_ip2: Option<String> = None, limit NOT_EMPTY, "brokerIP2", restart, WORKS, "address that slaves dial";
-            broker_permission: i32 = 6, limit Limit::Range(0, 7), "brokerPermission", live, WORKS, "2 may be written, 4 may be read, 6 both; limits the permission of every topic in routes";
-            namesrv_addr: Option<String> = None, limit NAME_SERVERS, "namesrvAddr", restart, WORKS, "NameServers to register with, `host:port` separated by `;`; a broker started alone falls back on the environment's NAMESRV_ADDR, then on none";
-            region_id: String = "DefaultRegion".into(), "regionId", live, WORKS, "region that send answers name, for message traces";
+            broker_cluster_name: String = "DefaultCluster".into(), limit NOT_EMPTY, "brokerClusterName", restart, WORKS, "cluster name in routes and cluster lists; also a topic if clusterTopicEnable is on";
+            broker_name: String = "broker-a".into(), limit NOT_EMPTY, "brokerName", restart, WORKS, "name shared by a master and its slaves; `rmq-lite broker` defaults to the host name, as Apache does";
+            broker_id: i64 = 0, limit Limit::Range(-1, i64::MAX), "brokerId", restart, WORKS, "0 for a master (forced by a master role); greater than 0 for a slave";
+            broker_role: BrokerRole = BrokerRole::AsyncMaster, "brokerRole", restart, WORKS, "replication role; SYNC_MASTER responds to a send only after a slave has the message (see inSyncReplicas)";
+            listen_port: i32 = 10911, limit PORT, "listenPort", restart, WORKS, "port for clients; the VIP channel uses this port minus 2; 0 picks a free port";
+            bind_address: String = "0.0.0.0".into(), limit NOT_EMPTY, "bindAddress", restart, WORKS, "address to listen on; `rmq-lite start` defaults to 127.0.0.1";
+            broker_ip1: Option<String> = None, limit NOT_EMPTY, "brokerIP1", live, WORKS, "address advertised to clients; if unset, each client gets the address that it used to reach the NameServer";
+            broker_ip2: Option<String> = None, limit NOT_EMPTY, "brokerIP2", restart, WORKS, "address that slaves connect to";
+            broker_permission: i32 = 6, limit Limit::Range(0, 7), "brokerPermission", live, WORKS, "2 write, 4 read, 6 both; limits the permission of every topic in routes";
+            namesrv_addr: Option<String> = None, limit NAME_SERVERS, "namesrvAddr", restart, WORKS, "NameServers to register with, as `host:port` separated by `;`; `rmq-lite broker` falls back \
+             to the NAMESRV_ADDR environment variable, then to none";
+            region_id: String = "DefaultRegion".into(), "regionId", live, WORKS, "region ID in send responses, used by message traces";
 
             // A Raft group.
-            enable_dledger_commit_log: bool = false, "enableDLegerCommitLog", restart, WORKS, "makes the broker a member of a group that elects its master; brokerId, brokerRole, haListenPort and inSyncReplicas do not count then";
-            dledger_group: Option<String> = None, "dLegerGroup", restart, WORKS, "name of the group; unset, brokerName";
-            dledger_peers: Option<String> = None, "dLegerPeers", restart, WORKS, "the members, `n0-host:port` separated by `;`; once the group exists only their addresses count, and `rmq-lite raft` changes who belongs to it";
-            dledger_self_id: Option<String> = None, "dLegerSelfId", restart, WORKS, "which of dLegerPeers this is; as a follower it has the number plus one as its brokerId";
-            preferred_leader_id: Option<String> = None, "preferredLeaderId", restart, WORKS, "members, separated by `;`, to which a leader hands over when they have caught up";
+            enable_dledger_commit_log: bool = false, "enableDLegerCommitLog", restart, WORKS, "runs the broker as a member of a Raft group, which elects its master; brokerId, brokerRole, \
+             haListenPort and inSyncReplicas are then ignored";
+            dledger_group: Option<String> = None, "dLegerGroup", restart, WORKS, "name of the Raft group; defaults to brokerName";
+            dledger_peers: Option<String> = None, "dLegerPeers", restart, WORKS, "Raft members, as `n0-host:port` separated by `;`; once the group exists, only the addresses \
+             are used, and `rmq-lite raft` changes the membership";
+            dledger_self_id: Option<String> = None, "dLegerSelfId", restart, WORKS, "this member's ID in dLegerPeers; a follower's brokerId is the ID's number plus one";
+            preferred_leader_id: Option<String> = None, "preferredLeaderId", restart, WORKS, "members, separated by `;`, to which leadership is transferred once they have caught up";
 
             // Registration.
-            register_name_server_period: i32 = 30_000, limit Limit::Range(1, i32::MAX as i64), "registerNameServerPeriod", restart, WORKS, "milliseconds between registrations when nothing changes, taken into 10000 to 60000 as by Apache";
-            register_broker_timeout_mills: i32 = 24_000, limit POSITIVE, "registerBrokerTimeoutMills", restart, WORKS, "milliseconds to wait for a NameServer's answer";
-            force_register: bool = true, "forceRegister", restart, idle("a registration is sent each period in any case"), "registers each period even when no NameServer's copy is stale";
+            register_name_server_period: i32 = 30_000, limit Limit::Range(1, i32::MAX as i64), "registerNameServerPeriod", restart, WORKS, "milliseconds between periodic registrations; clamped to between 10000 and 60000, as in Apache";
+            register_broker_timeout_mills: i32 = 24_000, limit POSITIVE, "registerBrokerTimeoutMills", restart, WORKS, "milliseconds to wait for a NameServer's response";
+            force_register: bool = true, "forceRegister", restart, idle("the broker always registers once per period"), "registers every period even if all NameServers are up to date";
             compressed_register: bool = false, "compressedRegister", restart, WORKS, "compresses the topics in a registration";
 
             // Topics and groups.
-            default_topic_queue_nums: i32 = 8, limit Limit::Range(1, 65_535), "defaultTopicQueueNums", live, WORKS, "upper limit for the queues of a topic that is created by sending to it: the queues of TBW102, which keep their number while nobody sets the key";
-            auto_create_topic_enable: bool = true, "autoCreateTopicEnable", live, WORKS, "creates a topic when somebody sends to it";
-            cluster_topic_enable: bool = true, "clusterTopicEnable", restart, WORKS, "makes a topic with the cluster's name";
-            broker_topic_enable: bool = true, "brokerTopicEnable", restart, WORKS, "makes a topic with the broker's name";
+            default_topic_queue_nums: i32 = 8, limit Limit::Range(1, 65_535), "defaultTopicQueueNums", live, WORKS, "maximum number of queues of an auto-created topic; this is the queue count of TBW102, which \
+             keeps its stored value while the key is unset";
+            auto_create_topic_enable: bool = true, "autoCreateTopicEnable", live, WORKS, "creates a topic when a producer first sends to it";
+            cluster_topic_enable: bool = true, "clusterTopicEnable", restart, WORKS, "creates a topic named after the cluster";
+            broker_topic_enable: bool = true, "brokerTopicEnable", restart, WORKS, "creates a topic named after the broker";
             auto_create_subscription_group: bool = true, "autoCreateSubscriptionGroup", live, WORKS, "creates a consumer group when it is first used";
-            enable_create_sys_group: bool = true, "enableCreateSysGroup", restart, idle("the groups of RocketMQ's own tools may always be made"), "makes the groups of RocketMQ's own tools at the start";
-            validate_system_topic_when_update_topic: bool = true, "validateSystemTopicWhenUpdateTopic", live, WORKS, "refuses to create or change system topics by request";
-            enable_mixed_message_type: bool = false, "enableMixedMessageType", live, WORKS, "lets topics be of type MIXED, which take messages of every type";
-            trace_topic_enable: bool = false, fast true, "traceTopicEnable", restart, WORKS, "makes the topic for message traces";
-            msg_trace_topic_name: String = "RMQ_SYS_TRACE_TOPIC".into(), limit NOT_EMPTY, "msgTraceTopicName", restart, WORKS, "name of the topic for message traces";
-            trace_on: bool = true, "traceOn", live, WORKS, "send answers ask producers to trace";
-            clear_retry_topic_when_delete_topic: bool = true, "clearRetryTopicWhenDeleteTopic", live, WORKS, "deletes with a topic the topics that hold what POP retries of it";
+            enable_create_sys_group: bool = true, "enableCreateSysGroup", restart, idle("the consumer groups of RocketMQ's own tools can always be created"), "creates the consumer groups of RocketMQ's own tools at startup";
+            validate_system_topic_when_update_topic: bool = true, "validateSystemTopicWhenUpdateTopic", live, WORKS, "rejects requests to create or update system topics";
+            enable_mixed_message_type: bool = false, "enableMixedMessageType", live, WORKS, "allows topics of type MIXED, which accept every message type";
+            trace_topic_enable: bool = false, fast true, "traceTopicEnable", restart, WORKS, "creates the message trace topic";
+            msg_trace_topic_name: String = "RMQ_SYS_TRACE_TOPIC".into(), limit NOT_EMPTY, "msgTraceTopicName", restart, WORKS, "name of the message trace topic";
+            trace_on: bool = true, "traceOn", live, WORKS, "enables message tracing in send responses";
+            clear_retry_topic_when_delete_topic: bool = true, "clearRetryTopicWhenDeleteTopic", live, WORKS, "deletes a topic's POP retry topics along with it";
 
             // Sending.
-            max_message_size: i32 = 4_194_304, limit POSITIVE, "maxMessageSize", live, WORKS, "largest message body in bytes";
-            reject_transaction_message: bool = false, "rejectTransactionMessage", live, WORKS, "refuses transactional messages";
-            start_accept_send_request_time_stamp: i64 = 0, "startAcceptSendRequestTimeStamp", live, WORKS, "refuses sends before this time, in milliseconds since 1970";
-            message_delay_level: String = "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h".into(), limit DELAY_LEVELS, "messageDelayLevel", restart, WORKS, "the delays that levels 1, 2, … stand for";
-            timer_wheel_enable: bool = true, "timerWheelEnable", restart, WORKS, "delivers messages at the time that they name";
-            timer_max_delay_sec: i32 = 259_200, limit POSITIVE, "timerMaxDelaySec", live, WORKS, "seconds that such a time may be away";
-            timer_precision_ms: i32 = 1_000, limit POSITIVE, "timerPrecisionMs", restart, WORKS, "milliseconds of a slot in the files for an Apache broker, and within which a timer is cancelled; delivery is exact";
-            mapped_file_size_timer_log: i32 = 104_857_600, limit POSITIVE, "mappedFileSizeTimerLog", restart, WORKS, "bytes per file of the timer log";
-            recall_message_enable: bool = false, "recallMessageEnable", live, WORKS, "lets producers take a delayed message back";
+            max_message_size: i32 = 4_194_304, limit POSITIVE, "maxMessageSize", live, WORKS, "maximum size of a message body in bytes";
+            reject_transaction_message: bool = false, "rejectTransactionMessage", live, WORKS, "rejects transactional messages";
+            start_accept_send_request_time_stamp: i64 = 0, "startAcceptSendRequestTimeStamp", live, WORKS, "rejects sends before this time, in milliseconds since 1970";
+            message_delay_level: String = "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h".into(), limit DELAY_LEVELS, "messageDelayLevel", restart, WORKS, "delays for delay levels 1, 2, …";
+            timer_wheel_enable: bool = true, "timerWheelEnable", restart, WORKS, "enables scheduled messages with an arbitrary delivery time";
+            timer_max_delay_sec: i32 = 259_200, limit POSITIVE, "timerMaxDelaySec", live, WORKS, "maximum delay of a scheduled message in seconds";
+            timer_precision_ms: i32 = 1_000, limit POSITIVE, "timerPrecisionMs", restart, WORKS, "slot length in milliseconds, used for the timer files that an Apache broker reads and for \
+             cancelling timers; delivery is always exact";
+            mapped_file_size_timer_log: i32 = 104_857_600, limit POSITIVE, "mappedFileSizeTimerLog", restart, WORKS, "size of a timer log file in bytes";
+            recall_message_enable: bool = false, "recallMessageEnable", live, WORKS, "lets producers recall a delayed message";
             transaction_time_out: i64 = 6_000, fast 2_000, limit POSITIVE_LONG, "transactionTimeOut", live, WORKS, "milliseconds before a half message is first checked";
-            transaction_check_max: i32 = 15, limit POSITIVE, "transactionCheckMax", live, WORKS, "checks before a half message is given up";
-            transaction_check_interval: i64 = 30_000, limit POSITIVE_LONG, "transactionCheckInterval", live, WORKS, "milliseconds between checks; under fast timings, unless set, the upper end of a doubling wait";
-            transaction_op_msg_max_size: i32 = 4_096, limit POSITIVE, "transactionOpMsgMaxSize", live, idle(ENDED), "bytes of one record of finished half messages";
-            transaction_op_batch_interval: i32 = 3_000, limit POSITIVE, "transactionOpBatchInterval", live, idle(ENDED), "milliseconds that finished half messages are gathered before they are recorded";
+            transaction_check_max: i32 = 15, limit POSITIVE, "transactionCheckMax", live, WORKS, "number of transaction checks before a half message is discarded";
+            transaction_check_interval: i64 = 30_000, limit POSITIVE_LONG, "transactionCheckInterval", live, WORKS, "milliseconds between transaction checks; if unset with fast timings, the maximum of an exponential backoff";
+            transaction_op_msg_max_size: i32 = 4_096, limit POSITIVE, "transactionOpMsgMaxSize", live, idle(ENDED), "maximum size in bytes of one record of finished half messages";
+            transaction_op_batch_interval: i32 = 3_000, limit POSITIVE, "transactionOpBatchInterval", live, idle(ENDED), "milliseconds for which finished half messages are batched before they are recorded";
 
             // Pulling.
-            lite_pull_message_enable: bool = true, "litePullMessageEnable", live, WORKS, "answers requests of code 361, with which lite pull consumers may pull";
-            long_polling_enable: bool = true, "longPollingEnable", live, WORKS, "holds a pull that finds nothing until a message comes or its time is over";
+            lite_pull_message_enable: bool = true, "litePullMessageEnable", live, WORKS, "accepts request code 361, which lite pull consumers may use";
+            long_polling_enable: bool = true, "longPollingEnable", live, WORKS, "holds an empty pull until a message arrives or the pull times out";
             short_polling_time_mills: i64 = 1_000, limit POSITIVE_LONG, "shortPollingTimeMills", live, WORKS, "milliseconds to hold a pull when longPollingEnable is off";
-            pull_batch_max_message_count: i32 = 160, limit POSITIVE, "pullBatchMaxMessageCount", live, idle("Apache reads it nowhere either; a pull gets at most 1024 messages"), "messages that one pull may ask for";
-            max_transfer_bytes_on_message_in_memory: i32 = 262_144, limit POSITIVE, "maxTransferBytesOnMessageInMemory", live, WORKS, "bytes in one pull answer";
-            max_transfer_count_on_message_in_memory: i32 = 32, limit POSITIVE, "maxTransferCountOnMessageInMemory", live, WORKS, "messages in one pull answer";
-            max_transfer_bytes_on_message_in_disk: i32 = 65_536, limit POSITIVE, "maxTransferBytesOnMessageInDisk", live, WORKS, "bytes in one pull answer from old data";
-            max_transfer_count_on_message_in_disk: i32 = 8, limit POSITIVE, "maxTransferCountOnMessageInDisk", live, WORKS, "messages in one pull answer from old data";
-            access_message_in_memory_max_ratio: i32 = 40, limit RATIO, "accessMessageInMemoryMaxRatio", live, WORKS, "per cent of memory within which data counts as new";
-            max_filter_message_size: i32 = 16_000, limit POSITIVE, "maxFilterMessageSize", live, WORKS, "bytes of consume queue that one filtered pull may look through";
-            travel_cq_file_num_when_get_message: i32 = 1, limit POSITIVE, "travelCqFileNumWhenGetMessage", live, idle("a pull looks into as many files as it needs"), "consume-queue files that one pull may look into";
-            reject_pull_consumer_enable: bool = false, "rejectPullConsumerEnable", live, WORKS, "refuses consumers of the old pull kind";
+            pull_batch_max_message_count: i32 = 160, limit POSITIVE, "pullBatchMaxMessageCount", live, idle("Apache does not use it either; a pull returns at most 1024 messages"), "maximum number of messages that one pull can request";
+            max_transfer_bytes_on_message_in_memory: i32 = 262_144, limit POSITIVE, "maxTransferBytesOnMessageInMemory", live, WORKS, "maximum bytes in one pull response";
+            max_transfer_count_on_message_in_memory: i32 = 32, limit POSITIVE, "maxTransferCountOnMessageInMemory", live, WORKS, "maximum messages in one pull response";
+            max_transfer_bytes_on_message_in_disk: i32 = 65_536, limit POSITIVE, "maxTransferBytesOnMessageInDisk", live, WORKS, "maximum bytes in one pull response for cold data";
+            max_transfer_count_on_message_in_disk: i32 = 8, limit POSITIVE, "maxTransferCountOnMessageInDisk", live, WORKS, "maximum messages in one pull response for cold data";
+            access_message_in_memory_max_ratio: i32 = 40, limit RATIO, "accessMessageInMemoryMaxRatio", live, WORKS, "data further than this percentage of physical memory from the end of the commit log counts as cold";
+            max_filter_message_size: i32 = 16_000, limit POSITIVE, "maxFilterMessageSize", live, WORKS, "maximum bytes of consume queue that one filtered pull scans";
+            travel_cq_file_num_when_get_message: i32 = 1, limit POSITIVE, "travelCqFileNumWhenGetMessage", live, idle("a pull reads as many files as it needs"), "maximum number of consume queue files that one pull reads";
+            reject_pull_consumer_enable: bool = false, "rejectPullConsumerEnable", live, WORKS, "rejects legacy pull consumers";
             enable_property_filter: bool = false, fast true, "enablePropertyFilter", live, WORKS, "lets consumers filter with SQL92 expressions";
             filter_support_retry: bool = false, "filterSupportRetry", live, idle(RETRY_FILTER), "applies SQL92 expressions to retried messages too";
-            use_server_side_reset_offset: bool = true, "useServerSideResetOffset", live, WORKS, "resets offsets in the broker, so that consumers need not be online";
-            enable_broadcast_offset_store: bool = true, "enableBroadcastOffsetStore", live, idle(PROXY), "remembers the progress of broadcast consumers behind a proxy";
-            flush_consumer_offset_interval: i32 = 5_000, limit POSITIVE, "flushConsumerOffsetInterval", restart, idle("what was committed is written down within half a second"), "milliseconds between writings of consumer offsets";
+            use_server_side_reset_offset: bool = true, "useServerSideResetOffset", live, WORKS, "resets offsets on the broker, so consumers do not need to be online";
+            enable_broadcast_offset_store: bool = true, "enableBroadcastOffsetStore", live, idle(PROXY), "stores the offsets of broadcasting consumers behind a proxy";
+            flush_consumer_offset_interval: i32 = 5_000, limit POSITIVE, "flushConsumerOffsetInterval", restart, idle("committed offsets are saved within half a second"), "milliseconds between saves of consumer offsets";
 
             // Clients.
-            notify_consumer_ids_changed_enable: bool = true, "notifyConsumerIdsChangedEnable", live, WORKS, "tells consumers when their group changes";
-            channel_expired_timeout: i64 = 120_000, limit POSITIVE_LONG, "channelExpiredTimeout", live, WORKS, "milliseconds without a heartbeat after which a consumer is forgotten";
-            subscription_expired_timeout: i64 = 600_000, limit POSITIVE_LONG, "subscriptionExpiredTimeout", live, idle("a subscription is known as long as a member repeats it"), "milliseconds after which a subscription that no heartbeat repeats is forgotten";
-            enable_register_producer: bool = true, "enableRegisterProducer", live, WORKS, "remembers producers from their heartbeats; they are forgotten only if rejectTransactionMessage is on, too";
-            server_channel_max_idle_time_seconds: i32 = 120, limit POSITIVE, "serverChannelMaxIdleTimeSeconds", restart, WORKS, "seconds without a byte after which a connection is closed";
-            server_socket_backlog: i32 = 1_024, limit POSITIVE, "serverSocketBacklog", restart, WORKS, "connections waiting to be accepted";
-            server_load_balancer_enable: bool = true, "serverLoadBalancerEnable", live, WORKS, "answers queue assignments";
-            default_message_request_mode: MessageRequestMode = MessageRequestMode::Pull, "defaultMessageRequestMode", live, WORKS, "how consumers of a group ask for messages unless told otherwise";
-            default_pop_share_queue_num: i32 = -1, "defaultPopShareQueueNum", live, WORKS, "other members whose queues a popping consumer shares; below 1 all";
-            revive_queue_num: i32 = 8, limit POSITIVE, "reviveQueueNum", restart, WORKS, "queues of the log from which popped messages are revived";
-            pop_polling_size: i32 = 1_024, limit NATURAL, "popPollingSize", live, WORKS, "pops of one group that may be held for one queue, or for any";
-            pop_from_retry_probability: i32 = 20, limit NATURAL, "popFromRetryProbability", live, WORKS, "per cent of pops that look at the retry topic first";
-            enable_retry_topic_v2: bool = false, "enableRetryTopicV2", live, WORKS, "puts retries of popped messages into %RETRY%<group>+<topic> instead of %RETRY%<group>_<topic>; both are read";
-            init_pop_offset_by_check_msg_in_mem: bool = true, "initPopOffsetByCheckMsgInMem", live, WORKS, "lets a new group on a young topic pop from its beginning";
-            store_reply_message_enable: bool = true, "storeReplyMessageEnable", live, WORKS, "stores reply messages besides passing them on";
-            metrics_exporter_type: MetricsExporterType = MetricsExporterType::Disable, fast MetricsExporterType::Prom, "metricsExporterType", restart, idle(METRICS), "where Apache's broker sends its metrics";
+            notify_consumer_ids_changed_enable: bool = true, "notifyConsumerIdsChangedEnable", live, WORKS, "notifies consumers when their group changes";
+            channel_expired_timeout: i64 = 120_000, limit POSITIVE_LONG, "channelExpiredTimeout", live, WORKS, "milliseconds without a heartbeat before a consumer is removed";
+            subscription_expired_timeout: i64 = 600_000, limit POSITIVE_LONG, "subscriptionExpiredTimeout", live, idle("a subscription is kept as long as a consumer's heartbeats include it"), "milliseconds before a subscription that is in no heartbeat is removed";
+            enable_register_producer: bool = true, "enableRegisterProducer", live, WORKS, "registers producers from their heartbeats; turning it off takes effect only if rejectTransactionMessage is on";
+            server_channel_max_idle_time_seconds: i32 = 120, limit POSITIVE, "serverChannelMaxIdleTimeSeconds", restart, WORKS, "seconds without traffic before a connection is closed";
+            server_socket_backlog: i32 = 1_024, limit POSITIVE, "serverSocketBacklog", restart, WORKS, "maximum number of connections waiting to be accepted";
+            server_load_balancer_enable: bool = true, "serverLoadBalancerEnable", live, WORKS, "enables queue assignment by the broker";
+            default_message_request_mode: MessageRequestMode = MessageRequestMode::Pull, "defaultMessageRequestMode", live, WORKS, "default consumption mode of a consumer group";
+            default_pop_share_queue_num: i32 = -1, "defaultPopShareQueueNum", live, WORKS, "number of other consumers whose queues a POP consumer shares; less than 1 means all";
+            revive_queue_num: i32 = 8, limit POSITIVE, "reviveQueueNum", restart, WORKS, "number of queues in the POP revive topic";
+            pop_polling_size: i32 = 1_024, limit NATURAL, "popPollingSize", live, WORKS, "maximum number of held POP requests per group and queue (requests for any queue count as one queue)";
+            pop_from_retry_probability: i32 = 20, limit NATURAL, "popFromRetryProbability", live, WORKS, "percentage of POP requests that read the retry topic first";
+            enable_retry_topic_v2: bool = false, "enableRetryTopicV2", live, WORKS, "writes POP retries to `%RETRY%<group>+<topic>` instead of `%RETRY%<group>_<topic>`; both are read";
+            init_pop_offset_by_check_msg_in_mem: bool = true, "initPopOffsetByCheckMsgInMem", live, WORKS, "lets a new POP group start at the beginning of a topic that has only recent messages";
+            store_reply_message_enable: bool = true, "storeReplyMessageEnable", live, WORKS, "stores reply messages in addition to forwarding them";
+            metrics_exporter_type: MetricsExporterType = MetricsExporterType::Disable, fast MetricsExporterType::Prom, "metricsExporterType", restart, idle(METRICS), "metrics exporter of Apache's broker";
             auto_delete_unused_stats: bool = true, "autoDeleteUnusedStats", live, WORKS, "drops the statistics of deleted topics and groups";
-            config_black_list: String = "configBlackList;brokerConfigPath".into(), "configBlackList", restart, WORKS, "keys that UPDATE_BROKER_CONFIG refuses, separated by `;`";
+            config_black_list: String = "configBlackList;brokerConfigPath".into(), "configBlackList", restart, WORKS, "keys that UPDATE_BROKER_CONFIG cannot change, separated by `;`";
 
             // Store: places and sizes.
-            store_path_root_dir: String = machine.under_home("store"), limit NOT_EMPTY, "storePathRootDir", restart, WORKS, "directory of the store; `rmq-lite start` keeps it in its data directory unless told otherwise";
-            store_path_commit_log: Option<String> = None, limit NOT_EMPTY, "storePathCommitLog", restart, WORKS, "directory of the commit log; unset, `commitlog` in the root";
-            store_path_consume_queue: Option<String> = None, limit NOT_EMPTY, "storePathConsumeQueue", restart, WORKS, "directory of the consume queues; unset, `consumequeue` in the root; Apache ignores the key";
-            store_path_index: Option<String> = None, limit NOT_EMPTY, "storePathIndex", restart, WORKS, "directory of the index; unset, `index` in the root; Apache ignores the key";
-            store_checkpoint: Option<String> = None, limit NOT_EMPTY, "storeCheckpoint", restart, WORKS, "the checkpoint file; unset, `checkpoint` in the root; Apache ignores the key";
-            abort_file: Option<String> = None, limit NOT_EMPTY, "abortFile", restart, WORKS, "the file that exists while the broker runs; unset, `abort` in the root; Apache ignores the key";
-            mapped_file_size_commit_log: i32 = 1_073_741_824, limit Limit::Range(1_024, i32::MAX as i64), "mappedFileSizeCommitLog", restart, WORKS, "bytes of one commit-log file";
-            mapped_file_size_consume_queue: i32 = 6_000_000, limit Limit::Range(20, i32::MAX as i64), "mappedFileSizeConsumeQueue", restart, WORKS, "bytes of one consume-queue file, rounded up to entries of 20 bytes";
+            store_path_root_dir: String = machine.under_home("store"), limit NOT_EMPTY, "storePathRootDir", restart, WORKS, "root directory of the store; `rmq-lite start` defaults to a location in its data directory";
+            store_path_commit_log: Option<String> = None, limit NOT_EMPTY, "storePathCommitLog", restart, WORKS, "directory of the commit log; defaults to `commitlog` in the store root";
+            store_path_consume_queue: Option<String> = None, limit NOT_EMPTY, "storePathConsumeQueue", restart, WORKS, "directory of the consume queues; defaults to `consumequeue` in the store root; Apache ignores this key";
+            store_path_index: Option<String> = None, limit NOT_EMPTY, "storePathIndex", restart, WORKS, "directory of the index; defaults to `index` in the store root; Apache ignores this key";
+            store_checkpoint: Option<String> = None, limit NOT_EMPTY, "storeCheckpoint", restart, WORKS, "path of the checkpoint file; defaults to `checkpoint` in the store root; Apache ignores this key";
+            abort_file: Option<String> = None, limit NOT_EMPTY, "abortFile", restart, WORKS, "path of the abort file, which exists while the broker runs; defaults to `abort` in the \
+             store root; Apache ignores this key";
+            mapped_file_size_commit_log: i32 = 1_073_741_824, limit Limit::Range(1_024, i32::MAX as i64), "mappedFileSizeCommitLog", restart, WORKS, "size of a commit log file in bytes";
+            mapped_file_size_consume_queue: i32 = 6_000_000, limit Limit::Range(20, i32::MAX as i64), "mappedFileSizeConsumeQueue", restart, WORKS, "size of a consume queue file in bytes, rounded up to a multiple of the 20-byte entry size";
             message_index_enable: bool = true, "messageIndexEnable", restart, WORKS, "indexes messages by key";
-            max_hash_slot_num: i32 = 5_000_000, limit POSITIVE, "maxHashSlotNum", restart, WORKS, "hash slots of one index file";
-            max_index_num: i32 = 20_000_000, limit POSITIVE, "maxIndexNum", restart, WORKS, "entries of one index file";
-            max_msgs_num_batch: i32 = 64, limit POSITIVE, "maxMsgsNumBatch", live, WORKS, "messages that one query may return at most";
-            default_query_max_num: i32 = 32, limit POSITIVE, "defaultQueryMaxNum", live, WORKS, "messages that a query returns unless it says how many";
-            message_index_safe: bool = false, "messageIndexSafe", restart, idle("the index never limits what recovery trusts"), "lets the index limit what recovery trusts";
+            max_hash_slot_num: i32 = 5_000_000, limit POSITIVE, "maxHashSlotNum", restart, WORKS, "number of hash slots per index file";
+            max_index_num: i32 = 20_000_000, limit POSITIVE, "maxIndexNum", restart, WORKS, "number of entries per index file";
+            max_msgs_num_batch: i32 = 64, limit POSITIVE, "maxMsgsNumBatch", live, WORKS, "maximum number of messages that one query returns";
+            default_query_max_num: i32 = 32, limit POSITIVE, "defaultQueryMaxNum", live, WORKS, "default number of messages that a query returns";
+            message_index_safe: bool = false, "messageIndexSafe", restart, idle("the index never affects where recovery starts"), "takes the index into account when choosing where recovery starts";
 
             // Store: durability.
-            flush_disk_type: FlushDiskType = FlushDiskType::AsyncFlush, "flushDiskType", live, WORKS, "when a send is acknowledged: once it is on the disk, or at once";
-            sync_flush_timeout: i32 = 5_000, limit POSITIVE, "syncFlushTimeout", live, WORKS, "milliseconds to wait for the disk before a send is answered FLUSH_DISK_TIMEOUT";
+            flush_disk_type: FlushDiskType = FlushDiskType::AsyncFlush, "flushDiskType", live, WORKS, "SYNC_FLUSH acknowledges a send after it is flushed to disk; ASYNC_FLUSH acknowledges it immediately";
+            sync_flush_timeout: i32 = 5_000, limit POSITIVE, "syncFlushTimeout", live, WORKS, "milliseconds to wait for a flush before a send returns FLUSH_DISK_TIMEOUT";
             flush_interval_commit_log: i32 = 500, limit POSITIVE, "flushIntervalCommitLog", live, WORKS, "milliseconds between flushes of the commit log with ASYNC_FLUSH";
-            flush_commit_log_timed: bool = true, "flushCommitLogTimed", restart, idle("the commit log is flushed each interval in any case"), "flushes the commit log each interval, even when messages come in between";
-            flush_commit_log_least_pages: i32 = 4, limit NATURAL, "flushCommitLogLeastPages", live, WORKS, "pages of 4 KiB that make a flush of the commit log worth while";
-            flush_commit_log_thorough_interval: i32 = 10_000, limit NATURAL, "flushCommitLogThoroughInterval", live, WORKS, "milliseconds after which the commit log is flushed however little there is";
+            flush_commit_log_timed: bool = true, "flushCommitLogTimed", restart, idle("the commit log is always flushed once per interval"), "flushes the commit log at a fixed interval instead of when messages arrive";
+            flush_commit_log_least_pages: i32 = 4, limit NATURAL, "flushCommitLogLeastPages", live, WORKS, "minimum number of dirty 4 KiB pages for a commit log flush";
+            flush_commit_log_thorough_interval: i32 = 10_000, limit NATURAL, "flushCommitLogThoroughInterval", live, WORKS, "milliseconds after which the commit log is flushed regardless of flushCommitLogLeastPages";
             flush_interval_consume_queue: i32 = 1_000, limit POSITIVE, "flushIntervalConsumeQueue", live, WORKS, "milliseconds between flushes of the consume queues";
-            flush_consume_queue_least_pages: i32 = 2, limit NATURAL, "flushConsumeQueueLeastPages", live, WORKS, "pages of 4 KiB that make a flush of a consume queue worth while";
-            flush_consume_queue_thorough_interval: i32 = 60_000, limit NATURAL, "flushConsumeQueueThoroughInterval", live, WORKS, "milliseconds after which consume queues are flushed however little there is";
-            check_crc_on_recover: bool = true, "checkCRCOnRecover", restart, WORKS, "checks the bodies of recovered messages";
-            duplication_enable: bool = false, "duplicationEnable", restart, idle(REPLICATION), "leaves dispatching to an outside replicator";
-            flush_delay_offset_interval: i64 = 10_000, limit POSITIVE_LONG, "flushDelayOffsetInterval", restart, idle(DELAYS), "milliseconds between writings of the delay levels' progress";
+            flush_consume_queue_least_pages: i32 = 2, limit NATURAL, "flushConsumeQueueLeastPages", live, WORKS, "minimum number of dirty 4 KiB pages for a consume queue flush";
+            flush_consume_queue_thorough_interval: i32 = 60_000, limit NATURAL, "flushConsumeQueueThoroughInterval", live, WORKS, "milliseconds after which consume queues are flushed regardless of flushConsumeQueueLeastPages";
+            check_crc_on_recover: bool = true, "checkCRCOnRecover", restart, WORKS, "verifies the CRC of message bodies during recovery";
+            duplication_enable: bool = false, "duplicationEnable", restart, idle(REPLICATION), "leaves dispatching to an external replicator";
+            flush_delay_offset_interval: i64 = 10_000, limit POSITIVE_LONG, "flushDelayOffsetInterval", restart, idle(DELAYS), "milliseconds between saves of the delay level offsets";
 
             // Store: deletion.
             delete_when: String = "04".into(), limit HOURS, "deleteWhen", live, WORKS, "hours of the day at which expired files are deleted, `00` to `23`, separated by `;`";
-            file_reserved_time: i32 = 72, limit NATURAL, "fileReservedTime", live, WORKS, "hours after its last message that a commit-log file is kept";
-            disk_max_used_space_ratio: i32 = 75, limit RATIO, "diskMaxUsedSpaceRatio", live, WORKS, "per cent of the disk in use from which expired files are deleted at any hour; taken into 10 to 95 as by Apache";
-            disk_space_clean_forcibly_ratio: i32 = 85, limit RATIO, "diskSpaceCleanForciblyRatio", live, idle(DISK_GUARD), "per cent of the disk in use from which files are deleted before they expire";
-            disk_space_warning_level_ratio: i32 = 90, limit RATIO, "diskSpaceWarningLevelRatio", live, idle(DISK_GUARD), "per cent of the disk in use from which Apache refuses writes";
+            file_reserved_time: i32 = 72, limit NATURAL, "fileReservedTime", live, WORKS, "hours to keep a commit log file after its last message";
+            disk_max_used_space_ratio: i32 = 75, limit RATIO, "diskMaxUsedSpaceRatio", live, WORKS, "disk usage in percent above which expired files are deleted at any hour; clamped to between \
+             10 and 95, as in Apache";
+            disk_space_clean_forcibly_ratio: i32 = 85, limit RATIO, "diskSpaceCleanForciblyRatio", live, idle(DISK_GUARD), "disk usage in percent above which files are deleted before they expire";
+            disk_space_warning_level_ratio: i32 = 90, limit RATIO, "diskSpaceWarningLevelRatio", live, idle(DISK_GUARD), "disk usage in percent above which Apache rejects writes";
             clean_file_forcibly_enable: bool = true, "cleanFileForciblyEnable", live, WORKS, "allows deleting files before they expire when the disk is nearly full";
-            delete_file_batch_max: i32 = 10, limit POSITIVE, "deleteFileBatchMax", live, WORKS, "commit-log files that one round deletes";
-            clean_resource_interval: i32 = 10_000, limit POSITIVE, "cleanResourceInterval", live, WORKS, "milliseconds between rounds of deletion";
-            delete_commit_log_files_interval: i32 = 100, limit NATURAL, "deleteCommitLogFilesInterval", live, idle(UNLINK), "milliseconds between two deletions of commit-log files";
-            delete_consume_queue_files_interval: i32 = 100, limit NATURAL, "deleteConsumeQueueFilesInterval", live, idle(UNLINK), "milliseconds between two deletions of consume-queue files";
-            destroy_maped_file_interval_forcibly: i32 = 120_000, limit NATURAL, "destroyMapedFileIntervalForcibly", live, idle(NOTHING_HANGS), "milliseconds after which a deleted file that is still being read is taken away";
+            delete_file_batch_max: i32 = 10, limit POSITIVE, "deleteFileBatchMax", live, WORKS, "maximum number of commit log files deleted per cleanup";
+            clean_resource_interval: i32 = 10_000, limit POSITIVE, "cleanResourceInterval", live, WORKS, "milliseconds between cleanups";
+            delete_commit_log_files_interval: i32 = 100, limit NATURAL, "deleteCommitLogFilesInterval", live, idle(UNLINK), "milliseconds between deletions of commit log files";
+            delete_consume_queue_files_interval: i32 = 100, limit NATURAL, "deleteConsumeQueueFilesInterval", live, idle(UNLINK), "milliseconds between deletions of consume queue files";
+            destroy_maped_file_interval_forcibly: i32 = 120_000, limit NATURAL, "destroyMapedFileIntervalForcibly", live, idle(NOTHING_HANGS), "milliseconds before a deleted file that is still being read is forcibly removed";
             redelete_hanged_file_interval: i32 = 120_000, limit NATURAL, "redeleteHangedFileInterval", live, idle(NOTHING_HANGS), "milliseconds between attempts to delete a file that is still being read";
 
             // Replication.
-            slave_read_enable: bool = false, "slaveReadEnable", live, WORKS, "lets consumers read from a slave when the master is busy; the slave of `start --slave` has it set, and a slave whose master is away serves them in any case";
-            ha_listen_port: i32 = 0, limit Limit::Range(i32::MIN as i64, 65_535), "haListenPort", restart, WORKS, "port for slaves; 0 or less is the one above listenPort";
-            ha_master_address: Option<String> = None, "haMasterAddress", restart, WORKS, "master's replication address, `host:port`, for a slave that should not ask the NameServer";
-            ha_send_heartbeat_interval: i32 = 5_000, limit POSITIVE, "haSendHeartbeatInterval", restart, WORKS, "milliseconds between heartbeats of replication";
-            ha_housekeeping_interval: i32 = 20_000, limit POSITIVE, "haHousekeepingInterval", restart, WORKS, "milliseconds without a word after which replication reconnects";
-            ha_transfer_batch_size: i32 = 32_768, limit POSITIVE, "haTransferBatchSize", restart, WORKS, "bytes of one replication frame";
-            ha_max_gap_not_in_sync: i32 = 268_435_456, limit POSITIVE, "haMaxGapNotInSync", live, WORKS, "bytes that a slave may lag and still count as in sync";
-            slave_timeout: i32 = 3_000, limit POSITIVE, "slaveTimeout", live, WORKS, "milliseconds to wait for slaves before a send is answered FLUSH_SLAVE_TIMEOUT";
-            put_message_timeout: i32 = 8_000, limit POSITIVE, "putMessageTimeout", live, idle(REPLICATION), "milliseconds after which a send that waits for disk and slaves is given up";
-            in_sync_replicas: i32 = 1, limit POSITIVE, "inSyncReplicas", live, WORKS, "copies, the master's included, that SYNC_MASTER waits for; while it is not set, 2 (Apache: 1, so that it waits for nobody)";
-            min_in_sync_replicas: i32 = 1, limit POSITIVE, "minInSyncReplicas", live, idle(REPLICATION), "copies that must be in sync for a send to be accepted";
-            total_replicas: i32 = 1, limit POSITIVE, "totalReplicas", restart, idle(REPLICATION), "copies in the group";
+            slave_read_enable: bool = false, "slaveReadEnable", live, WORKS, "lets consumers read from a slave when the master is busy; on for the slave of `rmq-lite \
+             start --slave`; a slave always serves reads while its master is down";
+            ha_listen_port: i32 = 0, limit Limit::Range(i32::MIN as i64, 65_535), "haListenPort", restart, WORKS, "port for slaves; 0 or less means listenPort plus 1";
+            ha_master_address: Option<String> = None, "haMasterAddress", restart, WORKS, "the master's replication address as `host:port`; if unset, a slave gets it from the NameServer";
+            ha_send_heartbeat_interval: i32 = 5_000, limit POSITIVE, "haSendHeartbeatInterval", restart, WORKS, "milliseconds between replication heartbeats";
+            ha_housekeeping_interval: i32 = 20_000, limit POSITIVE, "haHousekeepingInterval", restart, WORKS, "milliseconds without traffic before the replication connection is reopened";
+            ha_transfer_batch_size: i32 = 32_768, limit POSITIVE, "haTransferBatchSize", restart, WORKS, "maximum size of a replication frame in bytes";
+            ha_max_gap_not_in_sync: i32 = 268_435_456, limit POSITIVE, "haMaxGapNotInSync", live, WORKS, "maximum lag in bytes for a slave to count as in sync";
+            slave_timeout: i32 = 3_000, limit POSITIVE, "slaveTimeout", live, WORKS, "milliseconds to wait for slaves before a send returns FLUSH_SLAVE_TIMEOUT";
+            put_message_timeout: i32 = 8_000, limit POSITIVE, "putMessageTimeout", live, idle(REPLICATION), "milliseconds before a send that waits for the disk and slaves times out";
+            in_sync_replicas: i32 = 1, limit POSITIVE, "inSyncReplicas", live, WORKS, "number of replicas, including the master, that SYNC_MASTER waits for; 2 if unset (Apache \
+             uses 1, so it waits for no slave)";
+            min_in_sync_replicas: i32 = 1, limit POSITIVE, "minInSyncReplicas", live, idle(REPLICATION), "minimum number of in-sync replicas for a send to be accepted";
+            total_replicas: i32 = 1, limit POSITIVE, "totalReplicas", restart, idle(REPLICATION), "number of replicas in the broker group";
         }
         texts {
             "brokerConfigPath": Option<String> = None, PLACES;
@@ -634,10 +644,10 @@ key_table! {
             "checkTransactionMessageEnable": Option<bool> = None, OLDER;
         }
         aliases {
-            "preferredLeaderIds" => "preferredLeaderId", "it is the name that the DLedger library has for it";
-            "destroyMappedFileIntervalForcibly" => "destroyMapedFileIntervalForcibly", "Apache's key is misspelt";
-            "mapedFileSizeCommitLog" => "mappedFileSizeCommitLog", "its name in 4.4 and before";
-            "mapedFileSizeConsumeQueue" => "mappedFileSizeConsumeQueue", "its name in 4.4 and before";
+            "preferredLeaderIds" => "preferredLeaderId", "the name that the DLedger library uses";
+            "destroyMappedFileIntervalForcibly" => "destroyMapedFileIntervalForcibly", "Apache's key is misspelled";
+            "mapedFileSizeCommitLog" => "mappedFileSizeCommitLog", "its name in 4.4 and earlier";
+            "mapedFileSizeConsumeQueue" => "mappedFileSizeConsumeQueue", "its name in 4.4 and earlier";
             "haSlaveFallbehindMax" => "haMaxGapNotInSync", "its name before 5.0";
         }
         important {

@@ -1,6 +1,6 @@
-//! Generates `docs/configuration.md` from the tables; the test fails when the file in the tree differs.
+//! Generates `docs/reference/configuration.md` from the tables; the test fails when the file in the tree differs.
 //!
-//! `UPDATE_DOCS=1 cargo test configuration_page` rewrites it.
+//! `UPDATE_DOCS=1 cargo test --lib configuration_page` rewrites it.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -8,41 +8,51 @@ use std::path::Path;
 
 use super::{BrokerKeys, Effect, Key, Limit, Machine, NamesrvKeys, Timings};
 
-const INTRODUCTION: &str = "\
-# Configuration
+const INTRODUCTION: &str = r#"# Configuration
 
-<!-- Made from src/config/keys: change the tables there, then run `UPDATE_DOCS=1 cargo test configuration_page`. -->
+<!-- Generated from src/config/keys. Edit the tables there, then run `UPDATE_DOCS=1 cargo test --lib configuration_page`. -->
 
-Nothing has to be configured: `rmq-lite start` works as it is. Every RocketMQ key can be set in a `.properties` file
-(`-c broker.conf`, the format of Apache's `broker.conf`), with `--set key=value`, or with a variable such as
-`RMQ_LITE_flushDiskType=SYNC_FLUSH`. Whatever is stronger wins:
+`rmq-lite start` needs no configuration. To change a RocketMQ key, use a file in the format of Apache's `broker.conf`, a flag
+or an environment variable:
+
+```sh
+rmq-lite start -c broker.conf
+rmq-lite start --set flushDiskType=SYNC_FLUSH
+RMQ_LITE_flushDiskType=SYNC_FLUSH rmq-lite start
+```
+
+## Precedence
+
+From highest to lowest:
 
 1. `--set key=value`
-2. flags such as `--broker-port`, and their variables such as `RMQ_LITE_BROKER_PORT` (`rmq-lite start --help` lists them)
-3. variables such as `RMQ_LITE_listenPort`
-4. the file given with `-c`, or, where `rmq-lite start` got none, what `mqadmin updateBrokerConfig` and
-   `updateNamesrvConfig` changed in former runs (`broker/config/broker.properties` and `namesrv/namesrv.properties`
-   in the data directory)
-5. the defaults
+2. Flags such as `--broker-port`, and their variables such as `RMQ_LITE_BROKER_PORT` (see `rmq-lite start --help`)
+3. Key variables such as `RMQ_LITE_listenPort`
+4. The file given with `-c`. Without `-c`, `rmq-lite start` reads the runtime changes of earlier runs from
+   `broker/config/broker.properties` and `namesrv/namesrv.properties` in the data directory.
+5. The defaults
 
-What differs from Apache:
+## Changing keys at runtime
 
-- A value that is not allowed stops the start with file, line, key, value and what is allowed; Apache silently keeps its
-  default. Blanks around a value do no harm.
+Use `mqadmin updateBrokerConfig` or `mqadmin updateNamesrvConfig`. Keys marked "live" take effect immediately, the others after
+a restart. If the server was started with `-c`, the changed keys are written to that file and its other lines are kept.
+Without `-c`, `rmq-lite broker` and `rmq-lite namesrv` behave like Apache: they write the changes to a file that the next start
+does not read.
+
+## Differences from Apache
+
+- An invalid value stops the server from starting. The error shows the file, line, key, value and allowed values. Apache
+  silently keeps the default. Whitespace around a value is ignored.
 - The file is read as UTF-8, with or without a byte order mark, or as UTF-16. An entry that is not valid UTF-8 is read as
-  ISO-8859-1, as Apache reads all of them. If a store exists under the ISO-8859-1 spelling of a path, it stays in use and a
-  warning says so. Values that the server writes to the file use `\\uXXXX` escapes, which Apache reads the same way.
-- A `#` after a blank starts a comment, as in `brokerName=broker-a  # main`. A warning names the line, because Apache takes the
-  comment for part of the value. Write `\\#` for a `#` that belongs to the value.
-- A key nobody knows is named in a warning, with the known key it resembles; it never stops a start.
-- A key without effect here is accepted and reported by `getBrokerConfig`, with one line that says why.
-- `storePathConsumeQueue`, `storePathIndex`, `storeCheckpoint` and `abortFile`, which Apache ignores, do what they say.
-- Some defaults are kinder. They are in the column \"fast\"; `--timings apache` brings back Apache's own.
-
-\"Live\" keys follow `mqadmin updateBrokerConfig` at once, the others after a restart. With `-c` both commands set the
-changed keys in that file, which keeps its other lines. A `broker` or `namesrv` alone that is started without `-c` keeps
-Apache's ways: it writes the changes to a file that its next start does not read.
-";
+  ISO-8859-1, which Apache uses for all entries. If a store exists under the ISO-8859-1 spelling of a path, it stays in use,
+  with a warning. The server writes values with `\uXXXX` escapes, which Apache reads the same way.
+- A `#` after whitespace starts a comment, as in `brokerName=broker-a  # main`. This logs a warning, because Apache reads the
+  comment as part of the value. Write `\#` for a literal `#`.
+- An unknown key is ignored with a warning that suggests the closest known key.
+- A key that has no effect in rmq-lite is accepted and reported by `getBrokerConfig`. Setting it logs the reason.
+- `storePathConsumeQueue`, `storePathIndex`, `storeCheckpoint` and `abortFile` work. Apache ignores them.
+- Some defaults are tuned for development. They are in the "Fast default" column; `--timings apache` restores Apache's.
+"#;
 
 fn page() -> String {
     // Stands for any machine: paths in the home directory are shown as $HOME.
@@ -60,12 +70,12 @@ fn page() -> String {
     working(BrokerKeys::table(), |key| broker.get(key), |key| fast.get(key), &mut page);
     page.push_str("\n## NameServer\n");
     working(NamesrvKeys::table(), |key| namesrv.get(key), |key| namesrv.get(key), &mut page);
-    page.push_str("\n## Other spellings\n\n| written | read as | because |\n| --- | --- | --- |\n");
+    page.push_str("\n## Aliases\n\n| Alias | Key | Reason |\n| --- | --- | --- |\n");
     for (alias, meant, why) in BrokerKeys::ALIASES {
         writeln!(page, "| `{alias}` | `{meant}` | {why} |").unwrap();
     }
     page.push_str(
-        "\n## Broker keys without effect\n\nAccepted, checked and reported. Defaults that follow the number of \
+        "\n## Broker keys without effect\n\nThese keys are accepted, validated and reported. Defaults that depend on the number of \
          processors are shown for four.\n",
     );
     idle(BrokerKeys::table(), |key| broker.get(key), |key| fast.get(key), &mut page);
@@ -80,7 +90,7 @@ fn working(
     fast: impl Fn(&str) -> Option<String>,
     page: &mut String,
 ) {
-    page.push_str("\n| key | default | fast | allowed | live | what it is for |\n| --- | --- | --- | --- | --- | --- |\n");
+    page.push_str("\n| Key | Default | Fast default | Allowed | Live | Description |\n| --- | --- | --- | --- | --- | --- |\n");
     for key in table.iter().filter(|key| key.effect == Effect::Works) {
         let fast = if key.fast { code(fast(key.name)) } else { String::new() };
         let live = if key.live { "live" } else { "" };
@@ -94,7 +104,7 @@ fn allowed(key: &Key) -> String {
     const OPEN_ENDS: [i64; 2] = [i32::MAX as i64, i64::MAX];
     match key.limit {
         Limit::Range(from, to) if from == i64::from(i32::MIN) => format!("up to {to}"),
-        Limit::Range(from, to) if OPEN_ENDS.contains(&to) => format!("{from} and more"),
+        Limit::Range(from, to) if OPEN_ENDS.contains(&to) => format!("{from} or more"),
         Limit::Range(from, to) => format!("{from} to {to}"),
         Limit::Rule(words, _) => words.to_owned(),
         Limit::Any => key.kind.to_string(),
@@ -139,7 +149,7 @@ fn code(value: Option<String>) -> String {
 /// The page in the tree matches the tables.
 #[test]
 fn configuration_page() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/configuration.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/configuration.md");
     let page = page();
     if std::env::var_os("UPDATE_DOCS").is_some_and(|value| value == "1") {
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -148,6 +158,6 @@ fn configuration_page() {
     let found = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         found == page,
-        "docs/configuration.md is stale: run `UPDATE_DOCS=1 cargo test configuration_page` and commit it"
+        "docs/reference/configuration.md is stale: run `UPDATE_DOCS=1 cargo test --lib configuration_page` and commit it"
     );
 }

@@ -109,7 +109,7 @@ macro_rules! key_table {
                         key: None,
                         changed: former.as_deref() != Some(value),
                         live: false,
-                        note: Some(format!("{origin}: {key} is not a known key and is ignored{guess}")),
+                        note: Some(format!("{origin}: unknown key \"{key}\" is ignored{guess}")),
                     });
                 };
                 let Some(text) = known.accept(value) else {
@@ -128,7 +128,7 @@ macro_rules! key_table {
                 let alias = Self::ALIASES.iter().find(|alias| alias.0 == key);
                 let note = match (known.effect, alias) {
                     ($crate::config::keys::Effect::None(reason), _) => {
-                        Some(format!("{origin}: {key} has no effect here: {reason}"))
+                        Some(format!("{origin}: {key} has no effect in rmq-lite: {reason}"))
                     }
                     (_, Some(alias)) => Some(format!("{origin}: {key} is read as {} ({})", alias.1, alias.2)),
                     _ => None,

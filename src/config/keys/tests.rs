@@ -135,12 +135,12 @@ fn blanks_are_dropped() {
 fn bad_values() {
     let before = apache();
     for (key, value, allowed) in [
-        ("brokerId", "abc", "a whole number from -1 to 9223372036854775807"),
-        ("brokerId", "", "a whole number from -1 to 9223372036854775807"),
-        ("fileReservedTime", "3.5", "a whole number from 0 to 2147483647"),
-        ("listenPort", "70000", "a whole number from 0 to 65535"),
-        ("mappedFileSizeCommitLog", "1073741824L", "a whole number from 1024 to 2147483647"),
-        ("mappedFileSizeCommitLog", "4294967296", "a whole number from 1024 to 2147483647"),
+        ("brokerId", "abc", "an integer from -1 to 9223372036854775807"),
+        ("brokerId", "", "an integer from -1 to 9223372036854775807"),
+        ("fileReservedTime", "3.5", "an integer from 0 to 2147483647"),
+        ("listenPort", "70000", "an integer from 0 to 65535"),
+        ("mappedFileSizeCommitLog", "1073741824L", "an integer from 1024 to 2147483647"),
+        ("mappedFileSizeCommitLog", "4294967296", "an integer from 1024 to 2147483647"),
         ("autoCreateTopicEnable", "yes", "true or false"),
         ("autoCreateTopicEnable", "1", "true or false"),
         ("autoCreateTopicEnable", "", "true or false"),
@@ -148,15 +148,15 @@ fn bad_values() {
         ("flushDiskType", "sync_flush", "SYNC_FLUSH, ASYNC_FLUSH"),
         ("deleteWhen", "4am", "hours from 00 to 23 separated by `;`"),
         ("deleteWhen", "24", "hours from 00 to 23 separated by `;`"),
-        ("messageDelayLevel", "1s  5s", "times such as `5s 10m 2h 1d` separated by blanks"),
-        ("messageDelayLevel", "", "times such as `5s 10m 2h 1d` separated by blanks"),
-        ("brokerName", "  ", "any text but an empty one"),
-        ("ackMessageThreadPoolNums", "many", "a whole number from -2147483648 to 2147483647"),
+        ("messageDelayLevel", "1s  5s", "durations such as `5s 10m 2h 1d`, separated by spaces"),
+        ("messageDelayLevel", "", "durations such as `5s 10m 2h 1d`, separated by spaces"),
+        ("brokerName", "  ", "a non-empty string"),
+        ("ackMessageThreadPoolNums", "many", "an integer from -2147483648 to 2147483647"),
         ("logicalDiskSpaceCleanForciblyThreshold", "NaN", "a number"),
     ] {
         let mut keys = before.clone();
         let error = keys.set(key, value, flag()).unwrap_err();
-        assert_eq!(error.to_string(), format!("--set: {key}={value} is not valid; allowed is {allowed}"));
+        assert_eq!(error.to_string(), format!("--set: {key}={value} is not valid; expected {allowed}"));
         assert_eq!(keys, before, "{key}");
     }
 }
@@ -186,7 +186,7 @@ fn file_and_line() {
         apache().apply(&properties::parse(text).unwrap(), Path::new("conf/b.properties")).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "conf/b.properties:3: fileReservedTime=soon is not valid; allowed is a whole number from 0 to 2147483647"
+        "conf/b.properties:3: fileReservedTime=soon is not valid; expected an integer from 0 to 2147483647"
     );
 }
 
@@ -197,14 +197,14 @@ fn unknown_keys() {
     let note = |keys: &mut BrokerKeys, key: &str| keys.set(key, "7", flag()).unwrap().note.unwrap();
     assert_eq!(
         note(&mut keys, "defualtTopicQueueNum"),
-        "--set: defualtTopicQueueNum is not a known key and is ignored; did you mean \"defaultTopicQueueNums\"?"
+        "--set: unknown key \"defualtTopicQueueNum\" is ignored; did you mean \"defaultTopicQueueNums\"?"
     );
     assert_eq!(
         note(&mut keys, "BrokerName"),
-        "--set: BrokerName is not a known key and is ignored; did you mean \"brokerName\"?"
+        "--set: unknown key \"BrokerName\" is ignored; did you mean \"brokerName\"?"
     );
-    assert_eq!(note(&mut keys, "qwertz"), "--set: qwertz is not a known key and is ignored");
-    assert_eq!(note(&mut keys, ""), "--set:  is not a known key and is ignored");
+    assert_eq!(note(&mut keys, "qwertz"), "--set: unknown key \"qwertz\" is ignored");
+    assert_eq!(note(&mut keys, ""), "--set: unknown key \"\" is ignored");
     assert_eq!(keys.get("qwertz").as_deref(), Some("7"));
     assert!(keys.to_properties_text().contains("\nqwertz=7\n"));
 }
@@ -217,7 +217,7 @@ fn aliases_and_idle_keys() {
     assert_eq!(applied.key, Some("mappedFileSizeCommitLog"));
     assert_eq!(
         applied.note.unwrap(),
-        "--set: mapedFileSizeCommitLog is read as mappedFileSizeCommitLog (its name in 4.4 and before)"
+        "--set: mapedFileSizeCommitLog is read as mappedFileSizeCommitLog (its name in 4.4 and earlier)"
     );
     assert_eq!(keys.mapped_file_size_commit_log, 65_536);
     let applied = keys.set("destroyMappedFileIntervalForcibly", "5", flag()).unwrap();
@@ -226,7 +226,7 @@ fn aliases_and_idle_keys() {
     let note = keys.set("checkTransactionMessageEnable", "false", flag()).unwrap().note.unwrap();
     assert_eq!(
         note,
-        "--set: checkTransactionMessageEnable has no effect here: RocketMQ dropped it before 5.3"
+        "--set: checkTransactionMessageEnable has no effect in rmq-lite: RocketMQ removed it before 5.3"
     );
     assert_eq!(keys.get("checkTransactionMessageEnable").as_deref(), Some("false"));
 }

@@ -24,10 +24,10 @@ impl Kind {
     pub(super) fn allowed(self) -> String {
         match self {
             Self::Boolean => "true or false".to_owned(),
-            Self::Int => format!("a whole number from {} to {}", i32::MIN, i32::MAX),
-            Self::Long => format!("a whole number from {} to {}", i64::MIN, i64::MAX),
+            Self::Int => format!("an integer from {} to {}", i32::MIN, i32::MAX),
+            Self::Long => format!("an integer from {} to {}", i64::MIN, i64::MAX),
             Self::Double => "a number".to_owned(),
-            Self::Text => "any text".to_owned(),
+            Self::Text => "any string".to_owned(),
             Self::Word(words) => words.join(", "),
         }
     }

@@ -22,7 +22,10 @@ impl Check<'_> {
     pub(super) fn config(&mut self) -> Result<(), Error> {
         let dir = self.options.root.join("config");
         let Ok(listed) = std::fs::read_dir(&dir) else {
-            self.report.note(&dir, "there is no configuration: a start makes topics and groups anew");
+            self.report.note(
+                &dir,
+                "the configuration is missing; the next start will use default topics and groups",
+            );
             return Ok(());
         };
         let mut paths: Vec<_> = listed
@@ -37,11 +40,11 @@ impl Check<'_> {
             {
                 let backup = with_suffix(&path, ".bak");
                 let what = if read_json::<Value>(&backup).is_ok() {
-                    "it cannot be read; a start takes the .bak beside it"
+                    "the file is unreadable; the next start will use its .bak"
                 } else {
-                    "it cannot be read, and there is no .bak that can: a start refuses it"
+                    "the file is unreadable and has no readable .bak; the server will not start"
                 };
-                self.report.differs(&path, None, what, "the JSON that Apache writes", problem);
+                self.report.differs(&path, None, what, "JSON in Apache's format", problem);
             }
         }
         let path = dir.join("topics.json");
@@ -50,7 +53,13 @@ impl Check<'_> {
             match read.or_else(|_| read_json::<TopicConfigSerializeWrapper>(&with_suffix(&path, ".bak"))) {
                 Ok(topics) => self.topics = Some(topics.topic_config_table.into_keys().collect()),
                 Err(problem) => {
-                    self.report.differs(&path, None, "it does not hold topics", "topicConfigTable", problem);
+                    self.report.differs(
+                        &path,
+                        None,
+                        "the file has no topic table",
+                        "topicConfigTable",
+                        problem,
+                    );
                 }
             }
         }
@@ -65,7 +74,13 @@ impl Check<'_> {
             for (key, queues) in file.offset_table {
                 let (topic, group) = key.split_once('@').unwrap_or((&key, ""));
                 for (queue_id, offset) in queues {
-                    self.offset(&path, &format!("group {group} on {topic}"), topic, queue_id, offset)?;
+                    self.offset(
+                        &path,
+                        &format!("group \"{group}\" on topic \"{topic}\""),
+                        topic,
+                        queue_id,
+                        offset,
+                    )?;
                 }
             }
         }
@@ -92,7 +107,7 @@ impl Check<'_> {
         let is_beyond = offset > queue.first() && before.is_none_or(|entry| entry.is_unused());
         if offset < 0 || is_beyond {
             let expected = format!("an offset within queue {queue_id}");
-            let what = format!("the progress of {whose} is beyond its queue");
+            let what = format!("the offset of {whose} is outside its queue");
             if self.unclean {
                 self.report.note(path, format!("{what}: {offset}"));
             } else {
@@ -110,20 +125,20 @@ impl Check<'_> {
                 self.report.differs(
                     &path,
                     None,
-                    "the timers' checkpoint is cut short",
+                    "the timer checkpoint is truncated",
                     "4096 bytes",
                     format!("{found} bytes"),
                 );
             }
             Ok(Some((checkpoint, _))) if checkpoint.last_timer_queue_offset < 0 => {
-                self.report.damage(&path, Some(16), "the queue offset of the timers is negative");
+                self.report.damage(&path, Some(16), "the timer queue offset is negative");
             }
             Ok(_) => {}
             Err(source) => return Err(Error::Io { path, action: "read", source }),
         }
         let listing = list(&self.options.root.join("timerlog"))?;
         for foreign_file in &listing.foreign_files {
-            self.report.damage(foreign_file, None, "this file does not belong into the timers' log");
+            self.report.damage(foreign_file, None, "unexpected file in the timer log directory");
         }
         for two in listing.files.windows(2) {
             if two[0].end() != two[1].offset {
@@ -131,7 +146,7 @@ impl Check<'_> {
                 self.report.differs(
                     &two[1].path,
                     None,
-                    "a file of the timers' log before this one is missing or cut short",
+                    "the previous timer log file is missing or truncated",
                     expected,
                     format!("{:020}", two[1].offset),
                 );
@@ -150,14 +165,14 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, String> {
     let meta = std::fs::metadata(path).map_err(|cause| cause.to_string())?;
     if meta.len() > CONFIG_BYTES_MAX {
-        return Err(format!("it has {} bytes", meta.len()));
+        return Err(format!("a file of {} bytes", meta.len()));
     }
     let text = std::fs::read(path).map_err(|cause| cause.to_string())?;
     if text.iter().all(u8::is_ascii_whitespace) {
-        return Err("it is empty".to_owned());
+        return Err("an empty file".to_owned());
     }
     if text.iter().all(|&byte| byte == 0) {
-        return Err("it holds only zeros".to_owned());
+        return Err("only zeros".to_owned());
     }
     fastjson::from_slice(&text).map_err(|cause| cause.to_string())
 }

@@ -136,7 +136,7 @@ fn a_killed_store_is_clean() {
     write_at(&log, end as u64 % LOG_FILE, &[0, 0, 1, 0, 0xDA, 0xA3, 0x20, 0xA7, 1, 2, 3]);
     let report = check(&options, UNWATCHED).unwrap();
     assert!(report.clean, "{:#?}", damages(&report));
-    assert!(report.findings.iter().any(|finding| finding.what.contains("unfinished message")), "{report:#?}");
+    assert!(report.findings.iter().any(|finding| finding.what.contains("incomplete message")), "{report:#?}");
     let store = open(&options).unwrap();
     store.stop();
     drop(store);
@@ -163,10 +163,10 @@ fn damaged_log() {
         (size - 120, b"??", "checksum"),
         (4, &[0xDA, 0xA3, 0x20, 0xAF], "newer RocketMQ"),
         (4, b"????", "a message | the bytes"),
-        (0, &[0x7F, 0xFF, 0xFF, 0xFF], "claims 2147483647 bytes"),
-        (28, &[0, 0, 0, 0, 0, 0, 0, 9], "a message of physical offset 9"),
+        (0, &[0x7F, 0xFF, 0xFF, 0xFF], "declared size of 2147483647 bytes"),
+        (28, &[0, 0, 0, 0, 0, 0, 0, 9], "a message with physical offset 9"),
         (84, &[0x7F, 0, 0, 0], "has an inconsistent body length"),
-        (0, &vec![0; size as usize], "zeros, and something behind them"),
+        (0, &vec![0; size as usize], "zeros, followed by more data"),
     ];
     for (offset, bytes, words) in cases {
         let report = spoil(offset, bytes);
@@ -194,23 +194,23 @@ fn wrong_files() {
     let report = spoiled(&|options| {
         File::options().write(true).open(file(options, SECOND_LOG)).unwrap().set_len(5_000).unwrap();
     });
-    assert_finds(&report, SECOND_LOG, "cut short | 16384 bytes (mappedFileSizeCommitLog) | 5000 bytes");
+    assert_finds(&report, SECOND_LOG, "truncated | 16384 bytes (mappedFileSizeCommitLog) | 5000 bytes");
     let report = spoiled(&|options| fs::remove_file(file(options, SECOND_LOG)).unwrap());
     assert_finds(&report, "commitlog/00000000000000032768", "missing | 00000000000000016384");
     let report =
         spoiled(&|options| fs::write(file(options, SECOND_LOG), vec![0; LOG_FILE as usize]).unwrap());
-    assert_finds(&report, SECOND_LOG, "zeros, and something behind them");
+    assert_finds(&report, SECOND_LOG, "zeros, followed by more data");
     let report = spoiled(&|options| {
         let mut jar = b"PK\x03\x04".to_vec();
         jar.resize(LOG_FILE as usize, 7);
         fs::write(file(options, SECOND_LOG), jar).unwrap();
     });
-    assert_finds(&report, SECOND_LOG, "this is no commit log file; 16384 bytes");
+    assert_finds(&report, SECOND_LOG, "not a commit log file; 16384 bytes");
     assert_finds(&report, SECOND_LOG, "a zip or jar file");
     let report = spoiled(&|options| fs::write(file(options, "commitlog/notes.txt"), "x").unwrap());
-    assert_finds(&report, "commitlog/notes.txt", "does not belong here");
+    assert_finds(&report, "commitlog/notes.txt", "unexpected file");
     let report = spoiled(&|options| fs::remove_dir_all(file(options, "commitlog")).unwrap());
-    assert_finds(&report, "commitlog", "there is no commit log");
+    assert_finds(&report, "commitlog", "without a commit log");
 }
 
 /// Entries that are gone, wrong or foreign are named with their queue and place.
@@ -222,27 +222,31 @@ fn damaged_queues() {
         check(&options, UNWATCHED).unwrap()
     };
     let report = spoiled(&|options| write_at(&file(options, ORDERS), 5 * 20, &[0; 20]));
-    assert_finds(&report, &format!("{ORDERS}@Some(100)"), "1 entries from 5 on are zeros");
+    assert_finds(&report, &format!("{ORDERS}@Some(100)"), "1 entries starting at entry 5 are all zeros");
     assert_finds(
         &report,
         "consumequeue/Orders/0",
-        "1 messages of Orders queue 0 have no entry; the first is offset 5",
+        "1 messages of topic \"Orders\" queue 0 have no consume queue entry; the first is offset 5",
     );
     let report = spoiled(&|options| write_at(&file(options, ORDERS), 5 * 20 + 15, &[1]));
-    assert_finds(&report, &format!("{ORDERS}@Some(100)"), "entry 5 does not say what its message says");
+    assert_finds(&report, &format!("{ORDERS}@Some(100)"), "entry 5 does not match its message");
     let report = spoiled(&|options| write_at(&file(options, ORDERS), 5 * 20 + 7, &[1]));
     assert_finds(&report, ORDERS, "with offset 5 | no such message");
     let report = spoiled(&|options| fs::remove_dir_all(file(options, "consumequeue/Orders")).unwrap());
-    assert_finds(&report, "consumequeue/Orders/1", "the queue is missing, and with it 75 messages");
+    assert_finds(&report, "consumequeue/Orders/1", "the consume queue is missing, so 75 messages");
     let report = spoiled(&|options| {
         File::options().write(true).open(file(options, ORDERS)).unwrap().set_len(390).unwrap();
     });
-    assert_finds(&report, ORDERS, "cut short | 400 bytes (mappedFileSizeConsumeQueue) | 390 bytes");
+    assert_finds(&report, ORDERS, "truncated | 400 bytes (mappedFileSizeConsumeQueue) | 390 bytes");
     // The end of the queue is gone, so the next message would get the offset of an existing one.
     let report = spoiled(&|options| {
         fs::remove_file(file(options, "consumequeue/Orders/0/00000000000000001200")).unwrap();
     });
-    assert_finds(&report, "consumequeue/Orders/0", "15 messages of Orders queue 0 have no entry");
+    assert_finds(
+        &report,
+        "consumequeue/Orders/0",
+        "15 messages of topic \"Orders\" queue 0 have no consume queue entry",
+    );
 }
 
 /// Index, checkpoint and configuration are looked at, too.
@@ -266,30 +270,30 @@ fn damaged_rest() {
     let report = spoiled(&|options| {
         File::options().write(true).open(index(options)).unwrap().set_len(77).unwrap();
     });
-    assert_finds(&report, "index/", "a length that cannot be");
+    assert_finds(&report, "index/", "an invalid size");
     let report = spoiled(&|options| write_at(&options.checkpoint_file, 32, &[0, 0, 1]));
-    assert_finds(&report, "checkpoint@Some(32)", "knows of messages that the log does not have");
+    assert_finds(&report, "checkpoint@Some(32)", "refers to messages that are not in the commit log");
     let report = spoiled(&|options| fs::write(&options.checkpoint_file, "short").unwrap());
-    assert_finds(&report, "checkpoint", "cut short");
+    assert_finds(&report, "checkpoint", "truncated");
     let config = |options: &StoreOptions, name: &str, text: &str| {
         fs::create_dir_all(options.root.join("config")).unwrap();
         fs::write(options.root.join("config").join(name), text).unwrap();
     };
     let report = spoiled(&|options| config(options, "topics.json", "{\"topicConfigTable\":{"));
-    assert_finds(&report, "config/topics.json", "there is no .bak that can");
+    assert_finds(&report, "config/topics.json", "has no readable .bak");
     let report = spoiled(&|options| config(options, "consumerOffset.json", "\0\0\0\0"));
-    assert_finds(&report, "config/consumerOffset.json", "it holds only zeros");
+    assert_finds(&report, "config/consumerOffset.json", "only zeros");
     let report = spoiled(&|options| {
         config(options, "consumerOffset.json", "{\"offsetTable\":{\"Orders@g\":{0:75,1:76}}}");
     });
     assert_finds(
         &report,
         "config/consumerOffset.json",
-        "group g on Orders is beyond its queue | an offset within queue 1 | 76",
+        "group \"g\" on topic \"Orders\" is outside its queue | an offset within queue 1 | 76",
     );
     assert_eq!(damages(&report).len(), 1);
     let report = spoiled(&|options| config(options, "timercheck", "short"));
-    assert_finds(&report, "config/timercheck", "cut short");
+    assert_finds(&report, "config/timercheck", "truncated");
 }
 
 /// Messages of a topic that was deleted, or deleted and created again, are no damage, also without `topics.deleted`,
@@ -316,11 +320,11 @@ fn deleted_topics_are_no_damage() {
         let notes: Vec<_> = report.findings.iter().map(|finding| finding.what.as_str()).collect();
         assert!(notes.iter().any(|what| what.contains(wanted)), "{notes:?}");
     };
-    noted("messages of Orders are in the log, from before the topic was deleted");
-    noted("messages of Bills are in the log, from before the topic was deleted");
+    noted("messages of topic \"Orders\" from before the topic was deleted");
+    noted("messages of topic \"Bills\" from before the topic was deleted");
     fs::remove_file(options.root.join("topics.deleted")).unwrap();
-    noted("of a topic that was deleted");
-    noted("from before the topic was deleted and made again");
+    noted("but the topic was deleted");
+    noted("from before the topic was deleted and recreated");
 }
 
 proptest! {

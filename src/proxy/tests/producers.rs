@@ -141,7 +141,7 @@ async fn refused_messages() {
                     Some(v2::Digest { r#type: v2::DigestType::Md5.into(), checksum: "00".into() });
             })],
             Code::MessageCorrupted,
-            "the body does not have the digest",
+            "the message body does not match its digest",
         ),
         (
             vec![changed(|it| {

@@ -92,7 +92,7 @@ async fn a_disk_that_is_full_or_broken() {
         group.ticks(3).await;
         assert_ne!(acknowledged(&mut group).await, at);
         let said = group.places[at].failure.take().unwrap().to_string();
-        assert!(said.contains(if is_full { "has 0 MiB left" } else { "the disk is broken" }), "{said}");
+        assert!(said.contains(if is_full { "has 0 MiB free" } else { "the disk is broken" }), "{said}");
         assert!(group.start(at).is_err());
         trouble.store(false, Ordering::SeqCst);
         if is_full {

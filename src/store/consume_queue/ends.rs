@@ -47,7 +47,7 @@ impl ConsumeQueue {
         let max = self.partition(space, (first, old), |entry| {
             !is_blank(entry) && entry.physical_offset.0 + i64::from(entry.size) > log_end
         })?;
-        tracing::warn!(topic = %self.topic, queue_id = self.queue_id, from = max, to = old, "entries without a message are dropped");
+        tracing::warn!(topic = %self.topic, queue_id = self.queue_id, from = max, to = old, "dropped consume queue entries that have no message");
         {
             let mut files = self.files();
             (files.window, files.reading, files.kept) = (None, None, None);

@@ -75,7 +75,7 @@ impl IndexReader {
     /// Opens an index file with these sizes; `None` when it is too short for a header.
     pub fn open(path: &Path, (slots, _): IndexSizes) -> Result<Option<Self>, Error> {
         let file = File::open(path).map_err(Error::io("open", path))?;
-        let bytes = file.metadata().map_err(Error::io("look at", path))?.len();
+        let bytes = file.metadata().map_err(Error::io("read the metadata of", path))?.len();
         let mut head = [0; HEADER_BYTES];
         if bytes < HEADER_BYTES as u64 {
             return Ok(None);

@@ -116,9 +116,9 @@ impl LogReader {
                     None => LogPiece::Damaged {
                         end: file_end,
                         damage: Damage {
-                            expected: "a message or nothing".to_owned(),
+                            expected: "a message or the end of the log".to_owned(),
                             found: format!(
-                                "zeros, and at byte {} something that is no message",
+                                "zeros, followed by invalid data at byte {}",
                                 data - self.files[number].offset
                             ),
                         },
@@ -170,22 +170,22 @@ impl LogReader {
             Ok(Kind::Damaged(Damage { expected: expected.to_owned(), found }, None))
         };
         let Some((size, magic)) = head.split_first_chunk::<4>() else {
-            return damaged("the end of the file", format!("{left} bytes, too few for anything"));
+            return damaged("the end of the file", format!("{left} bytes, too few for a record"));
         };
         let size = i32::from_be_bytes(*size);
         let Some(magic) = magic.first_chunk::<4>().map(|magic| i32::from_be_bytes(*magic)) else {
-            return damaged("the end of the file", format!("{left} bytes, too few for anything"));
+            return damaged("the end of the file", format!("{left} bytes, too few for a record"));
         };
         match magic {
             MAGIC_BLANK if i64::from(size) == left as i64 => return Ok(Kind::Blank),
             MAGIC_BLANK => {
-                let found = format!("an end of file of {size} bytes");
-                return damaged(&format!("an end of file of {left} bytes"), found);
+                let found = format!("an end-of-file marker of {size} bytes");
+                return damaged(&format!("an end-of-file marker of {left} bytes"), found);
             }
             MAGIC_V1 | MAGIC_V2 => {}
             _ if magic.to_be_bytes()[..3] == MAGIC_FAMILY => {
                 let found = format!(
-                    "a message of a version that is not known here (magic number {magic:#010x}), as of a newer RocketMQ"
+                    "a message of an unknown version (magic number {magic:#010x}), possibly from a newer RocketMQ"
                 );
                 return damaged("a message of version 1 or 2", found);
             }
@@ -194,22 +194,22 @@ impl LogReader {
         let total = size as usize;
         if size < PHYSICAL_OFFSET_END as i32 || total > left || total > RECORD_BYTES_MAX {
             let expected = format!("a message of at most {left} bytes");
-            return damaged(&expected, format!("a message that claims {size} bytes"));
+            return damaged(&expected, format!("a message with a declared size of {size} bytes"));
         }
         let record = match MessageRecord::decode(self.fill(at, total)?) {
             Ok(record) => record,
-            Err(error) => return damaged("a message whose lengths agree", error.to_string()),
+            Err(error) => return damaged("a message with consistent lengths", error.to_string()),
         };
         let damage = if record.physical_offset != at {
             Damage {
                 expected: format!("physical offset {at}"),
-                found: format!("a message of physical offset {}", record.physical_offset),
+                found: format!("a message with physical offset {}", record.physical_offset),
             }
         } else if let Err(RecordError::BodyCrc { stored, computed }) = record.check_body() {
             Damage {
                 expected: format!("a body with the checksum {stored:#010x}"),
                 found: format!(
-                    "checksum {computed:#010x}, in a message of {} queue {} offset {}",
+                    "checksum {computed:#010x}, in a message of topic \"{}\" queue {} offset {}",
                     record.topic, record.queue_id, record.queue_offset
                 ),
             }
@@ -306,7 +306,7 @@ impl LogReader {
 
 /// Makes the error for a message that changed while it was read.
 fn changed(path: PathBuf) -> Error {
-    Error::Corrupt { path, position: 0, what: "somebody writes to it while it is read".to_owned() }
+    Error::Corrupt { path, position: 0, what: "the file changed while it was being read".to_owned() }
 }
 
 /// Describes bytes that are no message.
@@ -316,7 +316,7 @@ pub fn describe(head: &[u8]) -> String {
         (b"PK\x03\x04", "a zip or jar file"),
         (&[0x28, 0xB5, 0x2F, 0xFD], "a zstd file"),
         (b"SQLite", "an SQLite file"),
-        (b"\x7FELF", "a program"),
+        (b"\x7FELF", "an executable"),
         (&[0xCA, 0xFE, 0xBA, 0xBE], "a Java class"),
     ];
     if let Some((_, name)) = KNOWN.iter().find(|(magic, _)| head.starts_with(magic)) {

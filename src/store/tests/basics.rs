@@ -642,9 +642,12 @@ fn wrong_sizes_refuse_the_start() {
     };
     let text = refused(StoreOptions { commit_log_file_bytes: 8_192, ..good.clone() });
     assert!(text.contains("commitlog/00000000000000000000 has 16384 bytes"), "{text}");
-    assert!(text.contains("mappedFileSizeCommitLog says 8192; set mappedFileSizeCommitLog=16384"), "{text}");
+    assert!(
+        text.contains("8192 are expected from mappedFileSizeCommitLog; set mappedFileSizeCommitLog=16384"),
+        "{text}"
+    );
     let text = refused(StoreOptions { consume_queue_file_bytes: 790, ..good.clone() });
-    assert!(text.contains("consumequeue/T/0/") && text.contains("says 800"), "{text}");
+    assert!(text.contains("consumequeue/T/0/") && text.contains("800 are expected"), "{text}");
     assert!(text.contains("set mappedFileSizeConsumeQueue=400, "), "{text}");
     let text = refused(StoreOptions { max_index_num: 201, ..good.clone() });
     assert!(text.contains("/index/"), "{text}");

@@ -209,7 +209,10 @@ fn a_read_only_volume_is_named() {
     disk.read_only.store(true, Ordering::SeqCst);
     store.keep_round(&mut Rounds::new(0));
     let reason = refused(&store);
-    assert!(reason.contains("commitlog is read-only; messages are taken again when it is not"), "{reason}");
+    assert!(
+        reason.contains("commitlog is read-only; messages are rejected until it is writable"),
+        "{reason}"
+    );
     assert_eq!(queue_bodies(&store, "T", 0), ["before"]);
     disk.read_only.store(false, Ordering::SeqCst);
     store.keep_round(&mut Rounds::new(0));

@@ -98,7 +98,7 @@ fn no_space_refuses_a_put() {
         }
     };
     assert!((30..40).contains(&stored), "{stored} of 40 KB");
-    assert!(refused.to_string().contains("no room for more messages"), "{refused}");
+    assert!(refused.to_string().contains("no disk space for more messages"), "{refused}");
     assert_eq!(queue_bodies(&store, "T", 0).len(), stored);
     disk.space_end.store(0, Ordering::SeqCst);
     put(&store, "T", 0, &body);
@@ -122,7 +122,7 @@ fn no_space_for_the_end_of_a_file() {
     disk.space_end.store(8_192, Ordering::SeqCst);
     let too_long_for_the_rest = "x".repeat(8_192);
     let refused = store.put(&message("T", 0, too_long_for_the_rest.as_bytes(), &[])).unwrap_err().to_string();
-    assert!(refused.contains("no room for more messages"), "{refused}");
+    assert!(refused.contains("no disk space for more messages"), "{refused}");
     assert_eq!(store.max_physical_offset().0, 8_192, "the file was ended without space");
     disk.space_end.store(0, Ordering::SeqCst);
     assert_eq!(put(&store, "T", 0, &too_long_for_the_rest).physical_offset.0, 16 << 10);
@@ -221,7 +221,7 @@ fn dispatch_waits_for_a_queue_file() {
     let stuck = put(&store, "U", 0, "second");
     assert_eq!(store.dispatch_behind_bytes(), stuck.size as i64);
     let refused = store.put(&message("T", 0, b"", &[])).unwrap_err().to_string();
-    assert!(refused.contains("consume queue cannot be written"), "{refused}");
+    assert!(refused.contains("cannot write a consume queue"), "{refused}");
     disk.forgive();
     store.dispatch();
     assert!(store.is_writeable());
@@ -237,7 +237,7 @@ fn a_full_disk_is_named() {
     disk.free_bytes.store(100 << 20, Ordering::SeqCst);
     store.check_disk_space();
     let refused = store.put(&message("T", 0, b"", &[])).unwrap_err().to_string();
-    assert!(refused.contains("commitlog has 100 MiB left of 102400 MiB"), "{refused}");
+    assert!(refused.contains("commitlog has 100 MiB free of 102400 MiB"), "{refused}");
     disk.free_bytes.store(1 << 30, Ordering::SeqCst);
     store.check_disk_space();
     put(&store, "T", 0, "y");

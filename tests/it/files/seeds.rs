@@ -67,7 +67,7 @@ async fn topics_may_follow_their_messages_and_be_short() {
     let response = post(&rig, "/seed", "topics: [my_orders]\nmessages: [{topic: my-orders, body: x}]").await;
     assert_eq!(
         response["warnings"][0],
-        "line 2: this message creates topic `my-orders`; did you mean `my_orders`?"
+        "line 2: this message creates topic \"my-orders\"; did you mean \"my_orders\"?"
     );
     rig.server.stop().await;
 }
@@ -116,12 +116,12 @@ async fn an_offset_that_points_at_nothing_gets_a_warning() {
     for (fields, warning) in [
         ("topic: T, offset: 1", None),
         ("topic: T, queue: 3, offset: 0", None),
-        ("topic: T, offset: 2", Some("line 2: `offset` is 2, but queue 0 of topic `T` ends at 1")),
+        ("topic: T, offset: 2", Some("line 2: `offset` is 2, but queue 0 of topic \"T\" ends at 1")),
         (
             "topic: T, queue: 4, offset: 0",
-            Some("line 2: this offset is ignored, because topic `T` has 4 queues"),
+            Some("line 2: this offset is ignored because topic \"T\" has 4 queues"),
         ),
-        ("topic: U, offset: 0", Some("line 2: this offset is ignored, because the file has no topic `U`")),
+        ("topic: U, offset: 0", Some("line 2: this offset is ignored because the file has no topic \"U\"")),
     ] {
         let messages = "messages: [{topic: T, body: a}, {topic: T, body: b}]";
         let response = post(&rig, "/seed", format!("offsets:\n- {{group: g, {fields}}}\n{messages}")).await;

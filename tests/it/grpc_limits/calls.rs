@@ -278,7 +278,7 @@ async fn no_field_of_any_call_takes_much_memory() {
             assert!(!matches!(response, Err(Error::Connection(_))), "{case}: {response:?}");
             if growing.is_repeated {
                 let text = rejection(&response);
-                let names_it = text.contains(&format!("too many {} in one request, at most ", growing.name));
+                let names_it = text.contains(&format!("too many {} in one request; at most ", growing.name));
                 assert!(names_it, "{case}: {text}");
             }
             let response_bytes = response.map_or(0, |bytes| bytes.len());
@@ -297,7 +297,7 @@ async fn compressed_bodies_and_routes_are_bounded() {
     };
     let body = gzip(&vec![b'x'; 3 * MIB]);
     let sent = grpc.send_all((0..200).map(|id| packed(&body, id)).collect()).await;
-    let text = "the decompressed bodies are too large, at most 16777216 bytes are allowed in one request";
+    let text = "the decompressed bodies are too large; at most 16777216 bytes are allowed in one request";
     assert_eq!(sent, Err(Error::Status(Code::PayloadTooLarge, text.to_owned())));
     server.assert_small("gzip bodies");
     assert!(grpc.receive("T", "g").await.unwrap().is_empty(), "none of them is stored");
@@ -347,7 +347,7 @@ async fn many_compressed_calls_share_a_budget() {
     for number in 0..16 {
         streams.push(open(number).await.unwrap());
     }
-    let text = "decompressed gRPC requests may take at most 64 MiB of memory together; try again later";
+    let text = "decompressed gRPC requests may use at most 64 MiB of memory in total; try again later";
     assert_eq!(open(16).await.err(), Some(Error::Grpc(tonic::Code::ResourceExhausted, text.to_owned())));
     grpc.send(message("T", "id", &"x".repeat(3 * MIB))).await.expect("uncompressed calls are served");
     drop(streams);
@@ -370,7 +370,7 @@ async fn malformed_bodies_are_rejected() {
         (framed(&[0x0b, 0x0c], false), "the request is not a valid Protocol Buffers message"),
         (
             framed(&[0x78, 0].repeat(1_000_001), false),
-            "too many fields in one request, at most 1000000 are allowed",
+            "too many fields in one request; at most 1000000 are allowed",
         ),
     ] {
         assert_eq!(rejection(&first_response(&grpc, "SendMessage", body).await), text);

@@ -21,12 +21,16 @@ async fn assert_decided(grpc: &Grpc, topic: &str) {
     for source in [SourceClient, SourceServerCheck] {
         let end = async |id, commit| grpc.end_transaction_as(source, topic, id, commit).await;
         assert_eq!((end("yes", true).await, end("no", false).await), (Ok(()), Ok(())));
-        let text =
-            format!("transaction yes of topic {topic} was already committed and cannot be rolled back");
+        let text = format!(
+            "transaction \"yes\" of topic \"{topic}\" was already committed and cannot be rolled back"
+        );
         assert_eq!(end("yes", false).await, rejected(&text));
-        let text = format!("transaction no of topic {topic} was already rolled back and cannot be committed");
+        let text = format!(
+            "transaction \"no\" of topic \"{topic}\" was already rolled back and cannot be committed"
+        );
         assert_eq!(end("no", true).await, rejected(&text));
-        let text = format!("cannot found transaction data: topic {topic} has no undecided transaction other");
+        let text =
+            format!("cannot found transaction data: topic \"{topic}\" has no pending transaction \"other\"");
         assert_eq!(end("other", false).await, rejected(&text));
     }
 }
@@ -90,7 +94,7 @@ async fn a_discarded_transaction_cannot_be_committed() {
     grpc.send(message("T", "id", "x").transactional()).await.unwrap();
     advance(&server, 600).await;
     let check = async |grpc: &Grpc| {
-        let text = "transaction id of topic T was discarded after its last transaction check and cannot be committed";
+        let text = "transaction \"id\" of topic \"T\" was discarded after its last transaction check and cannot be committed";
         assert_eq!(grpc.end_transaction("T", "id", true).await, rejected(text));
         assert_eq!(grpc.end_transaction("T", "id", false).await, Ok(()));
     };

@@ -28,9 +28,9 @@ pub(super) async fn show(tool: &Tool) -> anyhow::Result<()> {
         };
         let state =
             tool.read_any::<ConsumerRunningInfo>(&brokers, request::GET_CONSUMER_RUNNING_INFO, &header);
-        state
-            .await
-            .with_context(|| format!("cannot get the state of {}", rmq_lite_text::escape::line(client)))
+        state.await.with_context(|| {
+            format!("cannot get the state of consumer \"{}\"", rmq_lite_text::escape::line(client))
+        })
     };
     if let Some(client) = tool.given_text('i') {
         return print_foreign(&report(&ask(client).await?));

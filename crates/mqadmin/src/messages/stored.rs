@@ -100,7 +100,8 @@ impl Stored<'_> {
         field("Store Host:", record.store_host)?;
         field("System Flag:", record.sys_flag)?;
         field("Properties:", self.properties())?;
-        let path = self.save_body(copy).context("cannot save the body; $TMPDIR names another place")?;
+        let path =
+            self.save_body(copy).context("cannot save the body; set $TMPDIR to a writable directory")?;
         field("Message Body Path:", path.display())
     }
 

@@ -68,7 +68,7 @@ pub(super) async fn show(tool: &Tool) -> anyhow::Result<()> {
     let (id, brokers) = (tool.text('i'), tool.route(tool.text('t')).await?.broker_datas);
     let found = search(tool, &brokers, &key_query(tool, id, tool.get('c'))).await;
     let (mut sends, mut groups) = (Vec::new(), BTreeMap::<_, String>::new());
-    for (_, bytes) in found.context("no trace is found (`rmq-lite message show` needs none)")? {
+    for (_, bytes) in found.context("no trace found; `rmq-lite message show` works without traces")? {
         let trace = MessageRecord::decode(&bytes)?;
         let body = trace.unpacked_body(UNPACKED_BODY_BYTES_MAX);
         let body = String::from_utf8_lossy(&body);
@@ -79,7 +79,7 @@ pub(super) async fn show(tool: &Tool) -> anyhow::Result<()> {
             }
         }
     }
-    ensure!(!sends.is_empty() || !groups.is_empty(), "no trace says that {id} was sent or consumed");
+    ensure!(!sends.is_empty() || !groups.is_empty(), "no send or consume trace found for message \"{id}\"");
     let print = |who: &str, when: &str, rows: &str| {
         TABLE.head(&format!("Type,{who},ClientHost,{when},CostTimes,Status"))?;
         print_foreign(rows)

@@ -34,7 +34,7 @@ class ScarcityTest extends ClientTest {
             }
         });
         String why = String.valueOf(refused.getCause());
-        assertTrue(why.contains("/commitlog has ") && why.contains(" MiB left of 700 MiB"), why);
+        assertTrue(why.contains("/commitlog has ") && why.contains(" MiB free of 700 MiB"), why);
         assertTrue(acknowledged.size() > 10, acknowledged.size() + " messages fit");
         assertTrue(acknowledged.equals(readAll(server, topic)), "what was acknowledged can be read");
 

@@ -78,7 +78,7 @@ final class Api {
                 return text;
             }
         } catch (IOException cause) {
-            throw new UncheckedIOException("rmq-lite does not answer at " + url, cause);
+            throw new UncheckedIOException("cannot reach rmq-lite at " + url, cause);
         }
     }
 

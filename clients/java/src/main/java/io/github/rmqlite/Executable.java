@@ -39,7 +39,7 @@ final class Executable {
             try {
                 extracted = extract(bundled, name, cache(platform, System.getenv(), System.getProperty("user.home")));
             } catch (IOException cause) {
-                throw new UncheckedIOException("cannot extract " + bundled + ": name an executable in RMQ_LITE_BIN", cause);
+                throw new UncheckedIOException("cannot extract " + bundled + ": set RMQ_LITE_BIN to an rmq-lite executable", cause);
             }
         }
         return extracted.toString();

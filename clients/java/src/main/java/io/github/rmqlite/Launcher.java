@@ -39,8 +39,8 @@ final class Launcher implements AutoCloseable {
                 throw new IllegalStateException("cannot run " + label + ": " + reason
                     + "; set the variable to the rmq-lite executable, or unset it", cause);
             }
-            throw new IllegalStateException("cannot run " + executable + ": put rmq-lite into a directory of your PATH, or name"
-                + " the executable in RMQ_LITE_BIN", cause);
+            throw new IllegalStateException("cannot run " + executable + ": add rmq-lite to your PATH, or set"
+                + " RMQ_LITE_BIN to the executable", cause);
         }
         env = ready(new Scanner(process.getInputStream(), "UTF-8"), label);
     }
@@ -71,7 +71,7 @@ final class Launcher implements AutoCloseable {
             before.add(line);
         }
         close();
-        throw new IllegalStateException("rmq-lite has not started: " + label + " has ended"
+        throw new IllegalStateException("rmq-lite did not start: " + label + " exited"
             + (before.isEmpty() ? " without output" : " after printing: " + String.join("\n", before)));
     }
 

@@ -42,7 +42,7 @@ public final class RmqLite implements AutoCloseable {
 
     private RmqLite(Map<String, String> env, Runnable stop, Duration timeout, String token) {
         if (!env.containsKey("RMQ_LITE_WEB")) {
-            throw new IllegalStateException("RMQ_LITE_WEB names no HTTP interface: run the tests with"
+            throw new IllegalStateException("RMQ_LITE_WEB is not set: run the tests with"
                 + " `rmq-lite run -- COMMAND`, and without --headless");
         }
         this.env = new TreeMap<>(env);

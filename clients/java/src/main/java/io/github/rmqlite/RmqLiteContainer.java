@@ -62,7 +62,7 @@ public class RmqLiteContainer extends GenericContainer<RmqLiteContainer> {
         try {
             return InetAddress.getByName(getHost());
         } catch (IOException cause) {
-            throw new UncheckedIOException("the container's host has no address", cause);
+            throw new UncheckedIOException("cannot resolve the container's host", cause);
         }
     }
 
@@ -70,7 +70,7 @@ public class RmqLiteContainer extends GenericContainer<RmqLiteContainer> {
         try (ServerSocket any = new ServerSocket(0)) {
             return any.getLocalPort();
         } catch (IOException cause) {
-            throw new UncheckedIOException("no port is free", cause);
+            throw new UncheckedIOException("cannot find a free port", cause);
         }
     }
 }

@@ -70,11 +70,11 @@ final class Run {
             socket.getOutputStream().write((request + "\n").getBytes(UTF_8));
             line = new BufferedReader(new InputStreamReader(socket.getInputStream(), UTF_8)).readLine();
         } catch (IOException cause) {
-            throw new UncheckedIOException("no `rmq-lite run` answers; unset RMQ_LITE_RUN if it has ended", cause);
+            throw new UncheckedIOException("cannot reach `rmq-lite run`; unset RMQ_LITE_RUN if it has exited", cause);
         }
         Response response = Api.GSON.fromJson(line, Response.class);
         if (response == null || response.error != null) {
-            throw new IllegalStateException("rmq-lite run: " + (response == null ? "it ended without a response" : response.error));
+            throw new IllegalStateException("rmq-lite run: " + (response == null ? "the connection closed without a response" : response.error));
         }
         return response;
     }
