@@ -82,7 +82,7 @@ expect 1 'wrong checksum' "${install[@]}" --from "$url/tampered"
 expect 3 'does not list' "${install[@]}" --from "$url/unlisted"
 expect 3 'cannot get' "${install[@]}" --from "$url/empty"
 expect 3 'does not list' "${install[@]}" --from "$dist" --target riscv64gc-unknown-linux-musl
-expect 2 'name a directory or URL' "${install[@]}"
+expect 2 'pass a directory or URL' "${install[@]}"
 expect 2 'needs a value' "${install[@]}" --from
 expect 2 'unknown argument' "${install[@]}" --force
 [ ! -e refused ] || fail "a refused installation left files"

@@ -50,6 +50,6 @@ install=("${pwsh[@]}" -File "$root/packaging/install.ps1" -Destination refused)
 expect 1 'Wrong checksum' "${install[@]}" -From site/tampered
 expect 1 'Wrong checksum' "${install[@]}" -From "$url/tampered"
 expect 1 'Cannot get' "${install[@]}" -From "$url/empty"
-expect 1 'No SHA256SUMS' "${install[@]}"
+expect 1 'SHA256SUMS not found' "${install[@]}"
 [ ! -e refused ] || fail "a refused installation left files"
 echo "Windows archive and install.ps1: ok"
