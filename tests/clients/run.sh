@@ -17,7 +17,7 @@ elif [ -z "${NAMESRV_ADDR:-}" ]; then
 fi
 [ $# -gt 0 ] || set -- java-5.3.3 java-4.9.8 go
 failed=
-# What passed, for the table in docs/compatibility.md.
+# What passed, for the table in docs/reference/clients.md.
 results=$(mktemp)
 trap 'rm -f "$results" "$results.go"' EXIT
 

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+mod documentation;
 mod imports;
 
 /// Returns the Rust files of all packages of the workspace.
@@ -171,32 +172,4 @@ fn keys_that_work_are_read() {
         working += 1;
     }
     assert!(working > 50, "only {working} working keys found");
-}
-
-/// Examples in the documentation are parts of programs that `make test` runs, and its links lead to existing files.
-#[test]
-fn documentation_holds() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut pages = vec![root.join("README.md")];
-    let listed = ["docs", "docs/reference"].into_iter().flat_map(|dir| fs::read_dir(root.join(dir)).unwrap());
-    let listed = listed.map(|entry| entry.unwrap().path());
-    pages.extend(listed.filter(|path| path.extension().is_some_and(|extension| extension == "md")));
-    let mut examples = 0;
-    for page in pages {
-        let text = fs::read_to_string(&page).unwrap();
-        for part in text.split("<!-- from ").skip(1) {
-            let (file, rest) = part.split_once(" -->\n```").unwrap();
-            let (_, example) = rest.split_once('\n').unwrap();
-            let (example, _) = example.split_once("\n```").unwrap();
-            let source = fs::read_to_string(root.join(file)).unwrap();
-            assert!(source.contains(example), "{} shows what is not in {file}", page.display());
-            examples += 1;
-        }
-        for part in text.split("](").skip(1) {
-            let link = part.split([')', '#']).next().unwrap();
-            let found = link.is_empty() || link.contains("://") || page.with_file_name(link).exists();
-            assert!(found, "{} leads to {link}, which is not there", page.display());
-        }
-    }
-    assert!(examples > 5, "only {examples} examples found");
 }
