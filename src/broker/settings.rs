@@ -450,7 +450,7 @@ mod tests {
             (
                 "autoCreateTopicEnable=false\nautoCreateTopicEnabel=true",
                 response::SYSTEM_ERROR,
-                "autoCreateTopicEnabel is not a known key; did you mean autoCreateTopicEnable?",
+                "autoCreateTopicEnabel is not a known key; did you mean \"autoCreateTopicEnable\"?",
             ),
         ] {
             let answer = client.call(request::UPDATE_BROKER_CONFIG, &[], body).await;

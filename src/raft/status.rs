@@ -23,7 +23,7 @@ pub enum Role {
     Removed,
     /// Has failed; `trouble` has the reason.
     Failed,
-    /// Is down or does not respond. Only other members report this role.
+    /// Down or not responding. Only other members report this role.
     Away,
 }
 

@@ -74,7 +74,7 @@ pub enum Mishap {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "FaultScope"))]
 #[serde(default, deny_unknown_fields)]
 pub struct Scope {
-    /// A name of Apache's `RequestCode`, such as `PULL_MESSAGE`. `SEND_MESSAGE` matches every form of send.
+    /// The name of an Apache `RequestCode`, such as `PULL_MESSAGE`. `SEND_MESSAGE` matches every kind of send.
     #[cfg_attr(feature = "schema", schemars(skip_serializing_if = "Option::is_none"))]
     pub request: Option<String>,
     /// The topic of the request.
@@ -91,7 +91,7 @@ pub struct Scope {
     pub queue_id: Option<i32>,
 }
 
-/// When a fault fires: for each request in its scope that meets all conditions here.
+/// When a fault fires: for each request in its scope that meets all of these conditions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "FaultTimes"))]
 #[serde(default, deny_unknown_fields)]
@@ -153,7 +153,7 @@ impl Fault {
 /// What happens at a place where a fault may strike, as far as it is known there.
 #[derive(Clone, Debug, Default)]
 pub struct Event<'a> {
-    /// When, milliseconds since 1970.
+    /// The time, in milliseconds since 1970.
     pub at_ms: i64,
     /// Names that the request goes by, its own first.
     pub requests: Vec<&'a str>,

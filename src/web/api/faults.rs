@@ -479,15 +479,15 @@ mod tests {
             (r#""then":{"lose":true,"delay":"1s"}"#, "`then` has 2 effects"),
             (
                 r#""then":{"code":"SYSTEM_BUSSY"}"#,
-                "unknown response code \"SYSTEM_BUSSY\"; did you mean SYSTEM_BUSY?",
+                "unknown response code \"SYSTEM_BUSSY\"; did you mean \"SYSTEM_BUSY\"?",
             ),
             (r#""then":{"delay":"1s","remark":"x"}"#, "`remark` requires `code`"),
-            (r#""then":{"delay":"soon"}"#, "is no span of time"),
+            (r#""then":{"delay":"soon"}"#, "invalid duration"),
             (r#""then":{"delay":"11m"}"#, "must be at most 10m"),
             (r#""then":{"close":"soon"}"#, "`close` is \"soon\"; use one of `before`, `after`"),
             (r#""then":{"duplicate":0}"#, "between 1 and 100"),
             (r#""then":{"lose":true},"at":{"reqest":"X"}"#, "unknown field `reqest`"),
-            (r#""then":{"no_answer":true},"at":{"request":"SEND_MESAGE"}"#, "did you mean SEND_MESSAGE?"),
+            (r#""then":{"no_answer":true},"at":{"request":"SEND_MESAGE"}"#, "did you mean \"SEND_MESSAGE\"?"),
             (
                 r#""then":{"no_answer":true},"at":{"request":"GET_ROUTEINFO_BY_TOPIC"}"#,
                 "not a request that this broker",

@@ -16,7 +16,7 @@ const ENTRIES_AT_ONCE: usize = 1_024;
 /// Sorts before every half message.
 const BEFORE_ALL: DuePosition = DuePosition { due_ms: i64::MIN, queue_offset: QueueOffset(0) };
 
-/// Work that is due and not done.
+/// Work that is overdue.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Overdue {
@@ -24,18 +24,18 @@ pub(crate) struct Overdue {
     pub(crate) delayed: usize,
     /// Half messages whose transaction check is due.
     pub(crate) half_messages: usize,
-    /// The broker's own timers, which bring back popped messages.
+    /// The broker's internal timers, which redeliver unacknowledged POP messages.
     pub(crate) internal: usize,
 }
 
-/// Messages whose next step is at a certain time of the server's clock.
+/// Messages that are scheduled for a time on the server's clock.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Scheduled {
     /// Delayed messages and retries.
     pub(crate) delayed: usize,
     pub(crate) half_messages: usize,
-    /// Popped messages that stay invisible until they are acknowledged or their time is over.
+    /// POP messages that stay invisible until they are acknowledged or their invisible time ends.
     pub(crate) unacknowledged: usize,
 }
 
