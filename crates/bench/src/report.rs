@@ -127,8 +127,8 @@ impl Report {
             self.errors
         );
         let what = match self.mode {
-            "consumer" | "filter" | "orderly" => "pull → answer",
-            "latency" => "send → receipt",
+            "consumer" | "filter" | "orderly" => "pull → response",
+            "latency" => "send → receive",
             _ => "send → acknowledgement",
         };
         println!("  {what}  p50 {:.0} µs  p99 {:.0} µs  p99.9 {:.0} µs", lat.p50_us, lat.p99_us, lat.p999_us);

@@ -315,7 +315,7 @@ async fn another_protocol() {
         assert!(answer.starts_with(heard), "{}", answer.escape_ascii());
         let text = String::from_utf8_lossy(&answer);
         assert!(text.trim_end().ends_with("the console is at http://127.0.0.1:8080"), "{text}");
-        let length = text.rfind(named).map(|at| text.len() - at).unwrap();
+        let length = text.rfind("received an HTTP").map(|at| text.len() - at).unwrap();
         let told = if named == "HTTP/2" { answer[11] } else { 0 };
         assert!(told == 0 || usize::from(told) == length + 8, "the length of the frame: {told}, {length}");
         let peer = stream.local_addr().unwrap().to_string();

@@ -61,7 +61,7 @@ const CRC: &str = "message properties have no separate checksum";
 const CONTAINER: &str = "broker containers are not supported";
 const DISCOVERY: &str = "NameServer addresses come only from namesrvAddr";
 const REGISTER: &str = "every registration includes all topics";
-pub(super) const PLACES: &str = "rmq-lite has no installation directory";
+pub(super) const PLACES: &str = "no installation directory is used";
 const NEWER: &str = "it was added after RocketMQ 5.3.3";
 const OLDER: &str = "RocketMQ removed it before 5.3";
 
