@@ -264,7 +264,7 @@ async fn slow_exports_are_bounded_and_block_nothing() {
     exports.sort_by_key(http::Response::status);
     let refusal = exports.pop().unwrap();
     assert_eq!(refusal.status(), 503);
-    assert!(process::text(refusal).await.contains("16 exports"));
+    assert!(process::text(refusal).await.contains("the limit is 16"));
     assert!(exports.iter().all(|export| export.status() == 200));
     drop(exports);
 

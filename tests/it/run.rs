@@ -395,7 +395,7 @@ fn spring_finds_the_server_and_gets_no_simple_consumer() {
 #[test]
 fn configuration_warnings_are_shown_without_the_log() {
     let stderr = Run::start(&home(), "--set brokerNmae=x").finish(0);
-    assert!(stderr.contains("did you mean brokerName?") && !stderr.contains(" INFO "), "{stderr}");
+    assert!(stderr.contains("did you mean \"brokerName\"?") && !stderr.contains(" INFO "), "{stderr}");
 }
 
 #[test]
@@ -436,7 +436,7 @@ async fn test_server_gets_the_seed_and_the_faults_and_leaves_evidence() {
     words.extend(START_STATE.split(' '));
     words.extend(["--", tests.to_str().unwrap(), "--exact", NAME, "--test-threads", "2"]);
     let output = home.called(Path::new(PROGRAM), &words).env("IS_INNER_TEST", "1").output().unwrap();
-    assert!(String::from_utf8_lossy(&output.stdout).contains("1 of 2 came"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("1 of 2 matching messages"), "{output:?}");
     let messages = evidence(&home).join("tests").join(NAME.replace("::", "-")).join("messages.txt");
     assert!(fs::read_to_string(messages).unwrap().contains("seeded"));
 }

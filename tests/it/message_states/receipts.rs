@@ -115,7 +115,7 @@ async fn idle_refuses_a_misspelt_topic() {
     grpc(&rig.server).await.receive("orders-1", "g").await.unwrap();
     let (status, problem) = call(&rig, "idle", json!({"topic": "odrers-1", "timeout": "1ms"})).await;
     assert_eq!(status, 404, "{problem}");
-    assert!(problem["detail"].as_str().unwrap().contains("did you mean orders-1?"), "{problem}");
+    assert!(problem["detail"].as_str().unwrap().contains("did you mean \"orders-1\"?"), "{problem}");
     for topic in ["orders-2", "refunds"] {
         ok(&rig, "idle", json!({"topic": topic, "timeout": "1ms"})).await;
     }
