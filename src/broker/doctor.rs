@@ -27,6 +27,7 @@ use rmq_lite_text::suggest::edit_distance_within;
 use rmq_lite_text::{CodedText, coded};
 
 mod apache;
+mod condition;
 mod connections;
 mod filters;
 mod limits;
@@ -237,6 +238,8 @@ impl Broker {
     pub(crate) fn coded_findings(&self, patience: Duration) -> Vec<CodedFinding> {
         if patience < PATIENCE {
             self.note_standstill();
+        } else {
+            self.note_standstill_if_old();
         }
         let found = self.examine(false, patience, |_| true);
         self.log_once(&found, |_| true);

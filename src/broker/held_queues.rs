@@ -13,12 +13,12 @@ use super::pop::order::BlockedQueue;
 #[derive(Debug, Hash, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct QueueLock {
-    group: String,
-    topic: String,
-    queue_id: i32,
+    pub(super) group: String,
+    pub(super) topic: String,
+    pub(super) queue_id: i32,
     /// The client that holds the queue. For POP consumption, this is its address if it is not a registered consumer, and
     /// null if the delivery is no longer recorded.
-    client_id: Option<String>,
+    pub(super) client_id: Option<String>,
     /// When the lock was last renewed or the queue was last popped, in milliseconds since 1970.
     renewed_ms: i64,
     /// When the lock expires unless it is renewed, in milliseconds since 1970.

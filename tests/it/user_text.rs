@@ -200,6 +200,9 @@ async fn suggested_commands_can_be_pasted() {
     for command in commands {
         server.home.says(&command.replace("mqadmin", "rmq-lite mqadmin"));
     }
+    let details = advice.lines().find_map(|line| line.strip_prefix("  details: ")).unwrap();
+    let explanation = server.home.says(details);
+    assert!(explanation.starts_with("offset-outside-queue: A committed offset"), "{explanation}");
     let after = server.home.says("rmq-lite doctor");
     assert!(!after.contains('`'), "{after}");
 

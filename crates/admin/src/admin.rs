@@ -62,7 +62,11 @@ impl Admin {
         let position = self.backend.position(since, wait).await?;
         let cluster = self.cluster().await?;
         let lists = self.read(Access::Cached, move |view| {
-            Ok((report::topics(view), report::groups(view), with_lists.then(|| report::dead_letters(view))))
+            let mut topics = report::topics(view);
+            if with_lists {
+                report::add_usage(view, &mut topics.iter_mut());
+            }
+            Ok((topics, report::groups(view), with_lists.then(|| report::dead_letters(view))))
         });
         let (topics, groups, dead_letters) = match lists.await {
             // No broker runs.
@@ -83,7 +87,23 @@ impl Admin {
 
     /// Lists topics.
     pub async fn topics(&self, query: ListQuery) -> Result<List<Topic>, Problem> {
-        self.list(query, self.topic_rates.clone(), report::topics).await
+        let rates = self.topic_rates.clone();
+        let list = self.read(Access::Cached, move |view| {
+            let mut topics = report::topics(view);
+            if matches!(query.sort.as_deref(), Some("group_count" | "lag" | "last_stored_ms")) {
+                report::add_usage(view, &mut topics.iter_mut());
+                return query.select(topics, &rates);
+            }
+            let mut list = query.select(topics, &rates)?;
+            match &mut list {
+                List::Rows(rows) => report::add_usage(view, &mut rows.iter_mut()),
+                List::Page(page) => {
+                    report::add_usage(view, &mut page.rows.iter_mut().map(|rated| &mut rated.row))
+                }
+            }
+            Ok(list)
+        });
+        list.await
     }
 
     /// Returns a topic with its queues and the groups that read it.

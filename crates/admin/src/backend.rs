@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use rmq_lite_client::message::{NEW_TOPIC_QUEUES, NewMessage};
+use rmq_lite_protocol::extension::progress::GroupCondition;
 use rmq_lite_protocol::name::AUTO_CREATE_TOPIC;
 use rmq_lite_protocol::wire::body::heartbeat::{ConsumeType, MessageModel};
 use rmq_lite_protocol::wire::body::running::{ConsumeMessageDirectlyResult, ConsumerRunningInfo};
@@ -244,6 +245,8 @@ pub struct PendingCounts {
     pub retrying: i64,
     /// Failed before, and waiting for the next retry.
     pub delayed: i64,
+    /// Whether the consumers make progress; `None` if a broker does not know.
+    pub condition: Option<GroupCondition>,
 }
 
 /// The result of [`Backend::count_origins`].

@@ -44,8 +44,13 @@ pub(crate) trait Row: Sized + 'static {
 }
 
 impl Row for Topic {
-    const FIGURES: &[(&str, Figure<Self>)] =
-        &[("write_queues", |topic| Some(topic.write_queues.into())), ("messages", |topic| topic.messages)];
+    const FIGURES: &[(&str, Figure<Self>)] = &[
+        ("write_queues", |topic| Some(topic.write_queues.into())),
+        ("messages", |topic| topic.messages),
+        ("group_count", |topic| Some(topic.group_count as i64)),
+        ("lag", |topic| topic.lag),
+        ("last_stored_ms", |topic| topic.last_stored_ms),
+    ];
 
     fn name(&self) -> &str {
         &self.name
@@ -67,8 +72,11 @@ fn pending_at_least(group: &Group) -> Option<i64> {
 }
 
 impl Row for Group {
-    const FIGURES: &[(&str, Figure<Self>)] =
-        &[("members", |group| Some(group.members as i64)), ("outstanding", pending_at_least)];
+    const FIGURES: &[(&str, Figure<Self>)] = &[
+        ("members", |group| Some(group.members as i64)),
+        ("outstanding", pending_at_least),
+        ("health", |group| Some(group.health as i64)),
+    ];
 
     fn name(&self) -> &str {
         &self.name
@@ -119,9 +127,9 @@ pub struct ListQuery {
     pub contains: String,
     /// Lists only user topics and groups: omits system, retry and dead-letter topics, and system groups.
     pub own: bool,
-    /// `name` (the default) or `rate`; for topics also `write_queues` or `messages`; for groups `members` or `outstanding`; for
-    /// dead letters `messages`, `open` or `last_stored_ms`.
-    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["name", "rate", "write_queues", "messages", "members", "outstanding", "open", "last_stored_ms"])))]
+    /// `name` (the default) or `rate`; for topics also `write_queues`, `messages`, `group_count`, `lag` or `last_stored_ms`; for
+    /// groups `members`, `outstanding` or `health` (worst last); for dead letters `messages`, `open` or `last_stored_ms`.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["name", "rate", "write_queues", "messages", "members", "outstanding", "open", "last_stored_ms", "group_count", "lag", "health"])))]
     pub sort: Option<String>,
     /// Sorts in descending order. Ties stay sorted by name.
     pub descending: bool,

@@ -7,6 +7,7 @@
 mod client;
 mod dead_letter;
 mod group;
+mod health;
 mod message;
 mod overview;
 mod topic;
@@ -14,6 +15,7 @@ mod topic;
 pub use client::*;
 pub use dead_letter::*;
 pub use group::*;
+pub use health::*;
 pub use message::*;
 pub use overview::*;
 pub use topic::*;

@@ -1,6 +1,6 @@
 //! Derives the figures of topics, groups and dead-letter queues from a [`View`]. Every function may block.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use rmq_lite_protocol::name::{self, DLQ_PREFIX, RETRY_PREFIX, TOOLS_CONSUMER_GROUP};
 use rmq_lite_protocol::wire::body::heartbeat::MessageModel;
@@ -9,7 +9,8 @@ use rmq_lite_protocol::wire::body::topic::{TopicConfig, perm};
 use crate::backend::{CountedLag, OnlineGroup, PendingCounts, QueueState, TopicState, View};
 use crate::errors::{group_not_found, topic_not_found};
 use crate::model::{
-    DeadLetters, Group, GroupDetail, GroupQueue, GroupTopic, Queue, Reader, Topic, TopicDetail, TopicKind,
+    DeadLetters, Group, GroupDetail, GroupHealth, GroupQueue, GroupTopic, HealthFacts, Queue, Reader, Topic,
+    TopicDetail, TopicKind,
 };
 use crate::problem::Problem;
 
@@ -65,6 +66,7 @@ pub(crate) fn keeps_offsets(online: Option<&OnlineGroup>) -> bool {
     online.is_none_or(|online| online.message_model == MessageModel::Clustering)
 }
 
+/// Returns all topics, without the figures of [`add_usage`].
 pub(crate) fn topics(view: &dyn View) -> Vec<Topic> {
     let mut topics = Vec::new();
     view.each_topic(&mut |name, state, queues| topics.push(topic(view, name.to_owned(), state, queues)));
@@ -91,7 +93,41 @@ fn topic(view: &dyn View, name: String, state: &TopicState, queues: &[QueueState
         write_queues: most(|config| config.write_queue_nums),
         messages: queues.iter().map(QueueState::messages).sum(),
         messages_in: view.stored_in(&name).or_else(max_offsets),
+        group_count: 0,
+        first_groups: Vec::new(),
+        lag: None,
+        last_stored_ms: None,
         name,
+    }
+}
+
+/// Adds the groups, lag and last store time of topics. These read messages and offsets, so lists add them only where needed.
+pub(crate) fn add_usage(view: &dyn View, topics: &mut dyn Iterator<Item = &mut Topic>) {
+    // One pass over the groups, instead of one for each topic.
+    let groups = view.group_names();
+    let mut readers: HashMap<String, Vec<(&str, bool)>> = HashMap::new();
+    for group in groups.iter().filter(|group| !name::is_system_group(group)) {
+        let online = view.online_group(group);
+        let reader = (group.as_str(), keeps_offsets(online.as_ref()));
+        let subscribed = online.into_iter().flat_map(|online| online.subscriptions.into_keys());
+        for topic in subscribed.chain(view.committed_topics(group)) {
+            let known = readers.entry(topic).or_default();
+            if known.last() != Some(&reader) {
+                known.push(reader);
+            }
+        }
+    }
+    for topic in topics {
+        let (name, queues) = (&topic.name, view.queues(&topic.name));
+        let readers = readers.get(name).map_or(&[][..], Vec::as_slice);
+        let lags = readers.iter().filter(|(_, has_offsets)| *has_offsets);
+        let lags: Option<Vec<i64>> = lags.map(|(group, _)| lag_in(view, group, name, &queues)).collect();
+        let filled = queues.iter().filter(|queue| queue.messages() != Some(0));
+        let times: Option<Vec<i64>> = filled.map(|queue| view.last_stored_ms(name, queue)).collect();
+        topic.group_count = readers.len();
+        topic.first_groups = readers.iter().take(3).map(|(group, _)| (*group).to_owned()).collect();
+        topic.lag = lags.and_then(|lags| lags.into_iter().max());
+        topic.last_stored_ms = times.and_then(|times| times.into_iter().max());
     }
 }
 
@@ -106,17 +142,22 @@ pub(crate) fn topic_detail(view: &dyn View, name: &str) -> Result<TopicDetail, P
         last_stored_ms: view.last_stored_ms(name, queue),
         broker_name: queue.broker_name(),
     };
-    let reader = |group: String| {
-        let online = view.online_group(&group);
-        let lag = if keeps_offsets(online.as_ref()) { lag(view, &group, name) } else { None };
-        Reader { online: online.is_some(), lag, group }
+    let reader = |(reader, pending): (&&str, Option<PendingCounts>)| {
+        let Group { name: group, online, health, message_model, .. } = group(view, reader, pending);
+        let has_offsets = message_model != Some(MessageModel::Broadcasting);
+        let lag = if has_offsets { lag_in(view, &group, name, &queues) } else { None };
+        Reader { group, online, health, lag }
     };
+    let readers = view.readers(name);
+    let readers: Vec<&str> = readers.iter().map(String::as_str).collect();
+    let mut topic = topic(view, name.to_owned(), &state, &queues);
+    add_usage(view, &mut std::iter::once(&mut topic));
     Ok(TopicDetail {
-        topic: topic(view, name.to_owned(), &state, &queues),
+        topic,
         provisional: state.is_provisional,
         messages_out: view.delivered_from(name),
         queues: queues.iter().map(queue).collect(),
-        groups: view.readers(name).into_iter().map(reader).collect(),
+        groups: readers.iter().zip(view.pending(&readers)).map(reader).collect(),
     })
 }
 
@@ -131,7 +172,11 @@ fn behind_commit(view: &dyn View, group: &str, topic: &str, queue: &QueueState) 
 }
 
 fn lag(view: &dyn View, group: &str, topic: &str) -> Option<i64> {
-    view.queues(topic).iter().map(|queue| Some(queue_lag(view, group, topic, queue)?.messages)).sum()
+    lag_in(view, group, topic, &view.queues(topic))
+}
+
+fn lag_in(view: &dyn View, group: &str, topic: &str, queues: &[QueueState]) -> Option<i64> {
+    queues.iter().map(|queue| Some(queue_lag(view, group, topic, queue)?.messages)).sum()
 }
 
 pub(crate) fn groups(view: &dyn View) -> Vec<Group> {
@@ -153,25 +198,39 @@ fn group(view: &dyn View, name: &str, pending: Option<PendingCounts>) -> Group {
     let topics: Vec<GroupTopic> = read.into_iter().filter_map(describe).collect();
     let topic_names: Vec<&str> = topics.iter().map(|read| &*read.topic).collect();
     let total_lag = topics.iter().map(|read| read.lag).sum::<Option<i64>>().filter(|_| has_offsets);
+    let condition = pending.and_then(|pending| pending.condition);
     let pending = if has_offsets { pending } else { Some(PendingCounts::default()) };
     let in_retry_topics = || {
         let of_pops = topic_names.iter().flat_map(|topic| name::retry_topics(topic, name));
         of_pops.chain([name::retry_topic(name)]).map(|topic| lag(view, name, &topic)).sum()
     };
+    // Only the lag includes queues that the group has never read.
+    let outstanding =
+        pending.zip(total_lag).map(|(pending, lag)| pending.messages.max(lag + pending.delayed));
+    let retrying = pending.map(|pending| pending.retrying).or_else(in_retry_topics);
+    let delayed = pending.map(|pending| pending.delayed);
+    let dead_letters = open_dead_letters(view, &name::dlq_topic(name));
+    let health = GroupHealth::of(HealthFacts {
+        is_online: online.is_some(),
+        condition,
+        pending: outstanding.or(total_lag),
+        failed: retrying.unwrap_or(0) + delayed.unwrap_or(0),
+        dead_letters,
+    });
     Group {
         name: name.to_owned(),
+        health,
         system: name::is_system_group(name),
         online: online.is_some(),
         members: online.as_ref().map_or(0, |online| online.members),
         consume_type: online.as_ref().map(|online| online.consume_type),
         message_model: online.as_ref().map(|online| online.message_model),
         lag: total_lag,
-        // Only the lag includes queues that the group has never read.
-        outstanding: pending.zip(total_lag).map(|(pending, lag)| pending.messages.max(lag + pending.delayed)),
+        outstanding,
         in_flight: pending.map(|pending| pending.in_flight),
-        retrying: pending.map(|pending| pending.retrying).or_else(in_retry_topics),
-        delayed: pending.map(|pending| pending.delayed),
-        dead_letters: open_dead_letters(view, &name::dlq_topic(name)),
+        retrying,
+        delayed,
+        dead_letters,
         messages_out: view.delivered_to(name, &topic_names),
         topics,
     }

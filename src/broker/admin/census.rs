@@ -48,6 +48,7 @@ impl Broker {
             (self.stats.boot_ms(), self.events.count_but_commits()),
             (self.topics.data_version(), self.groups.data_version(), self.offsets.version()),
             (self.store.min_physical_offset().0, self.store.dispatched_end().0, self.store.refusal_reason()),
+            self.standstill_version(),
             self.faults.all().iter().map(|fault| fault.hits).collect::<Vec<_>>(),
         )
     }

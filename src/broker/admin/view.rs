@@ -206,10 +206,15 @@ impl View for BrokerView {
     }
 
     fn pending(&self, groups: &[&str]) -> Vec<Option<PendingCounts>> {
-        let counts = |Outstanding { messages, in_flight, retrying, delayed }| {
-            Some(PendingCounts { messages, in_flight, retrying, delayed })
+        let counts = |(Outstanding { messages, in_flight, retrying, delayed }, condition)| {
+            Some(PendingCounts { messages, in_flight, retrying, delayed, condition })
         };
-        self.broker.outstanding(groups).into_iter().map(counts).collect()
+        self.broker
+            .outstanding(groups)
+            .into_iter()
+            .zip(self.broker.group_conditions(groups))
+            .map(counts)
+            .collect()
     }
 
     fn delivered_to(&self, group: &str, topics: &[&str]) -> Option<u64> {

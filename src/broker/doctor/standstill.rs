@@ -8,15 +8,20 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rmq_lite_protocol::extension::progress::GroupCondition;
 use serde_json::json;
 
 use super::{Look, Symptom, queues_of, subject};
 use crate::broker::Broker;
 use crate::broker::event::What;
+use crate::broker::filter::Filter;
+use crate::broker::filter::tag::TagFilter;
 use crate::broker::lag::InvisibleMessages;
 use crate::broker::topic::queue_ids;
 use crate::escape::shell_word;
 use crate::store::QueueOffset;
+use crate::wire::body::heartbeat::ConsumeType;
+use crate::wire::message::MessageRecord;
 use rmq_lite_text::{CodedText, coded};
 
 /// How long a group may be at one message, unless told. The clients report what they have consumed every five seconds, and a
@@ -26,13 +31,28 @@ pub const PATIENCE: Duration = Duration::from_mins(1);
 /// Most queues whose standstill is explained in one look.
 const LOOKED_AT_MAX: usize = 200;
 
+/// Time without progress after which a group's health is `stalled`: three of a client's commit intervals.
+const STALLED_MS: i64 = 15_000;
+/// Age at which the positions are sampled again on demand. Housekeeping does it sooner, unless very many groups are online.
+const SAMPLE_AGE_MAX_MS: i64 = 6_000;
+/// Most messages with unwanted tags that are skipped to find the one that a group is working on.
+const SKIPPED_MAX: usize = 64;
+
 /// Where groups are that have messages to consume.
 #[derive(Default)]
-pub(super) struct Records(Mutex<HashMap<Place, Stand>>);
+pub(super) struct Records(Mutex<Sample>);
+
+#[derive(Default)]
+struct Sample {
+    taken_ms: Option<i64>,
+    stands: HashMap<Place, Stand>,
+    /// How many of the queues are stalled, and how many are blocked.
+    counts: (usize, usize),
+}
 
 impl Records {
     pub(super) fn clear(&self) {
-        self.0.lock().clear();
+        *self.0.lock() = Sample::default();
     }
 }
 
@@ -54,28 +74,116 @@ struct Stand {
     since_ms: i64,
 }
 
+impl Stand {
+    fn condition(&self, now_ms: i64) -> GroupCondition {
+        match now_ms - self.since_ms {
+            ms if ms >= PATIENCE.as_millis() as i64 => GroupCondition::Blocked,
+            ms if ms >= STALLED_MS => GroupCondition::Stalled,
+            _ => GroupCondition::Working,
+        }
+    }
+}
+
 impl Broker {
-    /// Notes where the groups are whose members take messages as they come.
+    /// Samples the positions of push consumers, and of other consumers that pop in order.
     pub(super) fn note_standstill(&self) {
         let (since_ms, popped) = (self.clock.liveness_ms(), self.pop.log.unanswered());
         let mut now = HashMap::new();
+        let stand_in = |place: &Place| {
+            self.standing(place, &popped).map(|(at, waiting)| Stand { at, waiting, since_ms })
+        };
         for group in self.consumers.push_groups() {
             for read in self.topics_read_by(&group) {
                 for queue_id in queue_ids(&read.config) {
                     let topic = read.config.topic_name.clone();
                     let place = Place { group: group.clone(), topic, queue_id };
-                    let Some((at, waiting)) = self.standing(&place, &popped) else { continue };
-                    now.insert(place, Stand { at, waiting, since_ms });
+                    let Some(stand) = stand_in(&place) else { continue };
+                    now.insert(place, stand);
                 }
             }
         }
-        let mut records = self.doctor.standstill.0.lock();
+        // An orderly pop does not hold its queue between two attempts, so a queue stays in the sample until it moves.
+        let held = self.pop.orders.blocked(self.clock.now_ms()).into_iter();
+        let mut others: Vec<(Place, Option<Stand>)> = held
+            .map(|queue| (Place { group: queue.group, topic: queue.topic, queue_id: queue.queue_id }, None))
+            .collect();
+        let sample = self.doctor.standstill.0.lock();
+        let missing = sample.stands.iter().filter(|(place, _)| !now.contains_key(*place));
+        others.extend(missing.map(|(place, stand)| (place.clone(), Some(*stand))));
+        drop(sample);
+        for (place, former) in others {
+            let is_polling = self.consumers.with_group(&place.group, |group| {
+                group.consume_type == ConsumeType::ConsumeActively
+                    && group.subscriptions.contains_key(&place.topic)
+            });
+            if is_polling == Some(true)
+                && let Some(stand) = stand_in(&place)
+                && former.is_none_or(|former| former.at == stand.at)
+            {
+                now.insert(place, stand);
+            }
+        }
+        let mut sample = self.doctor.standstill.0.lock();
         for (place, stand) in &mut now {
-            if let Some(former) = records.get(place).filter(|former| former.at == stand.at) {
+            if let Some(former) = sample.stands.get(place).filter(|former| former.at == stand.at) {
                 stand.since_ms = former.since_ms;
             }
         }
-        *records = now;
+        let count = |wanted| now.values().filter(|stand| stand.condition(since_ms) == wanted).count();
+        let counts = (count(GroupCondition::Stalled), count(GroupCondition::Blocked));
+        *sample = Sample { taken_ms: Some(since_ms), stands: now, counts };
+    }
+
+    /// Samples the positions unless housekeeping has just done so.
+    pub(super) fn note_standstill_if_old(&self) {
+        let taken_ms = self.doctor.standstill.0.lock().taken_ms;
+        if !self.is_slave() && taken_ms.is_none_or(|ms| self.clock.liveness_ms() - ms >= SAMPLE_AGE_MAX_MS) {
+            self.note_standstill();
+        }
+    }
+
+    /// Returns a value that changes when a queue becomes stalled or blocked, which no counter shows.
+    pub(crate) fn standstill_version(&self) -> (usize, usize) {
+        self.doctor.standstill.0.lock().counts
+    }
+
+    /// Returns the groups that are stalled or blocked in some queue.
+    pub(super) fn stalled_groups(&self) -> HashMap<String, GroupCondition> {
+        self.note_standstill_if_old();
+        let sample = self.doctor.standstill.0.lock();
+        let taken_ms = sample.taken_ms.unwrap_or_default();
+        let old = sample.stands.iter().filter(|(_, stand)| stand.since_ms <= taken_ms - STALLED_MS);
+        let old: Vec<(Place, Stand)> = old.map(|(place, stand)| (place.clone(), *stand)).collect();
+        drop(sample);
+        let mut groups = HashMap::new();
+        if old.is_empty() {
+            return groups;
+        }
+        let popped = self.pop.log.unanswered();
+        for (place, stand) in old {
+            let condition = stand.condition(taken_ms);
+            if groups.get(&place.group).is_none_or(|known| *known < condition)
+                && self.is_still_at(&place, stand.at, &popped)
+            {
+                groups.insert(place.group, condition);
+            }
+        }
+        groups
+    }
+
+    /// Says whether a group is still at a sampled message, and does not just skip it because of its filter.
+    fn is_still_at(&self, place: &Place, at: Option<i64>, popped: &InvisibleMessages) -> bool {
+        self.standing(place, popped).is_some_and(|(now_at, _)| now_at == at) && is_wanted(self, place, at)
+    }
+
+    /// Returns the first offset from `from` on whose tag the group subscribes to; `from` if there is none nearby.
+    fn first_wanted(&self, place: &Place, from: i64) -> i64 {
+        let filter = self.consumers.filter(&place.group, &place.topic);
+        let Some(filter) = filter.filter(|filter| !matches!(**filter, Filter::Tag(TagFilter::All))) else {
+            return from;
+        };
+        let entries = self.store.queue_entries(&place.topic, place.queue_id, QueueOffset(from), SKIPPED_MAX);
+        from + entries.iter().position(|entry| filter.matches_code(entry.tags_code)).unwrap_or(0) as i64
     }
 
     /// Returns at which message a group is, and how many wait; `None` if none does.
@@ -85,6 +193,7 @@ impl Broker {
         let out = popped.of(group, topic, *queue_id);
         let (min, max) = self.queue_bounds(topic, *queue_id);
         let next = begun.unwrap_or(min).max(min);
+        let next = if begun.is_some() && next < max { self.first_wanted(place, next) } else { next };
         let waiting = (max - next).max(0) + out.map_or(0, |out| out.messages);
         let first = out.map(|out| out.first).into_iter().chain(begun.map(|_| next)).min();
         (waiting > 0).then_some((first, waiting))
@@ -115,25 +224,23 @@ fn stuck(look: &Look<'_>, wanted: Cause) -> Vec<Stuck> {
     let broker = look.broker;
     let latest_ms = broker.clock.liveness_ms() - look.patience.as_millis() as i64;
     let old: Vec<(Place, Stand)> = {
-        let records = broker.doctor.standstill.0.lock();
-        let old = records.iter().filter(|(_, stand)| stand.since_ms <= latest_ms);
+        let sample = broker.doctor.standstill.0.lock();
+        let old = sample.stands.iter().filter(|(_, stand)| stand.since_ms <= latest_ms);
         old.take(LOOKED_AT_MAX).map(|(place, stand)| (place.clone(), *stand)).collect()
     };
     if old.is_empty() {
         return Vec::new();
     }
-    let (popped, locks, events) = (broker.pop.log.unanswered(), broker.locks.all(), broker.events.snapshot());
-    let now_ms = broker.clock.now_ms();
+    let (popped, locks, events) =
+        (broker.pop.log.unanswered(), broker.queue_locks(), broker.events.snapshot());
     let judge = |(place, stand): (Place, Stand)| {
-        // It may have gone on since the note, or skip the message because of its filter.
-        let is_still = broker.standing(&place, &popped).is_some_and(|(at, _)| at == stand.at);
-        if !is_still || !is_wanted(broker, &place, stand.at) {
+        if !broker.is_still_at(&place, stand.at, &popped) {
             return None;
         }
         let Place { group, topic, queue_id } = &place;
-        let owner = locks.iter().find(|(of, queue, lock)| {
-            of == group && queue.topic == *topic && queue.queue_id == *queue_id && lock.expires_ms() >= now_ms
-        });
+        let owner = locks
+            .iter()
+            .find(|lock| lock.group == *group && lock.topic == *topic && lock.queue_id == *queue_id);
         let receiver = |at: i64| {
             let latest = events.all().rfind(|(event, names)| {
                 event.what == What::Delivered
@@ -152,9 +259,11 @@ fn stuck(look: &Look<'_>, wanted: Cause) -> Vec<Stuck> {
                 pulled.is_some_and(|end| end.0 > at)
                     || popped.of(group, topic, *queue_id).is_some_and(|out| out.first == at)
             });
-        let (cause, client) = match owner {
+        let (cause, client) = match owner.map(|lock| &lock.client_id) {
+            // An orderly pop whose client is no longer known.
+            Some(None) => (Cause::Held, receiver),
             _ if !is_given_out => (Cause::Unread, None),
-            Some((_, _, lock)) => (Cause::Locked, Some(lock.client_id.to_string())),
+            Some(Some(client)) => (Cause::Locked, Some(client.clone())),
             None => (Cause::Held, receiver),
         };
         (cause == wanted).then_some(Stuck { place, stand, client })
@@ -201,7 +310,10 @@ fn found(
         let evidence: Vec<_> = stuck
             .iter()
             .map(|Stuck { place, stand, client, .. }| {
-                json!({"queue_id": place.queue_id, "at": stand.at, "waiting": stand.waiting, "client": client})
+                let message = stand.at.and_then(|at| message_id(look, place, at));
+                json!({
+                    "queue_id": place.queue_id, "at": stand.at, "waiting": stand.waiting, "client": client, "message": message,
+                })
             })
             .collect();
         Some(Symptom {
@@ -212,6 +324,14 @@ fn found(
         })
     };
     by_topic.into_iter().filter_map(of_topic).collect()
+}
+
+fn message_id(look: &Look<'_>, place: &Place, offset: i64) -> Option<String> {
+    let entry =
+        look.broker.store.queue_entries(&place.topic, place.queue_id, QueueOffset(offset), 1).pop()?;
+    let bytes = look.record(&entry)?;
+    let record = MessageRecord::decode(&bytes).ok()?;
+    Some(record.message_id())
 }
 
 /// Queues with messages that no member of an online group reads.

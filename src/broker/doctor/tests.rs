@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+use rmq_lite_protocol::extension::progress::GroupCondition;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
@@ -135,6 +136,7 @@ async fn members() {
         "the consumers in group \"g\" have different subscriptions: \"c1\" subscribes to T (paid) and \"c2\" subscribes to T (shipped)",
     ];
     assert_eq!(kit.told("subscriptions-differ"), differ);
+    assert_eq!(kit.broker.group_conditions(&["g"]), [Some(GroupCondition::Inconsistent)]);
     two.subscribe("c2", "T", ("TAG", "paid"), "BROADCASTING").await;
     assert!(kit.told("subscriptions-differ").is_empty());
     assert_eq!(kit.told("message-models-differ").len(), 1);
@@ -314,6 +316,57 @@ async fn standstill() {
     }
     let found = ids(&kit.broker.findings(PATIENCE));
     assert!(!found.iter().any(|id| id.contains("queue-") || id.contains("still")), "{found:?}");
+}
+
+/// The message that blocks the queue follows one that the filter skips, and nothing but the requests takes samples.
+#[tokio::test]
+async fn a_group_without_progress_is_stalled_then_blocked() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    kit.topic("T", 1, &["skipped"], "TAGS\u{1}other\u{2}");
+    kit.put("T", 0, &["fails"], "TAGS\u{1}paid\u{2}");
+    client.subscribe("c", "T", ("TAG", "paid"), "CLUSTERING").await;
+    kit.broker.offsets.commit("g", "T", 0, QueueOffset(0));
+    kit.broker.note_standstill();
+    let condition = || kit.broker.group_conditions(&["g"])[0].unwrap();
+    assert_eq!(condition(), GroupCondition::Working);
+    tokio::time::pause();
+    for (seconds, expected) in [(20, GroupCondition::Stalled), (45, GroupCondition::Blocked)] {
+        let version = kit.broker.standstill_version();
+        tokio::time::advance(Duration::from_secs(seconds)).await;
+        assert_eq!(condition(), expected);
+        assert_ne!(kit.broker.standstill_version(), version, "open pages must load the group again");
+    }
+    kit.broker.offsets.commit("g", "T", 0, QueueOffset(2));
+    assert_eq!(condition(), GroupCondition::Working, "without waiting for the next sample");
+}
+
+/// A consumer that polls, as gRPC's simple consumer does, blocks a FIFO queue too.
+#[tokio::test]
+async fn an_orderly_pop_blocks_its_queue() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    kit.topic("T", 1, &["fails", "waits"], "");
+    let heartbeat = r#"{"clientID":"c","consumerDataSet":[{"groupName":"g","consumeType":"CONSUME_ACTIVELY",
+        "messageModel":"CLUSTERING","subscriptionDataSet":[{"topic":"T","expressionType":"TAG","subString":"*"}]}]}"#;
+    assert_eq!(client.call(request::HEART_BEAT, &[], heartbeat).await.code, 0);
+    let pop = [
+        ("consumerGroup", "g"),
+        ("topic", "T"),
+        ("queueId", "0"),
+        ("maxMsgNums", "1"),
+        ("invisibleTime", "600000"),
+        ("pollTime", "0"),
+        ("bornTime", "0"),
+        ("initMode", "0"),
+        ("order", "true"),
+    ];
+    assert_eq!(client.call(request::POP_MESSAGE, &pop, "").await.code, 0);
+    kit.broker.note_standstill();
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(65)).await;
+    assert_eq!(kit.broker.group_conditions(&["g"]), [Some(GroupCondition::Blocked)]);
+    assert_eq!(kit.told("ordered-queue-blocked").len(), 1);
 }
 
 /// What a group leaves behind is told when its consumers have gone; messages that fail and dead letters at once.

@@ -29,7 +29,8 @@ impl Broker {
             };
             topics.into_iter().filter_map(of_topic).collect()
         };
-        let groups = names.iter().zip(self.outstanding(&names)).map(|(name, left)| {
+        let figures = self.outstanding(&names).into_iter().zip(self.group_conditions(&names));
+        let groups = names.iter().zip(figures).map(|(name, (left, condition))| {
             let read = self.topics_read_by(name);
             let stats = read.iter().filter_map(|read| self.stats.known_group(name, &read.config.topic_name));
             let progress = GroupProgress {
@@ -40,6 +41,7 @@ impl Broker {
                 delayed: left.delayed,
                 lags: lags(name),
                 pops: (wanted != ALL_GROUPS).then(|| self.has_popping_member(name)),
+                condition,
             };
             ((*name).to_owned(), progress)
         });

@@ -6,6 +6,7 @@ use rmq_lite_protocol::wire::body::heartbeat::{ConsumeType, MessageModel};
 use serde::{Deserialize, Serialize};
 
 use super::client::Client;
+use super::health::GroupHealth;
 use super::topic::TopicKind;
 
 /// A consumer group.
@@ -15,16 +16,18 @@ pub struct Group {
     pub name: String,
     pub system: bool,
     pub online: bool,
+    #[serde(default)]
+    pub health: GroupHealth,
     /// Connected clients.
     pub members: usize,
     /// Null when the group is offline.
     pub consume_type: Option<ConsumeType>,
     /// Null when the group is offline.
     pub message_model: Option<MessageModel>,
-    /// Messages behind the committed offsets, as Apache counts them: a failed message does not count while it waits for its
+    /// Messages past the committed offsets, as Apache counts them: a failed message does not count while it waits for its
     /// retry. Null when the clients keep the offsets (broadcasting).
     pub lag: Option<i64>,
-    /// Pending messages, wherever they are; 0 only when nothing is left but dead letters. Null when the clients keep the
+    /// Pending messages, including retries but not dead letters. Null when the clients keep the
     /// offsets. This and the next four are also null when `rmq-lite console` cannot get them from a broker.
     pub outstanding: Option<i64>,
     /// Pending messages that a client has received, and has neither committed nor acknowledged.
@@ -41,7 +44,7 @@ pub struct Group {
     pub topics: Vec<GroupTopic>,
 }
 
-/// A topic that a group reads.
+/// A topic that a group subscribes to.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GroupTopic {
@@ -68,14 +71,14 @@ pub struct GroupDetail {
 pub struct GroupMember {
     #[serde(flatten)]
     pub client: Client,
-    /// The topics and filters of this client, such as `orders (paid), refunds`; null for one that chooses its queues, and from
+    /// The topics and filters of this client, such as `orders (paid), refunds`; null for one that assigns its own queues, and from
     /// `rmq-lite console`.
     pub subscriptions: Option<String>,
-    /// Whether it uses gRPC or was seen to pop; not from `rmq-lite console`.
+    /// Whether it uses gRPC or POP; not from `rmq-lite console`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pops: Option<bool>,
-    /// By topic, the queues from which it received messages within the broker's last 20,000 events, without those that another
-    /// member has taken over since; not from `rmq-lite console`.
+    /// By topic, the queues from which it received messages within the broker's last 20,000 events, except those that another
+    /// consumer has taken over since; not from `rmq-lite console`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_read: Option<BTreeMap<String, BTreeSet<i32>>>,
 }
@@ -88,7 +91,7 @@ pub struct GroupQueue {
     pub queue_id: i32,
     pub min_offset: Option<i64>,
     pub max_offset: Option<i64>,
-    /// The next message to consume; null before the first commit.
+    /// The offset of the next message to consume; null before the first commit.
     pub committed: Option<i64>,
     pub lag: Option<i64>,
     /// The first pending message; always null from `rmq-lite console`.
@@ -106,7 +109,7 @@ pub struct FirstPendingMessage {
     pub stored_ms: i64,
 }
 
-/// Settings of a group. A setting that is left out keeps its value, or has its default in a new group.
+/// Settings of a group. An omitted setting keeps its value, or gets its default in a new group.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -132,11 +135,11 @@ pub struct CloneGroupRequest {
 #[serde(deny_unknown_fields)]
 pub struct ResetOffsetsRequest {
     pub topic: String,
-    /// `begin`, `end`, or a time such as 2027-01-01T00:00:00Z: the first message stored then or later.
+    /// `begin` (earliest), `end` (latest), or a timestamp such as 2027-01-01T00:00:00Z for the first message stored at or after it.
     pub to: Option<String>,
     /// Only this queue, on every broker; all queues by default.
     pub queue_id: Option<i32>,
-    /// The next message of each queue, instead of `to`. A key is a queue such as `3`, or `broker-a:3` when several brokers have
+    /// The new offset of each queue, instead of `to`. A key is a queue such as `3`, or `broker-a:3` when several brokers have
     /// the topic.
     pub offsets: Option<BTreeMap<String, i64>>,
     /// Only reports what would change.
@@ -150,7 +153,7 @@ pub struct ResetOffsetsRequest {
 pub struct MovedOffsets {
     pub group: String,
     pub topic: String,
-    /// Whether nothing was changed.
+    /// Whether this was only a preview.
     pub dry_run: bool,
     pub queues: Vec<MovedOffset>,
 }
@@ -160,7 +163,7 @@ pub struct MovedOffsets {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MovedOffset {
     pub queue_id: i32,
-    /// The committed offset so far; null if the group has consumed nothing of the queue.
+    /// The previous committed offset; null if the group has consumed nothing of the queue.
     pub before: Option<i64>,
     pub after: i64,
     /// Only from `rmq-lite console`, when several brokers have the topic.

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::health::GroupHealth;
+
 /// The purpose of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -21,17 +23,27 @@ pub struct Topic {
     pub kind: TopicKind,
     /// `NORMAL`, `FIFO`, `DELAY`, `TRANSACTION` or `MIXED`.
     pub message_type: String,
-    /// Whether it keeps its order across brokers.
+    /// Whether it is an ordered topic across brokers.
     pub order: bool,
     pub readable: bool,
     pub writable: bool,
-    /// On each broker, as is `write_queues`.
+    /// Per broker, like `write_queues`.
     pub read_queues: i32,
     pub write_queues: i32,
-    /// Messages that can be read; null while `rmq-lite console` does not know it.
+    /// Messages that are still stored; null until `rmq-lite console` has fetched the count.
     pub messages: Option<i64>,
     /// Messages stored since the broker started.
     pub messages_in: Option<u64>,
+    /// Consumer groups that subscribe to the topic or have committed offsets in it, except the broker's own.
+    #[serde(default)]
+    pub group_count: usize,
+    /// The names of the first three of these groups.
+    #[serde(default)]
+    pub first_groups: Vec<String>,
+    /// The largest lag among these groups; null if it is unknown, or if the broker keeps offsets for none of them.
+    pub lag: Option<i64>,
+    /// The store time of the newest message; null if the topic is empty or the time is unknown.
+    pub last_stored_ms: Option<i64>,
 }
 
 /// A topic with its queues and the groups that read it.
@@ -40,7 +52,7 @@ pub struct Topic {
 pub struct TopicDetail {
     #[serde(flatten)]
     pub topic: Topic,
-    /// Created because a client requested its route, and deleted unless it is used. Lists leave such topics out.
+    /// Created because a client requested its route, and deleted unless it is used. Lists omit such topics.
     pub provisional: bool,
     /// Messages delivered to all groups since the broker started; not from `rmq-lite console`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -49,7 +61,7 @@ pub struct TopicDetail {
     pub groups: Vec<Reader>,
 }
 
-/// A queue of a topic. Its figures are null while `rmq-lite console` does not know them.
+/// A queue of a topic. Its figures are null until `rmq-lite console` has fetched them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Queue {
@@ -70,15 +82,18 @@ pub struct Queue {
 pub struct Reader {
     pub group: String,
     pub online: bool,
+    /// The health of the whole group, not only in this topic.
+    #[serde(default)]
+    pub health: GroupHealth,
     pub lag: Option<i64>,
 }
 
-/// Settings of a topic. A setting that is left out keeps its value, or has its default in a new topic.
+/// Settings of a topic. An omitted setting keeps its value, or gets its default in a new topic.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TopicRequest {
-    /// Queues that producers write to; 4 in a new topic by default. After a decrease the other queues are still read.
+    /// The number of write queues; 4 by default. After a decrease, consumers still read the other queues.
     #[cfg_attr(feature = "schema", schemars(range(min = 1)))]
     pub queues: Option<i32>,
     pub message_type: Option<MessageType>,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rmq_lite_client::message::NEW_TOPIC_QUEUES;
-use rmq_lite_protocol::extension::progress::GroupProgress;
+use rmq_lite_protocol::extension::progress::{GroupCondition, GroupProgress};
 use rmq_lite_protocol::name::{is_system_topic, own_topics};
 use rmq_lite_protocol::wire::body::connection::Connection;
 use rmq_lite_protocol::wire::body::topic::perm;
@@ -194,11 +194,10 @@ impl View for ClusterSnapshot {
             in_flight: sum.in_flight + report.in_flight,
             retrying: sum.retrying + report.retrying,
             delayed: sum.delayed + report.delayed,
+            condition: sum.condition.zip(report.condition).map(|(one, other)| one.max(other)),
         };
-        groups
-            .iter()
-            .map(|group| Some(self.reports(group)?.into_iter().fold(PendingCounts::default(), add)))
-            .collect()
+        let none = PendingCounts { condition: Some(GroupCondition::Working), ..PendingCounts::default() };
+        groups.iter().map(|group| Some(self.reports(group)?.into_iter().fold(none, add))).collect()
     }
 
     fn delivered_to(&self, group: &str, _: &[&str]) -> Option<u64> {

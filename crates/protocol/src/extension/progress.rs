@@ -57,6 +57,22 @@ pub struct GroupProgress {
     pub lags: BTreeMap<String, BTreeMap<i32, i64>>,
     /// Whether a member uses POP or gRPC. Only in a report on one group.
     pub pops: Option<bool>,
+    /// Missing from the reports of earlier releases.
+    pub condition: Option<GroupCondition>,
+}
+
+/// What a broker sees of a group's consumers, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum GroupCondition {
+    /// None of the others, or no consumer is online.
+    Working,
+    /// A queue with pending messages has not moved for 15 seconds.
+    Stalled,
+    /// The same for a minute.
+    Blocked,
+    /// The consumers differ in their subscriptions or message model.
+    Inconsistent,
 }
 
 impl ProgressReport {
