@@ -1,252 +1,216 @@
-// Consumer groups: their list, and the page of one with its progress, its members, and where it is to go on.
+// Consumer groups: their list, and the page of one with its health, progress, consumers and history.
 
-import {useEffect, useState} from 'preact/hooks';
+import {useState} from 'preact/hooks';
 import * as api from './api.js';
+import {History} from './chart.js';
 import {NothingYet} from './connect.js';
+import {useDialog} from './dialog-link.js';
 import {Doctor} from './doctor.js';
 import {ago, brief, clientKind, count, heldBy, queueName, rate, span} from './format.js';
+import {GroupHealth, Lag} from './health.js';
 import {List, Quiet} from './list.js';
 import {useFresh, useRate} from './live.js';
-import {Badge, Dialog, html, Nothing, Online, Panel, Problem, Sure, typed, useAction} from './parts.js';
+import {Badge, Dialog, html, Nothing, Panel, Problem, report, Sure, typed, useAction} from './parts.js';
+import {ResetOffsets} from './reset.js';
 import {to} from './route.js';
+import {NewRows, useSteady} from './steady.js';
 import {say} from './words.js';
 
-/** @import {Group, GroupDetail, GroupMember, GroupQueue, MovedOffset, QueueLock, ResetOffsetsRequest} from './api-types.js' */
+/** @import {Group, GroupDetail, GroupMember, GroupQueue, QueueLock, ResetOffsetsRequest} from './api-types.js' */
 /** @typedef {import('./live.js').Live} Live */
-
-/** Lag from which it is shown in red, not just in amber. */
-const MUCH_LAG = 1000;
 
 const isRetry = (/** @type {string} */ topic) => topic.startsWith('%RETRY%');
 
-/** @param {{lag: number | null}} props null is not known here: broadcasting clients keep their own offsets */
-export function Lag({lag}) {
-  if (lag === null) return html`<span class="quiet" title=${say`Each client keeps its own offsets`}>–</span>`;
-  const tone = lag === 0 ? 'quiet' : lag < MUCH_LAG ? 'lag some' : 'lag much';
-  return html`<span class=${tone}>${count(lag)}</span>`;
-}
-
 /** @param {{filter: import('./list.js').Filter, live: Live}} props */
 export function Groups({filter, live: {overview, rates}}) {
-  /** @type {import('./list.js').Column<Group>[]} */
+  /** Every row has two lines, whatever its figures, so that no update moves the rows below. @type {import('./list.js').Column<Group>[]} */
   const columns = [
-    {label: say`Group`, sort: 'name',
-      cell: (group) => html`<${Online} online=${group.online} /><a href=${to('groups', group.name)}>${group.name}</a><${Marks} group=${group} />`},
-    {label: say`Clients`, sort: 'members', wide: true,
-      cell: (group) => (group.members ? count(group.members) : html`<span class="quiet">${say`offline`}</span>`)},
-    {label: say`Out/s`, sort: 'rate', wide: true,
+    {label: say`Group`, sort: 'name', cell: (group) => html`<a href=${to('groups', group.name)}>${group.name}</a><${Marks} group=${group} /><${TopicNames} group=${group} />`},
+    {label: say`Health`, sort: 'health', text: true, cell: (group) => html`<${GroupHealth} group=${group} />
+      <span class="under">${Boolean(group.dead_letters) && html`<a href=${to('letters', group.name)}>${say`${brief(group.dead_letters)} in DLQ`}</a>`}</span>`},
+    {label: say`Consumers`, sort: 'members', wide: true, cell: (group) => html`<${Quiet} value=${group.members} text=${count} />`},
+    {label: say`Out/s`, sort: 'rate', wide: true, title: say`Messages delivered per second`,
       cell: (group) => html`<${Quiet} value=${group.messages_out === undefined ? null : rates.out && group.rate} text=${rate} />`},
-    {label: say`Outstanding`, sort: 'outstanding',
-      title: say`Messages that the group has yet to finish: not consumed, in flight, or waiting for a retry`,
-      cell: (group) => html`<${Lag} lag=${group.outstanding ?? group.lag} />${parts(group).length > 0 && html`<span class="under">${parts(group).join(', ')}</span>`}`},
+    {label: say`Pending`, sort: 'outstanding', title: say`Messages that are not consumed yet, in flight or waiting for a retry`,
+      cell: (group) => html`<${Lag} value=${group.outstanding ?? group.lag} /><span class="under" title=${pendingParts(group).join(', ')}>${pendingParts(group).at(-1)}</span>`},
   ];
   return html`<${List} id="groups" title=${say`Consumer groups`} load=${api.groups} name=${(/** @type {Group} */ group) => group.name} columns=${columns}
     sort="outstanding" filter=${filter} overview=${overview} noMatch=${say`No group matches.`}
-    empty=${html`<${NothingYet} overview=${overview} command="consume my-topic --group my-group">${say`No consumer has been here yet.`}<//>`} />`;
+    empty=${html`<${NothingYet} overview=${overview} command="consume my-topic --group my-group">${say`No consumer groups yet.`}<//>`} />`;
 }
 
-/** Says what of a group's outstanding messages is more than a plain lag. @param {Group} group */
-const parts = ({in_flight, retrying, delayed}) => [
-  Boolean(in_flight) && say`${brief(in_flight)} in flight`,
-  Boolean(retrying) && say`${brief(retrying)} to retry`,
-  Boolean(delayed) && say`${brief(delayed)} waiting for a retry`,
-].filter(Boolean);
+/** Describes the pending messages that are more than plain lag, the most important last. @param {Group} group @returns {string[]} */
+function pendingParts({in_flight, retrying, delayed}) {
+  const failed = (retrying ?? 0) + (delayed ?? 0);
+  return [Boolean(in_flight) && say`${brief(in_flight)} in flight`, failed > 0 && say`${brief(failed)} retrying`].filter(Boolean);
+}
 
-/** @param {{group: Group, alone?: boolean}} props `alone`: without the topics */
-function Marks({group, alone}) {
-  const topics = group.topics.filter((topic) => topic.kind === 'normal').map((topic) => topic.topic);
-  return html`${group.system && html`<${Badge}>${say`system`}<//>`}
-    ${group.message_model === 'BROADCASTING' && html`<${Badge} tone="info" title=${say`Every client gets every message`}>${say`broadcasting`}<//>`}
-    ${!group.online && html`<${Badge} small=${!alone}>${say`offline`}<//>`}
-    ${Boolean(group.dead_letters) && html`<${Badge} tone="bad" title=${say`Dead letters that were neither sent again nor set aside`}>${say`${brief(group.dead_letters)} dead`}<//>`}
-    ${!alone && topics.length > 0 && html`<span class="under">${topics.slice(0, 3).join(', ')}${topics.length > 3 && say` and ${topics.length - 3} more`}</span>`}`;
+/** @param {{group: Group}} props */
+const Marks = ({group}) => html`${group.system && html`<${Badge}>${say`System`}<//>`}
+  ${group.message_model === 'BROADCASTING' && html`<${Badge} tone="info" title=${say`Every consumer receives every message`}>${say`broadcasting`}<//>`}`;
+
+/** @param {{group: Group}} props */
+function TopicNames({group}) {
+  const topics = group.topics.filter(({kind}) => kind === 'normal').map(({topic}) => topic);
+  return html`<span class="under">${topics.slice(0, 3).join(', ')}${topics.length > 3 && say` and ${topics.length - 3} more`}</span>`;
 }
 
 /** The page of one group. @param {{name: string, live: Live}} props */
 export function GroupPage({name, live: {overview, now}}) {
   const {value, error, again} = useFresh(() => api.group(name), overview, name, 'clients');
   const locks = useFresh(() => api.locks(overview), overview, '', 'clients');
-  const pace = useRate(value, value?.messages_out);
-  // A remote cluster tells only the lag.
-  const outstanding = value?.outstanding ?? value?.lag ?? null;
-  const trend = -useRate(value, outstanding);
-  const [open, setOpen] = useState('');
+  const rateOut = useRate(value, value?.messages_out);
+  // Apache's brokers report only the lag.
+  const pending = value?.outstanding ?? value?.lag ?? null;
+  const decrease = -useRate(value, pending);
+  const {dialog, open, close: closeDialog} = useDialog(['reset', 'client']);
   const [undo, setUndo] = useState(/** @type {ResetOffsetsRequest | null} */ (null));
   const {busy, problem, run} = useAction();
   if (!value) return html`<${Panel} id="group" title=${name}><${Nothing} error=${error} /><//>`;
   const close = () => {
-    setOpen('');
+    closeDialog();
     again();
   };
-  const back = () => run(async () => {
-    if (undo) await api.moveOffsets(name, undo);
+  const restore = (/** @type {ResetOffsetsRequest} */ request) => run(async () => {
+    await api.moveOffsets(name, request);
     setUndo(null);
+    report(say`Restored the offsets of group "${name}" in topic "${request.topic}".`);
     again();
   });
-  const canMove = outstanding !== null && value.topics.length > 0;
-  const left = parts(value);
-  if (pace > 0) left.push(say`${rate(pace)}/s out`);
-  if (outstanding && trend >= 1) left.push(say`done in ${span((outstanding / trend) * 1000)} at this pace`);
-  if (outstanding && trend <= -1) left.push(say`${rate(-trend)} more each second`);
-  const wishes = new Set(value.clients.flatMap(({subscriptions}) => subscriptions ?? []));
-  return html`<div class="title"><${Online} online=${value.online} /><h2>${name}</h2><${Marks} group=${value} alone />
-      <p class="choices">${canMove && html`<button type="button" class="plain" onClick=${() => setOpen('move')}>${say`Reset offsets`}</button>`}
-        ${Boolean(value.dead_letters) && html`<a class="plain" href=${to('letters', name)}>${say`Dead letters`}</a>`}
-        ${!overview?.server.cluster && !value.system && html`<button type="button" class="plain" onClick=${() => setOpen('copy')}>${say`Copy`}</button>`}
-        ${!value.online && html`<button type="button" class="plain" onClick=${() => setOpen('delete')}>${say`Delete`}</button>`}</p></div>
-    ${open === 'move' && html`<${Move} group=${value} onClose=${close} onMoved=${setUndo} />`}
-    ${open === 'copy' && html`<${CopyGroup} group=${name} onClose=${close} />`}
-    ${open === 'delete' && html`<${Sure} title=${say`Delete ${name}?`} does=${say`Delete`} onClose=${close}
-      work=${() => api.deleteGroup(name).then(() => { location.hash = to(''); })}>
-      <p>${say`What it has consumed is forgotten: if it comes back, it is a new group.`}</p><//>`}
-    ${value.clients.some((client) => client.client_id === open) && html`<${Client} group=${name} client=${open} outside=${!!overview?.server.cluster} onClose=${close} />`}
-    ${undo && html`<p class="banner good" role="status">${say`The offsets in ${undo.topic} were reset.`}
-      <button type="button" class="plain" disabled=${busy} onClick=${back}>${say`Undo`}</button></p>`}
+  const isRemote = Boolean(overview?.server.cluster);
+  const summary = [say`${count(pending)} pending`, ...pendingParts(value)];
+  if (rateOut > 0) summary.push(say`${rate(rateOut)}/s out`);
+  if (pending && decrease >= 1) summary.push(say`caught up in ${span((pending / decrease) * 1000)}`);
+  if (pending && decrease <= -1) summary.push(say`growing by ${rate(-decrease)}/s`);
+  // A finding names a consumer by its ID or by its address.
+  const client = value.clients.find(({address}) => address === dialog.client)?.client_id ?? dialog.client;
+  // Buttons are disabled instead of hidden, so that an update never moves one under the pointer.
+  return html`<div class="title"><h2>${name}</h2><${GroupHealth} group=${value} /><${Marks} group=${value} />
+      <p class="choices"><a class="plain" href=${to('letters', name)}>${say`Dead letters`}${Boolean(value.dead_letters) && html`<${Badge} tone="bad">${brief(value.dead_letters)}<//>`}</a>
+        <button type="button" class="plain" disabled=${pending === null || value.topics.length === 0} onClick=${() => open('reset')}>${say`Reset offsets`}</button>
+        ${!isRemote && !value.system && html`<button type="button" class="plain" onClick=${() => open('clone')}>${say`Clone group`}</button>`}
+        ${!value.system && html`<button type="button" class="plain danger" disabled=${value.online} title=${value.online ? say`Stop the group's consumers first` : undefined}
+          onClick=${() => open('delete')}>${say`Delete group`}</button>`}</p></div>
+    ${dialog.open === 'reset' && html`<${ResetOffsets} group=${value} proposed=${dialog} onClose=${close} onReset=${setUndo} />`}
+    ${dialog.open === 'clone' && html`<${CloneGroup} group=${name} onClose=${close} />`}
+    ${dialog.open === 'delete' && html`<${Sure} title=${say`Delete group "${name}"?`} does=${say`Delete group`} onClose=${close}
+      work=${() => api.deleteGroup(name).then(() => { location.hash = to('groups'); })} done=${say`Deleted group "${name}".`}>
+      <p>${say`Its offsets will be deleted. If its consumers reconnect, they start as a new group.`} ${say`This cannot be undone.`}</p><//>`}
+    ${dialog.open === 'client' && client && html`<${Consumer} group=${name} client=${client} isRemote=${isRemote} onClose=${close} />`}
+    ${undo && html`<p class="banner good" role="status">${say`The offsets of group "${name}" in topic "${undo.topic}" were reset.`}${' '}
+      <button type="button" class="plain" disabled=${busy} onClick=${() => restore(undo)}>${say`Undo`}</button></p>`}
     <${Problem} problem=${problem || (error ?? '')} />
-    ${!overview?.server.cluster && html`<${Doctor} about=${name} />`}
+    ${!isRemote && html`<${Doctor} group=${name} />`}
     <div class="panels">
-      <${Panel} id="progress" title=${say`Progress`} tally=${outstanding !== null && (left.length > 0
-        ? say`${count(outstanding)} outstanding, ${left.join(', ')}` : say`${count(outstanding)} outstanding`)}><${Progress} group=${value} locks=${locks.value ?? []} now=${now} /><//>
-      <${Panel} id="clients" title=${say`Clients`} tally=${value.clients.length}>${value.clients.length === 0
-        ? html`<${Nothing}>${say`None is connected.`}<//>` : html`${wishes.size > 1 && html`<p class="inside">${say`They do not subscribe to the same, so messages get lost.`}</p>`}<table>
-        <thead><tr><th scope="col">${say`Client`}</th><th scope="col" class="number">${say`Heard`}</th></tr></thead>
-        <tbody>${value.clients.map((client) => html`<tr key=${client.client_id + client.address}>
-          <td><button type="button" class="link" onClick=${() => setOpen(client.client_id)}>${client.client_id}</button><span class="under">${clientKind(client)}</span>
-            <${Reads} member=${client} />
-            ${wishes.size > 1 && client.subscriptions && html`<${Badge} tone="bad">${client.subscriptions}<//>`}</td>
-          <td class="number">${ago(client.last_heard_ms, now)}</td></tr>`)}</tbody>
-      </table>`}<//>
-    </div>`;
+      <${Panel} id="progress" title=${say`Progress`} tally=${pending !== null && summary.join(' · ')}><${Progress} group=${value} locks=${locks.value ?? []} now=${now} /><//>
+      <${Consumers} members=${value.clients} now=${now} onOpen=${(/** @type {string} */ id) => open('client', {client: id})} />
+    </div>
+    <${History} group=${name} />`;
 }
 
-/** The queues from which a member last got messages; brokers elsewhere do not tell. @param {{member: GroupMember}} props */
-function Reads({member: {pops, last_read}}) {
+/** @param {{members: GroupMember[], now: number, onOpen: (client: string) => void}} props */
+function Consumers({members, now, onOpen}) {
+  const steady = useSteady(members, ({client_id, address}) => `${client_id} ${address}`);
+  const differ = new Set(members.flatMap(({subscriptions}) => subscriptions ?? [])).size > 1;
+  return html`<${Panel} id="clients" title=${say`Consumers`} tally=${members.length}>${steady.rows.length === 0 ? html`<${Nothing}>${say`No consumer is connected.`}<//>`
+    : html`<div ...${steady.props}><${NewRows} count=${steady.added} onClick=${steady.release} /><table>
+      <thead><tr><th scope="col">${say`Client`}</th><th scope="col" class="number">${say`Last heartbeat`}</th></tr></thead>
+      <tbody>${steady.rows.map((member) => html`<tr key=${`${member.client_id} ${member.address}`} class=${steady.isGone(member) ? 'gone' : undefined}>
+        <td><button type="button" class="link" onClick=${() => onOpen(member.client_id)}>${member.client_id}</button>
+          ${differ && member.subscriptions && html`<${Badge} tone="bad">${member.subscriptions}<//>`}
+          <span class="under">${clientKind(member)}</span><${RecentQueues} member=${member} /></td>
+        <td class="number">${ago(member.last_heard_ms, now)}</td></tr>`)}</tbody></table>
+      ${differ && html`<p class="inside">${say`These consumers have different subscriptions, so messages are lost.`}</p>`}</div>`}<//>`;
+}
+
+/** The queues that a consumer recently received messages from, on one line; a remote cluster does not report them. @param {{member: GroupMember}} props */
+function RecentQueues({member: {pops, last_read}}) {
   if (!last_read) return null;
-  const lines = Object.entries(last_read).map(([topic, ids]) => {
-    const name = isRetry(topic) ? say`retries` : topic;
-    return ids.length === 1 ? say`last read ${name}, queue ${ids[0]}` : say`last read ${name}, queues ${ids.join(', ')}`;
+  const reads = Object.entries(last_read).map(([topic, ids]) => {
+    const name = isRetry(topic) ? say`Retries` : topic;
+    return ids.length === 1 ? say`${name} queue ${ids[0]}` : say`${name} queues ${ids.join(', ')}`;
   });
-  if (lines.length === 0) lines.push(say`no queue known from recent deliveries`);
-  if (pops) lines.unshift(say`pops, so it can share queues with others`);
-  return lines.map((line) => html`<span class="under">${line}</span>`);
+  const text = [pops && say`POP (shares queues)`, reads.length > 0 ? say`last read: ${reads.join('; ')}` : say`no recent deliveries`].filter(Boolean).join(' · ');
+  return html`<span class="under one-line" title=${text}>${text}</span>`;
 }
 
-/** Asks for the name of a group that goes on where this one does. @param {{group: string, onClose: () => void}} props */
-function CopyGroup({group, onClose}) {
+/** @param {{group: string, onClose: () => void}} props */
+function CloneGroup({group, onClose}) {
   const [name, setName] = useState('');
   const {busy, problem, run} = useAction();
   const submit = (/** @type {SubmitEvent} */ event) => {
     event.preventDefault();
-    run(() => api.cloneGroup(group, name.trim()).then(() => { location.hash = to('groups', name.trim()); }));
+    run(async () => {
+      await api.cloneGroup(group, name.trim());
+      report(say`Cloned group "${group}" as "${name.trim()}".`);
+      location.hash = to('groups', name.trim());
+    });
   };
-  return html`<${Dialog} title=${say`A group that goes on where ${group} does`} onClose=${onClose}><form class="fields" onSubmit=${submit}>
+  return html`<${Dialog} title=${say`Clone group "${group}"`} onClose=${onClose}><form class="fields" onSubmit=${submit}>
+    <p>${say`The new group gets the same settings and offsets, but no retries or dead letters.`}</p>
     <label>${say`Name`}<input required autocomplete="off" spellcheck=${false} value=${name} onInput=${(/** @type {InputEvent} */ event) => setName(typed(event))} /></label>
     <${Problem} problem=${problem} />
-    <p class="choices"><button type="submit" class="plain main-choice" disabled=${busy}>${say`Make it`}</button>
+    <p class="choices"><button type="submit" class="plain main-choice" disabled=${busy}>${say`Create`}</button>
       <button type="button" class="plain" onClick=${onClose}>${say`Cancel`}</button></p></form><//>`;
 }
 
 /** @param {{group: GroupDetail, locks: QueueLock[], now: number}} props */
 function Progress({group, locks, now}) {
-  const held = (/** @type {GroupQueue} */ {topic, queue_id}) => {
-    const lock = locks.find((lock) => lock.group === group.name && lock.topic === topic && lock.queue_id === queue_id);
-    return lock && heldBy(lock, now);
+  if (group.topics.length === 0) return html`<${Nothing}>${say`No subscriptions or committed offsets.`}<//>`;
+  const queueRow = (/** @type {GroupQueue} */ queue) => {
+    const lock = locks.find((one) => one.group === group.name && one.topic === queue.topic && one.queue_id === queue.queue_id);
+    const holder = lock && heldBy(lock, now);
+    return html`<tr key=${`${queue.topic} ${queueName(queue)}`}><td class="quiet"><span class="one-line" title=${holder}>
+        ${queue.waiting && html`<a href=${to('messages', queue.waiting.id)}>${say`oldest pending: ${span(now - queue.waiting.stored_ms)}`}</a>`}
+        ${queue.waiting && holder && ' · '}${holder}</span></td>
+      <td class="number">${queueName(queue)}</td><td class="number">${brief(queue.committed)}</td>
+      <td class="number wide">${brief(queue.max_offset)}</td><td class="number"><${Lag} value=${queue.lag} /></td></tr>`;
   };
-  if (group.topics.length === 0) return html`<${Nothing}>${say`Subscribes to nothing.`}<//>`;
   return html`<table class="progress">
     <thead><tr><th scope="col">${say`Topic`}</th><th scope="col" class="number">${say`Queue`}</th>
-      <th scope="col" class="number">${say`Committed`}</th><th scope="col" class="number wide">${say`Next`}</th>
-      <th scope="col" class="number" title=${say`Messages after the committed offset, as Apache's tools show it`}>${say`Lag`}</th></tr></thead>
+      <th scope="col" class="number" title=${say`Committed offset`}>${say`Committed`}</th><th scope="col" class="number wide">${say`Max offset`}</th>
+      <th scope="col" class="number" title=${say`Messages past the committed offset, as Apache's tools count them`}>${say`Lag`}</th></tr></thead>
     <tbody>${group.topics.map((topic) => html`<tr key=${topic.topic} class="sum">
-      <td colspan="2">${isRetry(topic.topic) ? say`retries` : html`<a href=${to('topics', topic.topic)}>${topic.topic}</a>`}
+      <td colspan="2"><a href=${to('topics', topic.topic)}>${isRetry(topic.topic) ? say`Retries` : topic.topic}</a>
         ${topic.subscription && topic.subscription !== '*' && html` <code>${topic.subscription}</code>`}</td>
-      <td></td><td class="wide"></td><td class="number"><${Lag} lag=${topic.lag} /></td></tr>
-      ${isRetry(topic.topic) ? null : group.queues.filter((queue) => queue.topic === topic.topic).map((queue) => html`<tr
-        key=${`${topic.topic} ${queueName(queue)}`}><td class="quiet">${held(queue)}
-          ${queue.waiting && html` <a href=${to('messages', queue.waiting.id)}>${say`the next one waits for ${span(now - queue.waiting.stored_ms)}`}</a>`}</td><td class="number">${queueName(queue)}</td>
-        <td class="number">${queue.committed === null ? '–' : brief(queue.committed)}</td>
-        <td class="number wide">${brief(queue.max_offset)}</td>
-        <td class="number"><${Lag} lag=${queue.lag} /></td></tr>`)}`)}</tbody>
+      <td></td><td class="wide"></td><td class="number"><${Lag} value=${topic.lag} /></td></tr>
+      ${!isRetry(topic.topic) && group.queues.filter((queue) => queue.topic === topic.topic).map(queueRow)}`)}</tbody>
   </table>`;
 }
 
-/** What a consumer says of itself, and whether it can consume a certain message. */
-/** @param {{group: string, client: string, outside: boolean, onClose: () => void}} props `outside`: brokers elsewhere disconnect nobody */
-function Client({group, client, outside, onClose}) {
+/**
+ * Shows the state that a consumer reports, and delivers a message directly to it.
+ * @param {{group: string, client: string, isRemote: boolean, onClose: () => void}} props the clients of a remote cluster cannot be disconnected
+ */
+function Consumer({group, client, isRemote, onClose}) {
   const {value, error} = useFresh(() => api.running(group, client), client);
   const [id, setId] = useState('');
-  const [told, setTold] = useState('');
+  const [outcome, setOutcome] = useState('');
+  const [isConfirming, setConfirming] = useState(false);
   const {busy, problem, run} = useAction();
   const submit = (/** @type {SubmitEvent} */ event) => {
     event.preventDefault();
-    setTold('');
+    setOutcome('');
     run(async () => {
       const {consumed, result, remark, took_ms} = await api.consume(group, client, id.trim());
-      setTold(consumed ? say`Consumed in ${took_ms} ms.` : say`Not consumed: ${[result, remark].filter(Boolean).join(', ')}`);
+      setOutcome(consumed ? say`Consumed in ${took_ms} ms.` : say`Not consumed: ${[result, remark].filter(Boolean).join(', ')}`);
     });
   };
-  return html`<${Dialog} title=${client} onClose=${onClose}>
-    <form class="fields" onSubmit=${submit}><label>${say`Have it consume a message, by its id`}<input required spellcheck=${false} value=${id}
+  if (isConfirming) {
+    return html`<${Sure} title=${say`Disconnect consumer "${client}"?`} does=${say`Disconnect`} onClose=${onClose}
+      work=${() => api.disconnect(group, client)} done=${say`Disconnected consumer "${client}".`}>
+      <p>${say`The broker closes the connection, as a network failure would. The client may reconnect by itself.`}</p><//>`;
+  }
+  return html`<${Dialog} title=${say`Consumer "${client}"`} onClose=${onClose}>
+    <form class="fields" onSubmit=${submit}><label>${say`ID of a message to deliver to this consumer`}<input required spellcheck=${false} value=${id}
         onInput=${(/** @type {InputEvent} */ event) => setId(typed(event))} /></label>
-      ${told && html`<p role="status">${told}</p>`}<${Problem} problem=${problem} />
-      <p class="choices"><button type="submit" class="plain main-choice" disabled=${busy}>${say`Consume it`}</button>
-        ${!outside && html`<button type="button" class="plain" disabled=${busy} title=${say`As a broken network would; it may come back by itself`}
-          onClick=${() => run(() => api.disconnect(group, client).then(onClose))}>${say`Disconnect it`}</button>`}
+      ${outcome && html`<p role="status">${outcome}</p>`}<${Problem} problem=${problem} />
+      <p class="choices"><button type="submit" class="plain main-choice" disabled=${busy}>${say`Deliver`}</button>
+        ${!isRemote && html`<button type="button" class="plain danger" disabled=${busy} onClick=${() => setConfirming(true)}>${say`Disconnect`}</button>`}
         <button type="button" class="plain" onClick=${onClose}>${say`Close`}</button></p></form>
     ${!value ? html`<${Nothing} error=${error} />` : html`
       <ul>${value.queues.map((queue) => html`<li key=${`${queue.topic} ${queue.queue_id}`}>${
-        say`${queue.topic}, queue ${queue.queue_id}: has ${count(queue.messages)} messages`}</li>`)}</ul>
-      ${value.threads && html`<details><summary>${say`Its threads`}</summary><pre tabindex="0">${value.threads}</pre></details>`}
+        say`${queue.topic} queue ${queue.queue_id}: ${count(queue.messages)} cached`}</li>`)}</ul>
+      ${value.threads && html`<details><summary>${say`Thread stacks`}</summary><pre tabindex="0">${value.threads}</pre></details>`}
       <details><summary>${say`Settings`}</summary><pre tabindex="0">${Object.entries(value.properties).map(([name, value]) => `${name}=${value}`).join('\n')}</pre></details>`}<//>`;
-}
-
-/** Asks where a group is to go on, and shows beforehand what that means. */
-/** @param {{group: GroupDetail, onClose: () => void, onMoved: (undo: ResetOffsetsRequest) => void}} props */
-function Move({group, onClose, onMoved}) {
-  const [topic, setTopic] = useState((group.topics.find(({kind}) => kind !== 'retry') ?? group.topics[0]).topic);
-  const [queue, setQueue] = useState('');
-  const [where, setWhere] = useState('begin');
-  const [time, setTime] = useState('');
-  const [offset, setOffset] = useState('');
-  const [queues, setQueues] = useState(/** @type {MovedOffset[] | null} */ (null));
-  const {busy, problem, run} = useAction();
-  const to = where === 'time' ? time && new Date(time).toISOString() : where === 'offset' ? offset : where;
-  const meant = group.queues.filter((one) => one.topic === topic && (queue === '' || one.queue_id === Number(queue)));
-  const wish = where === 'offset' ? {topic, offsets: Object.fromEntries(meant.map((one) => [queueName(one), Number(offset)]))}
-    : {topic, to, queue_id: queue === '' ? undefined : Number(queue)};
-  useEffect(() => {
-    let isMeant = true;
-    setQueues(null);
-    if (to) run(() => api.moveOffsets(group.name, {...wish, dry_run: true})).then((seen) => { if (isMeant) setQueues(seen?.queues ?? null); });
-    return () => { isMeant = false; };
-  }, [topic, queue, to]);
-  /** A group goes on at the first message of a queue that it has not read. @param {MovedOffset} queue */
-  const former = (queue) =>
-    queue.before ?? group.queues.find((other) => other.topic === topic && queueName(other) === queueName(queue))?.min_offset ?? 0;
-  const move = () => run(async () => {
-    const moved = await api.moveOffsets(group.name, wish);
-    onMoved({topic, offsets: Object.fromEntries(moved.queues.map((queue) => [queueName(queue), former(queue)]))});
-    onClose();
-  });
-  const sum = (/** @type {(by: number) => number} */ of) => (queues ?? []).reduce((all, queue) => all + of(queue.after - former(queue)), 0);
-  const [again, skipped] = [sum((by) => Math.max(0, -by)), sum((by) => Math.max(0, by))];
-  const choice = (/** @type {string} */ value, /** @type {string} */ label) => html`<label class="toggle"><input type="radio" name="where"
-    checked=${where === value} onChange=${() => setWhere(value)} /> <span>${label}</span></label>`;
-  return html`<${Dialog} title=${say`Where is ${group.name} to go on?`} onClose=${onClose}><div class="fields">
-    <label>${say`Topic`}<select value=${topic} onChange=${(/** @type {Event} */ event) => { setTopic(typed(event)); setQueue(''); }}>
-      ${group.topics.map((one) => html`<option key=${one.topic} value=${one.topic}>${one.topic}</option>`)}</select></label>
-    <label>${say`Queue`}<select value=${queue} onChange=${(/** @type {Event} */ event) => setQueue(typed(event))}><option value="">${say`all`}</option>
-      ${[...new Set(group.queues.filter((one) => one.topic === topic).map((one) => one.queue_id))].map((id) => html`<option key=${id} value=${id}>${id}</option>`)}</select></label>
-    <p class="column">${choice('begin', say`At the first message`)} ${choice('end', say`After the last message`)} ${choice('time', say`At the first message stored from then on`)}
-      ${choice('offset', say`At an offset`)}</p>
-    ${where === 'offset' && html`<label>${say`Offset`}<input type="number" min="0" value=${offset}
-      onInput=${(/** @type {InputEvent} */ event) => setOffset(typed(event))} /></label>`}
-    ${where === 'time' && html`<label>${say`Time`}<input type="datetime-local" step="1" value=${time}
-      onInput=${(/** @type {InputEvent} */ event) => setTime(typed(event))} /></label>`}
-    ${queues && html`<p role="status">${again === 1 ? say`1 message comes again. ` : again > 0 && say`${count(again)} messages come again. `}
-      ${skipped === 1 ? say`1 message is skipped. ` : skipped > 0 && say`${count(skipped)} messages are skipped. `}
-      ${again + skipped === 0 && say`The group stays where it is.`}</p>`}
-    <${Problem} problem=${problem} />
-    <p class="choices"><button type="button" class="plain main-choice" disabled=${busy || !queues} onClick=${move}>${say`Go on there`}</button>
-      <button type="button" class="plain" onClick=${onClose}>${say`Cancel`}</button></p></div><//>`;
 }
