@@ -101,6 +101,7 @@ use register::Registration;
 use register::address::Address;
 use rmq_lite_text::{CodedText, coded};
 use role::Role;
+pub(crate) use runtime::CONSOLE_PORT_KEY;
 pub use runtime::{GRPC_PORT_KEY, REFUSAL_KEY};
 use settings::InForce;
 pub use settings::can_start;
@@ -202,6 +203,7 @@ pub struct Broker {
     config_dir: PathBuf,
     ha_port: u16,
     grpc_port: Option<u16>,
+    console_port: std::sync::OnceLock<u16>,
     strict_topics: bool,
     stopping: AtomicBool,
     unique_key_prefix: [u8; 10],
@@ -282,6 +284,7 @@ impl Broker {
             config_dir: options.config_dir,
             ha_port: options.ha_port,
             grpc_port: options.grpc_port,
+            console_port: std::sync::OnceLock::new(),
             strict_topics: options.strict_topics,
             stopping: AtomicBool::new(false),
             unique_key_prefix,

@@ -9,13 +9,15 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use clap::error::ErrorKind;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use rmq_lite_terminal::{OutputClosed, print_line, screen as terminal};
+use rmq_lite_terminal::{OutputClosed, ServerFlags, print_line, screen as terminal};
 
 use crate::config::{Settings, SettingsError};
 use crate::runner::evidence::Evidence;
 use crate::{descriptors, escape};
 
+mod address;
 mod admin;
 pub mod args;
 pub mod bench;
@@ -24,16 +26,20 @@ mod client;
 mod clock;
 mod console;
 pub mod demo;
+mod discover;
 mod dlq;
 mod doctor;
 mod examples;
 mod group;
+mod help;
 mod instance;
 mod log;
 mod message;
 pub mod mqadmin;
 mod mqproxy;
+mod names;
 mod offset;
+mod ports;
 pub mod raft;
 pub mod read;
 mod record;
@@ -44,6 +50,7 @@ mod shell;
 mod start;
 pub mod store;
 mod table;
+mod target;
 mod topic;
 
 use args::{
@@ -53,21 +60,24 @@ use args::{
 use bench::BenchArgs;
 use console::ConsoleArgs;
 use store::StoreArgs;
+use target::Target;
 
 /// The command line of `rmq-lite`.
 #[derive(Debug, Parser)]
 #[command(
     name = "rmq-lite",
     version = VERSION,
-    about = "A whole Apache RocketMQ for one machine, in one executable",
+    about = "A complete Apache RocketMQ for one machine, in one executable",
     subcommand_required = true,
     arg_required_else_help = true,
     after_help = "Examples:
-  rmq-lite start                                    a NameServer and a broker on 127.0.0.1
-  rmq-lite start --ephemeral --namesrv-port 0       a throw-away server on a free port
-  rmq-lite run -- mvn test                          a throw-away server around one command
-  rmq-lite mqadmin topicList                        Apache's admin tool, without a JVM
-  rmq-lite broker -c broker.conf -n ns1:9876        one broker of a larger cluster"
+  rmq-lite start                           # start a server on 127.0.0.1
+  rmq-lite start --ephemeral --free-ports  # start a temporary server
+  rmq-lite send orders hello
+  rmq-lite tail orders
+  rmq-lite run -- mvn test                 # test against a temporary server
+  rmq-lite mqadmin topicList
+  rmq-lite broker -c broker.conf -n ns1:9876"
 )]
 pub struct Cli {
     /// What to do.
@@ -80,71 +90,71 @@ pub struct Cli {
 pub enum Command {
     /// Start a NameServer, a broker and the console in one process
     Start(Box<StartArgs>),
-    /// Start a NameServer alone
+    /// Start only a NameServer
     Namesrv(NamesrvArgs),
-    /// Start a broker alone, for joining a cluster; or list, show and configure those that run
+    /// Start only a broker, or list, show and configure running brokers
     Broker(Box<brokers::BrokerWords>),
-    /// Exit with 0 when the server is ready, with 1 when it is not
+    /// Check whether a server is ready (exit code 0) or not (1)
     Ready(ReadyArgs),
-    /// Show the state of a running server and where it listens
+    /// Show a server's addresses and state
     Status(InstanceArgs),
-    /// Stop a running server and wait until it has ended
+    /// Stop a server on this machine and wait for it to exit
     Stop(StopArgs),
-    /// Print the environment variables that point clients at a running server
+    /// Print the environment variables that point clients at a server
     Env(InstanceArgs),
-    /// Start a throw-away server, run a command against it, stop, and exit as the command did
+    /// Run a command against a temporary server and return its exit code
     Run(Box<RunArgs>),
-    /// Show the server's clock, or move it forward: delays, retries and expiries that become due happen at once
+    /// Show the server's clock, or advance it to skip delays and retries
     Clock(ClockArgs),
-    /// Show the progress of slaves, pause or delay replication, stop and start the master or the slave
+    /// Show, pause or delay replication; stop and start brokers
     Replication(ReplicationArgs),
-    /// Show a Raft group, add or remove a member, or let another one lead
+    /// Show a Raft group, change its members or transfer leadership
     Raft(raft::RaftArgs),
-    /// Serve the console's page for a cluster elsewhere, of Apache RocketMQ or rmq-lite
+    /// Serve the console for another Apache RocketMQ or rmq-lite cluster
     Console(ConsoleArgs),
-    /// List, show, make, change or delete topics
+    /// List, show, create, update or delete topics
     Topic(topic::TopicArgs),
-    /// List, show, make, change or delete consumer groups
+    /// List, show, create, update or delete consumer groups
     Group(group::GroupArgs),
-    /// Show how far consumer groups are, and have them go on elsewhere
+    /// Show or reset the offsets of consumer groups
     Offset(offset::OffsetArgs),
-    /// List and show messages, and what became of them
+    /// Search messages, or show one with its timeline
     Message(message::MessageArgs),
     /// List and show connected producers and consumers
     Client(client::ClientArgs),
-    /// List clusters, and show the brokers of one
+    /// List clusters and their brokers
     Cluster(brokers::ClusterArgs),
     /// Send messages to a topic
     Send(send::SendArgs),
-    /// Print the latest messages of topics, and what comes
+    /// Print the latest messages, and follow new ones
     Tail(read::TailArgs),
-    /// Print messages as a consumer group gets them
+    /// Consume and print messages as a consumer group
     Consume(read::ConsumeArgs),
-    /// List, show, resend, export or purge the dead letters of consumer groups
+    /// List, show, resend, export or purge dead letters
     Dlq(DlqArgs),
-    /// Tell what is wrong with the way in which clients use a running server; exit with 1 if something cannot work
+    /// Diagnose client and server problems (exit code 1 on an error)
     Doctor(InstanceArgs),
-    /// Write down what clients ask of a running server
+    /// Record client requests to a file
     Record(RecordArgs),
-    /// Ask a running server again what was recorded, while its clock moves as it did then
+    /// Replay recorded requests against a server
     Replay(ReplayArgs),
-    /// Show with a throw-away server what is said about order, transactions, retries, rebalances and more, step by step
+    /// Run a step-by-step lesson on ordering, transactions and more
     Demo(demo::DemoArgs),
-    /// Put load on a server and measure it
+    /// Measure a server's throughput and latency
     #[command(subcommand)]
     Bench(BenchArgs),
-    /// Check, dump, export or import a store's directory without a server
+    /// Check, dump, export or import the store of a stopped server
     #[command(subcommand)]
     Store(StoreArgs),
-    /// Print what lets a shell complete these commands
+    /// Print a shell completion script
     Completions(shell::CompletionsArgs),
-    /// Write a man page for each of these commands
+    /// Generate man pages
     Man(shell::ManArgs),
 }
 
 /// Describes the whole command line. What stands below a command has those of its examples that are about it.
 pub fn command() -> clap::Command {
-    Cli::command().mut_subcommands(|noun| {
+    help::grouped(with_common_flags(Cli::command())).mut_subcommands(|noun| {
         let noun = if noun.get_name() == "replay" { noun.arg(record::admin_flag()) } else { noun };
         let noun = if noun.get_name() == "doctor" { noun.arg(doctor::explain_flag()) } else { noun };
         let noun = examples::added(noun);
@@ -162,8 +172,24 @@ pub fn command() -> clap::Command {
     })
 }
 
-fn own(words: Vec<OsString>) -> Result<Invocation, clap::Error> {
-    Cli::from_arg_matches(&command().try_get_matches_from(words)?).map(Invocation::Own)
+/// Adds the flags that select a server to each command that talks to a running one, and hides the values of variables.
+fn with_common_flags(command: clap::Command) -> clap::Command {
+    let has = |id: &str| command.get_arguments().any(|arg| arg.get_id() == id);
+    let selects_server = has("data_dir") && !has("ephemeral");
+    let command =
+        command.mut_args(|arg| if arg.get_env().is_some() { arg.hide_env_values(true) } else { arg });
+    if selects_server { ServerFlags::add_to(command) } else { command.mut_subcommands(with_common_flags) }
+}
+
+fn own(words: Vec<OsString>) -> Result<(Invocation, ServerFlags), clap::Error> {
+    let matches = command().try_get_matches_from(words)?;
+    Ok((Invocation::Own(Cli::from_arg_matches(&matches)?), ServerFlags::from_matches(&matches)))
+}
+
+fn mqadmin(words: Vec<OsString>) -> Result<(Invocation, ServerFlags), clap::Error> {
+    let matches = rmq_lite_mqadmin::parse(words)?;
+    let flags = ServerFlags::from_matches(&matches);
+    Ok((Invocation::Mqadmin(matches), flags))
 }
 
 /// The command line of the program under the name by which it was called.
@@ -198,11 +224,14 @@ impl Invocation {
     where
         I: IntoIterator<Item = OsString>,
     {
-        let words: Vec<_> = words.into_iter().collect();
+        Self::parse(words.into_iter().collect()).map(|(invocation, _)| invocation)
+    }
+
+    fn parse(words: Vec<OsString>) -> Result<(Self, ServerFlags), clap::Error> {
         let name = words.first().map(PathBuf::from).and_then(|path| path.file_stem().map(ToOwned::to_owned));
-        match name.as_deref().and_then(std::ffi::OsStr::to_str) {
+        let script = match name.as_deref().and_then(std::ffi::OsStr::to_str) {
             Some("mqnamesrv") => NamesrvArgs::try_parse_from(words).map(Self::Mqnamesrv),
-            Some("mqadmin") => rmq_lite_mqadmin::parse(words).map(Self::Mqadmin),
+            Some("mqadmin") => return mqadmin(words),
             Some("mqbroker") => BrokerArgs::try_parse_from(apache_words(words)).map(Self::Mqbroker),
             Some("mqproxy") => BrokerArgs::try_parse_from(apache_words(words)).map(|args| {
                 // Apache's default is `cluster`.
@@ -214,25 +243,34 @@ impl Invocation {
                     Self::Mqbroker(BrokerArgs { enable_proxy: true, ..args })
                 }
             }),
-            _ if words.get(1).is_some_and(|command| command == "broker") => own(apache_words(words)),
+            _ if words.get(1).is_some_and(|command| command == "broker") => return own(apache_words(words)),
             _ if words.get(1).is_some_and(|command| command == "mqadmin") => {
-                rmq_lite_mqadmin::parse(words[1..].to_vec()).map(Self::Mqadmin)
+                return mqadmin(words[1..].to_vec());
             }
-            _ => own(words),
-        }
+            _ if words.len() > 2 && words[1] == "help" && words[2] == "mqadmin" => {
+                return mqadmin([&[words[2].clone(), words[1].clone()], &words[3..]].concat());
+            }
+            _ => return own(words),
+        };
+        Ok((script?, ServerFlags::default()))
     }
 }
 
 /// Runs the program with the process's own arguments.
 pub fn main() -> ExitCode {
     shell::complete_if_asked();
-    let invocation = match Invocation::parse_from(std::env::args_os()) {
-        Ok(invocation) => invocation,
+    let (invocation, flags) = match Invocation::parse(std::env::args_os().collect()) {
+        Ok(parsed) => parsed,
         Err(message) => {
-            // The message repeats the wrong argument, which may be a pasted tag or client id.
-            if message.use_stderr()
+            if matches!(
+                message.kind(),
+                ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
+            ) {
+                help::print(&message);
+            } else if message.use_stderr()
                 && std::env::args_os().any(|word| word.to_string_lossy().contains(escape::is_control))
             {
+                // The message repeats the wrong argument, which may be a pasted tag or client id.
                 eprint!("{}", message.render());
             } else {
                 let _ = message.print();
@@ -240,11 +278,14 @@ pub fn main() -> ExitCode {
             return ExitCode::from(message.exit_code() as u8);
         }
     };
+    let target = &Target::new(flags);
     match invocation {
         Invocation::Mqnamesrv(args) => name_server(&args),
         Invocation::Mqbroker(args) => broker(&args),
         Invocation::Mqproxy(args) => client_runtime(mqproxy::mqproxy(args)),
-        Invocation::Mqadmin(args) => client_runtime(rmq_lite_mqadmin::run(args, instance::name_servers)),
+        Invocation::Mqadmin(args) => {
+            against(target, async { rmq_lite_mqadmin::run(args, &target.name_servers().await?).await })
+        }
         Invocation::Own(Cli { command }) => match command {
             Command::Start(args) => match args.settings() {
                 Ok(settings) => {
@@ -254,39 +295,36 @@ pub fn main() -> ExitCode {
             },
             Command::Namesrv(args) => name_server(&args),
             Command::Broker(words) => match words.wish {
-                Some(wish) => client_runtime(brokers::broker(wish)),
+                Some(wish) => against(target, brokers::broker(wish, target)),
                 None => broker(&words.start),
             },
             Command::Run(args) => run_around(*args),
-            Command::Ready(args) => client_runtime(instance::ready(args)),
-            Command::Status(args) => client_runtime(instance::status(args)),
-            Command::Stop(args) => client_runtime(instance::stop(args)),
-            Command::Console(args) => client_runtime(console::console(args)),
-            Command::Topic(args) => client_runtime(topic::topic(args)),
-            Command::Group(args) => client_runtime(group::group(args)),
-            Command::Offset(args) => client_runtime(offset::offset(args)),
-            Command::Message(args) => client_runtime(message::message(args)),
-            Command::Client(args) => client_runtime(client::client(args)),
-            Command::Cluster(args) => client_runtime(brokers::cluster(args)),
+            Command::Ready(args) => against(target, instance::ready(args, target)),
+            Command::Status(args) => against(target, instance::status(args, target)),
+            Command::Stop(_) => against(target, instance::stop(target)),
+            Command::Console(args) => against(target, console::console(args, target)),
+            Command::Topic(args) => against(target, topic::topic(args, target)),
+            Command::Group(args) => against(target, group::group(args, target)),
+            Command::Offset(args) => against(target, offset::offset(args, target)),
+            Command::Message(args) => against(target, message::message(args, target)),
+            Command::Client(args) => against(target, client::client(args, target)),
+            Command::Cluster(args) => against(target, brokers::cluster(args, target)),
             Command::Completions(args) => client_runtime(async { shell::completions(args) }),
             Command::Man(args) => client_runtime(async { shell::man(args) }),
-            Command::Send(args) => client_runtime(send::send(args)),
-            Command::Tail(args) => client_runtime(read::tail(args)),
-            Command::Consume(args) => client_runtime(read::consume(args)),
-            Command::Dlq(args) => client_runtime(dlq::dlq(args)),
-            Command::Clock(args) => client_runtime(clock::clock(args)),
-            Command::Doctor(args) => client_runtime(doctor::doctor(args)),
-            Command::Record(args) => client_runtime(record::record(args)),
-            Command::Replay(args) => client_runtime(record::replay(args, record::has_admin_flag())),
+            Command::Send(args) => against(target, send::send(args, target)),
+            Command::Tail(args) => against(target, read::tail(args, target)),
+            Command::Consume(args) => against(target, read::consume(args, target)),
+            Command::Dlq(args) => against(target, dlq::dlq(args, target)),
+            Command::Clock(args) => against(target, clock::clock(args, target)),
+            Command::Doctor(args) => against(target, doctor::doctor(args, target)),
+            Command::Record(args) => against(target, record::record(args, target)),
+            Command::Replay(args) => against(target, record::replay(args, target, record::has_admin_flag())),
             Command::Store(args) => store::run(&args),
             Command::Demo(args) => demo::run(&args),
-            Command::Replication(args) => client_runtime(replication::replication(args)),
-            Command::Raft(args) => client_runtime(raft::raft(args)),
-            Command::Env(args) => client_runtime(instance::env(args)),
-            Command::Bench(args) => bench::run(&args).unwrap_or_else(|cause| {
-                eprintln!("rmq-lite: {cause:#}");
-                ExitCode::FAILURE
-            }),
+            Command::Replication(args) => against(target, replication::replication(args, target)),
+            Command::Raft(args) => against(target, raft::raft(args, target)),
+            Command::Env(args) => against(target, instance::env(args, target)),
+            Command::Bench(args) => exit_code(bench::run_against(&args, target)),
         },
     }
 }
@@ -297,10 +335,7 @@ fn run_around(args: RunArgs) -> ExitCode {
         Ok(evidence) => evidence,
         Err(cause) => {
             let directory = args.keep_on_fail.unwrap_or_default();
-            return misused(&format_args!(
-                "cannot keep anything in --keep-on-fail {}: {cause}",
-                directory.display()
-            ));
+            return misused(&format_args!("cannot write to --keep-on-fail {}: {cause}", directory.display()));
         }
     };
     match args.settings(evidence.as_ref().map(Evidence::data_dir)) {
@@ -341,6 +376,7 @@ fn serve(settings: Result<Settings, SettingsError>) -> ExitCode {
 
 /// Prints in one line why the command cannot be carried out; returns exit code 2.
 fn misused(cause: &dyn std::fmt::Display) -> ExitCode {
+    log::release();
     eprintln!("rmq-lite: {cause}");
     ExitCode::from(2)
 }
@@ -367,10 +403,23 @@ where
     }
 }
 
-/// Runs a short command that only asks a running server.
+/// Runs a command that talks to a running server.
+fn against(target: &Target, body: impl Future<Output = anyhow::Result<ExitCode>>) -> ExitCode {
+    client_runtime(async {
+        match Box::pin(body).await {
+            Ok(code) => Ok(code),
+            Err(cause) => Err(Box::pin(target.explain(cause)).await),
+        }
+    })
+}
+
+/// Runs a command that starts no server.
 fn client_runtime(body: impl Future<Output = anyhow::Result<ExitCode>>) -> ExitCode {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    exit_code(runtime.map_err(anyhow::Error::from).and_then(|runtime| runtime.block_on(body)))
+    exit_code(block_on(body))
+}
+
+fn block_on<T>(body: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(body)
 }
 
 /// Turns an error into one line and exit code 1.

@@ -524,7 +524,7 @@ fn serve<S: crate::remoting::Service>(
 }
 
 /// Returns what clients, Spring and tests look for in their environment.
-fn environment(endpoints: &Endpoints) -> BTreeMap<String, String> {
+pub(crate) fn environment(endpoints: &Endpoints) -> BTreeMap<String, String> {
     let mut env = BTreeMap::new();
     let mut put = |name: &str, value: &Option<String>| {
         if let Some(value) = value {

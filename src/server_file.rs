@@ -63,7 +63,7 @@ pub(crate) fn tell_start(settings: &Settings, doing: &str) {
     let starting = Starting { pid: std::process::id(), process_start: own_start(), doing: doing.to_owned() };
     let text = serde_json::to_string(&starting).expect("words are always JSON");
     if let Err(cause) = write_whole(&settings.data_dir.join(STARTING_FILE), &text) {
-        tracing::debug!(%cause, "nobody else will see how far the start is");
+        tracing::debug!(%cause, "cannot write the startup progress file");
     }
 }
 
@@ -97,7 +97,7 @@ impl OwnFiles {
             own_files.files.push((file, text.clone()));
         }
         let Ok(named) = config::data_dir(Some(&endpoints.name), None) else {
-            tracing::debug!(name = endpoints.name, "nobody finds this server by its name");
+            tracing::debug!(name = endpoints.name, "this server cannot be selected by name");
             return Ok(own_files);
         };
         if settings.role == Role::Everything && named == endpoints.data_dir {
@@ -106,10 +106,12 @@ impl OwnFiles {
         if let Ok(Some(other)) = read(&named).map(|found| found.filter(ServerFile::is_running)) {
             let (name, pid) = (&endpoints.name, other.endpoints.pid);
             let option = crate::escape::shell_option("--name", name);
-            tracing::info!("process {pid} runs as {name}, too, and is the one that {option} finds");
+            tracing::info!(
+                "another server (process {pid}) is already named \"{name}\"; `{option}` selects that one"
+            );
         } else if let Err(cause) = own_files.write_named(&named, text) {
             tracing::warn!(
-                "nobody finds this server by its name: cannot write to {}: {cause}",
+                "this server cannot be selected by name: cannot write to {}: {cause}",
                 named.display()
             );
         }
@@ -183,26 +185,36 @@ fn is_in_the_way(listed: &str, wanted: SocketAddr) -> bool {
 
 /// Finds the server of a directory; when it is only starting, fails with the progress of the start.
 pub(crate) fn find(directory: &Path) -> anyhow::Result<ServerFile> {
-    let left = read(directory);
+    let (left, (which, start)) = (read(directory), describe(directory));
     let runs = matches!(&left, Ok(Some(found)) if found.is_running());
     if !runs && let Some(Starting { pid, doing, .. }) = find_starting(directory) {
-        bail!("the server of {} (process {pid}) is starting: {doing}", directory.display());
+        bail!("the server {which} (process {pid}) is starting: {doing}");
     }
     match left? {
         Some(found) if runs => Ok(found),
-        Some(_) => {
-            bail!("the server with the data directory {} was killed; start it again", directory.display())
-        }
+        Some(_) => bail!("the server {which} was killed; start it again with `{start}`"),
         None => {
             let names: Vec<_> =
                 all().iter().filter_map(|path| path.file_name()?.to_str().map(String::from)).collect();
-            let others = if names.is_empty() {
-                "start one, or name it with --name".to_owned()
+            let select = if names.is_empty() {
+                "select another with -n or --web".to_owned()
             } else {
-                format!("name the one that is meant with --name; there are: {}", names.join(", "))
+                format!("select a running one with --name: {}", names.join(", "))
             };
-            bail!("no server runs with the data directory {} ({others})", directory.display())
+            bail!("the server {which} is not running; start it with `{start}`, or {select}")
         }
+    }
+}
+
+/// Returns how errors refer to the server of a directory, and the command that starts it.
+fn describe(directory: &Path) -> (String, String) {
+    let name = directory.file_name().and_then(|name| name.to_str());
+    let name = name.filter(|name| config::data_dir(Some(name), None).is_ok_and(|named| named == directory));
+    let start = |flag, value: &str| format!("rmq-lite start {}", crate::escape::shell_option(flag, value));
+    match name {
+        Some(name @ config::defaults::NAME) => (format!("\"{name}\""), "rmq-lite start".to_owned()),
+        Some(name) => (format!("\"{name}\""), start("--name", name)),
+        None => (format!("in {}", directory.display()), start("--data-dir", &directory.to_string_lossy())),
     }
 }
 
@@ -270,7 +282,7 @@ pub(crate) fn beside(path: &Path) -> io::Result<NamedTempFile> {
     }
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     if !directory.is_dir() {
-        let cause = format!("there is no directory {}", directory.display());
+        let cause = format!("directory {} does not exist", directory.display());
         return Err(io::Error::new(io::ErrorKind::NotFound, cause));
     }
     tempfile::Builder::new().prefix(".rmq-lite").tempfile_in(directory)
@@ -312,7 +324,7 @@ mod tests {
         ended.wait().unwrap();
         for (pid, start) in [(ended.id(), own_start()), (own, "another boot/1".to_owned())] {
             write_starting(dir.path(), pid, &start);
-            assert!(found_in(dir.path()).contains("no server runs"), "{pid} {start}");
+            assert!(found_in(dir.path()).contains("rmq-lite start"), "{pid} {start}");
         }
         std::fs::write(dir.path().join(SERVER_FILE), "{}").unwrap();
         write_starting(dir.path(), own, &own_start());

@@ -42,6 +42,9 @@ pub const REFUSAL_KEY: &str = "refusalReason";
 /// Key of the entry with the port of the gRPC endpoint, which `mqproxy` reads.
 pub const GRPC_PORT_KEY: &str = "grpcServerPort";
 
+/// Key of the entry with the port of the console, by which commands find the HTTP API from a NameServer's address.
+pub(crate) const CONSOLE_PORT_KEY: &str = "consolePort";
+
 type Table = BTreeMap<String, String>;
 
 fn put(table: &mut Table, key: &str, value: impl ToString) {
@@ -49,6 +52,11 @@ fn put(table: &mut Table, key: &str, value: impl ToString) {
 }
 
 impl Broker {
+    /// Has the runtime info report the port of this process's console.
+    pub(crate) fn set_console_port(&self, port: u16) {
+        let _ = self.console_port.set(port);
+    }
+
     /// Adds the broker's version and start time, and its traffic.
     fn add_traffic(&self, table: &mut Table) {
         let now_ms = self.clock.now_ms();
@@ -59,6 +67,9 @@ impl Broker {
         }
         if let Some(port) = self.grpc_port {
             put(table, GRPC_PORT_KEY, port);
+        }
+        if let Some(port) = self.console_port.get() {
+            put(table, CONSOLE_PORT_KEY, port);
         }
         put(table, "brokerVersionDesc", VERSION_NAME);
         put(table, "brokerVersion", VERSION);

@@ -15,19 +15,20 @@ use rmq_lite_client::http;
 use serde::{Deserialize, Serialize};
 
 use super::args::NameServerOf;
-use super::{instance, print_line};
+use super::print_line;
+use super::target::Target;
 use crate::clock::{Clock, parse_span};
 
 /// Selects the cluster and the output format.
 #[derive(Clone, Debug, Args)]
 pub struct AdminArgs {
-    /// NameServers, `host:port` separated by `;` [default: $NAMESRV_ADDR, else the server that runs here, else 127.0.0.1:9876]
+    /// NameServer addresses, separated by `;`
     #[arg(long, short = 'n', value_name = "LIST", global = true)]
     pub namesrv: Option<String>,
     /// Which server's, instead.
     #[command(flatten)]
     pub server: NameServerOf,
-    /// Print JSON, as the HTTP interface answers it
+    /// Print JSON, in the format of the HTTP API
     #[arg(long, global = true)]
     pub json: bool,
 }
@@ -36,8 +37,8 @@ pub struct AdminArgs {
 pub(super) struct Session {
     pub(super) admin: Admin,
     pub(super) remote: Arc<RemoteBackend>,
-    /// `host:port` separated by `;`.
-    pub(super) name_servers: String,
+    /// The URL of the server's HTTP API, if it is known.
+    pub(super) web: Option<String>,
     json: bool,
 }
 
@@ -45,14 +46,16 @@ impl AdminArgs {
     /// Runs a command against the selected cluster.
     pub(super) async fn run(
         &self,
+        target: &Target,
         command: impl AsyncFnOnce(&Session) -> anyhow::Result<()>,
     ) -> anyhow::Result<ExitCode> {
-        let name_servers = instance::name_servers(self.namesrv.clone(), &self.server)?;
+        let name_servers = target.name_servers().await?;
+        let web = target.web_beside(&name_servers);
         let remote = Arc::new(RemoteBackend::for_command(&name_servers));
-        let session = Session { admin: Admin::new(remote.clone()), remote, name_servers, json: self.json };
+        let session = Session { admin: Admin::new(remote.clone()), remote, web, json: self.json };
         command(&session).await.map_err(with_list_command)?;
         for reason in session.remote.unreachable_brokers().await {
-            warn(&format!("a broker is left out: {reason}"));
+            warn(&format!("the results omit an unreachable broker: {reason}"));
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -81,7 +84,7 @@ fn with_list_command(error: anyhow::Error) -> anyhow::Error {
         Some("group-not-found") => "group",
         _ => return error,
     };
-    anyhow!("{error}; rmq-lite {noun} list shows what there is")
+    anyhow!("{error}; run `rmq-lite {noun} list` to see all {noun}s")
 }
 
 /// Prints a warning.
@@ -95,9 +98,9 @@ pub(super) fn confirm(yes: bool, effect: &str) -> anyhow::Result<()> {
         return Ok(());
     }
     if !std::io::stdin().is_terminal() {
-        bail!("{effect}; nothing was changed, --yes does it");
+        bail!("{effect}; nothing was changed, add --yes to confirm");
     }
-    eprint!("{effect}. Go on? [y/N] ");
+    eprint!("{effect}. Continue? [y/N] ");
     let mut reply = String::new();
     std::io::stdin().read_line(&mut reply)?;
     if !reply.trim().to_lowercase().starts_with('y') {
@@ -110,27 +113,27 @@ pub(super) fn confirm(yes: bool, effect: &str) -> anyhow::Result<()> {
 pub(super) async fn parse_position(
     flag: &str,
     text: &str,
-    name_servers: &str,
-    server: &NameServerOf,
+    web: Option<&str>,
 ) -> anyhow::Result<QueuePosition> {
     #[derive(Deserialize)]
     struct ServerClock {
         now_ms: i64,
     }
     match (text, text.parse(), text.parse()) {
-        ("begin", ..) => return Ok(QueuePosition::Begin),
-        ("end", ..) => return Ok(QueuePosition::End),
+        ("earliest" | "begin", ..) => return Ok(QueuePosition::Begin),
+        ("latest" | "end", ..) => return Ok(QueuePosition::End),
         (_, Ok(offset), _) => return Ok(QueuePosition::Offset(offset)),
         (.., Ok(at)) => return Ok(QueuePosition::Time(at)),
         _ => {}
     }
     let Ok(span) = parse_span(text) else {
         bail!(
-            "{flag} {text} is no place: say begin, end, a time such as 2027-01-01T08:00:00Z or 2h, or an offset"
+            "invalid value \"{text}\" for {flag}; use earliest, latest, a timestamp such as 2027-01-01T08:00:00Z, \
+             a duration such as 2h, or an offset"
         );
     };
-    let clock = match instance::web_behind(name_servers, server) {
-        Some(web) => http::get::<ServerClock>(&web, "/api/v1/clock").await.ok(),
+    let clock = match web {
+        Some(web) => http::get::<ServerClock>(web, "/api/v1/clock").await.ok(),
         None => None,
     };
     let now_ms = clock.map_or_else(|| Clock::new().now_ms(), |clock| clock.now_ms);

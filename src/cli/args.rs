@@ -37,7 +37,7 @@ pub struct StartArgs {
     /// NameServer port; 0 picks a free port [default: 9876]
     #[arg(long, value_name = "PORT", env = "RMQ_LITE_NAMESRV_PORT", help_heading = "Network")]
     pub namesrv_port: Option<u16>,
-    /// Broker port; the fast (VIP) port is PORT-2 and the replication port PORT+1; 0 picks free ports
+    /// Broker port; the VIP channel port is PORT-2 and the replication port PORT+1; 0 picks free ports
     /// [default: 10911]
     #[arg(long, value_name = "PORT", env = "RMQ_LITE_BROKER_PORT", help_heading = "Network")]
     pub broker_port: Option<u16>,
@@ -113,7 +113,7 @@ pub struct StartArgs {
     #[arg(long, env = "RMQ_LITE_STRICT_TOPICS")]
     pub strict_topics: bool,
     /// Default values for timeouts and intervals [default: fast]
-    #[arg(long, value_name = "WHICH", value_enum, env = "RMQ_LITE_TIMINGS")]
+    #[arg(long, value_name = "PRESET", value_enum, env = "RMQ_LITE_TIMINGS")]
     pub timings: Option<TimingsArg>,
     /// Log level (error, warn, info, debug, trace), or a filter such as
     /// rmq_lite::store=debug [default: info]
@@ -291,7 +291,7 @@ pub struct BrokerArgs {
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     pub set: Vec<(String, String)>,
     /// Default values for timeouts and intervals [default: fast]
-    #[arg(long, value_name = "WHICH", value_enum, env = "RMQ_LITE_TIMINGS")]
+    #[arg(long, value_name = "PRESET", value_enum, env = "RMQ_LITE_TIMINGS")]
     pub timings: Option<TimingsArg>,
     /// Print all configuration keys and values, then exit
     #[arg(short = 'p', long = "printConfigItem")]
@@ -328,7 +328,7 @@ impl BrokerArgs {
             proxy_config: flags.proxy_config,
             advertise: flags.advertise,
             config_file: flags.config,
-            namesrv_addr: flags.namesrv_addr,
+            namesrv_addr: flags.namesrv_addr.as_deref().map(super::address::name_servers),
             name: flags.name,
             set: flags.set,
             timings: flags.timings.map(Timings::from),
@@ -459,6 +459,7 @@ pub enum ClockCommand {
     /// Advance the clock to trigger delayed messages, retries and transaction checks, in order
     Advance {
         /// Duration, such as 500ms, 90s, 2h or 3d; at most 365d
+        #[arg(value_name = "DURATION")]
         span: String,
     },
     /// Reset the clock to the system time. Messages are kept; timers, transaction checks and invisible times keep their due time
@@ -503,13 +504,13 @@ pub enum ReplicationCommand {
     /// Stop a broker; its ports and data are kept
     Stop {
         /// `master` or `slave`; in a Raft group, `leader` or a member such as `n0`
-        #[arg(value_parser = broker_name)]
+        #[arg(value_name = "BROKER", value_parser = broker_name)]
         which: String,
     },
     /// Start a stopped broker
     Start {
         /// `master` or `slave`; in a Raft group, a member such as `n0`
-        #[arg(value_parser = broker_name)]
+        #[arg(value_name = "BROKER", value_parser = broker_name)]
         which: String,
     },
 }
@@ -538,7 +539,7 @@ pub(super) fn web_changes(token: Option<String>, is_read_only: bool) -> WebChang
   rmq-lite dlq export orders-group --output dead-letters.jsonl
   rmq-lite dlq purge orders-group --delete --yes")]
 pub struct DlqArgs {
-    /// NameServer addresses, separated by `;` [default: $NAMESRV_ADDR, then the local server]
+    /// NameServer addresses, separated by `;`
     #[arg(long, short = 'n', value_name = "LIST", global = true)]
     pub namesrv: Option<String>,
     /// Which server's, instead.

@@ -13,6 +13,7 @@ use serde::Serialize;
 use super::admin::{AdminArgs, Session, warn};
 use super::args::{BrokerArgs, key_value};
 use super::table::table;
+use super::target::Target;
 
 /// Flags of `cluster`.
 #[derive(Clone, Debug, Args)]
@@ -31,11 +32,11 @@ pub struct ClusterArgs {
 /// What can be asked about clusters.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// List the clusters that the NameServer knows
+    /// List the clusters that are registered with the NameServer
     List,
     /// Show the brokers of a cluster
     Show {
-        /// The cluster
+        /// Cluster name
         cluster: String,
     },
 }
@@ -47,7 +48,7 @@ pub enum ClusterCommand {
     after_help = "Examples:
   rmq-lite broker -c conf/2m-2s-sync/broker-a.properties
   rmq-lite broker -n 'ns1:9876;ns2:9876' --set brokerName=broker-c --set brokerIP1=192.168.0.7
-  rmq-lite broker list                               of those that run
+  rmq-lite broker list
   rmq-lite broker show broker-a
   rmq-lite broker show broker-a --config
   rmq-lite broker set broker-a deleteWhen=05"
@@ -64,28 +65,28 @@ pub struct BrokerWords {
 /// What can be done with brokers that run.
 #[derive(Clone, Debug, Subcommand)]
 pub enum BrokerCommand {
-    /// List the brokers that the NameServer knows
+    /// List the brokers that are registered with the NameServer
     List {
         /// Which cluster.
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Show what a broker tells of itself
+    /// Show a broker's runtime statistics or configuration
     Show {
-        /// Its name, which means the master, or its address
+        /// Broker address, or broker name to select its master
         broker: String,
-        /// Its configuration instead
+        /// Show the configuration instead of the statistics
         #[arg(long)]
         config: bool,
         /// Which cluster.
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Change keys of a running broker's configuration
+    /// Update a running broker's configuration
     Set {
-        /// Its name, which means the master, or its address
+        /// Broker address, or broker name to select its master
         broker: String,
-        /// The keys
+        /// Configuration keys to set
         #[arg(required = true, value_name = "KEY=VALUE", value_parser = key_value)]
         keys: Vec<(String, String)>,
         /// Which cluster.
@@ -103,8 +104,8 @@ struct ClusterSize<'a> {
 }
 
 /// `rmq-lite cluster …`
-pub(super) async fn cluster(args: ClusterArgs) -> anyhow::Result<ExitCode> {
-    args.admin.run(async |session| run_cluster(session, args.command).await).await
+pub(super) async fn cluster(args: ClusterArgs, target: &Target) -> anyhow::Result<ExitCode> {
+    args.admin.run(target, async |session| run_cluster(session, args.command).await).await
 }
 
 async fn run_cluster(session: &Session, command: ClusterCommand) -> anyhow::Result<()> {
@@ -113,7 +114,7 @@ async fn run_cluster(session: &Session, command: ClusterCommand) -> anyhow::Resu
         let suggestion = did_you_mean(&cluster, registered.iter().map(|broker| &*broker.cluster));
         registered.retain(|broker| broker.cluster == cluster);
         if registered.is_empty() {
-            bail!("there is no cluster {cluster}{suggestion}");
+            bail!("cluster \"{cluster}\" does not exist{suggestion}");
         }
         return list(session, registered).await;
     }
@@ -136,11 +137,11 @@ async fn run_cluster(session: &Session, command: ClusterCommand) -> anyhow::Resu
 }
 
 /// `rmq-lite broker list|show|set`
-pub(super) async fn broker(command: BrokerCommand) -> anyhow::Result<ExitCode> {
+pub(super) async fn broker(command: BrokerCommand, target: &Target) -> anyhow::Result<ExitCode> {
     let (BrokerCommand::List { admin }
     | BrokerCommand::Show { admin, .. }
     | BrokerCommand::Set { admin, .. }) = &command;
-    admin.run(async |session| run_broker(session, &command).await).await
+    admin.run(target, async |session| run_broker(session, &command).await).await
 }
 
 async fn run_broker(session: &Session, command: &BrokerCommand) -> anyhow::Result<()> {
@@ -167,7 +168,7 @@ async fn run_broker(session: &Session, command: &BrokerCommand) -> anyhow::Resul
         table(
             &keys.iter().collect::<Vec<_>>(),
             &[("key", |row| row.0.into()), ("value", |row| row.1.into())],
-            "it tells nothing",
+            "the broker returned no values",
         )
     })
 }

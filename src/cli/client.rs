@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::admin::{AdminArgs, Session};
 use super::table::{Cell, table};
+use super::target::Target;
 
 /// Flags of `client`.
 #[derive(Clone, Debug, Args)]
@@ -32,13 +33,13 @@ pub struct ClientArgs {
 pub enum ClientCommand {
     /// List producers and consumers
     List {
-        /// Only those of this group
+        /// Only clients in this group
         #[arg(long)]
         group: Option<String>,
     },
-    /// Show a client, and the queues that it consumes if it says so
+    /// Show a client and, if it reports them, its assigned queues
     Show {
-        /// Its id, as the list has it
+        /// Client ID, as printed by `client list`
         client: String,
     },
 }
@@ -55,8 +56,8 @@ struct ClientDetail<'a> {
 }
 
 /// `rmq-lite client …`
-pub(super) async fn client(args: ClientArgs) -> anyhow::Result<ExitCode> {
-    args.admin.run(async |session| run(session, args.command).await).await
+pub(super) async fn client(args: ClientArgs, target: &Target) -> anyhow::Result<ExitCode> {
+    args.admin.run(target, async |session| run(session, args.command).await).await
 }
 
 async fn run(session: &Session, command: ClientCommand) -> anyhow::Result<()> {
@@ -71,7 +72,7 @@ async fn run(session: &Session, command: ClientCommand) -> anyhow::Result<()> {
     let suggestion = did_you_mean(&client, memberships.iter().map(|one| &*one.client.client_id));
     memberships.retain(|one| one.client.client_id == client);
     if memberships.is_empty() {
-        bail!("no client {client} is connected{suggestion}");
+        bail!("client \"{client}\" is not connected{suggestion}");
     }
     let mut details = Vec::new();
     for membership in &memberships {
@@ -89,10 +90,10 @@ async fn run(session: &Session, command: ClientCommand) -> anyhow::Result<()> {
             &[
                 ("topic", |row| row.topic.as_str().into()),
                 ("queue", |row| row.queue_id.into()),
-                ("messages it has", |row| row.messages.into()),
-                ("in order", |row| row.locked.into()),
+                ("cached messages", |row| row.messages.into()),
+                ("locked", |row| row.locked.into()),
             ],
-            "it does not tell of any queue",
+            "the client reports no assigned queues",
         );
         format!("{}\n{queues}", list(&memberships))
     })

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rmq_lite_client::http;
 
 use super::args::{ClockArgs, ClockCommand};
-use super::instance;
+use super::target::Target;
 use crate::broker::Scheduled;
 use crate::escape;
 use crate::web::api::clock::{ClockRequest, ClockState};
@@ -19,8 +19,8 @@ const PATH: &str = "/api/v1/clock";
 const REPORT_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(500));
 
 /// `rmq-lite clock [advance SPAN | reset]`.
-pub(super) async fn clock(args: ClockArgs) -> anyhow::Result<ExitCode> {
-    let web = instance::web(&args.instance)?;
+pub(super) async fn clock(args: ClockArgs, target: &Target) -> anyhow::Result<ExitCode> {
+    let web = target.web().await?;
     let clock: ClockState = match args.wish {
         None => http::get(&web, PATH).await?,
         Some(ClockCommand::Reset) => {
@@ -47,7 +47,7 @@ pub(super) async fn clock(args: ClockArgs) -> anyhow::Result<ExitCode> {
     println!(
         "{}{}",
         now.strftime("%F %T%.3f %Z"),
-        if skew_ms == 0 { String::new() } else { format!(", moved by {moved:#}") }
+        if skew_ms == 0 { String::new() } else { format!(", advanced by {moved:#}") }
     );
     print!("{}{}", happened(&clock), still_scheduled(clock.scheduled.flatten().unwrap_or_default()));
     Ok(ExitCode::SUCCESS)
@@ -88,7 +88,7 @@ fn still_scheduled(scheduled: Scheduled) -> String {
         return String::new();
     }
     format!(
-        "these keep their due time, which may be far ahead now ({}); `rmq-lite clock advance` reaches it\n",
+        "some messages keep their due time, which may now be far in the future ({}); use `rmq-lite clock advance` to reach it\n",
         parts.join(", ")
     )
 }
@@ -101,18 +101,21 @@ fn happened(clock: &ClockState) -> String {
         |count: u64, one: &str, more: &str| format!("{count} {}", if count == 1 { one } else { more });
     let mut lines = vec![format!(
         "{}, {}, {}",
-        counted(stops as u64, "stop", "stops"),
+        counted(stops as u64, "clock step", "clock steps"),
         counted(clock.deliveries.unwrap_or(0), "delivery", "deliveries"),
-        counted(clock.checks.unwrap_or(0), "check of a transaction", "checks of transactions")
+        counted(clock.checks.unwrap_or(0), "transaction check", "transaction checks")
     )];
     for unanswered in clock.unanswered.iter().flatten() {
         let (group, topic) = (escape::line(&unanswered.group), escape::line(&unanswered.topic));
         let messages = counted(unanswered.messages as u64, "message", "messages");
-        lines.push(format!("not answered yet: {messages} of {topic} by {group}"));
+        lines.push(format!("no response yet from group \"{group}\" for {messages} of topic \"{topic}\""));
     }
     match clock.unanswered_checks.unwrap_or(0) as u64 {
         0 => {}
-        checks => lines.push(format!("not answered yet: {}", counted(checks, "check", "checks"))),
+        checks => lines.push(format!(
+            "no response yet to {}",
+            counted(checks, "transaction check", "transaction checks")
+        )),
     }
     lines.join("\n") + "\n"
 }
@@ -129,8 +132,9 @@ mod tests {
         assert_eq!(happened(&ClockState::default()), "");
         let clock = json!({"now_ms": 1, "skew_ms": 2, "scale": 1.0, "stops": 1, "deliveries": 16, "checks": 0, "unanswered_checks": 1,
             "unanswered": [{"group": "g", "topic": "t", "messages": 2}]});
-        let wanted = "1 stop, 16 deliveries, 0 checks of transactions\nnot answered yet: 2 messages of t by g\n\
-                      not answered yet: 1 check\n";
+        let wanted = "1 clock step, 16 deliveries, 0 transaction checks\n\
+                      no response yet from group \"g\" for 2 messages of topic \"t\"\n\
+                      no response yet to 1 transaction check\n";
         assert_eq!(happened(&serde_json::from_value(clock).unwrap()), wanted);
     }
 }

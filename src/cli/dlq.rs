@@ -12,9 +12,10 @@ use serde::Serialize;
 
 use super::admin::{confirm, warn};
 use super::args::{DlqArgs, DlqCommand, LettersArgs, PurgeArgs, ResendArgs};
-use super::table::{Cell, table};
+use super::print_line;
+use super::table::{Cell, counted, table};
+use super::target::Target;
 use super::terminal::Progress;
-use super::{instance, print_line};
 use crate::wire::message::{self, MessageRecord, property_name, upper_hex};
 
 /// Largest body that is shown or exported, after decompression.
@@ -23,8 +24,8 @@ const BODY_BYTES_MAX: usize = 64 << 20;
 const PREVIEW_CHARS: usize = 60;
 
 /// `rmq-lite dlq …`.
-pub(super) async fn dlq(args: DlqArgs) -> anyhow::Result<ExitCode> {
-    let cluster = Cluster::behind(&instance::name_servers(args.namesrv, &args.server)?);
+pub(super) async fn dlq(args: DlqArgs, target: &Target) -> anyhow::Result<ExitCode> {
+    let cluster = Cluster::behind(&target.name_servers().await?);
     match args.wish {
         DlqCommand::List { json } => list(&cluster, json).await?,
         DlqCommand::Show(flags) => show(&cluster, &flags).await?,
@@ -142,7 +143,7 @@ async fn list(cluster: &Cluster, json: bool) -> anyhow::Result<()> {
     if counts.is_empty() {
         return print_line("no group has dead letters");
     }
-    print_line(format_args!("{:>10} {:>10}  group", "letters", "open"))?;
+    print_line(format_args!("{:>10} {:>10}  group", "total", "open"))?;
     let text = |count: Option<i64>| count.map_or_else(|| "?".to_owned(), |count| count.to_string());
     for DeadLetterCount { group, messages, open, problem, .. } in counts {
         let problem = problem.map_or(String::new(), |problem| format!(" ({problem})"));
@@ -166,18 +167,21 @@ async fn show(cluster: &Cluster, args: &LettersArgs) -> anyhow::Result<()> {
     if args.max == 0 {
         return Ok(());
     }
-    let if_empty =
-        if args.all { "no letter is open" } else { "no letter is open; --all shows those dealt with, too" };
+    let if_empty = if args.all {
+        "no dead letters"
+    } else {
+        "no open dead letters; add --all to include resent and purged ones"
+    };
     let text = table(
         &rows,
         &[
             ("broker", |row| row.broker_name.as_str().into()),
             ("queue", |row| row.queue_id.into()),
             ("offset", |row| row.queue_offset.into()),
-            ("dead", |row| Cell::time(row.store_timestamp)),
+            ("dead-lettered", |row| Cell::time(row.store_timestamp)),
             ("id", |row| row.msg_id.as_str().into()),
             ("topic", |row| row.origin_topic.as_ref().into()),
-            ("tries", |row| row.reconsume_times.into()),
+            ("retries", |row| row.reconsume_times.into()),
             ("body", |row| Cell::from(&preview(row))),
         ],
         if_empty,
@@ -187,12 +191,13 @@ async fn show(cluster: &Cluster, args: &LettersArgs) -> anyhow::Result<()> {
 
 fn warn_of_limit(count: usize, args: &LettersArgs) {
     if count == args.max {
-        warn(&format!("stopped at --max {count}; there may be more letters"));
+        warn(&format!("stopped at --max {count}; there may be more dead letters"));
     }
 }
 
 fn show_progress(progress: &Progress, phase: &'static str, done: usize, total: i64) {
-    progress.show(phase, Some(done as f64 / total.max(1) as f64), || format!("{done} of {total} letters"));
+    progress
+        .show(phase, Some(done as f64 / total.max(1) as f64), || format!("{done} of {total} dead letters"));
 }
 
 fn preview(dead_letter: &DeadLetter) -> String {
@@ -225,48 +230,55 @@ async fn export(cluster: &Cluster, args: &LettersArgs, output: Option<&Path>) ->
     file.map_or(Ok(()), |mut file| file.flush())?;
     warn_of_limit(count, args);
     if let Some(path) = output {
-        print_line(format_args!("{count} letters are in {}", path.display()))?;
+        print_line(format_args!("exported {} to {}", counted(count, "dead letter"), path.display()))?;
     }
     Ok(())
 }
 
 async fn resend(cluster: &Cluster, args: &ResendArgs) -> anyhow::Result<()> {
     let (group, to) = (&args.group, args.to.as_deref());
+    to.map(super::names::check_topic).transpose()?;
     let dlq = DeadLetterQueue::open(cluster, group, args.broker.as_deref(), warn).await?;
     if !args.offset.is_empty() && dlq.queue_count() > 1 {
-        bail!("the letters are on {} queues; name one of them with --broker", dlq.queue_count());
+        bail!(
+            "the dead letters are in {} queues, each with its own offsets; select one with --broker",
+            dlq.queue_count()
+        );
     }
     if let Some(reason) = dlq.why_undeliverable(to).await? {
         bail!(reason);
     }
-    let (mut resent, stopped) = (0, |resent| format!("stopped after {resent} letters"));
+    let (mut resent, stopped) =
+        (0, |resent: usize| format!("stopped after {}", counted(resent, "dead letter")));
     if args.offset.is_empty() {
         let (range, progress) = (DeadLetterRange { all: args.all, max: args.max }, Progress::new());
-        let report = |done| show_progress(&progress, "sending", done, dlq.count(args.all));
+        let report = |done| show_progress(&progress, "resending", done, dlq.count(args.all));
         dlq.resend(range, to, &mut resent, report).await.with_context(|| stopped(resent))?;
     }
     for offset in &args.offset {
         dlq.resend_one(*offset, to).await.with_context(|| stopped(resent))?;
         resent += 1;
     }
-    print_line(match resent {
-        _ if args.json => serde_json::to_string(&ResendOutput { group, resent })?,
-        1 => "1 letter was sent again".to_owned(),
-        _ => format!("{resent} letters were sent again"),
-    })
+    if args.json {
+        return print_line(serde_json::to_string(&ResendOutput { group, resent })?);
+    }
+    print_line(format_args!("resent {}", counted(resent, "dead letter")))
 }
 
 async fn purge(cluster: &Cluster, args: &PurgeArgs) -> anyhow::Result<()> {
     let (group, deleted) = (&args.group, args.delete);
     let dlq = DeadLetterQueue::open(cluster, group, None, warn).await?;
     let purged = dlq.count(deleted);
+    let dead_letters = counted(purged, "dead letter");
     let text = if deleted {
-        confirm(args.yes, &format!("{purged} dead letters of {group} are deleted for good"))?;
+        confirm(args.yes, &format!("{dead_letters} of group \"{group}\" will be permanently deleted"))?;
         dlq.delete().await?;
-        format!("{purged} letters were deleted with their topic")
+        format!("deleted the dead-letter topic with {dead_letters}")
     } else {
         dlq.purge().await?;
-        format!("{purged} letters are no longer open; --all still shows them, --delete removes them")
+        format!(
+            "marked {dead_letters} as handled; `dlq show --all` still lists them, and `dlq purge --delete` deletes them"
+        )
     };
     print_line(if args.json { serde_json::to_string(&PurgeOutput { group, purged, deleted })? } else { text })
 }

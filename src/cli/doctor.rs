@@ -7,7 +7,8 @@ use clap::builder::PossibleValuesParser;
 use rmq_lite_client::http;
 
 use super::args::InstanceArgs;
-use super::{instance, print_line};
+use super::print_line;
+use super::target::Target;
 use crate::broker::doctor::{Finding, Severity};
 use crate::escape;
 use crate::web::api::doctor::Findings;
@@ -39,12 +40,12 @@ fn requested_explanation() -> Option<(&'static str, &'static str)> {
 }
 
 /// `rmq-lite doctor`: 0 when there is no error; warnings and notes do not count.
-pub(super) async fn doctor(args: InstanceArgs) -> anyhow::Result<ExitCode> {
+pub(super) async fn doctor(args: InstanceArgs, target: &Target) -> anyhow::Result<ExitCode> {
     if let Some((kind, explanation)) = requested_explanation() {
         print_line(format!("{kind}: {explanation}"))?;
         return Ok(ExitCode::SUCCESS);
     }
-    let web = instance::web(&args.instance)?;
+    let web = target.web().await?;
     let response: Findings = http::get(&web, "/api/v1/doctor").await?;
     let findings: Vec<_> = response.findings.iter().map(|coded| &coded.finding).collect();
     if args.json {

@@ -3,7 +3,8 @@
 const EXAMPLES: &str = "\
 rmq-lite ready --wait 5
 rmq-lite status --json
-rmq-lite env                       in a shell: eval \"$(rmq-lite env)\"
+rmq-lite status -n ns1:9876
+rmq-lite env  # to apply them: eval \"$(rmq-lite env)\"
 rmq-lite doctor
 rmq-lite stop
 rmq-lite bench producer --topic orders --messages 1000
@@ -12,7 +13,7 @@ rmq-lite bench latency --rate 500 --messages 100
 rmq-lite bench idle --connections 100 --server-pid 4711
 rmq-lite bench catch-up --broker 127.0.0.1:10911
 rmq-lite bench first --broker 127.0.0.1:20911 -- rmq-lite start --ephemeral --free-ports --broker-port 20911
-rmq-lite store check               the default server's store, while it is stopped
+rmq-lite store check  # the default server's store; stop it first
 rmq-lite store export -o all.jsonl";
 
 /// Ends a command's help with its examples, unless it has some.

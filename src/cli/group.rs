@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::admin::{AdminArgs, Session, confirm};
 use super::table::{Cell, Column, fields, table};
+use super::target::Target;
 use crate::broker::outstanding::messages;
 
 /// Stands for a figure that the cluster cannot report.
@@ -21,8 +22,8 @@ const UNKNOWN: &str = "unknown";
 #[command(after_help = "Examples:
   rmq-lite group list
   rmq-lite group show billing
-  rmq-lite group create archive --retries 3          then a message is a dead letter
-  rmq-lite group set archive --enabled false         its consumers get nothing
+  rmq-lite group create archive --retries 3   # dead-letter after 3 retries
+  rmq-lite group set archive --enabled false  # stop deliveries
   rmq-lite group delete archive --yes")]
 pub struct GroupArgs {
     /// Which cluster.
@@ -36,38 +37,38 @@ pub struct GroupArgs {
 /// What can be done with consumer groups.
 #[derive(Clone, Debug, Subcommand)]
 pub enum GroupCommand {
-    /// List groups with what they have not consumed yet
+    /// List consumer groups with their lag
     List {
-        /// Those of the broker, too
+        /// Include system groups
         #[arg(long)]
         all: bool,
     },
     /// Show a group with its topics and consumers
     Show {
-        /// The group
+        /// Consumer group name
         group: String,
     },
-    /// Make a group, on every master
+    /// Create a consumer group on every master broker
     Create {
-        /// Its name
+        /// Consumer group name
         group: String,
         /// Its settings.
         #[command(flatten)]
         settings: GroupFlags,
     },
-    /// Change a group; what is not given stays
+    /// Update a group; settings that are not specified stay unchanged
     Set {
-        /// The group
+        /// Consumer group name
         group: String,
         /// Its settings.
         #[command(flatten)]
         settings: GroupFlags,
     },
-    /// Delete a group with its offsets
+    /// Delete a group and its offsets
     Delete {
-        /// The group
+        /// Consumer group name
         group: String,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
     },
@@ -76,13 +77,13 @@ pub enum GroupCommand {
 /// The settings of a group.
 #[derive(Clone, Debug, Args)]
 pub struct GroupFlags {
-    /// Retries before a message is a dead letter [default of a new one: 16]
+    /// Number of retries before a message goes to the dead-letter queue [default for a new group: 16]
     #[arg(long, value_name = "NUMBER")]
     pub retries: Option<i32>,
-    /// Whether its consumers get messages
+    /// Whether the group's consumers receive messages
     #[arg(long, value_name = "true|false")]
     pub enabled: Option<bool>,
-    /// Whether 5.x consumers get the messages of each message group in order
+    /// Whether 5.x consumers receive the messages of each message group in order
     #[arg(long, value_name = "true|false")]
     pub ordered: Option<bool>,
 }
@@ -97,8 +98,8 @@ struct GroupWithSettings {
 }
 
 /// `rmq-lite group …`
-pub(super) async fn group(args: GroupArgs) -> anyhow::Result<ExitCode> {
-    args.admin.run(async |session| run(session, args.command).await).await
+pub(super) async fn group(args: GroupArgs, target: &Target) -> anyhow::Result<ExitCode> {
+    args.admin.run(target, async |session| run(session, args.command).await).await
 }
 
 async fn run(session: &Session, command: GroupCommand) -> anyhow::Result<()> {
@@ -111,8 +112,9 @@ async fn run(session: &Session, command: GroupCommand) -> anyhow::Result<()> {
         }
         GroupCommand::Show { group } => group,
         GroupCommand::Create { group, settings } => {
+            super::names::check_group(&group)?;
             if remote.group_settings(&group).await?.is_some() {
-                bail!("there is a group {group} already; rmq-lite group set changes it");
+                bail!("group \"{group}\" already exists; update it with `rmq-lite group set`");
             }
             remote.put_group(&group, &settings.request()).await?;
             group
@@ -125,7 +127,8 @@ async fn run(session: &Session, command: GroupCommand) -> anyhow::Result<()> {
         GroupCommand::Delete { group, yes } => {
             let pending = describe_pending(&admin.group(&group).await?.group);
             confirm(yes, &format!("group \"{group}\" will be deleted with its offsets; {pending}"))?;
-            return session.print(&admin.delete_group(&group).await?, |_| format!("{group} is deleted"));
+            return session
+                .print(&admin.delete_group(&group).await?, |_| format!("deleted group \"{group}\""));
         }
     };
     let detail = admin.group(&group).await?;
@@ -161,7 +164,7 @@ fn figure(value: Option<i64>) -> Cell {
 fn list(groups: &[Group]) -> String {
     let columns: &[Column<Group>] = &[
         ("group", |row| row.name.as_str().into()),
-        ("members", |row| row.members.into()),
+        ("consumers", |row| row.members.into()),
         ("lag", |row| figure(row.lag)),
         ("retrying", |row| figure(row.retrying)),
         ("dead letters", |row| figure(row.dead_letters)),
@@ -169,7 +172,7 @@ fn list(groups: &[Group]) -> String {
     ];
     // The last column differs from the lag only while retries wait for their time.
     let hides_pending = groups.iter().all(|group| group.outstanding == group.lag);
-    let if_empty = "there is no group; it comes with its first consumer, or by rmq-lite group create";
+    let if_empty = "no consumer groups; start a consumer, or run `rmq-lite group create NAME`";
     table(groups, &columns[..columns.len() - usize::from(hides_pending)], if_empty)
 }
 
@@ -180,12 +183,12 @@ fn text(group: &GroupWithSettings) -> String {
             ("group", |row| row.detail.group.name.as_str().into()),
             ("enabled", |row| row.settings.enabled.into()),
             ("ordered", |row| row.settings.ordered.into()),
-            ("retries", |row| row.settings.retries.into()),
+            ("max retries", |row| row.settings.retries.into()),
             ("pending", |row| figure(row.detail.group.outstanding)),
             ("lag", |row| figure(row.detail.group.lag)),
             ("in flight", |row| figure(row.detail.group.in_flight)),
             ("retrying", |row| figure(row.detail.group.retrying)),
-            ("retry later", |row| figure(row.detail.group.delayed)),
+            ("retry scheduled", |row| figure(row.detail.group.delayed)),
             ("dead letters", |row| figure(row.detail.group.dead_letters)),
         ],
     );
@@ -196,7 +199,7 @@ fn text(group: &GroupWithSettings) -> String {
             ("subscription", |row| row.subscription.as_ref().into()),
             ("lag", |row| row.lag.into()),
         ],
-        "it has read no topic",
+        "the group has not consumed any topic",
     );
     let clients = table(
         &group.detail.clients,

@@ -3,6 +3,7 @@
 use std::io::Read as _;
 use std::process::ExitCode;
 
+use anyhow::bail;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
@@ -12,9 +13,10 @@ use rmq_lite_admin::model::{BodyEncoding, History, Message, MessageWithTimeline,
 use rmq_lite_client::http;
 use serde_json::Value;
 
-use super::admin::{AdminArgs, Session};
-use super::instance;
+use super::admin::{AdminArgs, Session, warn};
 use super::table::{Cell, fields, one_line, table};
+use super::target::Target;
+use crate::escape;
 
 /// Characters of a body that a row has.
 const PREVIEW_CHARS: usize = 60;
@@ -25,9 +27,10 @@ const HEX_BYTES_MAX: usize = 256;
 /// Flags of `message`.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Examples:
-  rmq-lite message list --topic orders
-  rmq-lite message list --topic orders --key order-1
-  rmq-lite message list --topic orders --json-body customer.city=Delft --json
+  rmq-lite message list orders
+  rmq-lite message list orders --key order-1
+  rmq-lite message list orders --json-body customer.city=Delft --json
+  rmq-lite message show order-1
   rmq-lite message show 7F00000100002A139A5576C3A0A80001")]
 pub struct MessageArgs {
     /// Which cluster.
@@ -43,9 +46,10 @@ pub struct MessageArgs {
 pub enum MessageCommand {
     /// List the newest messages of a topic
     List(ListArgs),
-    /// Show a message, and what became of it as far as its server tells
+    /// Show a message with its timeline and its state in each consumer group
     Show {
-        /// The id that its producer knows, or that of its place in the log
+        /// Message ID, offset message ID or key; if several messages have the key, the newest is shown
+        #[arg(value_name = "ID_OR_KEY")]
         id: String,
     },
 }
@@ -53,46 +57,48 @@ pub enum MessageCommand {
 /// Which messages.
 #[derive(Clone, Debug, Args)]
 pub struct ListArgs {
-    /// The topic
-    #[arg(long)]
-    pub topic: String,
-    /// Only messages with this key or id
+    /// Topic to search
+    #[arg(required_unless_present = "topic_flag")]
+    pub topic: Option<String>,
+    /// Same as the TOPIC argument
+    #[arg(long = "topic", value_name = "TOPIC", conflicts_with = "topic")]
+    pub topic_flag: Option<String>,
+    /// Only messages with this key or message ID
     #[arg(long)]
     pub key: Option<String>,
     /// Only messages with this tag
     #[arg(long)]
     pub tag: Option<String>,
-    /// Only messages with this text in their body
+    /// Only messages whose body contains this text
     #[arg(long, value_name = "TEXT")]
     pub contains: Option<String>,
-    /// Only messages with this place in their JSON body, such as order.id=42
-    #[arg(long, value_name = "PLACE[=VALUE]")]
+    /// Only messages whose JSON body has this path and value, such as order.id=42
+    #[arg(long, value_name = "PATH[=VALUE]")]
     pub json_body: Option<String>,
-    /// Only messages whose properties fulfil this SQL92 expression
+    /// Only messages whose properties match this SQL92 expression
     #[arg(long, value_name = "EXPRESSION")]
     pub sql: Option<String>,
-    /// At most so many, up to 1000
+    /// Maximum number of messages, up to 1000
     #[arg(long, value_name = "NUMBER", default_value_t = 20)]
     pub max: usize,
-    /// Go on where an earlier list ended, which tells how
-    #[arg(long, value_name = "PLACE")]
+    /// List older messages, from the cursor that the previous page printed
+    #[arg(long, value_name = "CURSOR")]
     pub before: Option<String>,
 }
 
 /// `rmq-lite message …`
-pub(super) async fn message(args: MessageArgs) -> anyhow::Result<ExitCode> {
-    let command = async |session: &Session| {
-        let web = instance::web_behind(&session.name_servers, &args.admin.server);
-        match args.command {
-            MessageCommand::List(flags) => list(session, web.as_deref(), flags).await,
-            MessageCommand::Show { id } => show(session, web.as_deref(), &id).await,
-        }
+pub(super) async fn message(args: MessageArgs, target: &Target) -> anyhow::Result<ExitCode> {
+    let command = async |session: &Session| match args.command {
+        MessageCommand::List(flags) => list(session, session.web.as_deref(), flags).await,
+        MessageCommand::Show { id } => show(session, session.web.as_deref(), &id).await,
     };
-    args.admin.run(command).await
+    args.admin.run(target, command).await
 }
 
 async fn list(session: &Session, web: Option<&str>, flags: ListArgs) -> anyhow::Result<()> {
-    let ListArgs { topic, key, tag, contains: body_contains, json_body: json, sql, max, before } = flags;
+    let ListArgs { topic, topic_flag, key, tag, contains: body_contains, json_body: json, sql, max, before } =
+        flags;
+    let topic = topic.or(topic_flag).unwrap_or_default();
     let query = MessagesQuery {
         tag,
         key,
@@ -118,12 +124,56 @@ async fn list(session: &Session, web: Option<&str>, flags: ListArgs) -> anyhow::
 }
 
 async fn show(session: &Session, web: Option<&str>, id: &str) -> anyhow::Result<()> {
-    let found = session.remote.message(id).await?;
+    let (id, found) = match session.remote.message(id).await {
+        Err(problem) if problem.text().code() == "message-not-found" => {
+            let id = newest_with_key(session, id).await?;
+            let found = session.remote.message(&id).await?;
+            (id, found)
+        }
+        found => (id.to_owned(), found?),
+    };
     let is_same = |known: &MessageWithTimeline| {
         known.message.id == found.message.id && known.message.born_ms == found.message.born_ms
     };
-    let known = from_server(web, id).await.filter(is_same);
+    let known = from_server(web, &id).await.filter(is_same);
     session.print(&known.unwrap_or(found), text)
+}
+
+/// Returns the ID of the newest message with a key, and warns if there are others.
+async fn newest_with_key(session: &Session, key: &str) -> anyhow::Result<String> {
+    let mut found = session.remote.timelines(None, key).await?;
+    // A retry or a dead letter is a later copy with the same ID.
+    let mut seen = std::collections::HashSet::new();
+    found.retain(|message| seen.insert(message.id.clone()));
+    let Some(newest) = found.pop() else {
+        bail!(
+            "no message has the ID or key \"{}\"; search a topic with `rmq-lite message list TOPIC`",
+            escape::line(key)
+        );
+    };
+    if !found.is_empty() {
+        warn(&format!(
+            "{}{} messages have the key \"{}\"; showing the newest. To list those in its topic: rmq-lite message list {} {}",
+            if newest.truncated { "at least " } else { "" },
+            found.len() + 1,
+            escape::line(key),
+            escape::shell_option("--key", key),
+            escape::shell_operand(&newest.topic)
+        ));
+    }
+    Ok(newest.id)
+}
+
+/// Returns the name of a timeline event for a person; the API's names are a released interface.
+fn event_name(what: &str) -> &str {
+    match what {
+        "half" => "half message stored",
+        "checked" => "transaction check",
+        "given up" => "transaction discarded",
+        "offset passed" => "offset committed",
+        "dead" => "dead-lettered",
+        other => other,
+    }
 }
 
 /// Fetches a message over rmq-lite's HTTP API, which knows its states; the remoting protocol has only offsets.
@@ -132,12 +182,13 @@ async fn from_server(web: Option<&str>, id: &str) -> Option<MessageWithTimeline>
 }
 
 fn page_text(page: &Messages, topic: &str) -> String {
-    let older = page.cursors.older.as_ref().map(|older| format!("\nolder ones: --before {older}\n"));
+    let older =
+        page.cursors.older.as_ref().map(|older| format!("\nfor older messages, add: --before {older}\n"));
     let searched = if older.is_some() { "among the newest messages of" } else { "in" };
     let rows = table(
         &page.messages,
         &[
-            ("stored", |row| Cell::time(row.stored_ms)),
+            ("store time", |row| Cell::time(row.stored_ms)),
             ("broker", |row| row.broker_name.as_ref().into()),
             ("queue", |row| row.queue_id.into()),
             ("offset", |row| row.queue_offset.into()),
@@ -146,7 +197,7 @@ fn page_text(page: &Messages, topic: &str) -> String {
             ("id", |row| row.id.as_str().into()),
             ("body", |row| Cell::Text(preview(row, PREVIEW_CHARS))),
         ],
-        &format!("no such message is {searched} {topic}"),
+        &format!("no matching messages {searched} topic \"{topic}\""),
     );
     rows + &older.unwrap_or_default()
 }
@@ -170,30 +221,30 @@ fn text(MessageWithTimeline { message, timeline, history }: &MessageWithTimeline
             ("offset", |row| row.queue_offset.into()),
             ("tag", |row| row.tag.as_ref().into()),
             ("keys", |row| row.keys.join(" ").as_str().into()),
-            ("sent", |row| Cell::time(row.born_ms)),
-            ("stored", |row| Cell::time(row.stored_ms)),
+            ("born time", |row| Cell::time(row.born_ms)),
+            ("store time", |row| Cell::time(row.stored_ms)),
             ("state", |row| Cell::name_of(row.state)),
         ],
     );
     let groups = table(
         message.groups.as_deref().unwrap_or_default(),
         &[("group", |row| row.group.as_str().into()), ("state", |row| Cell::name_of(row.state))],
-        "no group reads its topic",
+        "no consumer group subscribes to the topic",
     );
     let properties = table(
         &message.properties.iter().collect::<Vec<_>>(),
         &[("property", |row| row.0.into()), ("value", |row| row.1.into())],
-        "it has no properties",
+        "no properties",
     );
     let steps = table(
         timeline,
         &[
-            ("when", |row| Cell::time(row.at_ms)),
-            ("what", |row| row.what.as_str().into()),
+            ("time", |row| Cell::time(row.at_ms)),
+            ("event", |row| event_name(&row.what).into()),
             ("group", |row| row.group.as_ref().into()),
             ("client", |row| row.client.as_ref().into()),
             ("topic", |row| row.topic.as_str().into()),
-            ("times", |row| row.times.into()),
+            ("count", |row| row.times.into()),
             ("due", |row| Cell::time(row.due_ms)),
         ],
         "",
@@ -216,11 +267,15 @@ fn body(message: &Message) -> String {
     let (bytes, mut unpacked) = (STANDARD.decode(&message.body).unwrap_or_default(), String::new());
     let mut gzip = GzDecoder::new(&*bytes).take(UNPACKED_BYTES_MAX + 1);
     if gzip.read_to_string(&mut unpacked).is_ok() && gzip.limit() > 0 {
-        return format!("unpacked from gzip:\n{}", readable(&unpacked));
+        return format!("decompressed from gzip:\n{}", readable(&unpacked));
     }
     let line = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(" ");
     let lines: Vec<_> = bytes[..bytes.len().min(HEX_BYTES_MAX)].chunks(16).map(line).collect();
-    format!("{}, which --json has in base64; it begins with\n{}", preview(message, 0), lines.join("\n"))
+    format!(
+        "binary body {}; --json prints all of it in base64. It starts with:\n{}",
+        preview(message, 0),
+        lines.join("\n")
+    )
 }
 
 /// Returns JSON with a member a line, and other text as it is.

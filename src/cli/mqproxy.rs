@@ -47,13 +47,9 @@ pub(super) async fn mqproxy(args: BrokerArgs) -> anyhow::Result<ExitCode> {
     for warning in warnings {
         eprintln!("rmq-lite: {warning}");
     }
-    let told = || std::env::var("NAMESRV_ADDR").ok();
+    let name_servers = args.namesrv_addr.or(file.name_servers).or_else(|| std::env::var("NAMESRV_ADDR").ok());
     let served = Arc::new(Served {
-        name_servers: args
-            .namesrv_addr
-            .or(file.name_servers)
-            .or_else(told)
-            .unwrap_or_else(|| "127.0.0.1:9876".to_owned()),
+        name_servers: super::address::name_servers(name_servers.as_deref().unwrap_or("127.0.0.1")),
         cluster: file.cluster.unwrap_or_else(|| "DefaultCluster".to_owned()),
     });
     let address = SocketAddr::from((
@@ -62,10 +58,10 @@ pub(super) async fn mqproxy(args: BrokerArgs) -> anyhow::Result<ExitCode> {
     ));
     let (mut signals, life) = (Signals::new()?, Lifecycle::new());
     let listener = TcpListener::bind(address).await;
-    let listener =
-        listener.with_context(|| format!("cannot listen on {address}; --grpc-port takes another port"))?;
+    let listener = listener
+        .with_context(|| format!("cannot listen on {address} (choose another port with --grpc-port)"))?;
     println!(
-        "{} leads 5.x clients to {} behind {}",
+        "{} forwards 5.x clients to cluster \"{}\" (NameServer {})",
         listener.local_addr()?,
         served.cluster,
         served.name_servers
@@ -79,12 +75,12 @@ pub(super) async fn mqproxy(args: BrokerArgs) -> anyhow::Result<ExitCode> {
                     let served = served.clone();
                     life.spawn_until_cancelled("proxied connection", async move {
                         if let Err(cause) = served.pass_on(client, remote).await {
-                            tracing::warn!(%remote, "a 5.x client cannot be served: {cause:#}");
+                            tracing::warn!(%remote, "cannot forward a 5.x client: {cause:#}");
                         }
                     });
                 }
                 Err(cause) => {
-                    tracing::warn!(%cause, "cannot accept connections, will keep trying");
+                    tracing::warn!(%cause, "cannot accept connections; retrying");
                     tokio::time::sleep(SEARCH_AGAIN).await;
                 }
             },
@@ -117,7 +113,7 @@ impl Served {
     async fn connect(&self) -> anyhow::Result<TcpStream> {
         let Self { name_servers, cluster: name } = self;
         let cluster = Cluster::behind(name_servers);
-        let mut last = anyhow::anyhow!("no master of {name} is registered at {name_servers}");
+        let mut last = anyhow::anyhow!("no master of cluster \"{name}\" is registered with {name_servers}");
         for master in cluster.masters(name).await? {
             match endpoint(&cluster, &master).await {
                 Ok(stream) => return Ok(stream),
@@ -132,9 +128,12 @@ async fn endpoint(cluster: &Cluster, master: &str) -> anyhow::Result<TcpStream> 
     let answer = cluster.ask(master, Request::new(request::GET_BROKER_RUNTIME_INFO, &NoHeader)).await?;
     let runtime: KVTable = fastjson::from_slice(&answer.body)?;
     let Some(port) = runtime.table.get(GRPC_PORT_KEY) else {
-        bail!("{master} has no gRPC endpoint: a broker of Apache needs Apache's own mqproxy");
+        bail!(
+            "the broker at {master} has no gRPC endpoint; for an Apache RocketMQ broker, use Apache's mqproxy"
+        );
     };
-    let (host, _) = master.rsplit_once(':').context("the NameServer names a broker without a port")?;
+    let (host, _) =
+        master.rsplit_once(':').context("the NameServer returned a broker address without a port")?;
     let address = format!("{host}:{port}");
     crate::dial::connect(&address).await.with_context(|| format!("cannot connect to {address}"))
 }

@@ -10,15 +10,16 @@ use rmq_lite_admin::remote::reader::QueuePosition;
 use serde::Serialize;
 
 use super::admin::{AdminArgs, Session, confirm, parse_position};
-use super::table::table;
+use super::table::{counted, table};
+use super::target::Target;
 
 /// Flags of `offset`.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Examples:
   rmq-lite offset list
   rmq-lite offset show billing --topic orders
-  rmq-lite offset reset billing --topic orders --to begin --dry-run
-  rmq-lite offset reset billing --topic orders --to 2h --yes       all that was stored in the last two hours
+  rmq-lite offset reset billing --topic orders --to earliest --dry-run
+  rmq-lite offset reset billing --topic orders --to 2h --yes  # two hours ago
   rmq-lite offset reset billing --topic orders --to 2027-01-01T08:00:00Z --yes
   rmq-lite offset reset billing --topic orders --to 1 --queue 0 --yes")]
 pub struct OffsetArgs {
@@ -33,38 +34,39 @@ pub struct OffsetArgs {
 /// What can be done with the offsets of groups.
 #[derive(Clone, Debug, Subcommand)]
 pub enum OffsetCommand {
-    /// List how many messages each group has not consumed, by topic
+    /// List each consumer group's lag by topic
     List,
-    /// Show how far a group is in each queue
+    /// Show a group's committed offset and lag in each queue
     Show {
-        /// The group
+        /// Consumer group name
         group: String,
         /// Only this topic
         #[arg(long)]
         topic: Option<String>,
     },
-    /// Have a group go on elsewhere: it gets messages again, or skips them
+    /// Reset a group's offsets, to consume messages again or to skip them
     Reset(ResetArgs),
 }
 
 /// Flags of `offset reset`.
 #[derive(Clone, Debug, Args)]
 pub struct ResetArgs {
-    /// The group
+    /// Consumer group name
     pub group: String,
-    /// The topic
+    /// Topic whose offsets to reset
     #[arg(long)]
     pub topic: String,
-    /// `begin`, `end`, a time such as 2027-01-01T08:00:00Z or 2h (ago), or the offset of the next message
-    #[arg(long, value_name = "PLACE")]
+    /// `earliest` (or `begin`), `latest` (or `end`), a timestamp such as 2027-01-01T08:00:00Z, a duration ago such as 2h,
+    /// or the offset of the next message to consume
+    #[arg(long, value_name = "POSITION")]
     pub to: String,
-    /// Only this queue, such as 3, or broker-a:3 where several brokers have the topic
+    /// Only this queue, such as 3, or broker-a:3 if several brokers have the topic
     #[arg(long, value_name = "QUEUE")]
     pub queue: Option<String>,
-    /// Only show what would change
+    /// Show the new offsets without changing anything
     #[arg(long)]
     pub dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     pub yes: bool,
 }
@@ -78,16 +80,16 @@ struct TopicLag {
 }
 
 /// `rmq-lite offset …`
-pub(super) async fn offset(args: OffsetArgs) -> anyhow::Result<ExitCode> {
+pub(super) async fn offset(args: OffsetArgs, target: &Target) -> anyhow::Result<ExitCode> {
     let command = async |session: &Session| match &args.command {
         OffsetCommand::List => list(session).await,
         OffsetCommand::Show { group, topic } => show(session, group, topic.as_deref()).await,
         OffsetCommand::Reset(flags) => {
-            let to = parse_position("--to", &flags.to, &session.name_servers, &args.admin.server).await?;
+            let to = parse_position("--to", &flags.to, session.web.as_deref()).await?;
             reset(session, flags, to).await
         }
     };
-    args.admin.run(command).await
+    args.admin.run(target, command).await
 }
 
 async fn list(session: &Session) -> anyhow::Result<()> {
@@ -115,7 +117,8 @@ async fn list(session: &Session) -> anyhow::Result<()> {
 async fn show(session: &Session, group: &str, topic: Option<&str>) -> anyhow::Result<()> {
     let mut queues = session.admin.group(group).await?.queues;
     queues.retain(|queue| topic.is_none_or(|topic| topic == queue.topic));
-    let if_empty = format!("{group} has consumed nothing of {}", topic.unwrap_or("any topic"));
+    let of_topic = topic.map(|topic| format!(" for topic \"{topic}\"")).unwrap_or_default();
+    let if_empty = format!("group \"{group}\" has no offsets{of_topic}");
     session.print(&queues, |queues| {
         table(
             queues,
@@ -123,9 +126,9 @@ async fn show(session: &Session, group: &str, topic: Option<&str>) -> anyhow::Re
                 ("topic", |row| row.topic.as_str().into()),
                 ("broker", |row| row.broker_name.as_ref().into()),
                 ("queue", |row| row.queue_id.into()),
-                ("first", |row| row.min_offset.into()),
-                ("end", |row| row.max_offset.into()),
-                ("next", |row| row.committed.into()),
+                ("min offset", |row| row.min_offset.into()),
+                ("max offset", |row| row.max_offset.into()),
+                ("committed", |row| row.committed.into()),
                 ("lag", |row| row.lag.into()),
             ],
             &if_empty,
@@ -148,13 +151,16 @@ async fn reset(session: &Session, flags: &ResetArgs, to: QueuePosition) -> anyho
         preview.queues.retain(|queue| queue.key() == *key || key.parse() == Ok(queue.queue_id));
     }
     match (&preview.queues[..], to) {
-        ([], _) => bail!("{topic} has no queue {}", flags.queue.as_deref().unwrap_or_default()),
+        ([], _) => bail!("topic \"{topic}\" has no queue {}", flags.queue.as_deref().unwrap_or_default()),
         ([queue], QueuePosition::Offset(offset)) => {
             let offsets = Some([(queue.key(), offset)].into());
             preview = admin.reset_offsets(group, &ResetOffsetsRequest { offsets, ..request.clone() }).await?;
         }
         (queues, QueuePosition::Offset(_)) => {
-            bail!("{topic} has {} queues, each with offsets of its own; name one with --queue", queues.len())
+            bail!(
+                "topic \"{topic}\" has {} queues, each with its own offsets; select one with --queue",
+                queues.len()
+            )
         }
         _ => {}
     }
@@ -172,7 +178,11 @@ async fn reset(session: &Session, flags: &ResetArgs, to: QueuePosition) -> anyho
     let distances = || preview.queues.iter().filter_map(distance);
     let skipped: i64 = distances().map(|distance| distance.max(0)).sum();
     let repeated: i64 = distances().map(|distance| (-distance).max(0)).sum();
-    confirm(flags.yes, &format!("{group} gets {repeated} messages of {topic} again, and skips {skipped}"))?;
+    let repeated = counted(repeated, "message");
+    confirm(
+        flags.yes,
+        &format!("group \"{group}\" will consume {repeated} of topic \"{topic}\" again and skip {skipped}"),
+    )?;
     // The offsets that were confirmed, even if more messages have arrived since.
     let offsets = Some(preview.queues.iter().map(|queue| (queue.key(), queue.after)).collect());
     session.print(
@@ -187,8 +197,8 @@ fn text(moved: &MovedOffsets) -> String {
         &[
             ("broker", |row| row.broker_name.as_ref().into()),
             ("queue", |row| row.queue_id.into()),
-            ("next now", |row| row.before.into()),
-            ("next then", |row| row.after.into()),
+            ("old offset", |row| row.before.into()),
+            ("new offset", |row| row.after.into()),
         ],
         "",
     )

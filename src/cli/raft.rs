@@ -7,8 +7,8 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::admin::AdminArgs;
-use super::instance;
 use super::table::{Cell, Column, table};
+use super::target::Target;
 use crate::broker::dledger::requests::{STEER_GROUP, SteerGroupRequestHeader};
 use crate::config::dledger::PeerAddress;
 use crate::raft::{GroupStatus, MemberStatus, Role, Status};
@@ -17,11 +17,11 @@ use rmq_lite_client::Cluster;
 
 /// Flags of `raft`.
 #[derive(Clone, Debug, Args)]
-#[command(after_help = "Examples, with a server that runs as start --raft 3:
-  rmq-lite raft status                   who leads, who votes, who lags
-  rmq-lite raft add n3-127.0.0.1:40914   it votes once it runs and has caught up
+#[command(after_help = "Examples (after `rmq-lite start --raft 3`):
+  rmq-lite raft status
+  rmq-lite raft add n3-127.0.0.1:40914  # becomes a voter once it has caught up
   rmq-lite raft remove n3
-  rmq-lite raft transfer                 another member leads; or name one")]
+  rmq-lite raft transfer                # hand leadership to another member")]
 pub struct RaftArgs {
     /// Which cluster.
     #[command(flatten)]
@@ -37,28 +37,28 @@ pub struct RaftArgs {
 /// What can be done with a group.
 #[derive(Clone, Debug, Subcommand)]
 pub enum RaftCommand {
-    /// Show term, leader, and how far each member is
+    /// Show the term, the leader, and each member's role and lag
     Status,
-    /// Add a member; start it with an empty directory and a dLegerPeers that names all
+    /// Add a member; start it with an empty directory and a dLegerPeers that lists all members
     Add {
-        /// As in dLegerPeers: n3-HOST:PORT
+        /// The new member as ID-HOST:PORT, as in dLegerPeers
         peer: PeerAddress,
     },
-    /// Remove a member that does not lead; stop it afterwards
+    /// Remove a member other than the leader; stop it afterwards
     Remove {
-        /// Its dLegerSelfId
+        /// Member ID (dLegerSelfId), such as n1
         member: String,
     },
-    /// Let another member lead
+    /// Transfer leadership to another member
     Transfer {
-        /// Its dLegerSelfId [default: a preferred one, else the one that is furthest]
+        /// ID of the new leader, such as n1 [default: a preferred leader, or else the member with the least lag]
         member: Option<String>,
     },
 }
 
 /// `rmq-lite raft [status|add PEER|remove MEMBER|transfer [MEMBER]]`.
-pub(super) async fn raft(args: RaftArgs) -> anyhow::Result<ExitCode> {
-    let cluster = Cluster::behind(&instance::name_servers(args.admin.namesrv.clone(), &args.admin.server)?);
+pub(super) async fn raft(args: RaftArgs, target: &Target) -> anyhow::Result<ExitCode> {
+    let cluster = Cluster::behind(&target.name_servers().await?);
     let show = SteerGroupRequestHeader { add: None, remove: None, transfer: None };
     let ask = async |address: &str, header: &SteerGroupRequestHeader| -> anyhow::Result<Status> {
         Ok(serde_json::from_slice(&cluster.ask(address, Request::new(STEER_GROUP, header)).await?.body)?)
@@ -77,10 +77,9 @@ pub(super) async fn raft(args: RaftArgs) -> anyhow::Result<ExitCode> {
     }
     if groups.len() > 1 {
         let names: Vec<&str> = groups.iter().map(|(name, ..)| &**name).collect();
-        bail!("there are several groups; name one with --broker: {}", names.join(", "));
+        bail!("the cluster has several Raft groups; select one with --broker: {}", names.join(", "));
     }
-    let none =
-        "no member of such a Raft group of rmq-lite is registered; `rmq-lite start --raft 3` starts one";
+    let none = "no matching rmq-lite Raft group is registered with the NameServer; start one with `rmq-lite start --raft 3`";
     let (_, addresses, mut members) = groups.pop().context(none)?;
     let mut change = show.clone();
     match args.wish.unwrap_or(RaftCommand::Status) {
@@ -93,13 +92,13 @@ pub(super) async fn raft(args: RaftArgs) -> anyhow::Result<ExitCode> {
         let best = Status::best(&members).filter(|best| best.role == Role::Leader);
         let leader = members.iter().position(|member| Some(member) == best);
         ask(
-            &addresses[leader.context("the group has no leader; a majority of its members must run")?],
+            &addresses[leader.context("the Raft group has no leader; start a majority of its members")?],
             &change,
         )
         .await?;
         (_, members) = views(&addresses).await;
     }
-    let group = Status::of_group(&members).context("no member answers any more")?;
+    let group = Status::of_group(&members).context("no member of the Raft group responds")?;
     if args.admin.json {
         println!("{}", json!(group));
     } else {
@@ -111,20 +110,20 @@ pub(super) async fn raft(args: RaftArgs) -> anyhow::Result<ExitCode> {
 /// Formats a group as a line and a table of its members.
 pub(super) fn text(group: &GroupStatus) -> String {
     let columns: &[Column<MemberStatus>] = &[
-        ("MEMBER", |row| row.peer.id.as_str().into()),
-        ("ADDRESS", |row| row.peer.address.as_str().into()),
-        ("ROLE", |row| Cell::name_of(row.role)),
-        ("VOTES", |row| row.peer.votes.into()),
-        ("COMMITTED", |row| row.committed_index.into()),
-        ("APPLIED", |row| row.applied_index.into()),
-        ("ENTRIES BEHIND", |row| row.peer.lag_entries.into()),
-        ("BYTES BEHIND", |row| row.peer.lag_bytes.into()),
-        ("TROUBLE", |row| row.trouble.as_ref().into()),
+        ("member", |row| row.peer.id.as_str().into()),
+        ("peer address", |row| row.peer.address.as_str().into()),
+        ("role", |row| if row.role == Role::Away { "down".into() } else { Cell::name_of(row.role) }),
+        ("voter", |row| row.peer.votes.into()),
+        ("committed", |row| row.committed_index.into()),
+        ("applied", |row| row.applied_index.into()),
+        ("lag", |row| row.peer.lag_entries.into()),
+        ("lag bytes", |row| row.peer.lag_bytes.into()),
+        ("problem", |row| row.trouble.as_ref().into()),
     ];
     format!(
-        "{}: {} leads in term {}; elections so far: {}\n{}",
+        "Raft group {}: {}, term {}, elections {}\n{}",
         group.group,
-        group.leader.as_deref().unwrap_or("nobody"),
+        group.leader.as_ref().map_or_else(|| "no leader".to_owned(), |leader| format!("leader {leader}")),
         group.term,
         group.elections,
         table(&group.members, columns, "no members")

@@ -18,7 +18,8 @@ use super::admin::{parse_position, warn};
 use super::args::NameServerOf;
 use super::message::preview;
 use super::table::one_line;
-use super::{instance, print_line, terminal};
+use super::target::Target;
+use super::{print_line, terminal};
 use crate::broker::name::is_system_topic;
 use crate::clock::{Clock, parse_span};
 
@@ -32,22 +33,22 @@ const PREVIEW_CHARS: usize = 200;
 /// Which messages are printed, and how.
 #[derive(Clone, Debug, Args)]
 pub struct Selection {
-    /// Only messages with this tag, or with one of several: 'new || paid'
+    /// Only messages with this tag, or with any of several, such as 'new || paid'
     #[arg(long)]
     pub tag: Option<String>,
-    /// Only messages with this key or id
+    /// Only messages with this key or message ID
     #[arg(long)]
     pub key: Option<String>,
-    /// Only messages whose properties fulfil this SQL92 expression
+    /// Only messages whose properties match this SQL92 expression
     #[arg(long, value_name = "EXPRESSION")]
     pub sql: Option<String>,
-    /// Only messages with this place in their JSON body, such as order.id=42
-    #[arg(long, value_name = "PLACE[=VALUE]")]
+    /// Only messages whose JSON body has this path and value, such as order.id=42
+    #[arg(long, value_name = "PATH[=VALUE]")]
     pub json_body: Option<String>,
-    /// Print a JSON object for each message
+    /// Print one JSON object per message
     #[arg(long)]
     pub json: bool,
-    /// NameServers, `host:port` separated by `;` [default: $NAMESRV_ADDR, else the server that runs here, else 127.0.0.1:9876]
+    /// NameServer addresses, separated by `;`
     #[arg(long, short = 'n', value_name = "LIST")]
     pub namesrv: Option<String>,
     /// Which server's, instead.
@@ -58,16 +59,16 @@ pub struct Selection {
 /// Flags of `tail`.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Examples:
-  rmq-lite tail -f                                   whatever comes, to all topics
+  rmq-lite tail -f  # follow all topics
   rmq-lite tail orders --last 100 --tag new
   rmq-lite tail orders -f --json | jq .body")]
 pub struct TailArgs {
-    /// The topics [default: all but those of the broker, so retries and dead letters too]
+    /// Topics to read [default: all except system topics, including retry and dead-letter topics]
     pub topics: Vec<String>,
-    /// Go on with what comes, until Ctrl-C
+    /// Keep printing new messages until Ctrl-C
     #[arg(long, short)]
     pub follow: bool,
-    /// The latest so many first; with a filter those among the last 1000 of each queue
+    /// Number of recent messages to print first; a filter searches the last 1000 messages of each queue
     #[arg(long, value_name = "NUMBER", default_value_t = 10)]
     pub last: usize,
     /// Which messages.
@@ -79,31 +80,32 @@ pub struct TailArgs {
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Examples:
   rmq-lite consume orders --group billing --count 3
-  rmq-lite consume orders --group billing --from 2h  the last two hours again
-  rmq-lite consume orders --group billing --peek     and leave them to others
-  rmq-lite consume orders --group billing --nack     as a consumer that fails: they come again later")]
+  rmq-lite consume orders --group billing --from 2h  # the last two hours
+  rmq-lite consume orders --group billing --peek     # do not commit offsets
+  rmq-lite consume orders --group billing --nack     # fail, to cause retries")]
 pub struct ConsumeArgs {
-    /// The topic; what the group has sent back comes, too, from whatever topic it was
+    /// Topic to consume; the group's retries from any topic are consumed too
     pub topic: String,
-    /// The consumer group; a new one begins with the first message
+    /// Consumer group; a new group starts at the earliest message. Messages that a filter excludes are committed too
     #[arg(long, short)]
     pub group: String,
-    /// End after so many messages [default: when there is none]
+    /// Stop after this many messages [default: stop when there are no more]
     #[arg(long, value_name = "NUMBER")]
     pub count: Option<usize>,
-    /// Wait so long for --count messages; then the exit code is 1
+    /// How long to wait for --count messages before exiting with code 1
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_span)]
     pub timeout: Duration,
-    /// Begin elsewhere than the group is: `begin`, `end`, a time such as 2027-01-01T08:00:00Z or 2h (ago), or an offset in each queue
-    #[arg(long, value_name = "PLACE")]
+    /// Start here instead of at the committed offset: `earliest` (or `begin`), `latest` (or `end`), a timestamp such as
+    /// 2027-01-01T08:00:00Z, a duration ago such as 2h, or an offset in each queue
+    #[arg(long, value_name = "POSITION")]
     pub from: Option<String>,
-    /// Commit each message that is printed; the default
+    /// Commit each printed message (the default)
     #[arg(long, conflicts_with_all = ["peek", "nack"])]
     pub ack: bool,
-    /// Leave the messages to others
+    /// Do not commit, so that the group still receives the messages
     #[arg(long, conflicts_with = "nack")]
     pub peek: bool,
-    /// Send the messages back, as a consumer does that fails
+    /// Report each message as failed, so that it is retried
     #[arg(long)]
     pub nack: bool,
     /// Which messages; the group is done with the others, too.
@@ -121,10 +123,6 @@ struct ReadMessage<'a> {
 }
 
 impl Selection {
-    fn cluster(&self) -> anyhow::Result<Cluster> {
-        Ok(Cluster::behind(&instance::name_servers(self.namesrv.clone(), &self.server)?))
-    }
-
     fn has_filter(&self) -> bool {
         [&self.tag, &self.key, &self.sql, &self.json_body].iter().any(|flag| flag.is_some())
     }
@@ -162,9 +160,9 @@ fn line(stored_in: &str, message: &Message, has_colour: bool) -> anyhow::Result<
 }
 
 /// `rmq-lite tail [TOPIC]…`
-pub(super) async fn tail(args: TailArgs) -> anyhow::Result<ExitCode> {
-    let (cluster, filter, print) =
-        (args.selection.cluster()?, args.selection.filter()?, args.selection.printer());
+pub(super) async fn tail(args: TailArgs, target: &Target) -> anyhow::Result<ExitCode> {
+    let (filter, print) = (args.selection.filter()?, args.selection.printer());
+    let cluster = Cluster::behind(&target.name_servers().await?);
     let of_users = |topics: Vec<String>| topics.into_iter().filter(|topic| !is_system_topic(topic)).collect();
     let (known, all) = (cluster.topics_with(&args.topics).await?, args.topics.is_empty());
     let mut tail = Tail::new(&cluster, (all || args.follow).then_some(warn));
@@ -195,20 +193,22 @@ pub(super) async fn tail(args: TailArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// `rmq-lite consume TOPIC --group GROUP`
-pub(super) async fn consume(args: ConsumeArgs) -> anyhow::Result<ExitCode> {
+pub(super) async fn consume(args: ConsumeArgs, target: &Target) -> anyhow::Result<ExitCode> {
     let ConsumeArgs { topic, group, selection, peek, nack, .. } = &args;
-    let (cluster, filter) = (&selection.cluster()?, selection.filter()?);
+    super::names::check_group(group)?;
+    let (filter, name_servers) = (selection.filter()?, target.name_servers().await?);
+    let cluster = &Cluster::behind(&name_servers);
     cluster.topics_with(&[topic]).await?;
     let from = match &args.from {
         Some(text) => {
-            Some(parse_position("--from", text, &cluster.name_servers.join(";"), &selection.server).await?)
+            Some(parse_position("--from", text, target.web_beside(&name_servers).as_deref()).await?)
         }
         None => None,
     };
     let consumption = Consumption { cluster, topic, group, from, peek: *peek, nack: *nack };
     let missing = consumption.run(&filter, args.count, args.timeout, &selection.printer()).await?;
     if missing > 0 {
-        warn(&format!("{missing} of the messages did not come within {:?}", args.timeout));
+        warn(&format!("{missing} of the requested messages did not arrive within {:?}", args.timeout));
         return Ok(ExitCode::FAILURE);
     }
     Ok(ExitCode::SUCCESS)

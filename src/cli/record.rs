@@ -13,7 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 
 pub(super) use self::replay::{admin_flag, has_admin_flag, replay};
 use super::args::RecordArgs;
-use super::instance;
+use super::target::Target;
 use crate::broker::requests::{Recorded, RecordedRequest};
 use crate::clock::Clock;
 use crate::lifecycle::Lifecycle;
@@ -32,8 +32,8 @@ const LAST_LIMIT: Duration = Duration::from_secs(3);
 const REPLIES: [i32; 2] = [request::SEND_REPLY_MESSAGE, request::SEND_REPLY_MESSAGE_V2];
 
 /// `rmq-lite record FILE`: until it is told to stop, or until the server ends. What was asked before is in the file.
-pub(super) async fn record(args: RecordArgs) -> anyhow::Result<ExitCode> {
-    let (web, broker) = (instance::web(&args.instance)?, instance::broker(&args.instance)?);
+pub(super) async fn record(args: RecordArgs, target: &Target) -> anyhow::Result<ExitCode> {
+    let (web, broker) = (target.web().await?, target.broker().await?);
     let (clock, life, mut signals) = (Clock::new(), Lifecycle::new(), Signals::new()?);
     // Address of the connection over which we ask something ourselves, to hear when we have heard everything before it.
     let own = OnceLock::new();
@@ -43,7 +43,7 @@ pub(super) async fn record(args: RecordArgs) -> anyhow::Result<ExitCode> {
     let mut count = 0;
     let lines = http::lines(&web, "/api/v1/requests", |line| {
         let Ok(mut recorded) = serde_json::from_str::<Recorded>(line) else {
-            bail!("requests came faster than they could be written: {line}");
+            bail!("requests arrived faster than they could be written: {line}");
         };
         if let Recorded::Request(request) = &mut recorded {
             if own.get() == Some(&request.client) {
@@ -74,13 +74,13 @@ pub(super) async fn record(args: RecordArgs) -> anyhow::Result<ExitCode> {
     };
     if let Some(http::Error::Closed) = ended.as_ref().err().and_then(anyhow::Error::downcast_ref) {
         bail!(
-            "{}; {count} requests are in {}, and the last ones may be missing",
+            "{}; recorded {count} requests to {}, but the last ones may be missing",
             http::Error::Closed,
             args.file.display()
         );
     }
     ended?;
-    println!("{count} requests are in {}", args.file.display());
+    println!("recorded {count} requests to {}", args.file.display());
     Ok(ExitCode::SUCCESS)
 }
 

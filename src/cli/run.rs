@@ -93,5 +93,5 @@ fn faults_of(file: &Path) -> anyhow::Result<Vec<FaultRequest>> {
 }
 
 fn fault_context(file: &Path) -> String {
-    format!("cannot order the faults of {}", file.display())
+    format!("cannot inject the faults in {}", file.display())
 }

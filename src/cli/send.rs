@@ -8,8 +8,9 @@ use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
 
 use super::args::{NameServerOf, key_value};
-use super::{instance, print_line};
-use crate::broker::name::validate_topic;
+use super::print_line;
+use super::target::Target;
+use crate::broker::name::is_system_topic;
 use crate::clock::{Clock, parse_span};
 use rmq_lite_admin::remote::sender::{SendResult, Sender};
 use rmq_lite_client::Cluster;
@@ -27,85 +28,89 @@ const PAUSE_MAX_SECONDS: f64 = 86_400.0;
   rmq-lite send orders 'two books' --tag new --key order-1
   rmq-lite send orders 'later' --delay 10s
   rmq-lite send orders 'never' --transaction rollback
-  rmq-lite send orders - < bodies.txt                a message a line
-  echo '{\"body\": \"two books\", \"keys\": [\"order-1\"], \"delay\": \"10s\"}' | rmq-lite send orders --json-lines
-  echo 'body: two books' | rmq-lite send orders --json-lines      YAML works too
+  rmq-lite send orders - < bodies.txt  # one message per line
+  echo '{\"body\": \"hi\", \"keys\": [\"order-1\"]}' | rmq-lite send orders --json-lines
+  echo 'body: two books' | rmq-lite send orders --json-lines  # YAML works too
   rmq-lite tail orders --json | rmq-lite send copies --json-lines")]
 pub struct SendArgs {
-    /// The topic
+    /// Topic to send to
     pub topic: String,
-    /// The body; `-` reads standard input, a message a line but for blank ones
+    /// Message body; `-` sends each non-blank line of standard input as a message
     #[arg(required_unless_present_any = ["file", "json_lines"])]
     pub body: Option<String>,
     /// Send a file as the body
     #[arg(long, value_name = "FILE", conflicts_with = "body")]
     pub file: Option<PathBuf>,
-    /// Read messages from standard input as JSON Lines, JSON or YAML; flags set the fields that a message leaves out
+    /// Read messages from standard input as JSON Lines, JSON or YAML; flags set the fields that a message omits
     #[arg(long, conflicts_with = "file")]
     pub json_lines: bool,
-    /// Its tag
+    /// Message tag
     #[arg(long)]
     pub tag: Option<String>,
-    /// A key; may be repeated
+    /// Message key; can be repeated
     #[arg(long)]
     pub key: Vec<String>,
-    /// A property; may be repeated
+    /// User property; can be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = key_value)]
     pub property: Vec<(String, String)>,
-    /// Deliver it after this time, such as 10s
+    /// Deliver the message after this delay, such as 10s
     #[arg(long, value_name = "TIME")]
     pub delay: Option<String>,
-    /// Deliver it at this time, such as 2027-01-01T00:00:00Z
+    /// Deliver the message at this time, such as 2027-01-01T00:00:00Z
     #[arg(long, value_name = "TIME", conflicts_with = "delay")]
     pub deliver_at: Option<String>,
-    /// Messages with the same one are in one queue, and so in order
+    /// Sharding key; messages with the same key go to one queue and stay in order
     #[arg(long, value_name = "KEY")]
     pub order_key: Option<String>,
-    /// Send it in a transaction, and decide so: commit, rollback or pending
+    /// Send a half message, then commit it, roll it back or leave it pending
     #[arg(long, value_name = "DECISION", value_parser = ["commit", "rollback", "pending"])]
     pub transaction: Option<String>,
-    /// Send it so many times
+    /// Number of times to send each message
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub count: usize,
-    /// At most so many messages a second
+    /// Maximum number of messages per second
     #[arg(long, value_name = "NUMBER", value_parser = positive)]
     pub rate: Option<f64>,
-    /// NameServers, `host:port` separated by `;` [default: $NAMESRV_ADDR, else the server that runs here, else 127.0.0.1:9876]
+    /// NameServer addresses, separated by `;`
     #[arg(long, short = 'n', value_name = "LIST")]
     pub namesrv: Option<String>,
     /// Which server's, instead.
     #[command(flatten)]
     pub server: NameServerOf,
-    /// Print a JSON object for each message
+    /// Print one JSON object per message
     #[arg(long)]
     pub json: bool,
 }
 
 /// `rmq-lite send TOPIC BODY`
-pub(super) async fn send(args: SendArgs) -> anyhow::Result<ExitCode> {
+pub(super) async fn send(args: SendArgs, target: &Target) -> anyhow::Result<ExitCode> {
     let defaults = args.message()?;
     let with_body = |body: &[u8]| NewMessage { body: body.to_vec().into(), ..defaults.clone() };
-    let cluster = Cluster::behind(&instance::name_servers(args.namesrv.clone(), &args.server)?);
+    let cluster = Cluster::behind(&target.name_servers().await?);
     let Some(mut sender) = Sender::open(&cluster, &args.topic).await? else {
         let (topic, known) = (&args.topic, cluster.topics().await?);
         let brokers: Vec<_> = cluster.queues(topic).await?.into_iter().map(|queue| queue.address).collect();
         cluster.ensure_masters(&brokers).await?;
         let operand = crate::escape::shell_operand(topic);
         if known.contains(topic) {
-            bail!("nobody may write to {topic}; rmq-lite topic set --writable true {operand} allows it");
+            bail!(
+                "topic \"{topic}\" is not writable; enable sends with `rmq-lite topic set --writable true {operand}`"
+            );
         }
         let near = did_you_mean(topic, known.iter().map(String::as_str));
-        if let Err(reason) = validate_topic(topic) {
-            bail!("there can be no topic {operand}{near}\n{reason}");
+        super::names::check_topic(topic).map_err(|reason| anyhow!("{reason}{near}"))?;
+        if is_system_topic(topic) {
+            bail!("topic name \"{topic}\" is reserved for the broker; use another name");
         }
-        bail!("there is no topic {topic} (rmq-lite topic create {operand} makes it){near}");
+        cluster.running_masters().await?;
+        bail!("topic \"{topic}\" does not exist (create it with `rmq-lite topic create {operand}`){near}");
     };
     if let Some(file) = &args.file {
         let body = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
         send_copies(&args, &mut sender, &with_body(&body)).await?;
     } else if args.json_lines || args.body.as_deref() == Some("-") {
         if args.body.as_ref().is_some_and(|body| body != "-") {
-            bail!("--json-lines reads standard input, so there is no other body");
+            bail!("--json-lines reads messages from standard input; remove the BODY argument");
         }
         if args.json_lines {
             let mut input = input::Messages::default();
@@ -136,11 +141,12 @@ impl SendArgs {
     fn message(&self) -> anyhow::Result<NewMessage> {
         let delay = self.delay.as_deref().map(parse_span).transpose();
         let deliver_at = |at: &str| {
-            parse_time_ms(at).map_err(|expected| anyhow!("--deliver-at is {at}; expected {expected}"))
+            parse_time_ms(at)
+                .map_err(|expected| anyhow!("invalid value \"{at}\" for --deliver-at; expected {expected}"))
         };
         let decision = |word: &str| {
             let found = Decision::WORDS.iter().find(|(known, _)| *known == word);
-            found.map(|(_, decision)| *decision).context("--transaction is commit, rollback or pending")
+            found.map(|(_, decision)| *decision).context("--transaction must be commit, rollback or pending")
         };
         Ok(NewMessage {
             topic: self.topic.clone(),
@@ -163,11 +169,17 @@ async fn send_copies(args: &SendArgs, sender: &mut Sender<'_>, message: &NewMess
         let SendResult { id, topic, queue_id, queue_offset, .. } = &result;
         print_line(match (message.is_transactional(), message.decision(), queue_offset) {
             _ if args.json => serde_json::to_string(&result)?,
-            (true, None, _) => format!("{id} waits for a decision, and is for {topic}"),
-            (true, Some(false), _) => format!("{id} was rolled back, and never comes to {topic}"),
-            _ if message.is_delayed() => format!("{id} waits, and comes to {topic} later"),
-            (.., Some(offset)) => format!("{id} is in {topic}, queue {queue_id} at {offset}"),
-            (.., None) => format!("{id} is in {topic}"),
+            (true, None, _) => {
+                format!("sent half message {id} to topic \"{topic}\"; the transaction is pending")
+            }
+            (true, Some(false), _) => {
+                format!("sent half message {id} to topic \"{topic}\"; the transaction was rolled back")
+            }
+            _ if message.is_delayed() => format!("sent delayed message {id} to topic \"{topic}\""),
+            (.., Some(offset)) => {
+                format!("sent {id} to topic \"{topic}\", queue {queue_id}, offset {offset}")
+            }
+            (.., None) => format!("sent {id} to topic \"{topic}\""),
         })?;
         if let Some(rate) = args.rate {
             Clock::new().sleep(Duration::from_secs_f64((1.0 / rate).min(PAUSE_MAX_SECONDS))).await;

@@ -12,10 +12,10 @@ use clap::Args;
 use clap_complete::env::Shells;
 use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate, Shell};
 
-use super::args::NameServerOf;
-use super::instance;
+use super::target::Target;
 use crate::broker::name::{is_system_group, is_system_topic, validate_group, validate_kept_topic};
 use rmq_lite_client::Cluster;
+use rmq_lite_terminal::{ServerFlags, print_unescaped_line};
 
 /// The variable in which a script names its shell when it wants candidates.
 const ASKED_BY: &str = "_RMQ_LITE_COMPLETE";
@@ -26,10 +26,10 @@ const NAMES_LIMIT: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Examples:
   rmq-lite completions bash >> ~/.bash_completion
-  rmq-lite completions zsh >> ~/.zshrc               after compinit
+  rmq-lite completions zsh >> ~/.zshrc  # after compinit
   rmq-lite completions fish > ~/.config/fish/completions/rmq-lite.fish")]
 pub struct CompletionsArgs {
-    /// The shell
+    /// Shell to generate the script for
     pub shell: Shell,
 }
 
@@ -38,7 +38,7 @@ pub struct CompletionsArgs {
 #[command(after_help = "Example:
   rmq-lite man ~/.local/share/man/man1")]
 pub struct ManArgs {
-    /// Where to write the pages
+    /// Directory to write the man pages to
     pub dir: PathBuf,
 }
 
@@ -46,7 +46,9 @@ pub struct ManArgs {
 pub(super) fn completions(args: CompletionsArgs) -> anyhow::Result<ExitCode> {
     let shells = Shells::builtins();
     let shell = shells.completer(&args.shell.to_string()).context("this shell is not supported")?;
-    shell.write_registration(ASKED_BY, "rmq-lite", "rmq-lite", "rmq-lite", &mut std::io::stdout())?;
+    let mut script = Vec::new();
+    shell.write_registration(ASKED_BY, "rmq-lite", "rmq-lite", "rmq-lite", &mut script)?;
+    print_unescaped_line(String::from_utf8(script)?.trim_end())?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -81,7 +83,9 @@ fn with_names(command: clap::Command, is_bash: bool) -> clap::Command {
         return command;
     }
     command.mut_subcommands(|below| with_names(below, is_bash)).mut_args(|arg| match arg.get_id().as_str() {
-        "topic" | "topics" => arg.add(ArgValueCandidates::new(move || candidates(topics, is_bash))),
+        "topic" | "topics" | "topic_flag" => {
+            arg.add(ArgValueCandidates::new(move || candidates(topics, is_bash)))
+        }
         "group" => arg.add(ArgValueCandidates::new(move || candidates(groups, is_bash))),
         _ => arg,
     })
@@ -100,12 +104,15 @@ fn candidates(
         Some(word.trim_matches(['"', '\'']).to_owned())
     };
     let ask = || {
-        let server = NameServerOf { name: value("--name"), data_dir: value("--data-dir").map(Into::into) };
-        let name_servers = instance::name_servers(value("-n").or_else(|| value("--namesrv")), &server)?;
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let names = runtime.block_on(async {
-            tokio::time::timeout(NAMES_LIMIT, names(&Cluster::behind(&name_servers))).await
+        let target = Target::new(ServerFlags {
+            namesrv: value("-n").or_else(|| value("--namesrv")),
+            web: value("--web"),
+            name: value("--name"),
+            data_dir: value("--data-dir").map(Into::into),
         });
+        let names = async { names(&Cluster::behind(&target.name_servers().await?)).await };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let names = runtime.block_on(async { tokio::time::timeout(NAMES_LIMIT, names).await });
         // A lookup of a host's name may still block.
         runtime.shutdown_background();
         names?
@@ -139,6 +146,6 @@ pub(super) fn man(args: ManArgs) -> anyhow::Result<ExitCode> {
     };
     write(&args.dir).with_context(|| format!("cannot write to {}", args.dir.display()))?;
     let page = crate::escape::shell_operand(&args.dir.join("rmq-lite.1").to_string_lossy());
-    println!("the pages are in {}: man {page}", args.dir.display());
+    println!("wrote the man pages to {}; read them with: man {page}", args.dir.display());
     Ok(ExitCode::SUCCESS)
 }

@@ -14,7 +14,7 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Layer as _, fmt};
 
-use super::terminal::{self, AboveBars, Progress};
+use super::terminal::{self, Progress};
 use super::{log, misused};
 use crate::config::{self, Role, Settings};
 use crate::escape;
@@ -28,11 +28,13 @@ pub(super) async fn serve(settings: Settings, until_stdin_closes: bool) -> ExitC
         Ok(signals) => signals,
         Err(cause) => return misused(&cause),
     };
+    let hold = log::Hold::start();
     let server = match Running::start(&settings).await {
         Ok(server) => server,
         Err(code) => return code,
     };
     server.announce(&settings);
+    drop(hold);
     tokio::select! {
         _ = signals.next() => {}
         () = stdin_closed(), if until_stdin_closes => {}
@@ -138,7 +140,7 @@ impl Running {
         let broker = self.server.broker();
         tokio::select! {
             () = self.server.stop() => {}
-            _ = signals.next() => eprintln!("rmq-lite: stopped without draining"),
+            _ = signals.next() => eprintln!("rmq-lite: stopped without waiting for requests in progress"),
         }
         // The process is about to end, which releases tens of thousands of mappings faster than unmapping each.
         if os::CHANGES_MAPPED_FILES {
@@ -162,8 +164,8 @@ fn taken_by_server(cause: &StartError) -> Option<String> {
         format!(" {}", escape::shell_option("--name", &name))
     };
     Some(format!(
-        "cannot listen on {address} for the {role}: `{name}` runs there already, process {pid}, since {since}; end it with \
-         `rmq-lite stop{stop}`, or start this one beside it with --name NAME --free-ports, or with another {flag}"
+        "cannot listen on {address} for the {role}: the server \"{name}\" (process {pid}, started {since}) is using it; stop it \
+         with `rmq-lite stop{stop}`, start a second server with `--name NAME --free-ports`, or change {flag}"
     ))
 }
 
@@ -182,13 +184,15 @@ fn banner(endpoints: &Endpoints, skew_ms: i64, settings: &Settings) -> String {
     }
     if let Some(address) = &endpoints.broker {
         let fast = endpoints.broker_fast.as_deref().unwrap_or_default();
-        line("broker", &format!("{address}   ({}, fast port {fast})", settings.broker.broker_name));
+        line("broker", &format!("{address}   ({}, VIP channel {fast})", settings.broker.broker_name));
     }
     if !endpoints.members.is_empty() {
-        line("group", &format!("{}   (elect their master)", endpoints.members.join(", ")));
+        let members =
+            endpoints.members.iter().enumerate().map(|(number, address)| format!("n{number} {address}"));
+        line("Raft group", &members.collect::<Vec<_>>().join(", "));
     }
     if let Some(address) = &endpoints.slave {
-        line("slave", &format!("{address}   (copies the broker)"));
+        line("slave", address);
     }
     if let Some(address) = &endpoints.grpc {
         line("gRPC", &format!("{address}   (5.x clients)"));
@@ -197,22 +201,22 @@ fn banner(endpoints: &Endpoints, skew_ms: i64, settings: &Settings) -> String {
         line("console", url);
     }
     if endpoints.broker.is_some() {
-        let kept = if endpoints.ephemeral { "goes when the server goes" } else { "kept" };
+        let kept = if endpoints.ephemeral { "deleted on exit" } else { "persistent" };
         line("store", &format!("{}   ({kept})", settings.broker.store_path_root_dir));
     }
     line("process", &endpoints.pid.to_string());
     if skew_ms != 0 {
         let ahead = jiff::SignedDuration::from_millis(skew_ms);
-        line(
-            "clock",
-            &format!("{ahead:#} ahead of the machine's, as before the last stop; clock.json keeps it"),
-        );
+        line("clock", &format!("{ahead:#} ahead of the system time; `rmq-lite clock reset` resets it"));
     }
     if settings.role != Role::Everything && settings.bind.is_unspecified() {
-        line("reachable", "from every network of this machine, as Apache's; narrow it with --bind");
+        line("reachable", "on all network interfaces, as in Apache RocketMQ; restrict it with --bind");
     }
     if let Some(address) = &endpoints.namesrv {
-        lines.push(format!("\n  export NAMESRV_ADDR={}\n", escape::shell_word(address)));
+        lines.push(format!("\n  export NAMESRV_ADDR={}", escape::shell_word(address)));
+        let grpc = endpoints.grpc.as_deref().map(escape::shell_word);
+        lines.extend(grpc.map(|address| format!("  export ROCKETMQ_ENDPOINTS={address}")));
+        lines.push(String::new());
     }
     lines.push(String::new());
     lines.join("\n")
@@ -241,7 +245,7 @@ fn boot_success(endpoints: &Endpoints, settings: &Settings) -> Vec<String> {
 /// Sends log lines to standard error, coloured on a terminal; and those of the usual level to a file, if there is one.
 pub(super) fn log_to(filter: &str, file: Option<File>) {
     let mut filter = tracing_subscriber::EnvFilter::try_new(filter).unwrap_or_else(|cause| {
-        eprintln!("rmq-lite: the log filter '{filter}' is not understood ({cause}), using info");
+        eprintln!("rmq-lite: invalid log filter \"{filter}\" ({cause}); using \"info\"");
         tracing_subscriber::EnvFilter::new("info")
     });
     let printed = format!("{}=off", crate::server::SEED_WARNINGS);
@@ -249,7 +253,7 @@ pub(super) fn log_to(filter: &str, file: Option<File>) {
     if terminal::has_bars() {
         filter = filter.add_directive("rmq_lite::store::progress=off".parse().expect("it is a directive"));
     }
-    let terminal = fmt::layer().fmt_fields(log::fields()).with_target(false).with_writer(|| AboveBars);
+    let terminal = fmt::layer().fmt_fields(log::fields()).with_target(false).with_writer(|| log::Stderr);
     let terminal = terminal.with_ansi(terminal::has_colour(&io::stderr())).with_filter(filter);
     let file = file.map(|file| {
         let layer = fmt::layer().fmt_fields(log::fields()).with_target(false);

@@ -31,26 +31,26 @@ const QUEUE_LENGTH: &str = "mappedFileSizeConsumeQueue";
 /// What can be done with a store's directory.
 #[derive(Clone, Debug, Subcommand)]
 pub enum StoreArgs {
-    /// Check every file and report what is wrong, changing nothing unless --repair is given. Exits with 1 on a problem
+    /// Check every file for damage (exit code 1 if any is found); changes nothing without --repair
     Check(CheckArgs),
     /// Print messages, or entries of consume queues or index files
     Dump(dump::DumpArgs),
-    /// Write messages, topics, groups and progress to one portable file, one JSON object per line
+    /// Export messages, topics, groups and offsets to one JSON Lines file
     Export(ExportArgs),
-    /// Put what `export` wrote into a new or an existing store
+    /// Import an exported file into a new or existing store
     Import(ImportArgs),
 }
 
 /// Selects a store.
 #[derive(Clone, Debug, Default, Args)]
 pub struct StorePlace {
-    /// A storePathRootDir, or a data directory of rmq-lite [default: the data directory of the server called --name]
+    /// A storePathRootDir, or an rmq-lite data directory [default: the data directory of the server selected by --name]
     #[arg(value_name = "DIR")]
     pub dir: Option<PathBuf>,
     /// Name of the server, used when no DIR is given [default: default]
     #[arg(long, value_name = "NAME", env = "RMQ_LITE_NAME")]
     pub name: Option<String>,
-    /// A RocketMQ key of the store, such as maxIndexNum=1000000; may be repeated. File lengths are detected
+    /// Set a store configuration key, such as maxIndexNum=1000000; can be repeated. File sizes are detected automatically
     #[arg(long, value_name = "KEY=VALUE", value_parser = super::args::key_value)]
     pub set: Vec<(String, String)>,
 }
@@ -58,17 +58,17 @@ pub struct StorePlace {
 /// Flags of `store check`.
 #[derive(Clone, Debug, Default, Args)]
 #[command(after_help = "Examples:
-  rmq-lite store check                       the default server's store, while it is stopped
+  rmq-lite store check  # the default server's store; stop it first
   rmq-lite store check /var/lib/rocketmq/store --json
   rmq-lite store check /var/lib/rocketmq/store --repair")]
 pub struct CheckArgs {
     /// Which store.
     #[command(flatten)]
     pub place: StorePlace,
-    /// Repair a damaged store, so that it starts and serves what can still be read; what is removed is kept beside it
+    /// Repair a damaged store, so that it starts and serves the readable messages; removed data is kept in a backup directory
     #[arg(long)]
     pub repair: bool,
-    /// Print one JSON array, an object for each store
+    /// Print a JSON array with one object per store
     #[arg(long)]
     pub json: bool,
 }
@@ -76,16 +76,16 @@ pub struct CheckArgs {
 /// Flags of `store export`.
 #[derive(Clone, Debug, Default, Args)]
 #[command(after_help = "Examples:
-  rmq-lite store export -o all.jsonl                        the default server's store, while it is stopped
+  rmq-lite store export -o all.jsonl  # the default server's store
   rmq-lite store export /var/lib/rocketmq/store --topic orders --topic %DLQ%billing -o orders.jsonl")]
 pub struct ExportArgs {
     /// Which store.
     #[command(flatten)]
     pub place: StorePlace,
-    /// Only this topic; may be repeated
+    /// Only this topic; can be repeated
     #[arg(long, value_name = "TOPIC")]
     pub topic: Vec<String>,
-    /// File to write; it appears when it is complete
+    /// File to write; it is created only when the export is complete
     #[arg(long, short = 'o', value_name = "FILE")]
     pub output: PathBuf,
 }
@@ -93,10 +93,10 @@ pub struct ExportArgs {
 /// Flags of `store import`.
 #[derive(Clone, Debug, Default, Args)]
 #[command(after_help = "Examples:
-  rmq-lite store import all.jsonl /srv/fresh/broker          then: rmq-lite start --data-dir /srv/fresh
-  rmq-lite store import orders.jsonl --name lesson           adds to that server's store, while it is stopped")]
+  rmq-lite store import all.jsonl /srv/fresh/broker  # then: rmq-lite start --data-dir /srv/fresh
+  rmq-lite store import orders.jsonl --name lesson  # add to a stopped server")]
 pub struct ImportArgs {
-    /// A file that `store export` wrote
+    /// A file written by `store export`
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
     /// Which store; a directory that is not there or is empty becomes a new storePathRootDir.
@@ -126,7 +126,10 @@ impl StorePlace {
             None => Instance { name: self.name.clone(), data_dir: None }.dir()?,
         };
         if !dir.is_dir() {
-            bail!("there is no directory {}; name a storePathRootDir or a data directory", dir.display());
+            bail!(
+                "directory {} does not exist; specify a storePathRootDir or a data directory",
+                dir.display()
+            );
         }
         let roots: Vec<_> =
             ["broker", "slave"].map(|role| dir.join(role)).into_iter().filter(|dir| is_store(dir)).collect();
@@ -135,7 +138,7 @@ impl StorePlace {
         }
         let options = self.options(&dir)?;
         if !is_store(&dir) && !options.commit_log_dir.is_dir() {
-            bail!("{} is no store: it has no commitlog/, and no broker/ that has", dir.display());
+            bail!("{} is not a store: it contains neither commitlog/ nor broker/commitlog/", dir.display());
         }
         Ok(vec![options])
     }
@@ -155,7 +158,7 @@ impl StorePlace {
                 listed.flatten().any(|entry| !crate::os::is_ignored_file(&entry.file_name()))
             });
         if foreign {
-            bail!("{} is no store and not empty; choose another directory", dir.display());
+            bail!("{} is not a store and is not empty; choose another directory", dir.display());
         }
         self.options(&dir)
     }
@@ -206,7 +209,7 @@ fn is_store(dir: &Path) -> bool {
 fn hold(options: &StoreOptions, alone: bool) -> anyhow::Result<offline::Hold> {
     match offline::hold(options, alone) {
         Err(Error::Locked { .. }) => bail!(
-            "a server uses {}; stop it first (rmq-lite stop), or look at a copy",
+            "a running server is using {}; stop it first with `rmq-lite stop`, or use a copy",
             options.root.display()
         ),
         held => Ok(held?),
@@ -236,7 +239,7 @@ fn run_check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
                 eprintln!("repaired: {step}");
             }
             eprintln!(
-                "what was taken out is in {}; start the server, then check again",
+                "the removed data is backed up in {}; start the server, then check again",
                 done.backup.display()
             );
         }
@@ -251,7 +254,7 @@ fn run_check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
 fn run_export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
     let stores = args.place.stores()?;
     // A slave has the same messages as its master.
-    let options = stores.first().context("there is no store")?;
+    let options = stores.first().context("no store was found")?;
     let _held = hold(options, false)?;
     let folder =
         args.output.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -268,7 +271,7 @@ fn run_export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
     file.as_file().sync_all()?;
     file.persist(&args.output).with_context(|| format!("cannot write {}", args.output.display()))?;
     println!(
-        "{}: {} messages, {} topics, {} groups, {} offsets",
+        "exported to {}: {} messages, {} topics, {} groups, {} offsets",
         args.output.display(),
         done.messages,
         done.topics,
@@ -277,16 +280,19 @@ fn run_export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
     );
     if done.system > 0 {
         println!(
-            "left out: {} messages in the system's own topics (delays, timers, transactions, traces)",
+            "not exported: {} messages in system topics (delays, timers, transactions, traces)",
             done.system
         );
     }
     if done.passed_over > 0 {
-        println!("left out: {} messages of deleted topics or with unreadable properties", done.passed_over);
+        println!(
+            "not exported: {} messages of deleted topics or with unreadable properties",
+            done.passed_over
+        );
     }
     if done.bad_bytes > 0 {
         eprintln!(
-            "rmq-lite: {} bytes of the log are no message; `rmq-lite store check` says where",
+            "rmq-lite: {} bytes of the commit log are not valid messages; run `rmq-lite store check` to locate them",
             done.bad_bytes
         );
         return Ok(ExitCode::FAILURE);
@@ -300,7 +306,7 @@ fn run_import(args: &ImportArgs) -> anyhow::Result<()> {
     let done = with_progress(|listener| import::import(&mut file, &options, listener))
         .with_context(|| format!("{}", args.file.display()))?;
     println!(
-        "{}: {} messages, and new: {} topics, {} groups, {} offsets",
+        "imported into {}: {} messages, {} new topics, {} new groups, {} new offsets",
         options.root.display(),
         done.messages,
         done.topics,
@@ -309,7 +315,7 @@ fn run_import(args: &ImportArgs) -> anyhow::Result<()> {
     );
     if done.renumbered > 0 {
         println!(
-            "the messages of {} queues have new offsets; the progress of groups moved with them",
+            "the messages in {} queues have new offsets; consumer offsets were adjusted to match",
             done.renumbered
         );
     }

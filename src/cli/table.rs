@@ -82,6 +82,12 @@ pub(super) fn one_line(text: &str, chars_max: usize) -> String {
     text.chars().take(chars_max).map(|one| if escape::is_control(one) { ' ' } else { one }).collect()
 }
 
+/// Returns a number with a noun whose plural ends in "s".
+pub(super) fn counted(count: impl std::fmt::Display, noun: &str) -> String {
+    let count = count.to_string();
+    format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
+}
+
 /// Formats rows as a table, or as one paragraph each if the terminal is too narrow; returns `if_empty` without rows.
 pub(super) fn table<R>(rows: &[R], columns: &[Column<R>], if_empty: &str) -> String {
     if rows.is_empty() {

@@ -8,7 +8,8 @@ use rmq_lite_admin::list::ListQuery;
 use rmq_lite_admin::model::{TopicDetail, TopicKind, TopicRequest};
 
 use super::admin::{AdminArgs, Session, confirm};
-use super::table::{Cell, fields, table};
+use super::table::{Cell, counted, fields, table};
+use super::target::Target;
 
 /// Flags of `topic`.
 #[derive(Clone, Debug, Args)]
@@ -16,7 +17,7 @@ use super::table::{Cell, fields, table};
   rmq-lite topic list
   rmq-lite topic show orders
   rmq-lite topic create invoices --queues 8 --type fifo
-  rmq-lite topic set invoices --writable false       nobody can send to it any more
+  rmq-lite topic set invoices --writable false  # reject sends
   rmq-lite topic delete invoices --yes")]
 pub struct TopicArgs {
     /// Which cluster.
@@ -30,38 +31,38 @@ pub struct TopicArgs {
 /// What can be done with topics.
 #[derive(Clone, Debug, Subcommand)]
 pub enum TopicCommand {
-    /// List topics with their messages
+    /// List topics with their message counts
     List {
-        /// Those of the broker, retries and dead letters, too
+        /// Include system, retry and dead-letter topics
         #[arg(long)]
         all: bool,
     },
-    /// Show a topic with its queues and the groups that read it
+    /// Show a topic with its queues and consumer groups
     Show {
-        /// The topic
+        /// Topic name
         topic: String,
     },
-    /// Make a topic, on every master
+    /// Create a topic on every master broker
     Create {
-        /// Its name
+        /// Topic name
         topic: String,
         /// Its settings.
         #[command(flatten)]
         settings: TopicFlags,
     },
-    /// Change a topic; what is not given stays
+    /// Update a topic; settings that are not specified stay unchanged
     Set {
-        /// The topic
+        /// Topic name
         topic: String,
         /// Its settings.
         #[command(flatten)]
         settings: TopicFlags,
     },
-    /// Delete a topic with its messages
+    /// Delete a topic and its messages
     Delete {
-        /// The topic
+        /// Topic name
         topic: String,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
     },
@@ -70,23 +71,23 @@ pub enum TopicCommand {
 /// The settings of a topic.
 #[derive(Clone, Debug, Args)]
 pub struct TopicFlags {
-    /// Queues on each master [default of a new one: 4]
+    /// Number of queues on each master broker [default for a new topic: 4]
     #[arg(long, value_name = "NUMBER")]
     pub queues: Option<i32>,
-    /// What it is made for, as 5.x clients see it
+    /// Message type, which 5.x clients check
     #[arg(long = "type", value_name = "TYPE", value_parser = ["normal", "fifo", "delay", "transaction", "mixed"])]
     pub message_type: Option<String>,
-    /// Whether consumers may read it
+    /// Whether consumers can read from the topic
     #[arg(long, value_name = "true|false")]
     pub readable: Option<bool>,
-    /// Whether producers may write to it
+    /// Whether producers can send to the topic
     #[arg(long, value_name = "true|false")]
     pub writable: Option<bool>,
 }
 
 /// `rmq-lite topic …`
-pub(super) async fn topic(args: TopicArgs) -> anyhow::Result<ExitCode> {
-    args.admin.run(async |session| run(session, args.command).await).await
+pub(super) async fn topic(args: TopicArgs, target: &Target) -> anyhow::Result<ExitCode> {
+    args.admin.run(target, async |session| run(session, args.command).await).await
 }
 
 async fn run(session: &Session, command: TopicCommand) -> anyhow::Result<()> {
@@ -106,15 +107,16 @@ async fn run(session: &Session, command: TopicCommand) -> anyhow::Result<()> {
                         ("readable", |row| row.readable.into()),
                         ("writable", |row| row.writable.into()),
                     ],
-                    "there is no topic; rmq-lite topic create makes one",
+                    "no topics; create one with `rmq-lite topic create NAME`",
                 )
             });
         }
         TopicCommand::Show { topic } => admin.topic(&topic).await?,
         TopicCommand::Create { topic, settings } => {
+            super::names::check_topic(&topic)?;
             let query = ListQuery { name: Some(topic.clone()), ..ListQuery::default() };
             if !admin.topics(query).await?.into_rows().is_empty() {
-                bail!("there is a topic {topic} already; rmq-lite topic set changes it");
+                bail!("topic \"{topic}\" already exists; update it with `rmq-lite topic set`");
             }
             admin.put_topic(&topic, &settings.request()?).await?
         }
@@ -127,11 +129,11 @@ async fn run(session: &Session, command: TopicCommand) -> anyhow::Result<()> {
             let (messages, groups) = (count(detail.topic.messages), detail.groups.len());
             confirm(
                 yes,
-                &format!("{topic} is deleted with its {messages} messages; groups that read it: {groups}"),
+                &format!("topic \"{topic}\" will be deleted with {messages} (consumer groups: {groups})"),
             )?;
             let deleted = admin.delete_topic(&topic).await?;
             return session.print(&deleted, |deleted| {
-                format!("{topic} is deleted with {} messages", count(deleted.messages))
+                format!("deleted topic \"{topic}\" with {}", count(deleted.messages))
             });
         }
     };
@@ -152,7 +154,7 @@ impl TopicFlags {
 
 /// Formats a number of messages that a broker may not have reported.
 fn count(messages: Option<i64>) -> String {
-    messages.map_or_else(|| "(unknown number of)".to_owned(), |count| count.to_string())
+    messages.map_or_else(|| "an unknown number of messages".to_owned(), |count| counted(count, "message"))
 }
 
 fn text(detail: &TopicDetail) -> String {
@@ -171,12 +173,12 @@ fn text(detail: &TopicDetail) -> String {
         &[
             ("broker", |row| row.broker_name.as_ref().into()),
             ("queue", |row| row.queue_id.into()),
-            ("first", |row| row.min_offset.into()),
-            ("end", |row| row.max_offset.into()),
+            ("min offset", |row| row.min_offset.into()),
+            ("max offset", |row| row.max_offset.into()),
             ("messages", |row| row.messages.into()),
-            ("last stored", |row| Cell::time(row.last_stored_ms)),
+            ("last message", |row| Cell::time(row.last_stored_ms)),
         ],
-        "it has no queue",
+        "no queues",
     );
     let groups = table(
         &detail.groups,
@@ -185,7 +187,7 @@ fn text(detail: &TopicDetail) -> String {
             ("online", |row| row.online.into()),
             ("lag", |row| row.lag.into()),
         ],
-        "no group reads it",
+        "no consumer group subscribes to the topic",
     );
     format!("{topic}\n{queues}\n{groups}")
 }

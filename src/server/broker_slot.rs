@@ -281,8 +281,12 @@ impl BrokerSlot {
             keys,
             member,
         };
+        let broker = Broker::new(options, store, clock.clone(), self.faults.clone())?;
+        if let Some(port) = console.as_deref().and_then(|url| url.rsplit(':').next()?.parse().ok()) {
+            broker.set_console_port(port);
+        }
         Ok(Running {
-            broker: Broker::new(options, store, clock.clone(), self.faults.clone())?,
+            broker,
             routes: [&[][..], &broker::routes::NOT_ON_THE_FAST_PORT].map(|without| {
                 let routes = in_role(broker::routes::routes()).without(without).failing(self.faults.clone());
                 Arc::new(routes.console_at(console.clone()))

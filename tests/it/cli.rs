@@ -202,7 +202,11 @@ async fn a_server_is_found_while_it_runs() {
     let dir = ["--data-dir", "data"];
     let absent = home.run(&["ready", "--data-dir", "data"]);
     assert_eq!(absent.status.code(), Some(1));
-    assert!(err(&absent).contains("no server runs with the data directory"), "{}", err(&absent));
+    assert!(
+        err(&absent).contains("is not running; start it with `rmq-lite start --data-dir "),
+        "{}",
+        err(&absent)
+    );
 
     let server = home.start(&["--data-dir", "data", "--ports-file", "ports.json"]);
     let file: Value =
@@ -305,11 +309,11 @@ fn a_server_is_found_by_its_name() {
     assert_eq!(found(&["status", "--data-dir", ci.text("data_dir")]), [pid]);
     assert!(out(&home.run(&["env", "--name", "ci"])).contains(ci.text("namesrv")));
     let unnamed = home.run(&["status"]);
-    assert!(err(&unnamed).contains("--name; there are: ci)"), "{}", err(&unnamed));
+    assert!(err(&unnamed).contains("select a running one with --name: ci"), "{}", err(&unnamed));
     let second = home.start(&["--ephemeral", "--name", "ci"]);
     assert_eq!((found(&["ready", "--name", "ci"]), found(&["ready", "--any"])), (vec![pid], vec![pid]));
     let (_, _, log) = second.terminate();
-    assert!(log.contains("runs as ci, too"), "{log}");
+    assert!(log.contains("is already named \"ci\""), "{log}");
     assert_eq!(found(&["ready", "--name", "ci"]), [pid], "the second one took only its own sign along");
 
     let kept = home.start(&["--data-dir", "elsewhere", "--name", "kept"]);
@@ -354,7 +358,8 @@ fn a_full_volume_is_not_ready() {
     assert_eq!(ready.status.code(), Some(1), "{}", out(&ready));
     let reason = err(&ready);
     assert!(
-        reason.contains("the broker takes no messages: the volume of ") && reason.contains("MiB free"),
+        reason.contains("the broker is not accepting messages: the volume of ")
+            && reason.contains("MiB free"),
         "{reason}"
     );
     let status = home.run(&["status", "--data-dir", "small"]);
@@ -423,7 +428,7 @@ async fn a_banner_says_where_everything_is() {
         format!("  NameServer {namesrv}"),
         format!("  broker     {broker}   ("),
         format!("  console    {}", said["web"].as_str().unwrap()),
-        format!("  store      {}   (kept)", dir.join("broker").display()),
+        format!("  store      {}   (persistent)", dir.join("broker").display()),
         format!("  process    {}", said["pid"]),
         format!("  export NAMESRV_ADDR={namesrv}"),
         format!("The Name Server boot success. serializeType=JSON, address {namesrv}"),
@@ -431,6 +436,64 @@ async fn a_banner_says_where_everything_is() {
         format!(", {broker}] boot success. serializeType=JSON and name server is {namesrv}"),
     ] {
         assert!(banner.contains(&line), "no {line:?} in\n{banner}");
+    }
+}
+
+/// The banner comes before the log lines of the start. These are not lost if the start fails, and are not held back once it takes
+/// long enough to show its progress.
+#[test]
+fn banner_comes_before_the_log() {
+    let home = Home::new();
+    let start = "rmq-lite start --free-ports --until-stdin-closes 2>&1 < /dev/null";
+    let output = home.says(&format!("RMQ_LITE_PROGRESS_DELAY=3600 {start}"));
+    let (banner, log) = output.split_once("  export ROCKETMQ_ENDPOINTS=127.0.0.1:").unwrap();
+    assert!(banner.starts_with("rmq-lite ") && !banner.contains(" INFO "), "{output}");
+    assert!(log.contains(" last_exit="), "{output}");
+
+    let output = home.says(&format!("RMQ_LITE_PROGRESS_DELAY=0 {start}"));
+    assert!(output.lines().next().unwrap().contains(" INFO "), "{output}");
+
+    // The server file is written after the store has logged its recovery.
+    std::fs::create_dir_all(home.path("data/server.json")).unwrap();
+    let output = home.says(&format!("! RMQ_LITE_PROGRESS_DELAY=3600 {start} --data-dir data"));
+    let last = output.lines().last().unwrap();
+    assert!(output.contains(" last_exit=") && last.starts_with("rmq-lite: cannot write"), "{output}");
+}
+
+/// A command whose output is closed, as by `head`, prints no error and keeps its exit code.
+#[test]
+fn closed_pipe_is_silent() {
+    let home = Home::new();
+    let server = home.start(&["--slave"]);
+    let run = |line: &str| {
+        let (_, closed) = std::io::pipe().unwrap();
+        let ended = environment::command(line, home.0.path()).stdout(closed).output().unwrap();
+        assert_eq!((ended.status.code(), err(&ended)), (Some(0), String::new()), "{line}");
+    };
+    for line in [
+        "--help",
+        "--version",
+        "completions bash",
+        "man pages",
+        "broker -p",
+        "ready",
+        "status",
+        "env",
+        "clock",
+        "replication",
+        "doctor",
+        "send orders x",
+        "message list orders",
+        "topic list",
+        "dlq list",
+        "mqadmin topicList",
+        "bench producer --messages 1 --quiet",
+    ] {
+        run(line);
+    }
+    server.terminate();
+    for line in ["store check", "store dump", "store export -o all.jsonl"] {
+        run(line);
     }
 }
 
@@ -465,7 +528,11 @@ fn time_that_passed_stays_passed() {
     assert_eq!(skew_ms(&["clock", "advance", "5h", "--name", "lesson", "--json"]), 18_000_000);
     assert_eq!(skew_ms(&["clock", "--json", "--name", "lesson", "advance", "1h"]), 21_600_000);
     let told = out(&home.run(&["clock", "advance", "--data-dir", "data", "1ms"]));
-    assert!(told.contains(", moved by 6h") && told.contains("0 stops, 0 deliveries, 0 checks"), "{told}");
+    assert!(
+        told.contains(", advanced by 6h")
+            && told.contains("0 clock steps, 0 deliveries, 0 transaction checks"),
+        "{told}"
+    );
     for words in [["dlq", "list", "--name", "lesson"], ["dlq", "--name", "lesson", "list"]] {
         let mut command = home.program(&words);
         let told = command.env("NAMESRV_ADDR", "127.0.0.1:1").output().unwrap();
@@ -566,7 +633,7 @@ async fn strict_topics() {
     let answer = ask(server.text("namesrv"), request::GET_ROUTEINFO_BY_TOPIC, &[("topic", "Oders")]).await;
     assert_eq!(answer.code, response::TOPIC_NOT_EXIST);
     let (_, _, log) = server.terminate();
-    assert!(log.contains("did you mean Orders?"), "{log}");
+    assert!(log.contains("did you mean \"Orders\"?"), "{log}");
 }
 
 /// `--log` and its variable select the lines on standard error; an invalid filter is reported, and `info` is used.
@@ -586,10 +653,7 @@ async fn the_log_has_levels() {
         assert!(debug.contains("DEBUG") && debug.contains(" INFO "), "{debug}");
     }
     let wrong = told(&["--log", "rmq_lite=loud"], None);
-    assert!(
-        wrong.contains("the log filter 'rmq_lite=loud' is not understood") && wrong.contains(" INFO "),
-        "{wrong}"
-    );
+    assert!(wrong.contains("invalid log filter \"rmq_lite=loud\"") && wrong.contains(" INFO "), "{wrong}");
 }
 
 /// An error that the user can correct before trying again is one line and exit code 2, and leaves nothing behind.
@@ -599,7 +663,7 @@ fn refused_starts() {
     let server = home.start(&["--ephemeral"]);
     let port_of = |name| server.text(name).rsplit_once(':').unwrap().1.to_owned();
     let (namesrv, broker, web) = (port_of("namesrv"), port_of("broker"), port_of("web"));
-    let already = format!("`default` runs there already, process {}, since 2", server.child.id());
+    let already = format!("the server \"default\" (process {}, started 2", server.child.id());
     std::fs::write(home.path("plain-file"), "").unwrap();
     std::fs::write(home.path("bad.conf"), "brokerName=b\n\nlistenPort=ten\n").unwrap();
     std::fs::create_dir(home.path("directory")).unwrap();
@@ -613,7 +677,7 @@ fn refused_starts() {
         (&["--set", "flushDiskType=SOMETIMES"], &["flushDiskType=SOMETIMES", "SYNC_FLUSH"]),
         (
             &["--ports-file", "no/such/dir/ports.json"],
-            &["no/such/dir/ports.json", "there is no directory no/such/dir"],
+            &["no/such/dir/ports.json", "directory no/such/dir does not exist"],
         ),
         (&["--ports-file", "directory"], &["cannot write directory"]),
     ];
@@ -632,7 +696,7 @@ fn refused_starts() {
     let strange = home.start(&["--ephemeral", "--set", "brokerNmae=x"]);
     let (code, _, told) = strange.terminate();
     assert_eq!(code, Some(0));
-    assert!(told.contains("unknown key \"brokerNmae\" is ignored; did you mean brokerName?"), "{told}");
+    assert!(told.contains("unknown key \"brokerNmae\" is ignored; did you mean \"brokerName\"?"), "{told}");
 }
 
 /// `make start` runs the program that cargo has built, wherever that is.
@@ -691,9 +755,9 @@ fn run_around_a_command() {
 
     let strange = ["run", "--set", "brokerNmae=x"];
     let quiet = err(&home.run(&[&strange[..], &["--", "true"]].concat()));
-    assert!(quiet.contains("did you mean brokerName?") && !quiet.contains(" INFO "), "{quiet}");
+    assert!(quiet.contains("did you mean \"brokerName\"?") && !quiet.contains(" INFO "), "{quiet}");
     let told = err(&home.run(&[&strange[..], &["--verbose", "--", "true"]].concat()));
-    assert!(told.contains("did you mean brokerName?") && told.contains(" INFO "), "{told}");
+    assert!(told.contains("did you mean \"brokerName\"?") && told.contains(" INFO "), "{told}");
 
     if cfg!(unix) {
         let killed = home.run(&["run", "--", "sh", "-c", "kill -9 $$"]);
@@ -770,7 +834,7 @@ fn run_keeps_the_evidence() {
     std::fs::write(home.path("faults.json"), r#"{"name":"f","then":{"lse":true}}"#).unwrap();
     let wrong = home.run(&["run", "--fault", "faults.json", "--", "true"]);
     assert_eq!(wrong.status.code(), Some(2));
-    assert!(err(&wrong).contains("cannot order the faults of faults.json: ") && err(&wrong).contains("lse"));
+    assert!(err(&wrong).contains("cannot inject the faults in faults.json: ") && err(&wrong).contains("lse"));
 }
 
 /// Messages are sent, watched and consumed by hand: what a group is done with does not come again, and what it sends back does.
@@ -785,7 +849,7 @@ fn messages_by_hand() {
         out(&ran)
     };
     let sent = said(&["send", "orders", "two books", "--tag", "new", "--key", "order-1", "--order-key", "a"]);
-    assert!(sent.contains(" is in orders, queue "), "{sent}");
+    assert!(sent.contains(" to topic \"orders\", queue "), "{sent}");
     assert!(said(&["send", "orders", "never", "--transaction", "rollback"]).contains("was rolled back"));
     said(&["send", "orders", "at once", "--transaction", "commit", "--property", "colour=red"]);
     let mut lines =
@@ -815,7 +879,7 @@ fn messages_by_hand() {
         assert_eq!(said(&[&["tail", "orders"], &filter[..]].concat()).lines().count(), count, "{filter:?}");
     }
     let misspelt = run(&["tail", "order"]);
-    assert!(err(&misspelt).contains("did you mean orders?"), "{}", err(&misspelt));
+    assert!(err(&misspelt).contains("did you mean \"orders\"?"), "{}", err(&misspelt));
 
     let consume = ["consume", "orders", "--group", "billing"];
     let more = |flags: &[&str]| said(&[&consume, flags].concat());
@@ -835,8 +899,8 @@ fn messages_by_hand() {
 
     assert_eq!(more(&["--count", "0"]), "");
     let misspelt = run(&["consume", "order", "--group", "billing"]);
-    assert!(!misspelt.status.success() && err(&misspelt).contains("did you mean orders?"));
-    assert!(said(&["send", "orders", "later", "--delay", "2h"]).contains("waits, and comes to orders later"));
+    assert!(!misspelt.status.success() && err(&misspelt).contains("did you mean \"orders\"?"));
+    assert!(said(&["send", "orders", "later", "--delay", "2h"]).contains("sent delayed message"));
     // Whoever has seen enough closes the output, which is no failure.
     let mut tail = home.program(&["tail", "orders", "-n", server.text("namesrv")]);
     let mut tail = tail.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();

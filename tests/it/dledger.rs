@@ -232,7 +232,7 @@ async fn roles() {
     until("there is no master", async || (route(&server).await == [(2, members[1].clone())]).then_some(()))
         .await;
     assert_eq!((alone().await, web::get(&server, "/readyz").await.0), (response::SYSTEM_BUSY, 503));
-    assert!(refusal(&server, "raft transfer").await.contains("the group has no leader"));
+    assert!(refusal(&server, "raft transfer").await.contains("the Raft group has no leader"));
     run(&server, "replication start n2").await;
     send(&server, "T", "d", "").await;
     server.stop().await;
@@ -293,14 +293,14 @@ async fn members_come_and_go() {
         ("transfer n4", "\"n4\" is down"),
         ("remove n0", "\"n0\" is the leader"),
         ("remove n9", "the members are n0, n4"),
-        ("status --broker other", "no member of such a Raft group"),
+        ("status --broker other", "no matching rmq-lite Raft group"),
     ] {
         assert!(refusal(&server, &format!("raft {words}")).await.contains(said), "{words}");
     }
     let joined = Server::start(settings(Role::Broker, Choices::default(), &keys)).await.unwrap();
     caught_up(&server, 2).await;
     assert!(!root.join("commitlog/00000000000000000000").exists());
-    assert!(run(&server, "raft transfer n4").await.starts_with("broker-a: n4 leads"));
+    assert!(run(&server, "raft transfer n4").await.starts_with("Raft group broker-a: leader n4,"));
     assert_eq!((send(&server, "Quiet", "next", "").await, send(&server, "T", "next", "").await), (1, 4));
     let group: Value = serde_json::from_str(&run(&server, "raft remove n0 --json").await).unwrap();
     assert_eq!(group["members"].as_array().unwrap().len(), 1);

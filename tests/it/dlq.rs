@@ -79,7 +79,7 @@ async fn sent_again() {
     assert_eq!(sent["resent"], 2);
     assert_eq!(json(&rig, &["list", "--json"]).await[0]["open"], 1);
     let (_, text) = run(&rig, &["resend", "g"]).await;
-    assert_eq!(text, "1 letter was sent again\n");
+    assert_eq!(text, "resent 1 dead letter\n");
     assert_eq!(json(&rig, &["resend", "g", "--json"]).await["resent"], 0);
     assert_eq!(bodies(&rig, "Orders").await, ["one", "one", "three", "three", "two", "two"]);
     let pulled = rig.ask(pull_request("Orders", 0, 0, "*", 0)).await;
@@ -91,7 +91,7 @@ async fn sent_again() {
     }
 
     let (_, text) = run(&rig, &["show", "g"]).await;
-    assert_eq!(text, "no letter is open; --all shows those dealt with, too\n");
+    assert_eq!(text, "no open dead letters; add --all to include resent and purged ones\n");
     assert_eq!(json(&rig, &["show", "g", "--all", "--json"]).await.as_array().unwrap().len(), 3);
     assert_eq!(json(&rig, &["resend", "g", "--offset", "1", "--to", "ByHand", "--json"]).await["resent"], 1);
     assert_eq!(bodies(&rig, "ByHand").await, ["two"]);
@@ -149,7 +149,7 @@ async fn exported_and_purged() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let path = file.path().to_str().unwrap();
     let (well, text) = run(&rig, &["export", "g", "--output", path]).await;
-    assert!(well && text.starts_with("2 letters are in "), "{text}");
+    assert!(well && text.starts_with("exported 2 dead letters to "), "{text}");
     let lines = std::fs::read_to_string(path).unwrap();
     let bodies: Vec<Value> =
         lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["body"].take()).collect();

@@ -129,7 +129,7 @@ async fn figures_agree_for_messages_in_every_state() {
     for (words, warning) in [
         ("group delete popping", "it has not consumed 4 messages, 2 in flight;"),
         ("group delete pulling", "it has not consumed 1 message, 1 waiting for a retry;"),
-        ("offset reset pulling --topic T --to end", "and skips 6;"),
+        ("offset reset pulling --topic T --to end", "and skip 6;"),
     ] {
         let printed = refusal(&rig, words).await;
         assert!(printed.contains(warning), "{printed}");
@@ -210,7 +210,7 @@ fn figures_that_a_broker_cannot_report_are_unknown() {
         [&Value::Null; 3],
         "{shown}"
     );
-    assert!(home.says("rmq-lite group show TOOLS_CONSUMER").contains("pending       unknown"));
+    assert!(home.says("rmq-lite group show TOOLS_CONSUMER").contains("pending          unknown"));
     let printed = home.refuses("rmq-lite group delete TOOLS_CONSUMER");
     assert!(printed.contains("in flight or waiting for a retry is unknown"), "{printed}");
 }

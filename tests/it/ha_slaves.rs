@@ -349,18 +349,18 @@ fn steered_by_commands() {
             assert!(began.now_ms() - from_ms < LIMIT.as_millis() as i64, "never {wanted:?}: {text}");
         }
     };
-    shown("in sync, 0 bytes and 0 ms behind", &["replication"]);
-    shown("slaves     1 of 1 in sync, 0 bytes and 0 ms behind", &["status"]);
+    shown("in sync, lag 0 bytes (0 ms)", &["replication"]);
+    shown("slaves     1 of 1 in sync, lag 0 bytes (0 ms)", &["status"]);
     run(&["replication", "pause"]);
-    shown("1 of 1 in sync, 0 bytes and 0 ms behind, paused", &["status"]);
+    shown("paused, 1 connected, lag 0 bytes (0 ms)", &["status"]);
     run(&["replication", "lag", "50"]);
     run(&["replication", "resume"]);
-    shown("log ends at 0", &["replication", "status"]);
+    shown("commit log offset 0", &["replication", "status"]);
     run(&["replication", "stop", "slave"]);
-    shown("slave    stopped", &["replication"]);
-    shown("slaves     none", &["status"]);
+    shown("slave    down", &["replication"]);
+    shown("slaves     down or not connected", &["status"]);
     run(&["replication", "start", "slave"]);
-    shown("slaves     1 of 1 in sync, 0 bytes and 0 ms behind", &["status"]);
+    shown("slaves     1 of 1 in sync, lag 0 bytes (0 ms)", &["status"]);
     let state: serde_json::Value = serde_json::from_str(&run(&["replication", "--json"])).unwrap();
     assert_eq!(
         (&state["master"]["paused"], &state["master"]["slaves"][0]["in_sync"]),

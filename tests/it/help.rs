@@ -180,10 +180,10 @@ fn mqadmin_says_what_to_do() {
         ("createUser -u a", "because access control is not supported"),
         ("topicLst", "topicList"),
         ("updateTopic -t orders", "--clusterName"),
-        ("updateTopic -c DefaultClustr -t orders", "did you mean DefaultCluster?"),
+        ("updateTopic -c DefaultClustr -t orders", "did you mean \"DefaultCluster\"?"),
         ("updateTopic -c DefaultCluster -t orders -r many", "invalid value 'many'"),
         ("updateTopicList -c DefaultCluster -f bad.json", "bad.json is not a JSON array"),
-        ("topicStatus -t ordres", "there is no topic ordres; did you mean orders?"),
+        ("topicStatus -t ordres", "topic \"ordres\" does not exist; did you mean \"orders\"?"),
         ("getConsumerConfig -g nobody", "consumer group \"nobody\" does not exist"),
         ("resetOffsetByTime -g g -t orders -s yesterday", "expected `now`, milliseconds"),
         ("queryMsgById -t orders -i 7F00000100002A9F0000000000000000", "message \"7F"),
@@ -192,16 +192,68 @@ fn mqadmin_says_what_to_do() {
         ("allocateMQ -t orders -i a,a", "each consumer only once"),
         ("checkMsgSendRT -t orders -s 5000000", "1..=4194304"),
         ("clusterRT -a 0", "invalid value '0'"),
-        ("sendMsgStatus -b nowhere", "there is no topic nowhere"),
+        ("sendMsgStatus -b nowhere", "topic \"nowhere\" does not exist"),
         ("consumerStatus -g nobody -i c", "cannot get the state of consumer \"c\""),
         ("queryMsgTraceById -i 1", "no trace found"),
         ("exportMetadata -b 127.0.0.1:1", "-b needs -t"),
         ("exportConfigs -c DefaultCluster -f bad.json", "cannot write bad.json/configs.json"),
-        ("topicList -n 127.0.0.1:1", "no NameServer answers"),
+        ("topicList -n 127.0.0.1:1", "no NameServer is reachable"),
     ] {
         let told = home.refuses(&format!("rmq-lite mqadmin {words}"));
         assert!(with_slashes(&told).contains(said), "{words}: {told}");
     }
+}
+
+/// Returns the words that name each command, the program itself included.
+pub fn command_paths(command: &clap::Command) -> Vec<String> {
+    let below = command.get_subcommands().flat_map(command_paths);
+    let below = below.map(|path| format!("{} {path}", command.get_name()));
+    std::iter::once(command.get_name().to_owned()).chain(below).collect()
+}
+
+#[test]
+fn every_command_is_in_one_group() {
+    let help = Home::new().says("rmq-lite --help");
+    let groups: Vec<_> = help.split("\n\n").filter(|part| part.contains(" commands:\n")).collect();
+    assert!(groups.len() >= 5 && !help.contains("Commands:"), "{help}");
+    let lines = groups.iter().flat_map(|group| group.lines().skip(1));
+    let mut listed: Vec<_> = lines.map(|line| line.trim().split_once("  ").unwrap().0).collect();
+    let program = rmq_lite::cli::command();
+    let mut all: Vec<_> =
+        program.get_subcommands().map(clap::Command::get_name).chain(["mqadmin", "help"]).collect();
+    listed.sort_unstable();
+    all.sort_unstable();
+    assert_eq!(listed, all);
+}
+
+/// Returns a script that prints the help of every command.
+fn every_help() -> String {
+    let of_mqadmin = command_paths(&mqadmin::command()).into_iter().map(|path| format!("rmq-lite {path}"));
+    let paths = command_paths(&rmq_lite::cli::command()).into_iter().chain(of_mqadmin);
+    paths.map(|path| format!("{path} --help")).collect::<Vec<_>>().join(" && ")
+}
+
+fn assert_fits(help: &str, columns: usize) {
+    let wide: Vec<_> = help.lines().filter(|line| line.trim_end().chars().count() > columns).collect();
+    assert!(wide.is_empty() && help.lines().count() > 1_000, "wider than {columns}: {wide:#?}");
+}
+
+#[test]
+fn help_fits_100_columns_in_a_pipe() {
+    assert_fits(&Home::new().says(&every_help()), 100);
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs `script` of util-linux")]
+fn help_fits_the_terminal() {
+    let home = Home::new();
+    std::fs::write(home.path("help.sh"), every_help()).unwrap();
+    let help = home.says("NO_COLOR=1 script -qec 'stty cols 64 rows 24; sh help.sh' /dev/null < /dev/null");
+    assert_fits(&help, 64);
+    // A wrapped example can still be pasted.
+    let example = "  # two hours ago\n  rmq-lite offset reset billing --topic orders --to 2h --yes\n  \
+                   rmq-lite offset reset billing --topic orders --to \\\n    2027-01-01T08:00:00Z --yes\n";
+    assert!(help.replace('\r', "").contains(example), "{help}");
 }
 
 /// The man pages have the same examples.

@@ -49,6 +49,7 @@ mod run;
 #[cfg(unix)]
 mod scarcity;
 mod screen;
+mod selection;
 #[cfg(unix)]
 mod signals;
 mod store;

@@ -132,7 +132,7 @@ fn tables_and_questions() {
         assert_eq!(message.contains("订单-1"), columns == 200, "{shown}");
     }
     for (answer, stays) in [("\n", true), ("y\n", false)] {
-        assert!(seen(&home, 80, "rmq-lite topic delete orders", answer).contains("Go on? [y/N]"));
+        assert!(seen(&home, 80, "rmq-lite topic delete orders", answer).contains("Continue? [y/N]"));
         assert_eq!(home.says("rmq-lite topic list").contains("orders"), stays);
     }
 }

@@ -41,7 +41,7 @@ fn apaches_store_is_clean() {
     let messages = include_str!("../golden/store.tsv").lines().count();
     assert_eq!(reports[0]["figures"]["messages"], messages);
     let done = store(&["check"], dir.path(), &[]);
-    assert!(text(&done.stdout).contains("clean: everything fits together"), "{}", text(&done.stdout));
+    assert!(text(&done.stdout).contains("clean: no problems found"), "{}", text(&done.stdout));
 }
 
 /// Messages that Apache stored are exported, and imported into a new store.
@@ -87,9 +87,9 @@ fn other_directories_are_refused() {
     let dir = tempfile::tempdir().unwrap();
     let done = store(&["check"], dir.path(), &[]);
     assert_eq!(done.status.code(), Some(2));
-    assert!(text(&done.stderr).contains("is no store"), "{}", text(&done.stderr));
+    assert!(text(&done.stderr).contains("is not a store"), "{}", text(&done.stderr));
     let done = store(&["check"], &dir.path().join("nowhere"), &[]);
-    assert!(done.status.code() == Some(2) && text(&done.stderr).contains("there is no directory"));
+    assert!(done.status.code() == Some(2) && text(&done.stderr).contains("does not exist"));
 }
 
 /// Only `dump` reads a store that a server uses.
@@ -109,10 +109,10 @@ fn a_store_in_use_is_left_alone() {
     let _store = MessageStore::open(options, Clock::new(), Faults::default()).unwrap();
     let done = store(&["check"], dir.path(), &[]);
     assert_eq!(done.status.code(), Some(2));
-    assert!(text(&done.stderr).contains("a server is using"), "{}", text(&done.stderr));
+    assert!(text(&done.stderr).contains("server is using"), "{}", text(&done.stderr));
     let done = store(&["dump"], dir.path(), &[]);
     assert_eq!(done.status.code(), Some(0));
-    assert!(text(&done.stderr).contains("may change meanwhile"));
+    assert!(text(&done.stderr).contains("may change during the dump"));
 }
 
 /// While a store recovers, the console's port reports the progress, and afterwards that the server is ready.

@@ -87,20 +87,26 @@ async fn topics() {
     let made = json(&rig, "topic create made --queues 3 --type fifo").await;
     assert_eq!((&made["write_queues"], &made["message_type"]), (&3.into(), &"FIFO".into()));
     let again = refusal(&rig, "topic create made").await;
-    assert!(again.contains("already; rmq-lite topic set changes it"), "{again}");
+    assert!(again.contains("already exists; update it with `rmq-lite topic set`"), "{again}");
     let changed = text(&rig, "topic set made --writable false").await;
     assert!(has(&changed, &["writable", "no"]) && has(&changed, &["type", "FIFO"]), "{changed}");
     for words in ["show ordres", "set ordres --queues 2", "delete ordres --yes"] {
         let said = refusal(&rig, &format!("topic {words}")).await;
-        assert_eq!(said, "rmq-lite: topic \"ordres\" does not exist; did you mean orders?\n");
+        assert_eq!(said, "rmq-lite: topic \"ordres\" does not exist; did you mean \"orders\"?\n");
     }
     let said = refusal(&rig, "topic delete orders").await;
-    assert!(said.contains("orders is deleted with its 40 messages; groups that read it: 1"), "{said}");
-    assert!(said.contains("nothing was changed, --yes does it"), "{said}");
+    assert!(
+        said.contains("topic \"orders\" will be deleted with 40 messages (consumer groups: 1)"),
+        "{said}"
+    );
+    assert!(said.contains("nothing was changed, add --yes to confirm"), "{said}");
     assert_eq!(json(&rig, "topic show orders").await["messages"], 40);
     assert_eq!(json(&rig, "topic delete orders --yes").await, json!({"topic": "orders", "messages": 40}));
     let said = refusal(&rig, "topic show orders").await;
-    assert_eq!(said, "rmq-lite: topic \"orders\" does not exist; rmq-lite topic list shows what there is\n");
+    assert_eq!(
+        said,
+        "rmq-lite: topic \"orders\" does not exist; run `rmq-lite topic list` to see all topics\n"
+    );
     rig.server.stop().await;
 }
 
@@ -111,14 +117,14 @@ async fn groups() {
     let listed = text(&rig, "group list").await;
     assert!(has(&listed, &["billing", "1", "24", "0", "0"]), "{listed}");
     let shown = text(&rig, "group show billing").await;
-    assert!(has(&shown, &["orders", "a || b", "24"]) && has(&shown, &["retries", "16"]), "{shown}");
+    assert!(has(&shown, &["orders", "a || b", "24"]) && has(&shown, &["max retries", "16"]), "{shown}");
 
     let made = json(&rig, "group create archive --retries 3").await;
     assert_eq!(
         (&made["name"], &made["retries"], &made["enabled"]),
         (&"archive".into(), &3.into(), &true.into())
     );
-    assert!(refusal(&rig, "group create archive").await.contains("rmq-lite group set changes it"));
+    assert!(refusal(&rig, "group create archive").await.contains("update it with `rmq-lite group set`"));
     let changed = json(&rig, "group set archive --enabled false --ordered true").await;
     assert_eq!(
         (&changed["retries"], &changed["enabled"], &changed["ordered"]),
@@ -128,10 +134,10 @@ async fn groups() {
         ["group show archiv", "group set archiv --retries 1", "group delete archiv", "offset show archiv"]
     {
         let said = refusal(&rig, words).await;
-        assert_eq!(said, "rmq-lite: consumer group \"archiv\" does not exist; did you mean archive?\n");
+        assert_eq!(said, "rmq-lite: consumer group \"archiv\" does not exist; did you mean \"archive\"?\n");
     }
-    assert!(refusal(&rig, "group delete archive").await.contains("--yes does it"));
-    assert_eq!(text(&rig, "group delete archive --yes").await, "archive is deleted\n");
+    assert!(refusal(&rig, "group delete archive").await.contains("add --yes to confirm"));
+    assert_eq!(text(&rig, "group delete archive --yes").await, "deleted group \"archive\"\n");
     assert!(refusal(&rig, "group delete billing --yes").await.contains("stop them first"));
     assert_eq!(json(&rig, "group list").await.as_array().unwrap().len(), 1);
     rig.server.stop().await;
@@ -144,33 +150,41 @@ async fn offsets() {
     let lag = async || json(&rig, "group show billing").await["lag"].clone();
     assert!(has(&text(&rig, "offset list").await, &["billing", "orders", "24"]));
     let shown = text(&rig, "offset show billing --topic orders").await;
-    assert!(has(&shown, &["topic", "queue", "first", "end", "next", "lag"]), "{shown}");
+    assert!(has(&shown, &["topic", "queue", "min offset", "max offset", "committed", "lag"]), "{shown}");
     assert!(has(&shown, &["orders", "3", "0", "10", "4", "6"]), "{shown}");
     assert_eq!(json(&rig, "offset show billing").await[0]["committed"], 4);
 
     let reset = "offset reset billing --topic orders --to";
     let seen = text(&rig, &format!("{reset} begin --dry-run")).await;
-    assert!(has(&seen, &["queue", "next now", "next then"]) && has(&seen, &["1", "4", "0"]), "{seen}");
+    assert!(has(&seen, &["queue", "old offset", "new offset"]) && has(&seen, &["1", "4", "0"]), "{seen}");
     let said = refusal(&rig, &format!("{reset} begin")).await;
     assert!(
-        said.contains("billing gets 16 messages of orders again, and skips 0; nothing was changed"),
+        said.contains(
+            "\"billing\" will consume 16 messages of topic \"orders\" again and skip 0; nothing was changed"
+        ),
         "{said}"
     );
     assert_eq!(lag().await, 24);
     let done = json(&rig, &format!("{reset} 7 --queue 1 --yes")).await;
     assert_eq!(done["queues"], json!([{"queue_id": 1, "before": 4, "after": 7}]));
     assert_eq!(lag().await, 21);
-    for (to, left) in
-        [("end", 0), ("begin", 40), ("2h", 40), ("2000-01-01T00:00:00Z", 40), ("end --queue 2", 30)]
-    {
+    for (to, left) in [
+        ("latest", 0),
+        ("earliest", 40),
+        ("end", 0),
+        ("begin", 40),
+        ("2h", 40),
+        ("2000-01-01T00:00:00Z", 40),
+        ("end --queue 2", 30),
+    ] {
         text(&rig, &format!("{reset} {to} --yes")).await;
         assert_eq!(lag().await, left, "{to}");
     }
     for (to, said) in [
-        ("7 --yes", "orders has 4 queues, each with offsets of its own; name one with --queue"),
-        ("11 --queue 1 --yes", "queue 1 of orders ends at 10, before 11"),
+        ("7 --yes", "\"orders\" has 4 queues, each with its own offsets; select one with --queue"),
+        ("11 --queue 1 --yes", "offset 11 is past the max offset 10 of queue 1"),
         ("end --queue 9 --yes", "has no queue 9"),
-        ("soon --yes", "--to soon is no place: say begin, end, a time"),
+        ("soon --yes", "invalid value \"soon\" for --to; use earliest, latest, a timestamp"),
     ] {
         let told = refusal(&rig, &format!("{reset} {to}")).await;
         assert!(told.contains(said), "{told}");
@@ -184,7 +198,7 @@ async fn messages() {
     let rig = rig().await;
     let listed = text(&rig, "message list --topic orders --max 3").await;
     assert!(
-        listed.contains("ID39  {\"number\":39}") && listed.contains("\nolder ones: --before "),
+        listed.contains("ID39  {\"number\":39}") && listed.contains("\nfor older messages, add: --before "),
         "{listed}"
     );
     let (_, place) = listed.trim().rsplit_once(' ').unwrap();
@@ -204,9 +218,67 @@ async fn messages() {
     let output = shell(&rig.server, "RMQ_LITE_WEB=127.0.0.1:1 rmq-lite message show ID0 --json").await;
     let shown: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(shown["timeline"].as_array().unwrap().len(), 2, "{shown}");
-    assert!(refusal(&rig, "message show nothing").await.contains("message \"nothing\" not found"));
-    assert!(refusal(&rig, "message list --topic order").await.contains("did you mean orders?"));
+    assert!(refusal(&rig, "message show nothing").await.contains("no message has the ID or key \"nothing\""));
+    assert!(refusal(&rig, "message list --topic order").await.contains("did you mean \"orders\"?"));
     rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn messages_are_found_by_topic_argument_and_by_key() {
+    let rig = rig().await;
+    assert_eq!(text(&rig, "message list orders").await, text(&rig, "message list --topic orders").await);
+    assert_eq!(json(&rig, "message show order-7").await["id"], "ID7");
+    let newest = json(&rig, "send orders again --key order-7").await;
+    let output = shell(&rig.server, "rmq-lite message show order-7 --json").await;
+    assert_eq!(serde_json::from_slice::<Value>(&output.stdout).unwrap()["id"], newest["id"]);
+    let warning = String::from_utf8(output.stderr).unwrap();
+    assert!(warning.contains("2 messages have the key \"order-7\"; showing the newest"), "{warning}");
+    let suggested = warning.trim().rsplit_once(": rmq-lite ").unwrap().1;
+    assert_eq!(json(&rig, suggested).await["messages"].as_array().unwrap().len(), 2);
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn illegal_names_say_why() {
+    let rig = rig().await;
+    let long = "a".repeat(128);
+    for (words, reason) in [
+        ("send my.topic x", "invalid topic name \"my.topic\": it contains illegal characters such as \".\""),
+        ("topic create 'my topic'", "illegal characters such as \" \""),
+        (&format!("send {long} x"), "it has 128 characters; use at most 127"),
+        ("dlq resend billing --to a/b", "invalid topic name \"a/b\""),
+        ("group create a.b", "invalid group name \"a.b\""),
+        ("consume orders -g ''", "invalid group name \"\": it is empty"),
+    ] {
+        let error = refusal(&rig, words).await;
+        assert!(error.contains(reason) && !error.contains("topic create"), "{words}: {error}");
+    }
+    rig.server.stop().await;
+}
+
+#[test]
+fn replication_reports_paused_down_and_missing_slaves() {
+    let home = Home::new();
+    let _alone = home.start(&["--name", "alone"]);
+    for change in ["pause", "lag 500"] {
+        let error = home.refuses(&format!("rmq-lite replication {change} --name alone"));
+        assert!(error.contains("has no slave") && error.contains("rmq-lite start --slave"), "{error}");
+    }
+    assert!(!home.says("rmq-lite replication --name alone").contains("paused"));
+
+    let server = home.start(&["--slave"]);
+    home.says(&format!("rmq-lite bench catch-up -b {}", server.text("broker")));
+    for command in ["replication pause", "status"] {
+        let output = home.says(&format!("rmq-lite {command}"));
+        assert!(output.contains("paused") && !output.contains("in sync"), "{output}");
+    }
+    assert!(home.says("rmq-lite replication stop slave").contains("slave    down\n"));
+    assert!(home.says("rmq-lite replication stop master").contains("master   down\n"));
+    assert!(home.refuses("rmq-lite status").contains(" is down"));
+
+    let _group = home.start(&["--raft", "3", "--name", "group"]);
+    let output = home.says("rmq-lite replication stop n2 --name group");
+    assert!(output.lines().any(|line| line.starts_with("n2 ") && line.contains(" down ")), "{output}");
 }
 
 /// A body in gzip is shown unpacked, unless it is broken or huge; then, like other bytes, in hexadecimal.
@@ -219,11 +291,11 @@ async fn bodies_are_decoded() {
         gzip.finish().unwrap()
     };
     for (id, body, wanted) in [
-        ("JSON", packed("[1]"), "unpacked from gzip:\n[\n  1\n]\n"),
-        ("ESCAPE", packed("a\u{1b}b"), "unpacked from gzip:\na b\n"),
-        ("BROKEN", packed("[1]")[..12].to_vec(), "it begins with\n1f 8b 08"),
-        ("HUGE", packed(&"a".repeat(5 << 20)), "it begins with\n1f 8b 08"),
-        ("BYTES", vec![0xff, 0], "it begins with\nff 00\n"),
+        ("JSON", packed("[1]"), "decompressed from gzip:\n[\n  1\n]\n"),
+        ("ESCAPE", packed("a\u{1b}b"), "decompressed from gzip:\na b\n"),
+        ("BROKEN", packed("[1]")[..12].to_vec(), "It starts with:\n1f 8b 08"),
+        ("HUGE", packed(&"a".repeat(5 << 20)), "It starts with:\n1f 8b 08"),
+        ("BYTES", vec![0xff, 0], "It starts with:\nff 00\n"),
     ] {
         let sent = rig
             .ask(crate::kit::send_request("orders", 0, &format!("UNIQ_KEY\u{1}{id}\u{2}")).with_body(body))
@@ -251,7 +323,11 @@ async fn clients_and_brokers() {
     assert!(text(&rig, "client list --group billing").await.contains("c@1     consumer  billing"));
     assert_eq!(text(&rig, "client list --group other").await, "no client is connected\n");
     assert!(text(&rig, "client show c@1").await.contains("billing"));
-    assert!(refusal(&rig, "client show c@2").await.contains("no client c@2 is connected; did you mean c@1?"));
+    assert!(
+        refusal(&rig, "client show c@2")
+            .await
+            .contains("client \"c@2\" is not connected; did you mean \"c@1\"?")
+    );
 
     let clusters = json(&rig, "cluster list").await;
     assert_eq!((&clusters[0]["masters"], &clusters[0]["slaves"]), (&1.into(), &0.into()), "{clusters}");
@@ -267,8 +343,11 @@ async fn clients_and_brokers() {
     assert!(has(&text(&rig, &format!("broker set {name} deleteWhen=05")).await, &["deleteWhen", "05"]));
     assert_eq!(json(&rig, &format!("broker show {name} --config")).await["deleteWhen"], "05");
     for (words, said) in [
-        ("cluster show nowhere", "there is no cluster nowhere"),
-        (&*format!("broker show {name}x"), &*format!("broker \"{name}x\" not found; did you mean {name}?")),
+        ("cluster show nowhere", "cluster \"nowhere\" does not exist"),
+        (
+            &*format!("broker show {name}x"),
+            &*format!("broker \"{name}x\" not found; did you mean \"{name}\"?"),
+        ),
     ] {
         assert!(refusal(&rig, words).await.contains(said), "{words}");
     }
@@ -287,7 +366,7 @@ async fn consume_from() {
     assert_eq!((count("--ack").await, count("").await), (24, 0));
     text(&rig, "offset reset billing --topic orders --to begin --yes").await;
     assert_eq!((count("--from 8").await, count("").await), (8, 0));
-    assert!(refusal(&rig, "consume orders -g billing --from soon").await.contains("--from soon is no place"));
+    assert!(refusal(&rig, "consume orders -g billing --from soon").await.contains("\"soon\" for --from"));
     rig.server.stop().await;
 }
 
@@ -320,9 +399,12 @@ async fn retries_and_dead_letters() {
     }
     let all = text(&rig, "tail").await;
     assert!(all.contains("%RETRY%workers/0@0") && all.contains("%DLQ%workers/0@0"), "{all}");
-    assert!(refusal(&rig, "dlq show worker").await.contains("did you mean workers?"));
+    assert!(refusal(&rig, "dlq show worker").await.contains("did you mean \"workers\"?"));
     let said = refusal(&rig, "dlq purge workers --delete").await;
-    assert!(said.contains("1 dead letters of workers are deleted for good; nothing was changed"), "{said}");
+    assert!(
+        said.contains("1 dead letter of group \"workers\" will be permanently deleted; nothing was changed"),
+        "{said}"
+    );
     assert_eq!(json(&rig, "dlq list").await[0]["messages"], 1);
     rig.server.stop().await;
 }
@@ -335,12 +417,12 @@ fn one_server_is_meant() {
     for words in ["topic list", "send t x", "tail", "consume t -g g", "dlq list", "bench consumer", "console"]
     {
         let said = home.refuses(&format!("rmq-lite {words} --name own -n 127.0.0.1:1"));
-        assert!(said.contains("-n and --name both say which server is meant"), "{said}");
+        assert!(said.contains("-n and --name both select a server"), "{said}");
     }
     home.says("NAMESRV_ADDR=127.0.0.1:1 rmq-lite topic create orders --name own");
     let said =
         home.refuses(&format!("RMQ_LITE_NAME=other rmq-lite send ordres x -n {}", server.text("namesrv")));
-    assert!(said.contains("did you mean orders?"), "{said}");
+    assert!(said.contains("did you mean \"orders\"?"), "{said}");
 }
 
 /// An error names its cause, and gives no advice that cannot work.
@@ -361,7 +443,7 @@ fn errors_name_their_cause() {
     // Killed, because a request during a clean stop would end the recording in an orderly way.
     drop(server);
     let said = String::from_utf8(record.wait_with_output().unwrap().stderr).unwrap();
-    assert!(said.contains("the server has stopped") && said.contains("requests are in r.jsonl"), "{said}");
+    assert!(said.contains("the server has stopped") && said.contains("requests to r.jsonl"), "{said}");
 }
 
 /// While the master is stopped everything is read from the slave, and changes are refused with the reason.

@@ -108,7 +108,7 @@ impl Cluster {
         client.call(request, CALL_LIMIT).await.map_err(|cause| {
             coded!(
                 "cluster-no-response",
-                "no answer of {address}: {cause}",
+                "no response from {address}: {cause}",
                 address,
                 cause = cause_text(cause)
             )
@@ -137,7 +137,7 @@ impl Cluster {
             let cause = cause_text(cause);
             coded!(
                 "cluster-response-invalid",
-                "the answer of {address} to request {code} cannot be read: {cause}",
+                "cannot decode the response from {address} to request {code}: {cause}",
                 address,
                 code,
                 cause
@@ -148,18 +148,14 @@ impl Cluster {
 
     /// Asks the first NameServer that answers.
     pub async fn ask_name_server(&self, code: i32, header: &impl Header) -> anyhow::Result<Command> {
-        let mut last = coded!("name-server-not-named", "no NameServer is named");
+        let mut last = coded!("name-server-not-named", "no NameServer address was specified");
         for address in self.name_servers.clone() {
             match self.call(&address, Request::new(code, header)).await {
                 Ok(answer) => return Ok(answer),
                 Err(cause) => last = error_text(&cause),
             }
         }
-        bail!(coded!(
-            "name-server-unreachable",
-            "no NameServer answers; name one with -n: {cause}",
-            cause = last
-        ))
+        bail!(coded!("name-server-unreachable", "no NameServer is reachable: {cause}", cause = last))
     }
 
     /// Sends a request to every NameServer; stops at the first that refuses it.
@@ -222,7 +218,10 @@ impl Cluster {
         if let Some(unknown) =
             named.iter().map(AsRef::as_ref).find(|topic| known.iter().all(|known| known != topic))
         {
-            bail!("there is no topic {unknown}{}", did_you_mean(unknown, known.iter().map(String::as_str)));
+            bail!(
+                "topic \"{unknown}\" does not exist{}",
+                did_you_mean(unknown, known.iter().map(String::as_str))
+            );
         }
         Ok(known)
     }
@@ -233,7 +232,7 @@ impl Cluster {
             if broker.broker_addrs.iter().any(|(id, address)| *id != 0 && addresses.contains(address)) {
                 bail!(coded!(
                     "master-not-running",
-                    "the master of {name} is not running, and its slave can only be read; start the master first",
+                    "the master of broker \"{name}\" is down, and its slave is read-only; start the master first",
                     name
                 ));
             }
@@ -434,12 +433,17 @@ impl Cluster {
 fn name_server_body<T: DeserializeOwned>(response: &Command) -> anyhow::Result<T> {
     if response.code != response::SUCCESS {
         let (code, remark) = (response.code, response.remark.as_deref().unwrap_or_default());
-        bail!(coded!("name-server-rejected", "the NameServer answers {code}: {remark}", code, remark));
+        bail!(coded!(
+            "name-server-rejected",
+            "the NameServer rejected the request with code {code}: {remark}",
+            code,
+            remark
+        ));
     }
     fastjson::from_slice(&response.body).map_err(|cause| {
         coded!(
             "name-server-response-invalid",
-            "the NameServer's answer cannot be read: {cause}",
+            "cannot decode the NameServer's response: {cause}",
             cause = cause_text(cause)
         )
         .into()
@@ -450,7 +454,13 @@ fn name_server_body<T: DeserializeOwned>(response: &Command) -> anyhow::Result<T
 pub fn error_text(error: &anyhow::Error) -> CodedText {
     if let Some(Refused { address, refusal }) = error.downcast_ref() {
         let CodedRefusal { code, remark } = refusal.clone().into();
-        return coded!("cluster-rejected", "{address} answers {code}: {remark}", address, code, remark);
+        return coded!(
+            "cluster-rejected",
+            "{address} rejected the request with code {code}: {remark}",
+            address,
+            code,
+            remark
+        );
     }
     error.downcast_ref().cloned().unwrap_or_else(|| CodedText::of_error(format_args!("{error:#}")))
 }
@@ -465,7 +475,7 @@ fn offset_of(answer: &Command) -> anyhow::Result<i64> {
 
 /// A refusal, and who gives it.
 #[derive(Debug, thiserror::Error)]
-#[error("{} answers {}: {}", .address, .refusal.code, .refusal.remark)]
+#[error("{} rejected the request with code {}: {}", .address, .refusal.code, .refusal.remark)]
 pub struct Refused {
     address: String,
     /// What it says.

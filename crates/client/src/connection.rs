@@ -44,7 +44,7 @@ pub trait Tracer: Send + Sync {
 
 /// A response other than success.
 #[derive(Debug, thiserror::Error)]
-#[error("{client_id} is refused: {remark}")]
+#[error("the broker rejected a request from client \"{client_id}\": {remark}")]
 pub struct Rejected {
     client_id: String,
     pub code: i32,
@@ -105,7 +105,7 @@ impl Connection {
     pub async fn call(&self, request: Request) -> anyhow::Result<Command> {
         let response = self.client.call(request.clone(), TIMEOUT).await;
         self.tracer.called(&self.client_id, &request, response.as_ref().ok());
-        response.with_context(|| format!("{} gets no answer", self.client_id))
+        response.with_context(|| format!("client \"{}\" received no response", self.client_id))
     }
 
     /// Calls the broker; any other code than success is a [`Rejected`] error.
@@ -121,7 +121,9 @@ impl Connection {
     /// Waits for the broker's next request.
     pub async fn next_callback(&mut self) -> anyhow::Result<Callback> {
         let callback = tokio::time::timeout(TIMEOUT, self.callbacks.recv()).await.ok().flatten();
-        callback.with_context(|| format!("the server has told {} nothing", self.client_id))
+        callback.with_context(|| {
+            format!("client \"{}\" timed out waiting for a request from the broker", self.client_id)
+        })
     }
 }
 

@@ -29,15 +29,15 @@ pub enum Error {
     /// The server rejected the request with a problem; `code` is empty if the problem has none.
     #[error("{detail}")]
     Rejected { status: StatusCode, code: String, detail: String },
-    #[error("no console answers at {web}")]
+    #[error("cannot connect to the console at {web}")]
     Connect { web: String, source: io::Error },
-    #[error("{web} has not answered within {} s", TIMEOUT.as_secs())]
+    #[error("{web} did not respond within {} s", TIMEOUT.as_secs())]
     Timeout { web: String },
     /// The response is not JSON, or not of the expected type.
     #[error("{web} sent an unexpected response")]
     Decode { web: String, source: serde_json::Error },
     /// The connection ended in the middle of a stream.
-    #[error("the server has stopped, or has closed the connection")]
+    #[error("the server has stopped or closed the connection")]
     Closed,
     #[error(transparent)]
     Transport(Box<dyn std::error::Error + Send + Sync>),
@@ -125,7 +125,9 @@ async fn rejection(web: &str, response: Response<Incoming>) -> Error {
     let status = response.status();
     let Problem { code, detail } = decode(web, response.into_body()).await.unwrap_or_else(|_| Problem {
         code: String::new(),
-        detail: format!("{web} responds with {status} and does not speak JSON"),
+        detail: format!(
+            "{web} responded with {status} and no JSON body; check that it is the URL of the console"
+        ),
     });
     Error::Rejected { status, code, detail }
 }

@@ -86,7 +86,7 @@ impl Decision {
 pub fn parse_time_ms(text: &str) -> Result<i64, CodedText> {
     let time = text.trim().parse::<jiff::Timestamp>();
     time.map(jiff::Timestamp::as_millisecond)
-        .map_err(|_| coded!("value-timestamp", "a time with its zone, such as 2027-01-01T00:00:00Z"))
+        .map_err(|_| coded!("value-timestamp", "a timestamp with a time zone, such as 2027-01-01T00:00:00Z"))
 }
 
 /// Returns a required field that names a topic or a group; `validate` has the broker's rule for it.
@@ -133,7 +133,7 @@ impl NewMessage {
                 "topic",
                 coded!(
                     "value-command-topic",
-                    "the command's topic {topic}, or no `topic`",
+                    "the command's topic \"{topic}\", or no `topic`",
                     topic = defaults.topic
                 ),
             ));
@@ -209,7 +209,7 @@ impl NewMessage {
         match self.queue_id {
             Some(queue_id) if queue_id >= queues => Err(coded!(
                 "queue-id-too-large",
-                "`queue_id` is {queue_id}, but topic \"{topic}\" has {queues} queues, counted from 0; \
+                "`queue_id` is {queue_id}, but topic \"{topic}\" has {queues} queues, numbered from 0; \
                  choose one of them or add queues",
                 queue_id,
                 topic = shown(&self.topic),
@@ -251,7 +251,7 @@ impl NewMessage {
             {
                 return Err(coded!(
                     "property-malformed",
-                    "the property \"{name}\" has no name or a separator in it",
+                    "property \"{name}\" has an empty name or contains a separator character (U+0001 or U+0002)",
                     name = shown(name)
                 ));
             }
@@ -283,7 +283,7 @@ impl NewMessage {
                 Some((_, Some(field))) => {
                     return Err(coded!(
                         "property-has-field",
-                        "the property {name} has a field of its own; use `{field}`",
+                        "property \"{name}\" cannot be set directly; use the field `{field}`",
                         name,
                         field
                     ));
@@ -291,7 +291,7 @@ impl NewMessage {
                 Some((_, None)) => {
                     return Err(coded!(
                         "property-reserved",
-                        "the property {name} is set by the server; leave it out",
+                        "property \"{name}\" is set by the server; remove it",
                         name
                     ));
                 }
@@ -314,7 +314,7 @@ fn body(fields: &Fields<'_>) -> Result<Bytes, Error> {
     if fields.word("body_encoding", &[("text", false), ("base64", true)])? == Some(true) {
         let digits: String = node.text("body")?.split_ascii_whitespace().collect();
         let expected = |_| {
-            node.expected("body", coded!("value-base64", "base64; for a text, leave out `body_encoding`"))
+            node.expected("body", coded!("value-base64", "base64; for a text body, omit `body_encoding`"))
         };
         return STANDARD.decode(digits).map(Bytes::from).map_err(expected);
     }
@@ -326,7 +326,9 @@ fn tag(node: &Node) -> Result<String, Error> {
         Content::List(tags) if tags.len() == 1 => &tags[0],
         _ => node,
     };
-    let several = || node.expected("tag", coded!("value-one-tag", "one text, because a message has one tag"));
+    let several = || {
+        node.expected("tag", coded!("value-one-tag", "a single string, because a message has only one tag"))
+    };
     one.as_text().map(str::to_owned).ok_or_else(several)
 }
 
@@ -336,9 +338,9 @@ fn keys(node: &Node) -> Result<Vec<String>, Error> {
         _ => std::slice::from_ref(node),
     };
     let read = |key: &Node| {
-        key.as_text()
-            .map(str::to_owned)
-            .ok_or_else(|| key.expected("keys", coded!("value-keys", "a text, a number, or a list of them")))
+        key.as_text().map(str::to_owned).ok_or_else(|| {
+            key.expected("keys", coded!("value-keys", "a string, a number, or a list of them"))
+        })
     };
     keys.iter().map(read).collect()
 }
@@ -364,7 +366,7 @@ fn properties(node: &Node) -> Result<BTreeMap<String, String>, Error> {
         if properties.insert(name.to_owned(), value.text(name)?.to_owned()).is_some() {
             return Err(value.error(coded!(
                 "property-repeated",
-                "the property `{name}` is given twice; remove one",
+                "property \"{name}\" is given twice; remove one",
                 name = shown(name)
             )));
         }

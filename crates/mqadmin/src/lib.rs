@@ -13,7 +13,7 @@ use clap::{Arg, ArgGroup, ArgMatches};
 use futures_util::future::LocalBoxFuture;
 
 use rmq_lite_system::clock::Clock;
-use rmq_lite_terminal::{FindNameServers, NameServerOf, VERSION};
+use rmq_lite_terminal::{ServerFlags, VERSION};
 
 mod brokers;
 mod clients;
@@ -59,9 +59,7 @@ fn commands() -> impl Iterator<Item = &'static Command> {
 
 /// Describes the command line of `mqadmin`.
 pub fn command() -> clap::Command {
-    let name_servers = Arg::new("namesrvAddr").short('n').long("namesrvAddr").value_name("LIST").global(true).help(
-        "NameServers, as `host:port` separated by `;` [default: $NAMESRV_ADDR, then the local server, then 127.0.0.1:9876]",
-    );
+    let name_servers = Arg::new("namesrvAddr").short('n').long("namesrvAddr");
     let described = commands().map(|command| {
         let has_target = command.flags.contains(&ON_BROKER);
         let target = ArgGroup::new("target").args([ON_BROKER.long, ON_CLUSTER.long]).required(true);
@@ -71,14 +69,15 @@ pub fn command() -> clap::Command {
             .groups(has_target.then_some(target))
             .after_help(format!("Example:\n  mqadmin {} {}", command.name, command.example))
     });
-    clap::Command::new("mqadmin")
+    let program = clap::Command::new("mqadmin")
         .version(VERSION)
         .about("Administer a RocketMQ cluster with the commands, flags and output of Apache's mqadmin")
         .after_help("Apache commands that are not built in print an alternative or a reason.\n\nExample:\n  mqadmin topicList")
         .subcommand_required(true)
         .arg_required_else_help(true)
         .arg(name_servers)
-        .subcommands(described)
+        .subcommands(described);
+    ServerFlags::add_to(program)
 }
 
 /// Reads a command line whose first word is the program's name.
@@ -95,11 +94,10 @@ pub fn parse(mut words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
 }
 
 /// Carries out one command, again and again if it is given an interval.
-pub async fn run(mut words: ArgMatches, find: FindNameServers) -> anyhow::Result<ExitCode> {
+pub async fn run(mut words: ArgMatches, name_servers: &str) -> anyhow::Result<ExitCode> {
     let (name, flags) = words.remove_subcommand().expect("a command is required");
     let command = commands().find(|command| command.name == name).expect("only these are parsed");
-    let name_servers = find(flags.get_one("namesrvAddr").cloned(), &NameServerOf::default())?;
-    let tool = Tool::new(&name_servers, command.flags, flags);
+    let tool = Tool::new(name_servers, command.flags, flags);
     let interval = command.flags.contains(&INTERVAL).then(|| tool.given::<i32>('i')).flatten();
     loop {
         (command.run)(&tool).await?;

@@ -6,10 +6,14 @@ use clap::Args;
 
 mod output;
 pub mod screen;
+pub mod server_flags;
 
 pub use output::{OutputClosed, print_line, print_unescaped_line};
 #[doc(hidden)] // for the printing macros
+pub use output::{write_stderr, write_stdout};
+#[doc(hidden)] // for the printing macros
 pub use rmq_lite_text::escape;
+pub use server_flags::ServerFlags;
 
 /// The program's version, as `--version` prints it.
 pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (speaks RocketMQ 5.3.3)");
@@ -17,14 +21,14 @@ pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (speaks RocketMQ 
 /// Selects the NameServer of a running server, for commands that also work on other clusters.
 #[derive(Clone, Debug, Default, Args)]
 pub struct NameServerOf {
-    /// Use the NameServer of the server with this name on this machine, whatever $NAMESRV_ADDR says
-    #[arg(long, value_name = "NAME", global = true, conflicts_with = "data_dir")]
+    /// Name of a server on this machine
+    #[arg(long, value_name = "NAME", global = true)]
     pub name: Option<String>,
-    /// Use the NameServer of the server with this data directory
+    /// Data directory of a server on this machine
     #[arg(long, value_name = "DIR", global = true)]
     pub data_dir: Option<PathBuf>,
 }
 
 /// Returns the NameServers that a command talks to, given the value of its `-n`. The executable provides it, because it knows
 /// where running servers leave their addresses.
-pub type FindNameServers = fn(Option<String>, &NameServerOf) -> anyhow::Result<String>;
+pub type FindNameServers<'a> = &'a dyn Fn(Option<String>, &NameServerOf) -> anyhow::Result<String>;

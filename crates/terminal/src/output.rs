@@ -9,35 +9,58 @@ use std::io::Write as _;
 
 use rmq_lite_text::escape;
 
-/// Like `std::print!`, with control characters escaped.
+/// Like `std::print!`, with control characters escaped, and silent if the output is closed.
 #[macro_export]
 macro_rules! print {
-    ($($format:tt)+) => { std::print!("{}", $crate::escape::lines(&format!($($format)+))) };
+    ($($format:tt)+) => {{
+        let text = format!($($format)+);
+        // The test harness captures only what the standard macros print.
+        if cfg!(test) { std::print!("{text}") } else { $crate::write_stdout(&text) }
+    }};
 }
 
-/// Like `std::println!`, with control characters escaped.
+/// Like `std::println!`, with control characters escaped, and silent if the output is closed.
 #[macro_export]
 macro_rules! println {
-    () => { std::println!() };
-    ($($format:tt)+) => { std::println!("{}", $crate::escape::lines(&format!($($format)+))) };
+    () => { $crate::print!("\n") };
+    ($($format:tt)+) => { $crate::print!("{}\n", format_args!($($format)+)) };
 }
 
-/// Like `std::eprint!`, with control characters escaped.
+/// Like `std::eprint!`, with control characters escaped, and silent if the output is closed.
 #[macro_export]
 macro_rules! eprint {
-    ($($format:tt)+) => { std::eprint!("{}", $crate::escape::lines(&format!($($format)+))) };
+    ($($format:tt)+) => {{
+        let text = format!($($format)+);
+        if cfg!(test) { std::eprint!("{text}") } else { $crate::write_stderr(&text) }
+    }};
 }
 
-/// Like `std::eprintln!`, with control characters escaped.
+/// Like `std::eprintln!`, with control characters escaped, and silent if the output is closed.
 #[macro_export]
 macro_rules! eprintln {
-    () => { std::eprintln!() };
-    ($($format:tt)+) => { std::eprintln!("{}", $crate::escape::lines(&format!($($format)+))) };
+    () => { $crate::eprint!("\n") };
+    ($($format:tt)+) => { $crate::eprint!("{}\n", format_args!($($format)+)) };
+}
+
+/// Writes to standard output. If the reader has closed it, the command still finishes its work and keeps its exit code. Any other
+/// failure, such as a full disk, ends the process with exit code 1.
+pub fn write_stdout(text: &str) {
+    if let Err(cause) = std::io::stdout().write_all(escape::lines(text).as_bytes())
+        && cause.kind() != std::io::ErrorKind::BrokenPipe
+    {
+        write_stderr(&format!("rmq-lite: cannot write to standard output: {cause}\n"));
+        std::process::exit(1);
+    }
+}
+
+/// Writes to standard error. There is nowhere to report a failure.
+pub fn write_stderr(text: &str) {
+    let _ = std::io::stderr().write_all(escape::lines(text).as_bytes());
 }
 
 /// The reader of the output has seen enough and closed it, as `head` does.
 #[derive(Debug, thiserror::Error)]
-#[error("nobody reads the output any more")]
+#[error("standard output is closed")]
 pub struct OutputClosed;
 
 /// Prints a line; fails with [`OutputClosed`] when nobody reads it.

@@ -65,7 +65,8 @@ impl GrpcClient {
             }
             let body = to_bytes(Body::new(answer.into_body()), ANSWER_BYTES_MAX).await?;
             // Every answer begins with its status, so this one stands for all.
-            let first = v2::HeartbeatResponse::decode(body.get(PREFIX_BYTES..).context("an empty answer")?)?;
+            let first =
+                v2::HeartbeatResponse::decode(body.get(PREFIX_BYTES..).context("the response is empty")?)?;
             Ok(first.status.unwrap_or_default().code().as_str_name().to_owned())
         })
     }

@@ -21,7 +21,8 @@ use rmq_lite_client::http;
 use super::grpc::GrpcClient;
 use crate::broker::requests::{RecordedAnswer, RecordedRequest};
 use crate::cli::args::ReplayArgs;
-use crate::cli::{instance, print_line};
+use crate::cli::print_line;
+use crate::cli::target::Target;
 use crate::clock::Clock;
 use crate::lifecycle::Lifecycle;
 use crate::remoting::client::Client;
@@ -45,7 +46,7 @@ const LINE_BYTES_MAX: u64 = 64 << 20;
 /// Bytes of a frame that are kept free for the fixed part of its header.
 const HEADER_BYTES: usize = 256;
 /// Stands in for the code of a response that is not awaited.
-const NOT_WAITED_FOR: &str = "not waited for";
+const NOT_WAITED_FOR: &str = "response not awaited";
 /// Requests that a server may hold until it has messages.
 const HELD: [i32; 4] =
     [request::PULL_MESSAGE, request::LITE_PULL_MESSAGE, request::POP_MESSAGE, request::NOTIFICATION];
@@ -64,8 +65,12 @@ pub(in crate::cli) fn has_admin_flag() -> bool {
 }
 
 /// `rmq-lite replay FILE`: 0 when every request that was sent got a response. Reports responses that differ from the recorded ones.
-pub(in crate::cli) async fn replay(args: ReplayArgs, sends_admin: bool) -> anyhow::Result<ExitCode> {
-    let (web, broker) = (instance::web(&args.instance)?, instance::broker(&args.instance)?);
+pub(in crate::cli) async fn replay(
+    args: ReplayArgs,
+    target: &Target,
+    sends_admin: bool,
+) -> anyhow::Result<ExitCode> {
+    let (web, broker) = (target.web().await?, target.broker().await?);
     let Recording { requests, responses } = read(&args.file, args.speed)?;
     let (clock, life) = (Clock::new(), Lifecycle::new());
     let mut clients: BTreeMap<String, Client> = BTreeMap::new();
@@ -84,9 +89,9 @@ pub(in crate::cli) async fn replay(args: ReplayArgs, sends_admin: bool) -> anyho
         let which = || format!("request {}, {}", index + 1, recorded.request);
         let Some(code) = recorded.code() else {
             if !grpc_clients.contains_key(&recorded.client) {
-                let client = GrpcClient::connect(&instance::grpc(&args.instance)?, &life).await;
+                let client = GrpcClient::connect(&target.grpc().await?, &life).await;
                 grpc_clients
-                    .insert(recorded.client.clone(), client.context("the gRPC port cannot be reached")?);
+                    .insert(recorded.client.clone(), client.context("cannot connect to the gRPC port")?);
             }
             let client = grpc_clients.get_mut(&recorded.client).expect("it was just added");
             let call = client.call(&recorded).with_context(which)?;
@@ -107,7 +112,7 @@ pub(in crate::cli) async fn replay(args: ReplayArgs, sends_admin: bool) -> anyho
         }
         if !clients.contains_key(&recorded.client) {
             let client = Client::connect(&*broker, &clock, &life).await;
-            clients.insert(recorded.client.clone(), client.context("the broker cannot be reached")?);
+            clients.insert(recorded.client.clone(), client.context("cannot connect to the broker")?);
         }
         let client = &clients[&recorded.client];
         let request =
@@ -123,7 +128,11 @@ pub(in crate::cli) async fn replay(args: ReplayArgs, sends_admin: bool) -> anyho
         unconfirmed.remove(&recorded.client);
         let former = responses.get(&(recorded.client.clone(), recorded.number));
         if let Some(former) = former.filter(|former| **former != answer) {
-            print_line(format_args!("{}: {answer}, and at first {}", which(), escape::line(former)))?;
+            print_line(format_args!(
+                "{}: the response is {answer}, but {} was recorded",
+                which(),
+                escape::line(former)
+            ))?;
         }
         *answers.entry(answer).or_default() += 1;
     }
@@ -137,7 +146,7 @@ pub(in crate::cli) async fn replay(args: ReplayArgs, sends_admin: bool) -> anyho
     }
     if !left_out.is_empty() {
         let names: Vec<_> = left_out.iter().map(|(name, count)| format!("{name} ({count})")).collect();
-        eprintln!("rmq-lite: admin requests were left out: {}. Add --admin to send them.", names.join(", "));
+        eprintln!("rmq-lite: skipped admin requests: {}. Add --admin to send them.", names.join(", "));
     }
     for (answer, count) in answers {
         print_line(format_args!("{count:>8}  {answer}"))?;
@@ -152,9 +161,7 @@ async fn send_oneway(client: &Client, request: Request) -> anyhow::Result<()> {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    tokio::time::timeout(CALL_LIMIT, sent)
-        .await
-        .map_err(|_| anyhow!("the broker does not accept further requests"))
+    tokio::time::timeout(CALL_LIMIT, sent).await.map_err(|_| anyhow!("the broker stopped reading requests"))
 }
 
 fn fields(recorded: &RecordedRequest) -> FieldList {
@@ -202,7 +209,7 @@ impl Recording {
             );
         };
         let is_grpc = proxy::REQUESTS.iter().any(|(method, _)| *method == recorded.request);
-        ensure!(is_grpc || recorded.code().is_some(), "there is no request {:?}", shorten(&recorded.request));
+        ensure!(is_grpc || recorded.code().is_some(), "unknown request {:?}", shorten(&recorded.request));
         let body = STANDARD.decode(&recorded.body).ok().context("\"body\" is not base64")?;
         ensure!(
             body.len() + fields(&recorded).as_json().len() + HEADER_BYTES <= FRAME_BYTES_MAX,

@@ -75,7 +75,7 @@ pub(super) async fn next_line() -> anyhow::Result<Option<Vec<u8>>> {
 fn within_limit(held: Vec<u8>) -> anyhow::Result<Vec<u8>> {
     ensure!(
         held.len() <= HELD_BYTES_MAX,
-        "a line, a JSON array or a YAML file on standard input may have {} MiB; write one message on each line",
+        "a line, a JSON array or a YAML file on standard input can be at most {} MiB; write one message per line",
         HELD_BYTES_MAX >> 20
     );
     Ok(held)

@@ -36,10 +36,10 @@ pub struct DumpArgs {
     /// Only this queue
     #[arg(long, value_name = "NUMBER")]
     pub queue: Option<i32>,
-    /// Only from this queue offset on
+    /// Start at this queue offset
     #[arg(long, value_name = "OFFSET", default_value_t = 0, hide_default_value = true)]
     pub from: i64,
-    /// At most this many
+    /// Maximum number of messages or entries
     #[arg(long, value_name = "NUMBER", default_value_t = 100)]
     pub count: u64,
     /// Show whole bodies
@@ -89,7 +89,7 @@ pub(super) fn run(args: &DumpArgs) -> anyhow::Result<()> {
     for options in args.place.stores()? {
         let held = hold(&options, false);
         if let Err(cause) = &held {
-            eprintln!("rmq-lite: {cause:#}; what follows may change meanwhile");
+            eprintln!("rmq-lite: {cause:#}; the store may change during the dump");
         }
         let dumped = match (args.queues, args.index) {
             (true, _) => queues(&options, args, &mut out),
@@ -139,7 +139,7 @@ pub(super) fn messages(options: &StoreOptions, args: &DumpArgs, out: &mut impl W
     }
     if bad > 0 {
         eprintln!(
-            "rmq-lite: {bad} bytes are no message and were passed over; `rmq-lite store check` says where"
+            "rmq-lite: skipped {bad} bytes that are not valid messages; run `rmq-lite store check` to locate them"
         );
     }
     Ok(())
@@ -199,7 +199,7 @@ fn print_message(record: &MessageRecord<'_>, args: &DumpArgs, out: &mut impl Wri
         _ => "",
     };
     let packed = if compressed { " compressed" } else { "" };
-    writeln!(out, "    {} bytes of body{packed}, {} tries{kind}", record.body.len(), record.reconsume_times)?;
+    writeln!(out, "    body {} bytes{packed}, {} retries{kind}", record.body.len(), record.reconsume_times)?;
     match body {
         Some(text) if args.body => {
             for line in text.lines() {
@@ -273,7 +273,7 @@ fn index(options: &StoreOptions, args: &DumpArgs, out: &mut impl Write) -> anyho
                 let stored = file.timestamps.0 + i64::from(entry.seconds) * 1_000;
                 writeln!(
                     out,
-                    "{name} {}  hash {}  at {}  stored about {}  older {}",
+                    "{name} {}  hash {}  at {}  stored about {}  previous entry {}",
                     entry.number,
                     entry.key_hash,
                     entry.physical_offset.0,

@@ -30,14 +30,14 @@ pub(super) fn print_report(report: &Report) {
 
 fn verdict(report: &Report) -> String {
     if report.clean {
-        return "clean: everything fits together".to_owned();
+        return "clean: no problems found".to_owned();
     }
     let lost: i64 = report.bad_ranges.iter().map(|range| range.to - range.from).sum();
-    let mut text = format!("{} things are wrong", report.damages);
+    let mut text = format!("found {}", crate::cli::table::counted(report.damages, "problem"));
     if lost > 0 {
         let _ = write!(text, "; {lost} bytes of the commit log hold no readable message");
     } else {
-        text.push_str("; every message of the commit log can be read");
+        text.push_str("; every message in the commit log is readable");
     }
     text
 }

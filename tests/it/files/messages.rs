@@ -142,7 +142,7 @@ fn send_takes_every_form_and_what_tail_prints() {
         (send.stdin.take().unwrap(), BufReader::new(send.stdout.take().unwrap()).lines());
     for object in ["{\"body\": 1}\n", "{\n  \"body\": 2,\n  \"tag\": \"own\"\n}\n"] {
         input.write_all(object.as_bytes()).unwrap();
-        assert!(output.next().unwrap().unwrap().contains(" is in T"));
+        assert!(output.next().unwrap().unwrap().contains(" to topic \"T\""));
     }
     drop(input);
     assert!(send.wait().unwrap().success());

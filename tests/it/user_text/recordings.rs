@@ -127,7 +127,10 @@ async fn replay_sends_admin_requests_only_on_request() {
     lines.extend(std::iter::repeat_n(send, 1_100));
     write_recording(&server, &lines);
     let said = server.home.says("rmq-lite replay recording 2>&1");
-    assert!(said.contains("left out: 215 (1), DELETE_TOPIC_IN_BROKER (1). Add --admin"), "{said}");
+    assert!(
+        said.contains("skipped admin requests: 215 (1), DELETE_TOPIC_IN_BROKER (1). Add --admin"),
+        "{said}"
+    );
     // The queue's index is written a moment after the log.
     let (client, max_offset) =
         (server.client().await, request(request::GET_MAX_OFFSET, &[("topic", "T"), ("queueId", "0")]));
@@ -155,7 +158,7 @@ fn replay_checks_the_whole_file_first() {
         (0, send(1_000), "--speed nan", "a number above 0"),
         (i64::MIN, send(i64::MAX), "", "longer than 365 days"),
         (0, send(i64::MAX), "--speed 1", "longer than 365 days"),
-        (0, line(0, "NO_SUCH", json!({}), b""), "", "line 2: there is no request \"NO_SUCH\""),
+        (0, line(0, "NO_SUCH", json!({}), b""), "", "line 2: unknown request \"NO_SUCH\""),
         (0, line(0, "10", json!({}), &vec![0; 16 << 20]), "", "at most 16777216 bytes"),
         (0, bad_body, "", "line 2: \"body\" is not base64"),
         (0, json!({"lost": 3}), "", "line 2: this is not a line that `rmq-lite record` writes"),

@@ -1,0 +1,33 @@
+//! Checks the topic and group names that a command would create, and says what is wrong with one.
+
+use anyhow::bail;
+
+use crate::broker::name::{
+    DLQ_PREFIX, GROUP_BYTES_MAX, RETRY_PREFIX, RETRY_TOPIC_BYTES_MAX, TOPIC_BYTES_MAX, validate_group,
+    validate_topic,
+};
+
+/// Fails with the reason if no topic can have this name.
+pub(super) fn check_topic(topic: &str) -> anyhow::Result<()> {
+    let is_of_group = topic.starts_with(RETRY_PREFIX) || topic.starts_with(DLQ_PREFIX);
+    check("topic", topic, validate_topic, if is_of_group { RETRY_TOPIC_BYTES_MAX } else { TOPIC_BYTES_MAX })
+}
+
+/// Fails with the reason if no consumer group can have this name.
+pub(super) fn check_group(group: &str) -> anyhow::Result<()> {
+    check("group", group, validate_group, GROUP_BYTES_MAX)
+}
+
+fn check(kind: &str, name: &str, validate: fn(&str) -> Result<(), String>, max: usize) -> anyhow::Result<()> {
+    if validate(name).is_ok() {
+        return Ok(());
+    }
+    let reason = match name.chars().find(|letter| validate(letter.encode_utf8(&mut [0; 4])).is_err()) {
+        Some(letter) => format!(
+            "it contains illegal characters such as \"{letter}\"; use only a-z, A-Z, 0-9, \"_\", \"-\", \"%\" and \"|\""
+        ),
+        None if name.is_empty() => "it is empty".to_owned(),
+        None => format!("it has {} characters; use at most {max}", name.len()),
+    };
+    bail!("invalid {kind} name \"{}\": {}", crate::escape::line(name), crate::escape::line(&reason))
+}
