@@ -6,6 +6,7 @@ mod assignment;
 mod backends;
 mod broker_slots;
 mod cli;
+mod cli_reference;
 mod compatibility;
 mod console;
 mod contract;

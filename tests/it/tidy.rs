@@ -7,7 +7,7 @@ mod documentation;
 mod imports;
 
 /// Returns the Rust files of all packages of the workspace.
-fn sources() -> Vec<(PathBuf, String)> {
+pub fn sources() -> Vec<(PathBuf, String)> {
     [rust_files("src"), rust_files("crates")].concat()
 }
 
@@ -47,7 +47,7 @@ fn is_in(path: &Path, place: &str) -> bool {
 }
 
 /// Returns the lines of product code with their numbers: those before a file's own tests.
-fn product_lines<'a>(path: &Path, text: &'a str) -> Vec<(usize, &'a str)> {
+pub fn product_lines<'a>(path: &Path, text: &'a str) -> Vec<(usize, &'a str)> {
     let is_test_file = path.components().any(|part| {
         let name = part.as_os_str().to_str().unwrap_or_default();
         ["tests", "tests.rs", "docs.rs", "contract", "contract.rs"].contains(&name)
