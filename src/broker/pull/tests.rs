@@ -138,7 +138,12 @@ async fn refuses_bad_expressions() {
     for (kind, text, code, remark) in [
         ("SQL92", "n >", response::SUBSCRIPTION_PARSE_FAILED, place),
         ("SQL92", "n > 1", response::SUCCESS, ""),
-        ("XPATH", "//a", response::SUBSCRIPTION_PARSE_FAILED, "unknown filter type \"XPATH\""),
+        (
+            "XPATH",
+            "//a",
+            response::SUBSCRIPTION_PARSE_FAILED,
+            "unknown filter type \"XPATH\"; use TAG or SQL92",
+        ),
         ("TAG", "a || b", response::SUCCESS, ""),
     ] {
         let answer = client.call(request::CHECK_CLIENT_CONFIG, &[], check(kind, text)).await;

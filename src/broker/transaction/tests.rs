@@ -206,7 +206,7 @@ async fn decisions_that_fit_nothing() {
     // "Not known yet" and an invalid decision are answered, and change nothing.
     for (decision, code, remark) in [
         ("0", response::SUCCESS, "the transaction stays open"),
-        ("5", response::SYSTEM_ERROR, "commitOrRollback field wrong: 5 is not 8 to commit"),
+        ("5", response::SYSTEM_ERROR, "commitOrRollback field wrong: got 5, expected 8 (commit)"),
     ] {
         let answer = end(&mut client, &sent, decision, false).await;
         assert!(answer.code == code && refusal(&answer).1.starts_with(remark), "{:?}", answer.remark);
@@ -215,7 +215,7 @@ async fn decisions_that_fit_nothing() {
     for decision in [COMMIT, ROLLBACK] {
         let twice = end(&mut client, &sent, decision, false).await;
         assert_eq!(twice.code, response::SYSTEM_ERROR);
-        assert!(refusal(&twice).1.contains("queue offset 0 was committed"), "{:?}", twice.remark);
+        assert!(refusal(&twice).1.contains("queue offset 0 was already committed"), "{:?}", twice.remark);
     }
     assert_eq!(end(&mut client, &other, ROLLBACK, false).await.code, 0);
     assert_eq!(end(&mut client, &other, COMMIT, false).await.code, response::SYSTEM_ERROR);

@@ -144,7 +144,7 @@ async fn a_failure_names_the_similar_topic() {
         let (_, problem) = call(&rig, path, json!({"topic": "ordres", least: 1, "timeout": "1ms"})).await;
         let detail = problem["detail"].as_str().unwrap();
         assert!(
-            detail.contains("the topic orders has messages") && detail.contains("misspelt-topic"),
+            detail.contains("did you mean topic \"orders\"") && detail.contains("misspelt-topic"),
             "{detail}"
         );
         assert_eq!(problem["findings"][0]["evidence"]["near"], "orders");

@@ -122,10 +122,10 @@ mod tests {
             assert_eq!(json_difference(body, wanted), None, "{wanted}");
         }
         for (wanted, why) in [
-            ("order.id=4", "order.id in its body is 42, not 4"),
-            ("order.lines[1]", "its body has no order.lines[1]"),
-            ("order.lines.x", "its body has no order.lines.x"),
-            ("order.id.x", "its body has no order.id.x"),
+            ("order.id=4", "`order.id` in its body is 42, not 4"),
+            ("order.lines[1]", "its body has no field `order.lines[1]`"),
+            ("order.lines.x", "its body has no field `order.lines.x`"),
+            ("order.id.x", "its body has no field `order.id.x`"),
         ] {
             assert_eq!(json_difference(body, wanted).as_deref(), Some(why));
         }

@@ -38,7 +38,7 @@ pub struct Group {
     pub delayed: Option<i64>,
     /// Dead letters that were neither resent nor purged.
     pub dead_letters: Option<i64>,
-    /// Messages delivered to the group since the broker started; not from Apache brokers.
+    /// Messages delivered to the group since the broker started; not available from Apache brokers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub messages_out: Option<u64>,
     pub topics: Vec<GroupTopic>,
@@ -94,9 +94,9 @@ pub struct GroupQueue {
     /// The offset of the next message to consume; null before the first commit.
     pub committed: Option<i64>,
     pub lag: Option<i64>,
-    /// The first pending message; always null from `rmq-lite console`.
+    /// The first pending message; always null in `rmq-lite console`.
     pub waiting: Option<FirstPendingMessage>,
-    /// Only from `rmq-lite console`, when several brokers have the topic.
+    /// Only in `rmq-lite console`, when several brokers have the topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broker_name: Option<String>,
 }
@@ -166,7 +166,7 @@ pub struct MovedOffset {
     /// The previous committed offset; null if the group has consumed nothing of the queue.
     pub before: Option<i64>,
     pub after: i64,
-    /// Only from `rmq-lite console`, when several brokers have the topic.
+    /// Only in `rmq-lite console`, when several brokers have the topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broker_name: Option<String>,
 }

@@ -54,7 +54,7 @@ pub struct TopicDetail {
     pub topic: Topic,
     /// Created because a client requested its route, and deleted unless it is used. Lists omit such topics.
     pub provisional: bool,
-    /// Messages delivered to all groups since the broker started; not from `rmq-lite console`.
+    /// Messages delivered to all groups since the broker started; not available in `rmq-lite console`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub messages_out: Option<u64>,
     pub queues: Vec<Queue>,
@@ -67,11 +67,11 @@ pub struct TopicDetail {
 pub struct Queue {
     pub queue_id: i32,
     pub min_offset: Option<i64>,
-    /// One past the last message.
+    /// The offset that the next message will get.
     pub max_offset: Option<i64>,
     pub messages: Option<i64>,
     pub last_stored_ms: Option<i64>,
-    /// Only from `rmq-lite console`, when several brokers have the topic.
+    /// Only in `rmq-lite console`, when several brokers have the topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broker_name: Option<String>,
 }
