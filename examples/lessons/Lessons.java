@@ -11,13 +11,13 @@ import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.remoting.protocol.heartbeat.MessageModel;
 
-/** The code of the lessons with rocketmq-client: {@code Lessons SNIPPET TOPIC GROUP}. Finds the server by NAMESRV_ADDR. */
+/** The lessons' snippets for rocketmq-client: {@code Lessons SNIPPET TOPIC GROUP}. Reads the address from NAMESRV_ADDR. */
 public class Lessons {
   /** The usual 3 s are too short for a JVM that starts on a busy machine. */
   static final int LIMIT_MS = 30_000;
   /** How soon a new master is found; 30 s by default. */
   static final int ROUTE_MS = 1_000;
-  /** Stands for a database that all producers of the group share. */
+  /** Simulates a database that all producers of the group share. */
   static final Set<String> booked = ConcurrentHashMap.newKeySet();
 
   public static void main(String[] args) throws Exception {
@@ -39,7 +39,7 @@ public class Lessons {
     }
   }
 
-  /** Sends 1, 2, 3 and so on, without end. */
+  /** Sends 1, 2, 3 and so on, forever. */
   static void count(DefaultMQProducer producer, String topic) throws InterruptedException {
     for (int number = 1; ; number++) {
       var key = List.of("C", "A", "B").get(number % 3);
@@ -61,7 +61,7 @@ public class Lessons {
         // snippet send
         SendResult sent = producer.send(message);
         if (sent.getSendStatus() != SendStatus.SEND_OK)
-          throw new IllegalStateException("not safe: " + sent);
+          throw new IllegalStateException("send failed: " + sent);
         // end
         break;
       case "send-by-key":
@@ -71,7 +71,7 @@ public class Lessons {
         break;
       case "transaction":
         // snippet transaction
-        // Half message, executeLocalTransaction, its decision.
+        // Sends a half message, then calls executeLocalTransaction.
         producer.sendMessageInTransaction(message, null);
         // end
         break;
@@ -89,11 +89,11 @@ public class Lessons {
         // end
         break;
       default:
-        throw new IllegalArgumentException("there is no snippet " + snippet);
+        throw new IllegalArgumentException("unknown snippet: " + snippet);
     }
   }
 
-  /** A is booked, B fails, and C is booked without the producer hearing of it. */
+  /** A is booked, B fails, and C is booked but its outcome is reported as unknown. */
   static class Books implements TransactionListener {
     public LocalTransactionState executeLocalTransaction(Message half, Object argument) {
       if (half.getKeys().equals("B")) return LocalTransactionState.ROLLBACK_MESSAGE;

@@ -7,7 +7,7 @@ import org.apache.rocketmq.client.apis.consumer.FilterExpression;
 import org.apache.rocketmq.client.apis.consumer.SimpleConsumer;
 import org.apache.rocketmq.client.apis.message.MessageView;
 
-/** The code of the lesson pop with rocketmq-client-java: {@code Pop pop TOPIC GROUP}. Finds the server by ROCKETMQ_ENDPOINTS. */
+/** The POP snippets for rocketmq-client-java: {@code Pop pop TOPIC GROUP}. Reads the address from ROCKETMQ_ENDPOINTS. */
 public class Pop {
   static SimpleConsumer consumer;
 
@@ -22,8 +22,8 @@ public class Pop {
       .build();
     while (true) {
       // snippet pop
-      var lent = consumer.receive(1, Duration.ofMinutes(1));
-      for (MessageView message : lent) {
+      var messages = consumer.receive(1, Duration.ofMinutes(1));
+      for (MessageView message : messages) {
         handle(message);
         consumer.ack(message);
       }

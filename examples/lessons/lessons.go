@@ -1,4 +1,4 @@
-// The code of the lessons with rocketmq-client-go: lessons SNIPPET TOPIC GROUP. Finds the server by NAMESRV_ADDR.
+// The lessons' snippets for rocketmq-client-go: lessons SNIPPET TOPIC GROUP. Reads the address from NAMESRV_ADDR.
 package main
 
 import (
@@ -19,7 +19,7 @@ var (
 	ctx    = context.Background()
 	server = []string{os.Getenv("NAMESRV_ADDR")}
 	keys   = []string{"A", "B", "C"}
-	// Stands for a database that all producers of the group share.
+	// Simulates a database that all producers of the group share.
 	booked sync.Map
 )
 
@@ -54,12 +54,12 @@ func send(snippet, topic, group string) {
 				// snippet send
 				sent, err := p.SendSync(ctx, message)
 				if err != nil || sent.Status != primitive.SendOK {
-					log.Fatal("not safe: ", sent, err)
+					log.Fatal("send failed: ", sent, err)
 				}
 				// end
 			case "send-by-key":
 				// snippet send-by-key
-				// Made WithQueueSelector(NewHashQueueSelector()).
+				// Needs WithQueueSelector(NewHashQueueSelector()).
 				_, err = p.SendSync(ctx, message.WithShardingKey(key))
 				// end
 			case "delay-level":
@@ -73,14 +73,14 @@ func send(snippet, topic, group string) {
 				_, err = p.SendSync(ctx, message)
 				// end
 			default:
-				log.Fatal("there is no snippet ", snippet)
+				log.Fatal("unknown snippet: ", snippet)
 			}
 			check(err)
 		}
 	}
 }
 
-// count sends 1, 2, 3 and so on, without end.
+// count sends 1, 2, 3 and so on, forever.
 func count(p rocketmq.Producer, topic string) {
 	for number := 1; ; number++ {
 		message := primitive.NewMessage(topic, []byte(fmt.Sprint(number))).WithKeys([]string{keys[(number-1)%3]})
@@ -93,7 +93,7 @@ func count(p rocketmq.Producer, topic string) {
 	}
 }
 
-// In these books A is booked, B fails, and C is booked without the producer hearing of it.
+// A is booked, B fails, and C is booked but its outcome is reported as unknown.
 type books struct{}
 
 func (books) ExecuteLocalTransaction(half *primitive.Message) primitive.LocalTransactionState {
@@ -124,7 +124,7 @@ func transact(topic, group string) {
 	for _, key := range keys {
 		message := primitive.NewMessage(topic, []byte("1")).WithKeys([]string{key})
 		// snippet transaction
-		// Half message, ExecuteLocalTransaction, its decision.
+		// Sends a half message, then calls ExecuteLocalTransaction.
 		_, err = p.SendMessageInTransaction(ctx, message)
 		// end
 		check(err)
@@ -144,7 +144,7 @@ func consume(snippet, topic, group string) {
 	check(c.Subscribe(topic, consumer.MessageSelector{}, func(_ context.Context, batch ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		if snippet == "orderly" {
 			// snippet orderly
-			// In Subscribe, of one made WithConsumerOrder(true):
+			// In the Subscribe callback; needs WithConsumerOrder(true).
 			if handle(batch) {
 				return consumer.ConsumeSuccess, nil
 			}
@@ -152,7 +152,7 @@ func consume(snippet, topic, group string) {
 			// end
 		}
 		// snippet consume
-		if handle(batch) { // in the function given to Subscribe
+		if handle(batch) { // in the Subscribe callback
 			return consumer.ConsumeSuccess, nil
 		}
 		return consumer.ConsumeRetryLater, nil

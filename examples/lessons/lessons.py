@@ -1,4 +1,4 @@
-"""The code of the lessons with rocketmq-python-client: lessons.py SNIPPET TOPIC GROUP. Finds the server by ROCKETMQ_ENDPOINTS."""
+"""The lessons' snippets for rocketmq-python-client: lessons.py SNIPPET TOPIC GROUP. Reads the address from ROCKETMQ_ENDPOINTS."""
 import itertools
 import os
 import sys
@@ -13,7 +13,7 @@ from rocketmq.v5.util import Misc
 Misc._Misc__LOCAL_IP = "127.0.0.1"
 
 server = ClientConfiguration(os.environ["ROCKETMQ_ENDPOINTS"], Credentials(), request_timeout=30)
-# Stands for a database that all producers share.
+# Simulates a database that all producers share.
 booked = set()
 
 
@@ -35,7 +35,7 @@ class Books(TransactionChecker):
 def send(snippet, producer, message, key):
     if snippet == "send":
         # snippet send
-        producer.send(message)  # raises unless it is safe
+        producer.send(message)  # raises an exception on failure
         # end
     elif snippet == "send-again":
         # snippet send-again
@@ -62,7 +62,7 @@ def send(snippet, producer, message, key):
         # end
     elif snippet == "delay-level":
         # snippet delay-level
-        # gRPC has no levels, only times.
+        # gRPC has delivery times, not delay levels.
         message.delivery_timestamp = int(time.time()) + 60
         producer.send(message)
         # end
@@ -73,7 +73,7 @@ def send(snippet, producer, message, key):
         producer.send(message)
         # end
     else:
-        sys.exit(f"there is no snippet {snippet}")
+        sys.exit(f"unknown snippet: {snippet}")
 
 
 def produce(snippet, topic):
@@ -102,11 +102,11 @@ class Listener(MessageListener):
 def consume(snippet, topics, group, member="cache-1"):
     if snippet == "broadcast":
         # snippet broadcast
-        # gRPC has no broadcasting: a group for each member.
+        # gRPC has no broadcasting: use one group per consumer.
         group = f"{group}-{member}"
         # end
     # snippet orderly
-    # In order if the group is: updateSubGroup -o true.
+    # Needs an orderly group: mqadmin updateSubGroup -o true.
     PushConsumer(server, group, Listener(), topics).startup()
     # end
 

@@ -1,4 +1,4 @@
-// The code of the lesson pop with rocketmq-clients: pop pop TOPIC GROUP. Finds the server by ROCKETMQ_ENDPOINTS.
+// The POP snippets for rocketmq-clients: pop pop TOPIC GROUP. Reads the address from ROCKETMQ_ENDPOINTS.
 package main
 
 import (
@@ -26,13 +26,13 @@ func main() {
 	}
 	for {
 		// snippet pop
-		lent, err := c.Receive(ctx, 1, time.Minute)
-		for _, message := range lent {
+		messages, err := c.Receive(ctx, 1, time.Minute)
+		for _, message := range messages {
 			handle(message)
 			check(c.Ack(ctx, message))
 		}
 		// end
-		if err != nil { // also when no message has come
+		if err != nil { // also when no message is available
 			log.Print(err)
 			time.Sleep(time.Second)
 		}

@@ -13,10 +13,13 @@ use rmq_lite_lessons::lesson::{self, Code, Ending, Programs, Session, Topology};
 pub use rmq_lite_lessons::{DemoArgs, Language};
 
 use super::args::StartArgs;
+use super::start::Running;
 use super::{exit_code, misused};
-use crate::config::{Choices, Role, Settings};
+use crate::config::{self, Choices, Role, Settings};
 use crate::os::Signals;
 use crate::server::Endpoints;
+use crate::server_file;
+use crate::web::api::lesson::install;
 
 mod host;
 
@@ -27,11 +30,11 @@ const NAME: &str = "demo";
 
 /// A package can include only files below its own folder, so the lessons get these from here.
 const PROGRAMS: Programs = &[
-    (Code::Java, "Java", include_str!("../../examples/lessons/Lessons.java")),
-    (Code::Java, "Java", include_str!("../../examples/lessons/Pop.java")),
-    (Code::Go, "Go", include_str!("../../examples/lessons/lessons.go")),
-    (Code::Go, "Go", include_str!("../../examples/lessons/pop.go")),
-    (Code::Python, "Python", include_str!("../../examples/lessons/lessons.py")),
+    (Code::Java, include_str!("../../examples/lessons/Lessons.java")),
+    (Code::Java, include_str!("../../examples/lessons/Pop.java")),
+    (Code::Go, include_str!("../../examples/lessons/lessons.go")),
+    (Code::Go, include_str!("../../examples/lessons/pop.go")),
+    (Code::Python, include_str!("../../examples/lessons/lessons.py")),
 ];
 
 /// `rmq-lite demo [LESSON]` and `rmq-lite demo exercise [NUMBER]`
@@ -64,7 +67,7 @@ fn lesson_settings(lesson: Lesson, former: Option<&Endpoints>) -> anyhow::Result
         raft: (topology == Topology::Raft).then_some(3),
         slave,
         slave_port: slave.then_some(0),
-        name: Some(NAME.to_owned()),
+        name: Some(free_name(former)),
         ephemeral: true,
         log: Some("off".to_owned()),
         ..Choices::default()
@@ -72,9 +75,20 @@ fn lesson_settings(lesson: Lesson, former: Option<&Endpoints>) -> anyhow::Result
     Ok(Settings::resolve(Role::Everything, choices)?)
 }
 
+/// Returns a name that no running server has, so that the lesson's suggested commands cannot reach another server.
+fn free_name(former: Option<&Endpoints>) -> String {
+    let taken = server_file::all();
+    let is_free = |name: &String| !config::data_dir(Some(name), None).is_ok_and(|dir| taken.contains(&dir));
+    let numbered = (2..=taken.len() + 1).map(|number| format!("{NAME}-{number}"));
+    let mut names =
+        former.map(|former| former.name.clone()).into_iter().chain([NAME.to_owned()]).chain(numbered);
+    names.find(is_free).expect("there are more names than running servers")
+}
+
 /// Runs a lesson on a server, and on a new one whenever the reader goes back.
 async fn serve_lesson(mut settings: Settings, lesson: Lesson, args: &DemoArgs) -> ExitCode {
     let mut session = Session::new(lesson, args, PROGRAMS);
+    install(session.driver());
     let mut signals = match Signals::new() {
         Ok(signals) => signals,
         Err(cause) => return misused(&cause),
@@ -94,15 +108,21 @@ async fn serve_lesson(mut settings: Settings, lesson: Lesson, args: &DemoArgs) -
         };
         let running = Rc::into_inner(server).expect("only the future of the run shared it").running;
         let former = running.endpoints().clone();
-        running.stop(&mut signals).await;
         if let Some(code) = code {
+            running.stop(&mut signals).await;
             return code;
         }
-        settings = match lesson_settings(lesson, Some(&former)) {
+        stop_for_restart(running).await;
+        settings = match lesson_settings(session.lesson(), Some(&former)) {
             Ok(settings) => settings,
             Err(cause) => return misused(&cause),
         };
     }
+}
+
+/// Stops a server and releases its store, which [`Running::stop`] leaves to the end of the process.
+async fn stop_for_restart(running: Running) {
+    running.server.stop().await;
 }
 
 fn run_exercise(args: &ExerciseArgs) -> ExitCode {

@@ -29,6 +29,7 @@ pub(super) async fn serve(settings: Settings, until_stdin_closes: bool) -> ExitC
         Err(cause) => return misused(&cause),
     };
     let hold = log::Hold::start();
+    let _lessons = rmq_lite_lessons::lesson::ConsoleLessons::enable(crate::web::api::lesson::install);
     let server = match Running::start(&settings).await {
         Ok(server) => server,
         Err(code) => return code,

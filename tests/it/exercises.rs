@@ -19,18 +19,22 @@ fn list_and_refusals() {
         assert_eq!(home.says(&format!("rmq-lite demo exercise --lang {language}")).lines().count(), 8);
     }
     assert!(home.refuses("rmq-lite demo exercise 9").contains("1..=8"));
-    assert!(home.refuses("rmq-lite demo exercise 1 --starter .").contains("name a new directory"));
+    assert!(home.refuses("rmq-lite demo exercise 1 --starter .").contains("choose a new directory"));
 }
 
 /// The right reports do not pass unless the work behind them was done as the task says.
 #[test]
 fn shortcuts_do_not_pass() {
     for (number, attempt, said) in [
-        (2, &*format!("rmq-lite consume orders -g warehouse; {STEPS}"), "right by luck"),
-        (3, PAYMENTS, "No consumer of the group billing has received p1"),
-        (3, &format!("rmq-lite consume payments -g billing --count 6; {PAYMENTS}"), "not all is committed"),
-        (4, "rmq-lite consume orders -g shipping; rmq-lite send done x --key order-2", "that are not paid"),
-        (5, "rmq-lite send invoices 12.50 --key invoice-7", "has not come back"),
+        (2, &*format!("rmq-lite consume orders -g warehouse; {STEPS}"), "only by chance"),
+        (3, PAYMENTS, r#"group "billing" has received p1"#),
+        (
+            3,
+            &format!("rmq-lite consume payments -g billing --count 6; {PAYMENTS}"),
+            "some offsets are not committed",
+        ),
+        (4, "rmq-lite consume orders -g shipping; rmq-lite send done x --key order-2", "unpaid orders"),
+        (5, "rmq-lite send invoices 12.50 --key invoice-7", "has not been resent"),
         (6, "rmq-lite send reminders x --key order-1", "after 0 minutes"),
         (
             8,

@@ -3,6 +3,7 @@
 
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
+use std::process::Command;
 
 use rmq_lite::clock::Clock;
 use rmq_lite::lifecycle::Lifecycle;
@@ -10,48 +11,103 @@ use rmq_lite::remoting::client::Client;
 use rmq_lite::wire::code::request::PULL_MESSAGE;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::environment::command;
+use crate::environment::{SHELL, command, isolate, path_with_program};
 use crate::kit::{LIMIT, request};
 use crate::pty::{Terminal, screen};
 
-/// The end of the question after each step.
-const ASKED: &str = "q ends";
+mod hosted;
 
-/// Runs a lesson and keeps its recording; returns what stays on the screen, after checking that every step has all its parts.
-fn lesson(name: &str, steps: usize, language: &str, columns: u16) -> String {
-    let explain = if (language == "en") == (columns == 80) { "" } else { " --explain" };
-    let mut terminal = Terminal::run(&format!("demo {name} --fast --lang {language}{explain}"), columns);
-    let (code, shown) = (terminal.end(""), terminal.screen());
-    terminal.keep(&format!("{name}-{language}-{columns}"));
-    assert_eq!(code, Some(0), "{shown}");
-    let labels = if language == "en" {
-        ["claim", "we do", "it holds", "why"]
-    } else {
-        ["论断", "做法", "成立", "原因"]
-    };
-    for label in labels.map(|label| format!("\n  {label}  ")).iter().map(|it| &**it).chain([
-        "  Java  ",
-        "  Go  ",
-        "  Python",
-        "  mqadmin ",
-    ]) {
-        assert_eq!(shown.matches(label).count(), steps, "{label} in {shown}");
+/// A part of the prompt below each step.
+const ASKED: &str = "q: quit";
+
+/// Asserts that a step and its prompt fit 80 × 24, with the cursor in the last row.
+fn assert_fits(step: &str) {
+    assert!(step.lines().count() < 24, "{} rows:\n{step}", step.lines().count());
+    for line in step.lines() {
+        assert!(console::measure_text_width(line) <= 80, "too long: {line}");
     }
-    let width = |line: &str| line.chars().map(|letter| if letter >= '\u{2e80}' { 2 } else { 1 }).sum::<u16>();
-    // Also the lines that were drawn over. Commands are not broken, so that they can be copied.
-    for line in terminal.output.lines().map(screen).filter(|line| !line.contains(" mqadmin ")) {
-        assert!(width(&line) <= columns, "too long: {line}");
-    }
-    assert_eq!(shown.lines().any(|line| line.contains("Java  ") && line.ends_with("Python")), columns == 200);
-    shown
 }
 
-/// Runs a lesson in both languages at both widths; returns the narrow English one.
-fn both(name: &str, steps: usize) -> String {
-    for (language, columns) in [("zh", 80), ("zh", 200), ("en", 200)] {
-        lesson(name, steps, language, columns);
+/// Returns the step that is on the screen, from its heading to its prompt.
+fn current_step(terminal: &Terminal) -> String {
+    let shown = terminal.screen();
+    let is_heading = |line: &&str| line.contains(", step ") || line.contains("，第 ");
+    let heading = shown.lines().rfind(|line| !line.starts_with(' ') && is_heading(line)).unwrap();
+    shown[shown.rfind(heading).unwrap()..].to_owned()
+}
+
+/// Steps through a lesson at 80 × 24 and keeps its recording. Checks each step in each code language, and in English pastes its
+/// commands into a shell. Returns what stays on the screen.
+fn stepped(name: &str, steps: usize, language: &str) -> String {
+    let (prompt, labels) = if language == "en" {
+        (ASKED, ["claim", "action", "result", "why"])
+    } else {
+        ("q：退出", ["论断", "做法", "结果", "原因"])
+    };
+    let mut terminal = Terminal::run(&format!("demo {name} --fast --step --lang {language}"), 80);
+    for number in 1..=steps {
+        let heading = if language == "en" {
+            format!(", step {number} of {steps}: ")
+        } else {
+            format!("，第 {number} 步，共 {steps} 步：")
+        };
+        let next = if number == 1 { "" } else { "\r" };
+        for (key, code) in [(next, "Java"), ("c", "Go"), ("c", "Python"), ("c", "Java")] {
+            terminal.answer(key, prompt);
+            let step = current_step(&terminal);
+            assert_fits(&step);
+            assert!(step.contains('│'), "no drawing: {step}");
+            assert_eq!(terminal.screen().matches(&heading).count(), 1, "{heading} in {step}");
+            for label in labels.into_iter().chain(["Java", "Go", "Python"]) {
+                let expected = usize::from(labels.contains(&label) || label == code);
+                assert_eq!(step.matches(&format!("\n  {label}  ")).count(), expected, "{label} in {step}");
+            }
+        }
+        if language == "en" {
+            paste_commands(&current_step(&terminal), terminal.home.path());
+        }
     }
-    lesson(name, steps, "en", 80)
+    assert_eq!(terminal.end("\r"), Some(0), "{}", terminal.screen());
+    terminal.keep(&format!("{name}-{language}-80"));
+    terminal.screen()
+}
+
+/// Runs the lines of a step that are commands, unchanged, in a shell.
+fn paste_commands(step: &str, home: &Path) {
+    let commands: Vec<_> =
+        step.lines().filter(|line| line.starts_with("  rmq-lite ") || line.starts_with("  curl ")).collect();
+    assert!(!commands.is_empty(), "no command: {step}");
+    for line in commands {
+        let mut shell = Command::new(SHELL);
+        let done =
+            isolate(&mut shell, home).env("PATH", path_with_program()).args(["-c", line]).output().unwrap();
+        let is_missing = line.starts_with("  curl ") && done.status.code() == Some(127);
+        let output = String::from_utf8_lossy(&done.stdout) + String::from_utf8_lossy(&done.stderr);
+        let has_worked = done.status.success() && !output.is_empty() && !output.contains("Exception");
+        assert!(has_worked || is_missing, "{line}: {output}");
+    }
+}
+
+/// Runs a lesson without waiting, with `--explain` and all code languages, which a wide terminal shows side by side.
+fn explained(name: &str, language: &str, columns: u16) {
+    let line = format!("demo {name} --auto --fast --explain --code java,go,python --lang {language}");
+    let mut terminal = Terminal::run(&line, columns);
+    let (code, shown) = (terminal.end(""), terminal.screen());
+    terminal.keep(&format!("{name}-{language}-{columns}-explain"));
+    assert_eq!(code, Some(0), "{shown}");
+    // Also the lines that were drawn over.
+    for line in terminal.output.lines().map(screen) {
+        assert!(console::measure_text_width(&line) <= columns.into(), "too long: {line}");
+    }
+    assert_eq!(shown.lines().any(|line| line.contains("Java  ") && line.ends_with("Python")), columns == 200);
+}
+
+/// Runs a lesson in both languages; returns the English screen.
+fn both(name: &str, steps: usize) -> String {
+    explained(name, "zh", 80);
+    explained(name, "en", 200);
+    stepped(name, steps, "zh");
+    stepped(name, steps, "en")
 }
 
 /// Runs a command at the server of a lesson, and returns what it prints.
@@ -66,13 +122,14 @@ fn beside(lesson: &Terminal, line: &str) -> String {
 fn ordered() {
     let told = both("ordered", 7);
     assert!(told.contains("consumer-1 │ A·create C·create A·pay C·pay †"), "{told}");
+    assert!(told.contains("queue 0    │ D·create·✓ F·create·✓ D·pay·✗ F·pay·… D·ship·… F·ship·…"), "{told}");
 }
 
 /// No money is lost, whoever dies.
 #[test]
 fn transaction() {
     let told = both("transaction", 5);
-    assert!(told.contains("│ op:   - ") && told.contains("│ op:   t1 t2 t3 t4 t5"), "{told}");
+    assert!(told.contains("│ half: t1; op: - ") && told.contains("; op: t1 t2 t3 t4 t5"), "{told}");
 }
 
 /// A message that always fails goes through all retries to the dead letters, and back.
@@ -118,7 +175,7 @@ fn pop() {
 #[test]
 fn zero_loss() {
     let told = both("zero-loss", 6);
-    assert!(told.contains("before cut │ p1 p2\n  after cut  │ p1\n"), "{told}");
+    assert!(told.contains("before     │ p1 p2\n  after      │ p1\n"), "{told}");
 }
 
 /// A slave serves readers, and has all that a SYNC_MASTER has acknowledged.
@@ -140,15 +197,16 @@ fn failover() {
 fn going_back() {
     let mut terminal = Terminal::run("demo ordered --fast --step", 80);
     terminal.answer("", ASKED);
-    assert!(terminal.answer("b", ASKED).contains("\n1  Queues in turn"));
-    for title in ["\n2  ", "\n3  ", "\n4  A consumer dies"] {
+    assert!(terminal.answer("b", ASKED).contains("step 1 of 7: Round robin"));
+    for title in ["step 2 of 7", "step 3 of 7", "step 4 of 7: A consumer crashes"] {
         assert!(terminal.answer("x\r", ASKED).contains(title));
     }
     assert!(!beside(&terminal, "client list").contains("consumer-1"));
     let again = terminal.answer("b", ASKED);
-    assert!(again.contains("\n3  One consumer") && again.matches("it holds").count() == 1, "{again}");
+    assert!(again.contains("step 3 of 7") && again.matches("  result  ").count() == 1, "{again}");
     assert!(beside(&terminal, "client list").contains("consumer-1"));
-    assert!(terminal.answer("\r", ASKED).contains("C·pay came again"));
+    assert!(terminal.answer("\r", ASKED).contains("C·pay was redelivered"));
+    assert!(terminal.answer("r", ASKED).contains("step 1 of 7"));
     assert_eq!(terminal.end("q"), Some(0));
     terminal.keep("going-back");
 }
@@ -162,9 +220,9 @@ fn drawings_move() {
     let lines = terminal.output.lines().map(screen);
     let places: Vec<_> =
         lines.filter_map(|line| Some(line.strip_suffix("│ tea")?.trim().to_owned())).collect();
-    assert_eq!(places[..4], ["waiting", "queue 0", "queue 0", "phone"]);
+    assert_eq!(places[..4], ["pending", "queue 0", "queue 0", "phone"]);
     assert!(
-        shown.contains("ms.\n  waiting    │\n  queue 0    │ tea\n  phone      │ tea\n  it holds"),
+        shown.contains("ms.\n  pending    │\n  queue 0    │ tea\n  phone      │ tea\n  result"),
         "{shown}"
     );
     kill_process(Pid::from_child(&terminal.child), Signal::INT).unwrap();
@@ -217,25 +275,21 @@ fn frames_and_bytes() {
 #[test]
 fn mistakes_of_brought_clients() {
     for (lesson, line, mistake) in [
-        ("ordered --bring producer", "send others 1 --key A", "the topic others, not to orders"),
+        ("ordered --bring producer", "send others 1 --key A", r#"topic "others"; expected "orders""#),
         ("ordered --bring producer", "send orders 1 --key \u{1b}[2J", "has the key \".[2J\""),
-        ("ordered --bring producer", "send orders 2 --key A", "Step 1 of order A was due"),
-        ("ordered --bring producer", "send orders 1 --key A --count 2", "Order A is in the queues"),
-        ("failover --bring producer", "send bids 2 --key A", "1 was due, and \"2\" came"),
-        ("ha --bring producer", "send others 1 --key A", "the topic others, not to tickets"),
-        ("delay --bring producer", "send reminders 1 --key A", "A came at once"),
-        ("zero-loss --bring producer", "send payments 1 --key A", "A is no half message"),
+        ("ordered --bring producer", "send orders 2 --key A", "Expected event 1 of order A"),
+        ("ordered --bring producer", "send orders 1 --key A --count 2", "Order A is in queues"),
+        ("failover --bring producer", "send bids 2 --key A", "Expected 1, but received \"2\""),
+        ("ha --bring producer", "send others 1 --key A", r#"topic "others"; expected "tickets""#),
+        ("delay --bring producer", "send reminders 1 --key A", "A was delivered immediately"),
+        ("zero-loss --bring producer", "send payments 1 --key A", "A is not a half message"),
         ("transaction --bring producer", "send transfers 1 --key B --transaction commit", "B was committed"),
         (
             "transaction --bring producer",
             "send transfers 1 --key C --transaction commit",
-            "before the server asked",
+            "before the transaction check",
         ),
-        (
-            "retry --bring consumer",
-            "consume invoices --group printers --count 3",
-            "It answered that B has succeeded",
-        ),
+        ("retry --bring consumer", "consume invoices --group printers --count 3", "returned success for B"),
     ] {
         let mut terminal = Terminal::run(&format!("demo {lesson} --fast --step"), 200);
         terminal.answer("", "Start your client now");
@@ -246,15 +300,15 @@ fn mistakes_of_brought_clients() {
         assert!(terminal.screen().contains("this claim does not hold: Your "));
     }
     let mut terminal = Terminal::run("demo delay --bring consumer --fast --step --lang zh", 80);
-    for (keys, group, verdict) in [("", "others", "它在组 others 里"), ("\r", "phones", "完成了任务")]
+    for (keys, group, verdict) in [("", "others", "它在消费者组“others”里"), ("\r", "phones", "完成了任务")]
     {
         terminal.answer(keys, "现在请启动");
         beside(&terminal, &format!("consume reminders --group {group} --count 3"));
-        assert!(terminal.answer("", "q 退出").contains(verdict), "{}", terminal.screen());
+        assert!(terminal.answer("", "q：退出").contains(verdict), "{}", terminal.screen());
     }
     terminal.answer("\r", "做法");
     beside(&terminal, "consume reminders --group phones --count 1");
-    assert!(terminal.answer("", "q 退出").contains("只收到了 E"), "{}", terminal.screen());
+    assert!(terminal.answer("", "q：退出").contains("只收到了 E"), "{}", terminal.screen());
     assert_eq!(terminal.end("\r"), Some(0));
     terminal.keep("bring-zh");
 }
@@ -270,7 +324,10 @@ async fn brought_consumers_have_to_share() {
     let pull = request(PULL_MESSAGE, &[("consumerGroup", "ledger"), ("topic", "payments"), ("queueId", "1")]);
     client.call(pull, LIMIT).await.unwrap();
     let told = terminal.answer("", ASKED);
-    assert!(told.contains("It reads queue 1, which belongs to another member of ledger"), "{told}");
+    assert!(
+        told.contains("reads queue 1, which is assigned to another member of group \"ledger\""),
+        "{told}"
+    );
 }
 
 /// A client is judged in its later steps, too, and `b` takes it back to the first.
@@ -280,10 +337,10 @@ fn later_steps_of_brought_clients() {
     terminal.answer("", "Start your client now");
     beside(&terminal, "consume transfers --group bens-bank --count 3");
     terminal.answer("", ASKED);
-    terminal.answer("\r", "we do");
+    terminal.answer("\r", "  action  ");
     beside(&terminal, "consume transfers --group bens-bank --count 1");
-    assert!(terminal.answer("", ASKED).contains("Yours got F and nothing else"), "{}", terminal.screen());
-    assert!(terminal.answer("b", "Start your client now").contains("\n1  Your consumer"));
+    assert!(terminal.answer("", ASKED).contains("Your consumer received only F"), "{}", terminal.screen());
+    assert!(terminal.answer("b", "Start your client now").contains("step 1 of 2: Your consumer"));
 
     let mut terminal = Terminal::run("demo failover --bring producer --fast --step", 200);
     terminal.answer("", "Start your client now");
@@ -292,6 +349,21 @@ fn later_steps_of_brought_clients() {
     }
     terminal.answer("", ASKED);
     beside(&terminal, "send bids 5");
-    assert!(terminal.answer("\r", ASKED).contains("4 was due, and \"5\" came"), "{}", terminal.screen());
+    assert!(terminal.answer("\r", ASKED).contains("Expected 4, but received \"5\""), "{}", terminal.screen());
     assert_eq!(terminal.end("q"), Some(1));
+}
+
+/// The first step of `--bring`, with its task and its `export` lines, also fits 80 × 24.
+#[test]
+fn tasks_of_brought_clients_fit() {
+    for lesson in ["ordered", "transaction", "broadcast", "pop", "ha"] {
+        for client in ["producer", "consumer"] {
+            for (language, last_line) in [("en", "Start your client now"), ("zh", "现在请启动")] {
+                let line = format!("demo {lesson} --bring {client} --fast --step --lang {language}");
+                let mut terminal = Terminal::run(&line, 80);
+                terminal.answer("", last_line);
+                assert_fits(&current_step(&terminal));
+            }
+        }
+    }
 }

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use crate::environment::command;
 
-const ROWS: u16 = 50;
+const ROWS: u16 = 24;
 /// Reached only when something is broken.
 const LIMIT: Timespec = Timespec { tv_sec: 120, tv_nsec: 0 };
 

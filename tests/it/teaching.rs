@@ -1,4 +1,4 @@
-//! What `docs/teaching.md` has the reader type for the interview questions, typed in that order at one server.
+//! Runs the commands of `docs/reference/interview-questions.md` in order, against one server.
 
 use std::path::Path;
 
@@ -19,12 +19,11 @@ fn has(line: &str, shown: &str) -> bool {
 /// Each answer comes with commands that work, and that print what the page shows, or nothing where it shows nothing.
 #[test]
 fn answers_can_be_seen() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/teaching.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/interview-questions.md");
     let page = std::fs::read_to_string(page).unwrap();
-    let (_, questions) = page.split_once("\n## Interview questions\n").unwrap();
     let home = Home::new();
     let _server = home.start(&["--slave", "--name", "interview"]);
-    for question in questions.split("\n### ").skip(1) {
+    for question in page.split("\n## ").skip(1) {
         assert!(question.contains("\n    $ rmq-lite "), "nothing to type: {question}");
         for example in question.split("\n    $ ").skip(1) {
             let (command, rest) = example.split_once('\n').unwrap_or((example, ""));

@@ -1,6 +1,105 @@
-//! The slides that a running lesson posts to `/lesson`, and that the console shows.
+//! What the console and a running lesson exchange: slides one way, [`Control`] requests the other, through a [`Driver`].
 
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+/// Runs lessons for the console of this process.
+pub trait Driver: Send + Sync {
+    /// Returns the lessons that can be started.
+    fn catalog(&self) -> Vec<LessonInfo>;
+    /// Returns the channel that holds the current slide; `None` while no lesson runs.
+    fn slides(&self) -> watch::Sender<Option<Slide>>;
+    /// Passes a request to the lesson. May block while a process starts or stops.
+    fn control(&self, control: &Control) -> Result<(), ControlError>;
+}
+
+/// Why a [`Control`] request was rejected.
+#[derive(Debug)]
+pub enum ControlError {
+    /// No lesson has this name.
+    UnknownLesson(String),
+    /// No lesson is running.
+    NotRunning,
+    /// The lesson has too many pending requests.
+    Busy,
+    /// The lesson's process cannot be started.
+    Spawn(std::io::Error),
+}
+
+/// Starts, navigates or stops a lesson.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "LessonControl"))]
+#[serde(deny_unknown_fields)]
+pub struct Control {
+    /// The action to perform.
+    pub action: Action,
+    /// For `start`: the lesson's name, as in `rmq-lite demo NAME`.
+    pub name: Option<String>,
+    /// For `start`: the language of the lesson. Default: `en`.
+    pub language: Option<LanguageCode>,
+}
+
+/// An action on a lesson.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "LessonAction"))]
+#[serde(rename_all = "lowercase")]
+pub enum Action {
+    /// Starts a lesson in place of the running one. If only the language changes, the lesson stays at its step.
+    Start,
+    /// Shows the next step. Does nothing at the last step.
+    Next,
+    /// Shows the previous step, on a new temporary server.
+    Back,
+    /// Shows the first step, on a new temporary server.
+    Restart,
+    /// Stops the lesson, if one is running, and deletes its data.
+    Stop,
+}
+
+/// The language of a lesson.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "LessonLanguage"))]
+#[serde(rename_all = "lowercase")]
+pub enum LanguageCode {
+    /// English.
+    En,
+    /// Chinese.
+    Zh,
+}
+
+/// A lesson that can be started.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LessonInfo {
+    /// The lesson's name, as in `rmq-lite demo NAME`.
+    pub name: String,
+    /// The number of steps.
+    pub step_count: usize,
+    /// The title in English.
+    pub title: &'static str,
+    /// The title in Chinese.
+    pub title_zh: &'static str,
+    /// The subjects covered, in English.
+    pub summary: &'static str,
+    /// The subjects covered, in Chinese.
+    pub summary_zh: &'static str,
+}
+
+/// The progress of a lesson's current step.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "SlideState"))]
+#[serde(rename_all = "lowercase")]
+pub enum State {
+    /// The lesson's server is starting, or the step is running.
+    #[default]
+    Running,
+    /// The step is complete, and the lesson waits for `next`.
+    Waiting,
+    /// The last step is complete.
+    Finished,
+    /// The lesson has failed; the last part says why.
+    Failed,
+}
 
 /// The current step of a lesson, as far as it has been shown.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -17,16 +116,24 @@ pub struct Slide {
     pub steps: Vec<String>,
     /// The content of the current step, from top to bottom.
     pub parts: Vec<Part>,
+    /// The number of steps in the lesson.
+    #[serde(default)]
+    pub step_count: usize,
+    /// The progress of the current step.
+    #[serde(default)]
+    pub state: State,
+    /// The console URL of the lesson's temporary server, if that is not this server.
+    pub console: Option<String>,
 }
 
-/// A paragraph or a drawing. Its members other than `kind` are for the console and may change.
+/// A paragraph or a drawing. Fields other than `kind` are for the console and may change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "SlidePart"))]
 #[serde(tag = "kind", rename_all = "lowercase", deny_unknown_fields)]
 pub enum Part {
     /// A paragraph.
     Text {
-        /// The word in front of the paragraph.
+        /// The label of the paragraph.
         label: String,
         /// How the label is highlighted.
         tone: Tone,
@@ -35,14 +142,14 @@ pub enum Part {
     },
     /// A command, which stays on one line so that it can be copied.
     Command {
-        /// The word in front of the command.
+        /// The label of the command.
         label: String,
         /// The command line.
         text: String,
     },
     /// Preformatted text.
     Listing {
-        /// The word in front of the text.
+        /// The label of the text.
         label: String,
         /// The lines, with their indentation.
         lines: Vec<String>,
@@ -88,7 +195,8 @@ pub enum Tone {
 pub struct Lane {
     /// The name of the queue or client.
     pub name: String,
-    /// Its messages. Items with the same text in front of their `·` have the same colour.
+    /// Its messages. Items with the same text before their first `·` have the same colour. The suffix `·✗` marks a failed
+    /// message, and `·…` a blocked one.
     pub items: Vec<String>,
 }
 

@@ -121,7 +121,7 @@ impl Context {
     /// Returns how many dead letters of a group are open; fails before its first one.
     pub(crate) async fn open_dead_letters(&self, group: &str) -> anyhow::Result<i64> {
         let dead_letters: DeadLetterOrigins = self.get(&format!("/api/v1/dead-letters/{group}")).await?;
-        dead_letters.open.context("the server does not know how many dead letters are open")
+        dead_letters.open.context("the broker did not report the number of open dead letters")
     }
 
     /// Sends a POST request to the HTTP API.
@@ -153,7 +153,7 @@ impl Context {
             let online: ProducerConnection = self.cluster.read(&self.broker, code, &header).await?;
             Ok((online.connection_set.len() == 1).then_some(()))
         };
-        self.until(&format!("the server notices who has left {group}"), poll).await
+        self.until(&format!("the broker notices that a producer has left group {group}"), poll).await
     }
 
     /// Waits until these messages can be read: the response to a send may come a moment earlier.
@@ -161,7 +161,7 @@ impl Context {
         for message in sent {
             let poll =
                 async || Ok((self.cluster.bounds(&message.queue).await?.1 > message.offset).then_some(()));
-            self.until("what was sent can be read", poll).await?;
+            self.until("the sent messages can be read", poll).await?;
         }
         Ok(())
     }
@@ -316,7 +316,8 @@ impl Producer {
         };
         let request = Request::new(request::SEND_MESSAGE_V2, &header).with_body(body.to_owned());
         let response = self.connection.ask(request).await?;
-        let field = |name| response.fields.get(name).with_context(|| format!("the answer has no {name}"));
+        let field =
+            |name| response.fields.get(name).with_context(|| format!("the response has no field {name}"));
         let message = Message {
             queue: queue.clone(),
             offset: field("queueOffset")?.parse()?,
@@ -426,8 +427,9 @@ impl<'a> Consumer<'a> {
             if ids.len() == members {
                 ids.sort_unstable();
                 let at = ids.iter().position(|id| id == self.connection.client_id());
-                let at =
-                    at.with_context(|| format!("the server does not know {}", self.connection.client_id()))?;
+                let at = at.with_context(|| {
+                    format!("the broker does not list consumer \"{}\"", self.connection.client_id())
+                })?;
                 return Ok(queues[average_share(at, members, queues.len())].to_vec());
             }
             self.members_changed().await?;
@@ -460,7 +462,12 @@ impl<'a> Consumer<'a> {
             }
         };
         let come = tokio::time::timeout(TIMEOUT, coming).await;
-        come.with_context(|| format!("no message has come to queue {} of {}", queue.queue_id, queue.topic))?
+        come.with_context(|| {
+            format!(
+                "timed out waiting for a message in queue {} of topic \"{}\"",
+                queue.queue_id, queue.topic
+            )
+        })?
     }
 
     /// Does the same as [`next`](Self::next) without waiting.
@@ -502,7 +509,9 @@ impl<'a> Consumer<'a> {
                 Ok(record.map(|record| self.delivered(queue.clone(), &record)))
             }
             response::PULL_NOT_FOUND | response::PULL_RETRY_IMMEDIATELY => Ok(None),
-            code => anyhow::bail!("a pull is refused with {code}: {}", response.remark.unwrap_or_default()),
+            code => {
+                anyhow::bail!("a pull was rejected with code {code}: {}", response.remark.unwrap_or_default())
+            }
         }
     }
 

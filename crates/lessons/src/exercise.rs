@@ -37,24 +37,24 @@ const LABEL_COLUMNS: usize = 10;
 /// What `demo` has beside its lessons.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Practice {
-    /// Solve a task with your own client; the server checks the result and gives hints
+    /// Solve an exercise with your own client, with checks and hints
     Exercise(ExerciseArgs),
 }
 
 /// Flags of `demo exercise`.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Examples:
-  rmq-lite demo exercise                             the list of exercises
-  rmq-lite demo exercise 2 --starter warehouse       writes the program that is to be mended
-  rmq-lite demo exercise 2 --lang zh                 starts its server, in Chinese")]
+  rmq-lite demo exercise                          List the exercises
+  rmq-lite demo exercise 2 --starter warehouse    Write the program to fix
+  rmq-lite demo exercise 2 --lang zh              Start exercise 2 in Chinese")]
 pub struct ExerciseArgs {
-    /// The exercise [default: list them]
+    /// The number of the exercise [default: list the exercises]
     #[arg(value_parser = clap::value_parser!(u8).range(1..=TASKS.len() as i64))]
     pub number: Option<u8>,
-    /// Only write a Maven project with the faulty Java program into this new directory
+    /// Write a Maven project with the Java program to fix into this new directory, and exit
     #[arg(long, value_name = "DIR", requires = "number")]
     pub starter: Option<PathBuf>,
-    /// The language [default: that of $LC_ALL or $LANG]
+    /// Language of the exercise [default: from $LC_ALL or $LANG]
     #[arg(long, value_enum)]
     pub lang: Option<Language>,
 }
@@ -91,18 +91,22 @@ impl Exercise {
     pub fn write_starter(&self, dir: &Path) -> anyhow::Result<()> {
         anyhow::ensure!(
             !dir.exists(),
-            "{} exists, and may hold your work; name a new directory",
+            "\"{}\" already exists and may contain your work; choose a new directory",
             dir.display()
         );
         let sources = dir.join("src/main/java");
-        std::fs::create_dir_all(&sources).with_context(|| format!("cannot make {}", dir.display()))?;
+        std::fs::create_dir_all(&sources).with_context(|| format!("cannot create \"{}\"", dir.display()))?;
         std::fs::write(dir.join("pom.xml"), include_str!("exercise/starters/pom.xml"))?;
         std::fs::write(sources.join("Clients.java"), include_str!("exercise/starters/Clients.java"))?;
         std::fs::write(sources.join("Exercise.java"), self.task.starter)?;
-        self.line(["mend", "修改"], &sources.join("Exercise.java").to_string_lossy())?;
-        self.line(["server", "服务器"], &format!("rmq-lite demo exercise {}", self.number))?;
+        self.line(["fix", "修改"], &sources.join("Exercise.java").to_string_lossy())?;
+        self.line(["server", "服务"], &format!("rmq-lite demo exercise {}", self.number))?;
         self.line(["run", "运行"], &format!("eval \"$(rmq-lite env --name {NAME})\""))?;
-        self.line(["", ""], &format!("mvn -q -f {} compile exec:java", dir.display()))
+        let dir = dir.to_string_lossy();
+        self.line(
+            ["", ""],
+            &format!("mvn -q -f {} compile exec:java", rmq_lite_text::escape::shell_word(&dir)),
+        )
     }
 
     /// Returns the starting state, as the text of a file for `--seed`.
@@ -155,7 +159,7 @@ impl Exercise {
                     self.paragraph(
                         ["reset", "已重置"],
                         [
-                            "Everything is as at the start. Start your program again.",
+                            "The server is back in its initial state. Start your program again.",
                             "已恢复初始状态，请重新启动你的程序。",
                         ],
                     )?;
@@ -168,25 +172,31 @@ impl Exercise {
     fn introduce(&self, Addresses { namesrv, grpc, web, .. }: &Addresses) -> anyhow::Result<()> {
         print_line(format_args!("{}  {}\n", self.number, self.language.say(self.task.title)))?;
         self.paragraph(["task", "任务"], self.task.text)?;
-        self.line(["program", "程序"], &format!("rmq-lite demo exercise {} --starter DIR", self.number))?;
-        self.line(["server", "服务器"], &format!("export NAMESRV_ADDR={namesrv}"))?;
-        self.line(["gRPC", "gRPC"], grpc)?;
+        self.line(
+            ["program", "程序"],
+            &format!("rmq-lite demo exercise {0} --starter exercise-{0}", self.number),
+        )?;
+        self.line(["server", "服务"], &format!("export NAMESRV_ADDR={namesrv}"))?;
+        self.line(["gRPC", "gRPC"], &format!("export ROCKETMQ_ENDPOINTS={grpc}"))?;
         self.line(["console", "控制台"], &format!("{web}\n"))?;
         self.print_keys()
     }
 
     fn print_keys(&self) -> anyhow::Result<()> {
         let text = [
-            "Enter checks. Or type h for a hint, r to reset, q to quit. Before each new attempt stop your program, then reset.",
+            "Press Enter to check your solution, or type h for a hint, r to reset, q to quit. Before each attempt, stop \
+             your program and reset.",
             "按回车检查。也可以输入 h 查看提示，r 重置，q 退出。每次重试前，请先停止你的程序，再重置。",
         ];
         self.paragraph(["keys", "按键"], text)
     }
 
-    /// Prints a paragraph.
+    /// Prints a paragraph. Lines after its first are commands, which are not wrapped.
     fn paragraph(&self, mut label: Text<'_>, text: Text<'_>) -> anyhow::Result<()> {
         let columns = terminal::columns().unwrap_or(80).clamp(40, 100) - LABEL_COLUMNS - 2;
-        for line in page::wrapped(self.language.say(text), columns) {
+        let mut lines = self.language.say(text).lines();
+        let prose = page::wrapped(lines.next().unwrap_or_default(), columns);
+        for line in prose.into_iter().chain(lines.map(str::to_owned)) {
             self.line(std::mem::take(&mut label), &line)?;
         }
         print_line("")

@@ -66,6 +66,8 @@ pub trait HostedBroker: Send + Sync {
 
 /// Where a server listens, as `host:port`.
 pub struct Addresses {
+    /// The name by which commands find the server.
+    pub name: String,
     /// The NameServer.
     pub namesrv: String,
     /// The HTTP API and the console, as a URL.

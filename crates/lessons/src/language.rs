@@ -1,6 +1,7 @@
 //! The two languages of lessons and exercises, and texts in both.
 
 use clap::ValueEnum;
+use rmq_lite_admin::lesson::LanguageCode;
 
 /// The languages of the lessons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -21,6 +22,11 @@ impl Language {
             Self::En => english,
             Self::Zh => chinese,
         }
+    }
+
+    /// Returns the language that a request of the console names.
+    pub(crate) fn of_code(code: Option<LanguageCode>) -> Self {
+        if code == Some(LanguageCode::Zh) { Self::Zh } else { Self::En }
     }
 
     pub(crate) fn of_environment() -> Self {

@@ -17,38 +17,38 @@ use lesson::{Bring, Code, Lesson};
 /// Flags of `demo`.
 #[derive(Clone, Debug, Default, Args)]
 #[command(after_help = "Examples:
-  rmq-lite demo                                      the list of lessons
-  rmq-lite demo ordered                              Enter goes on, b goes back
-  rmq-lite demo transaction --explain --code java    with frames and bytes, and only Java's code
-  rmq-lite demo ordered --auto --lang zh             by itself, in Chinese")]
+  rmq-lite demo                     List the lessons
+  rmq-lite demo ordered             Run a lesson; Enter shows the next step
+  rmq-lite demo transaction --explain --code go    Add frames and bytes
+  rmq-lite demo ordered --auto --lang zh           Autoplay in Chinese")]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct DemoArgs {
     /// An exercise instead of a lesson.
     #[command(subcommand)]
     pub practice: Option<exercise::Practice>,
-    /// The lesson [default: list them]
+    /// The lesson to run [default: list the lessons]
     #[arg(value_enum)]
     pub lesson: Option<Lesson>,
-    /// Go on without Enter, as fast as one reads
+    /// Advance automatically, at reading speed
     #[arg(long)]
     pub auto: bool,
-    /// Go on without waiting at all, as when nobody sits at a terminal
-    #[arg(long, conflicts_with = "auto")]
+    /// Never pause, even with --auto (the default without a terminal)
+    #[arg(long)]
     pub fast: bool,
-    /// The language [default: that of $LC_ALL or $LANG]
+    /// Language of the lesson and its console [default: from $LC_ALL or $LANG]
     #[arg(long, value_enum)]
     pub lang: Option<Language>,
-    /// Wait for a key after each step, also with --fast or without a terminal
+    /// Wait for a key after each step, even with --fast or without a terminal
     #[arg(long, conflicts_with = "auto")]
     pub step: bool,
-    /// Show the frames of each step, and the bytes that it left on the disk
+    /// Show the protocol frames of each step and the bytes it wrote to disk
     #[arg(long, requires = "lesson")]
     pub explain: bool,
-    /// Let your own client take the place of the lesson's, and be told what it does wrong
+    /// Use your own producer or consumer; the lesson reports its mistakes
     #[arg(long, value_enum, value_name = "CLIENT", requires = "lesson")]
     pub bring: Option<Bring>,
-    /// The languages in which each step shows its code
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "java,go,python")]
+    /// Programming languages of the code snippets; press c to switch
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "java")]
     pub code: Vec<Code>,
 }
 

@@ -9,11 +9,11 @@ const COLUMNS: (usize, usize) = (80, 120);
 /// Columns left of the first and right of the last lifeline of a sequence.
 const MARGIN: usize = 10;
 /// Columns of the word in front of a text, and the blanks around it.
-const LABEL_COLUMNS: usize = 12;
+const LABEL_COLUMNS: usize = 10;
 /// Columns of the name of a lane, unless one is longer.
 const LANE_COLUMNS: usize = 10;
 /// Colours of orders and the like, as numbers of terminals; those that are easy to read.
-const HUES: [&str; 6] = ["36", "33", "35", "32", "34", "31"];
+const HUES: [&str; 5] = ["36", "33", "35", "32", "34"];
 
 /// Makes lines for one terminal.
 #[derive(Clone, Copy)]
@@ -29,13 +29,8 @@ impl Page {
             Part::Text { label, tone, text } => {
                 self.labelled(*tone, label, wrapped(text, room(self.columns.min(COLUMNS.1))))
             }
-            Part::Command { label, text } => {
-                // Rather to the left than broken by the terminal.
-                if width(text) > room(self.columns) {
-                    return vec![format!("  {}", self.painted(Tone::Plain, label)), format!("    {text}")];
-                }
-                self.labelled(Tone::Plain, label, [text.clone()])
-            }
+            // Without a label and unbroken, so that the whole line can be pasted.
+            Part::Command { text, .. } => vec![format!("  {}", self.coloured(HUES[0], text))],
             Part::Listing { label, lines } => {
                 let broken = lines.iter().flat_map(|line| {
                     let pieces = wrapped(line, room(self.columns) - 4).into_iter().enumerate();
@@ -108,6 +103,11 @@ impl Page {
                 }
                 let kind = item.split('·').next().unwrap_or_default();
                 let hue = HUES[kind.bytes().map(usize::from).sum::<usize>() % HUES.len()];
+                let hue = match item.rsplit('·').next() {
+                    Some("✗") => "1;31",
+                    Some("…") => "2",
+                    _ => hue,
+                };
                 line = line + " " + &self.coloured(hue, item);
                 used += 1 + width(item);
             }
@@ -160,7 +160,7 @@ pub(crate) fn wrapped(text: &str, columns: usize) -> Vec<String> {
         piece.push(character);
         let may_break = characters.peek().is_none_or(|next| {
             let is_between = (is_wide(character) || is_wide(*next)) && *next != ' ';
-            character == ' ' || (is_between && character != '（' && !"，。、；：？！）".contains(*next))
+            character == ' ' || (is_between && character != '（' && !"，。、；：？！）”".contains(*next))
         });
         // A word that is longer than a line is broken anywhere.
         if !may_break && width(&piece) < columns {
@@ -187,7 +187,14 @@ fn sequence(actors: &[String], rows: &[Row], columns: usize) -> Vec<String> {
         head.push_str(name);
     }
     let mut lines = vec![head];
-    for (from, to, text) in rows {
+    let mut rows = rows.iter().peekable();
+    while let Some((from, to, text)) = rows.next() {
+        // A note shares the line of the arrow before it, if it is beside that arrow's right end.
+        let note = if from == to {
+            Some((*from, text))
+        } else {
+            rows.next_if(|(at, same, _)| at == same && at == from.max(to)).map(|(at, _, text)| (*at, text))
+        };
         let mut line = String::new();
         for at in 0..actors.len() {
             let is_crossed = (from.min(to) + 1..=*from.max(to)).contains(&at);
@@ -198,9 +205,9 @@ fn sequence(actors: &[String], rows: &[Row], columns: usize) -> Vec<String> {
                 continue; // a note is so long that it covers this lifeline
             }
             line.push('│');
-            if from == to && at == *from {
+            if let Some((_, note)) = note.filter(|(beside, _)| *beside == at) {
                 line.push(' ');
-                line.push_str(text);
+                line.push_str(note);
             } else if at == *from.min(to) && from != to {
                 let end = column_of(*from.max(to));
                 let label = format!(" {text} ");
@@ -248,9 +255,9 @@ mod tests {
             (vec![10, 40, 70], vec![39]),
             "{lines:#?}"
         );
-        assert_eq!(column_of(&lines[2], '│'), [10, 40, 70], "{lines:#?}");
+        assert!(lines[1].contains(">│ 半消息"), "{lines:#?}");
         assert_eq!(
-            (column_of(&lines[3], '│'), column_of(&lines[3], '<')),
+            (column_of(&lines[2], '│'), column_of(&lines[2], '<')),
             (vec![10, 70], vec![11]),
             "{lines:#?}"
         );

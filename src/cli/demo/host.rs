@@ -58,6 +58,7 @@ impl DemoServer {
 fn addresses(running: &Running, broker_name: &str) -> anyhow::Result<Addresses> {
     let endpoints = running.endpoints().clone();
     Ok(Addresses {
+        name: endpoints.name,
         namesrv: endpoints.namesrv.context("the server has no NameServer")?,
         web: endpoints.web.context("the server has no console")?,
         grpc: endpoints.grpc.unwrap_or_default(),
@@ -82,7 +83,7 @@ impl Host for DemoServer {
     }
 
     fn master(&self) -> anyhow::Result<Arc<dyn HostedBroker>> {
-        Ok(self.running.server.broker().context("the master does not run")?)
+        Ok(self.running.server.broker().context("the master is not running")?)
     }
 
     fn kill_master(&self) -> LocalBoxFuture<'_, ()> {
@@ -191,7 +192,7 @@ impl HostedBroker for Broker {
             let lost = vec![0; (store.max_physical_offset().0 - flushed) as usize];
             drop(store);
             let logs = offline::list(&files.commit_log_dir)?.files;
-            let log = logs.first().context("there is no commit log")?;
+            let log = logs.first().context("commit log not found")?;
             OpenOptions::new().write(true).open(&log.path)?.write_all_at(&lost, flushed as u64)?;
             // The orderly stop has written a checkpoint and removed the abort file.
             fs::remove_file(&files.checkpoint_file)?;

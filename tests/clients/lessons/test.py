@@ -41,18 +41,18 @@ RIGHT = [
 SHORTER = ("python", "ha", "consumer")
 # The same for consumers that do something else than was asked, and what they are told.
 WRONG = [
-    ("java", "ordered", "consume orders delivery", "It pulls without locking the queue"),
-    ("go", "broadcast", "consume prices caches", "that is clustering, not broadcasting"),
-    ("go", "retry", "broadcast invoices printers", "It broadcasts"),
-    ("go", "pop", "consume calls agents", "It pulls, which takes a whole queue"),
-    ("python", "pop", "pop calls others", "It is in the group others, not in agents"),
-    ("python", "retry", "pop invoices printers", "It answered that B has succeeded"),
+    ("java", "ordered", "consume orders delivery", "pulls without locking the queue"),
+    ("go", "broadcast", "consume prices caches", "That is clustering, not broadcasting"),
+    ("go", "retry", "broadcast invoices printers", "uses broadcasting mode"),
+    ("go", "pop", "consume calls agents", "pulls, which occupies a whole queue"),
+    ("python", "pop", "pop calls others", 'is in group "others"; expected "agents"'),
+    ("python", "retry", "pop invoices printers", "returned success for B"),
 ]
 # Mistakes that show only in a later step, made by replacing a text in lessons.py; what is told, and after how many steps.
 SPOILT = [
-    ("ha", "producer", "send-again tickets offices", ("print(cause)", "return"), "SLAVE_NOT_AVAILABLE, and it went on", 1),
-    ("transaction", "producer", "transaction transfers tellers", ("half.keys <= booked", "True"), "It committed D", 1),
-    ("ordered", "consumer", "orderly orders delivery", ('message.body != b"bad"', "True"), "that H has succeeded", 2),
+    ("ha", "producer", "send-again tickets offices", ("print(cause)", "return"), "SLAVE_NOT_AVAILABLE, but your producer continued", 1),
+    ("transaction", "producer", "transaction transfers tellers", ("half.keys <= booked", "True"), "Your producer committed D", 1),
+    ("ordered", "consumer", "orderly orders delivery", ('message.body != b"bad"', "True"), "returned success for H", 2),
 ]
 
 
@@ -93,13 +93,13 @@ def bring(language, lesson, client, arguments, change=("", "")):
         addresses = dict(re.findall(r"export (\w+)=(\S+)", read_until(demo, "Start your client now")))
         log = Path(home, "log")
         with log.open("w") as output, running(program[language] + arguments.split(), home, output, **addresses):
-            told = demo.stdout.read()
+            told = demo.stdout.read().replace("\n  result  ", " [result] ")
         return demo.wait(), " ".join((told + log.read_text()[-1500:]).split())
 
 
 class Lessons(unittest.TestCase):
     def test_snippets_do_what_their_lessons_ask_and_others_are_told_why_not(self):
-        cases = [((language, lesson, client, arguments), 0, "Your client did what was asked",
+        cases = [((language, lesson, client, arguments), 0, "Your client completed the task",
                   steps - ((language, lesson, client) == SHORTER))
                  for lesson, client, arguments, steps in RIGHT for language in ("java", "go", "python")]
         cases += [((language, lesson, "consumer", arguments), 1, text, 0) for language, lesson, arguments, text in WRONG]
@@ -109,7 +109,7 @@ class Lessons(unittest.TestCase):
             for (case, code, text, steps), (ended, told) in zip(cases, pool.map(lambda case: bring(*case[0]), cases)):
                 with self.subTest(case):
                     self.assertIn(text, told)
-                    self.assertEqual((code, steps), (ended, told.count("it holds")), told)
+                    self.assertEqual((code, steps), (ended, told.count("[result]")), told)
 
     def test_no_snippet_is_left_out(self):
         marked = {name for file in EXAMPLES.glob("*.*") for name in re.findall(r"(?://|#) snippet (\S+)", file.read_text())}
@@ -123,8 +123,8 @@ class Lessons(unittest.TestCase):
                 with running([BIN, "demo", name, "--fast", "--step"], home) as demo:
                     step = ""
                     while "All claims held" not in step:
-                        step = read_until(demo, "Enter goes on")
-                        command = re.search(r"  mqadmin (.*)", step)[1]
+                        step = read_until(demo, "Enter: next")
+                        command = re.search(r"  rmq-lite mqadmin (.*)", step)[1]
                         print(command, file=mqadmin.stdin)
                         said = read_until(mqadmin, r"^\.$")
                         with self.subTest(lesson=name, command=command):

@@ -146,7 +146,8 @@ async fn an_unfiltered_pull_is_not_the_learners_fault() {
     run("rmq-lite consume orders -g shipping; rmq-lite send done x --key order-2");
     let brokers: serde_json::Value = serde_json::from_str(&run("rmq-lite broker list --json")).unwrap();
     let client = Client::connect(brokers[0]["address"].as_str().unwrap(), &clock, &life).await.unwrap();
-    let verdicts = [("paid", "has received order-2"), ("PAID || CREATED", "not paid"), ("PAID", "solved")];
+    let verdicts =
+        [("paid", "has received order-2"), ("PAID || CREATED", "unpaid orders"), ("PAID", "solved")];
     for ((tags, said), version) in verdicts.into_iter().zip(1..) {
         let subscription = json!({"topic": "orders", "subString": tags, "subVersion": version});
         let member = json!({"clientID": "c", "consumerDataSet": [{"groupName": "shipping", "subscriptionDataSet": [subscription]}]});

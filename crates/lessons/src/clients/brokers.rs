@@ -41,7 +41,7 @@ impl Context {
     /// Waits until the NameServer names no master.
     pub(crate) async fn without_master(&self) -> anyhow::Result<()> {
         let poll = async || Ok(self.cluster.all_masters().await?.is_empty().then_some(()));
-        self.until("the NameServer names no master", poll).await
+        self.until("the NameServer reports no master", poll).await
     }
 
     /// Does something at the broker that the NameServer names as the master, until it succeeds.
@@ -53,7 +53,7 @@ impl Context {
             Some(master) => work(&self.at(master)).await.map(Some),
             None => Ok(None),
         };
-        self.until("a master answers", attempt).await
+        self.until("a master responds", attempt).await
     }
 
     /// Changes a key of the broker's configuration, given as `key=value`.
@@ -80,7 +80,7 @@ impl Context {
             }
         };
         let found = tokio::time::timeout(TIMEOUT, polling).await;
-        found.ok().with_context(|| format!("waited in vain until {what}{last}"))
+        found.ok().with_context(|| format!("timed out waiting until {what}{last}"))
     }
 
     /// Stops the slave, and waits until the master has noticed.
@@ -89,7 +89,7 @@ impl Context {
         let poll = async || {
             Ok(self.get::<Replication>("/api/v1/replication").await?.master.slaves.is_empty().then_some(()))
         };
-        self.until("the master misses its slave", poll).await
+        self.until("the master notices that its slave is down", poll).await
     }
 
     /// Restarts the slave and waits until it has caught up. By itself it would take seconds to find a new topic or master.

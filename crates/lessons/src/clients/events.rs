@@ -80,11 +80,13 @@ impl Events {
             for fact in facts(&event) {
                 match reported.iter().position(|(client, known)| *client == event.client && *known == fact) {
                     Some(at) => drop(reported.remove(at)),
-                    None => anyhow::bail!("no client knows of the event {fact:?}"),
+                    None => anyhow::bail!("a broker recorded the event {fact:?}, but no client reported it"),
                 }
             }
         }
-        reported.first().map_or(Ok(()), |(_, fact)| anyhow::bail!("no broker has the event {fact:?}"))
+        reported.first().map_or(Ok(()), |(_, fact)| {
+            anyhow::bail!("a client reported the event {fact:?}, but no broker recorded it")
+        })
     }
 }
 
@@ -123,9 +125,15 @@ mod tests {
         events.confirm().unwrap();
 
         deliver();
-        assert_eq!(difference(), r#"no client knows of the event Delivered(("orders", 0, 0))"#);
+        assert_eq!(
+            difference(),
+            r#"a broker recorded the event Delivered(("orders", 0, 0)), but no client reported it"#
+        );
 
         events.report(client, Fact::Failed(("orders".to_owned(), 0, 0)));
-        assert_eq!(difference(), r#"no broker has the event Failed(("orders", 0, 0))"#);
+        assert_eq!(
+            difference(),
+            r#"a client reported the event Failed(("orders", 0, 0)), but no broker recorded it"#
+        );
     }
 }

@@ -53,7 +53,7 @@ impl Consumer<'_> {
             }
         };
         let come = tokio::time::timeout(TIMEOUT, coming).await;
-        come.with_context(|| format!("no message of {topic} has come"))?
+        come.with_context(|| format!("timed out waiting for a message of topic \"{topic}\""))?
     }
 
     /// Does the same as [`pop`](Self::pop) without waiting.
@@ -80,14 +80,17 @@ impl Consumer<'_> {
         match response.code {
             response::SUCCESS => self.popped(topic, &response).map(Some),
             response::POLLING_TIMEOUT => Ok(None),
-            code => anyhow::bail!("a pop is refused with {code}: {}", response.remark.unwrap_or_default()),
+            code => {
+                anyhow::bail!("a pop was rejected with code {code}: {}", response.remark.unwrap_or_default())
+            }
         }
     }
 
     fn popped(&self, topic: &str, response: &Command) -> anyhow::Result<Popped> {
         let record =
-            MessageRecord::decode_all(&response.body).next().context("the answer has no message")??;
-        let field = |name| response.fields.get(name).with_context(|| format!("the answer has no {name}"));
+            MessageRecord::decode_all(&response.body).next().context("the response has no message")??;
+        let field =
+            |name| response.fields.get(name).with_context(|| format!("the response has no field {name}"));
         let receipt = if let Some(receipt) = record.property(property_name::POP_CK) {
             receipt.to_owned()
         } else {
@@ -140,7 +143,8 @@ impl Consumer<'_> {
         };
         let response =
             self.connection.ask(Request::new(request::CHANGE_MESSAGE_INVISIBLETIME, &header)).await?;
-        let field = |name| response.fields.get(name).with_context(|| format!("the answer has no {name}"));
+        let field =
+            |name| response.fields.get(name).with_context(|| format!("the response has no field {name}"));
         let (time, invisible, revive) = (field("popTime")?, field("invisibleTime")?, field("reviveQid")?);
         let position = receipt.splitn(5, ' ').nth(4).unwrap_or_default();
         *receipt = format!("{offset} {time} {invisible} {revive} {position}");

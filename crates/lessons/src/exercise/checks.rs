@@ -67,13 +67,13 @@ impl<'a> Attempt<'a> {
         let has_come = deliveries.iter().any(|step| step.group.as_deref() == Some(group));
         require!(
             has_come,
-            "No consumer of the group {group} has received {key}.",
-            "消费组 {group} 还没有消费者收到 {key}。"
+            "No consumer in group \"{group}\" has received {key}.",
+            "消费者组 {group} 还没有消费者收到 {key}。"
         );
         let is_reported = self.messages(DONE, key).next().is_some();
         require!(
             is_reported,
-            "The topic {DONE} has no report with the key {key}.",
+            "Topic \"{DONE}\" has no report with the key {key}.",
             "Topic {DONE} 中没有 key 为 {key} 的报告。"
         );
         Ok(())
@@ -92,7 +92,7 @@ impl<'a> Attempt<'a> {
         let (found, wanted) = (self.bodies(topic, order).join(", "), STEPS.join(", "));
         require!(
             found == wanted,
-            "For the key {order}, {topic} has [{found}] instead of [{wanted}].",
+            "For key {order}, topic \"{topic}\" has [{found}] instead of [{wanted}].",
             "{topic} 中 key 为 {order} 的消息是 [{found}]，应为 [{wanted}]。"
         );
         Ok(())
@@ -105,7 +105,7 @@ pub(super) fn sent_in_order(attempt: &Attempt<'_>) -> Verdict {
             attempt.messages("orders", order).map(|record| record.queue_id).collect::<BTreeSet<_>>().len();
         require!(
             queues <= 1,
-            "The steps of order {order} are in {queues} queues, and can overtake each other.",
+            "The events of order {order} are in {queues} queues, so they can arrive out of order.",
             "订单 {order} 的步骤分散在 {queues} 个队列中，可能乱序。"
         );
         attempt.in_order("orders", order)?;
@@ -120,7 +120,7 @@ pub(super) fn consumed_in_order(attempt: &Attempt<'_>) -> Verdict {
     }
     require!(
         attempt.is_orderly,
-        "The order is right by luck: the consumer has not locked its queues.",
+        "The order is correct only by chance: the consumer has not locked its queues.",
         "顺序正确只是碰巧：消费者没有锁定队列。"
     );
     Ok(())
@@ -130,12 +130,12 @@ pub(super) fn booked_once(attempt: &Attempt<'_>) -> Verdict {
     for key in PAYMENTS {
         attempt.handled("billing", "payments", key)?;
         let times = attempt.messages(DONE, key).count();
-        require!(times == 1, "The payment {key} was booked {times} times.", "付款 {key} 被记账 {times} 次。");
+        require!(times == 1, "Payment {key} was booked {times} times.", "付款 {key} 被记账 {times} 次。");
     }
     // Until then a second booking may still come.
     require!(
         PAYMENTS.iter().all(|key| attempt.is_through("billing", "payments", key)),
-        "Right so far, but not all is committed. Clients take up to ten seconds; check again.",
+        "Correct so far, but some offsets are not committed yet. Clients take up to ten seconds; check again.",
         "目前正确，但消费位点尚未全部提交。客户端最多需要十秒，请再次检查。"
     );
     Ok(())
@@ -147,8 +147,8 @@ pub(super) fn paid_order_shipped(attempt: &Attempt<'_>) -> Verdict {
     let tags = subscription.filter(|data| is_tag(&data.expression_type)).map(|data| data.sub_string);
     require!(
         tags.as_ref().is_none_or(|tags| asks_for(tags, Some("PAID"))),
-        "No consumer of the group shipping has received {PAID_ORDER}.",
-        "消费组 shipping 还没有消费者收到 {PAID_ORDER}。"
+        "No consumer in group \"shipping\" has received {PAID_ORDER}.",
+        "消费者组 shipping 还没有消费者收到 {PAID_ORDER}。"
     );
     attempt.handled("shipping", "orders", PAID_ORDER)?;
     let gets_unpaid =
@@ -166,7 +166,7 @@ pub(super) fn paid_order_shipped(attempt: &Attempt<'_>) -> Verdict {
     let reports_others = attempt.all(DONE).count() > attempt.messages(DONE, PAID_ORDER).count();
     require!(
         !(gets_unpaid || got_several || reports_others),
-        "The consumer also gets orders that are not paid.",
+        "The consumer also receives unpaid orders.",
         "消费者还收到了未付款的订单。"
     );
     Ok(())
@@ -178,12 +178,16 @@ pub(super) fn invoice_printed(attempt: &Attempt<'_>) -> Verdict {
     let is_back = attempt.all("invoices").any(|invoice| Some(invoice.message_id()) == dead_letter);
     require!(
         is_back,
-        "{INVOICE} has not come back to the topic invoices.",
+        "{INVOICE} has not been resent to topic \"invoices\".",
         "{INVOICE} 还没有回到 Topic invoices。"
     );
     let verdict = attempt.handled("printers", "invoices", INVOICE);
     let is_hopeful = verdict.is_ok() || attempt.steps("invoices", INVOICE, &["failed", "retry"]).is_empty();
-    require!(is_hopeful, "{INVOICE} came back and failed again.", "{INVOICE} 已重新投递，但再次消费失败。");
+    require!(
+        is_hopeful,
+        "{INVOICE} was redelivered and failed again.",
+        "{INVOICE} 已重新投递，但再次消费失败。"
+    );
     verdict
 }
 
@@ -191,14 +195,14 @@ pub(super) fn reminder_waits(attempt: &Attempt<'_>) -> Verdict {
     let sent = attempt.steps("reminders", "order-1", &["sent"]).len();
     require!(
         sent == 1,
-        "{sent} messages with the key order-1 were sent to reminders; one is wanted.",
+        "Topic \"reminders\" has {sent} messages with the key order-1; expected 1.",
         "发往 reminders 且 key 为 order-1 的消息有 {sent} 条，应为 1 条。"
     );
     let delay_ms = attempt.steps("reminders", "order-1", &["delayed"]).iter().find_map(|step| step.delay_ms);
     let minutes = (delay_ms.unwrap_or(0) + 30_000) / 60_000;
     require!(
         minutes == 30,
-        "The reminder comes after {minutes} minutes instead of 30.",
+        "The reminder is delivered after {minutes} minutes instead of 30.",
         "提醒在 {minutes} 分钟后投递，应为 30 分钟。"
     );
     Ok(())
@@ -210,13 +214,13 @@ pub(super) fn transfers_decided(attempt: &Attempt<'_>) -> Verdict {
             attempt.steps("transfers", key, &["committed", "rolled back"]).pop().map(|step| step.kind);
         require!(
             decision.is_some(),
-            "No producer of the group transfers has decided about {key}.",
+            "No producer in group \"transfers\" has committed or rolled back {key}.",
             "生产者组 transfers 还没有对 {key} 作出决定。"
         );
         let is_committed = decision == Some("committed");
         require!(
             is_booked || !is_committed,
-            "{key} was committed, but nobody has paid for it.",
+            "{key} was committed, but it was never paid.",
             "{key} 已提交，但并没有扣款。"
         );
         require!(
@@ -230,8 +234,8 @@ pub(super) fn transfers_decided(attempt: &Attempt<'_>) -> Verdict {
         events.iter().filter(|event| matches!(event.kind, EventKind::Decided { checked: true, .. })).count();
     require!(
         answers >= TRANSFERS.len(),
-        "That was decided by hand; a producer is to answer the server's checks.",
-        "这是手动作出的决定；应由生产者应答服务器的回查。"
+        "The transactions were resolved manually. A producer must answer the transaction checks.",
+        "这是手动作出的决定；应由生产者响应 Broker 的回查。"
     );
     Ok(())
 }
@@ -242,7 +246,7 @@ pub(super) fn both_services_served(attempt: &Attempt<'_>) -> Verdict {
         for service in ["stock", "mail"] {
             require!(
                 reports.iter().any(|body| body == service),
-                "The service {service} has not reported the sale {key}.",
+                "Service {service} has not reported sale {key}.",
                 "服务 {service} 没有报告销售 {key}。"
             );
         }
@@ -250,8 +254,8 @@ pub(super) fn both_services_served(attempt: &Attempt<'_>) -> Verdict {
         let groups = groups.filter(|group| !is_system_group(group)).collect::<BTreeSet<_>>().len();
         require!(
             groups >= 2,
-            "The services have not received {key} independently: the server must keep the progress of each.",
-            "两个服务没有各自独立地收到 {key}：服务器必须分别保存它们的消费进度。"
+            "The services have not received {key} independently. The broker must track separate offsets for each.",
+            "两个服务没有各自独立地收到 {key}：Broker 必须分别保存它们的消费进度。"
         );
     }
     Ok(())

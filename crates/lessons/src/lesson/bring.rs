@@ -32,14 +32,14 @@ const KEYS: [&str; 3] = ["A", "B", "C"];
 /// The name of the reader's client in drawings.
 const YOURS: Text<'_> = ["yours", "你的客户端"];
 /// The result of the first step.
-const DONE: Text<'_> = ["Your client did what was asked.", "你的客户端完成了任务。"];
+const DONE: Text<'_> = ["Your client completed the task.", "你的客户端完成了任务。"];
 
 /// Which client the reader brings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Bring {
-    /// Yours sends, and the lesson consumes
+    /// Your client sends; the lesson consumes
     Producer,
-    /// The lesson sends, and yours consumes
+    /// The lesson sends; your client consumes
     Consumer,
 }
 
@@ -77,6 +77,17 @@ impl Task {
     /// Says whether a built-in consumer is in the group from the beginning, and has queue 1.
     fn is_shared(self) -> bool {
         matches!(self.lesson, Lesson::Ordered | Lesson::Rebalance | Lesson::Backlog | Lesson::ZeroLoss)
+    }
+}
+
+/// Returns the number of steps of a lesson with the reader's client.
+pub(super) fn step_count(lesson: Lesson, client: Bring) -> usize {
+    use producer::Sending::{Numbered, Transactions};
+    match client {
+        Bring::Producer if matches!(Task::of(lesson).sending, Transactions | Numbered) => 2,
+        Bring::Producer => 1,
+        Bring::Consumer if lesson == Lesson::Ordered => 3,
+        Bring::Consumer => 2,
     }
 }
 
@@ -131,13 +142,13 @@ impl<'a> Observer<'a> {
             stage.code(*snippet);
         }
         let grpc = &context.host.addresses().grpc;
-        stage.command(["remoting"; 2], &format!("export NAMESRV_ADDR={}", context.namesrv)).await;
-        stage.command(["gRPC"; 2], &format!("export ROCKETMQ_ENDPOINTS={grpc}")).await;
+        stage.command(&format!("export NAMESRV_ADDR={}", context.namesrv)).await;
+        stage.command(&format!("export ROCKETMQ_ENDPOINTS={grpc}")).await;
         let text = [
-            "Start your client now, and keep it running. Ctrl-C ends the lesson.",
+            "Start your client now and keep it running. Ctrl-C quits the lesson.",
             "现在请启动你的客户端并保持运行。按 Ctrl-C 结束课程。",
         ];
-        stage.paragraph(Tone::Strong, ["waiting", "等待"], text).await;
+        stage.paragraph(Tone::Strong, ["next", "等待"], text).await;
         Self { context, clock: stage.clock.clone(), brokers, started_ns: None }
     }
 

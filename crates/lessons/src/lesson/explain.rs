@@ -89,7 +89,9 @@ impl Disk {
         }
         let records: Vec<_> = new.iter().filter_map(|bytes| MessageRecord::decode(bytes).ok()).collect();
         let Some(first) = records.first() else {
-            return vec![language.say(["nothing new in the commit log", "CommitLog 没有新记录"]).to_owned()];
+            return vec![
+                language.say(["no new records in the commit log", "CommitLog 没有新记录"]).to_owned(),
+            ];
         };
         let mut named = HashSet::new();
         let topics = records.iter().map(|record| record.topic).filter(|topic| named.insert(*topic));

@@ -32,7 +32,7 @@ pub(super) fn lanes(moves: &[Move], language: Language, caption: Caption) -> Vec
             (Kind::Queue, format!("{name} {}", message.queue.queue_id))
         }
     };
-    let waiting = (Kind::Waiting, language.say(["waiting", "等待中"]).to_owned());
+    let waiting = (Kind::Waiting, language.say(["pending", "未投递"]).to_owned());
 
     // What is where, after each change.
     let (mut states, mut state) = (Vec::new(), Vec::new());

@@ -6,9 +6,9 @@ use clap::ValueEnum;
 /// The languages of the snippets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Code {
-    /// rocketmq-client, and rocketmq-client-java (gRPC) to pop
+    /// rocketmq-client, and rocketmq-client-java (gRPC) for POP
     Java,
-    /// rocketmq-client-go, and rocketmq-clients (gRPC) to pop
+    /// rocketmq-client-go, and rocketmq-clients (gRPC) for POP
     Go,
     /// rocketmq-python-client (gRPC)
     Python,
@@ -16,8 +16,31 @@ pub enum Code {
     None,
 }
 
-/// The programs in `examples/lessons`, each with its language and that language's name. They belong to the executable's package.
-pub type Programs = &'static [(Code, &'static str, &'static str)];
+impl Code {
+    /// The programming languages, in the order in which the key `c` cycles through them.
+    pub(super) const ALL: [Self; 3] = [Self::Java, Self::Go, Self::Python];
+
+    /// Returns the language that follows the ones shown.
+    pub(super) fn after(shown: &[Self]) -> Self {
+        match shown {
+            [Self::Java] => Self::Go,
+            [Self::Go] => Self::Python,
+            _ => Self::Java,
+        }
+    }
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Java => "Java",
+            Self::Go => "Go",
+            Self::Python => "Python",
+            Self::None => "",
+        }
+    }
+}
+
+/// The programs in `examples/lessons`, each with its language. They belong to the executable's package.
+pub type Programs = &'static [(Code, &'static str)];
 
 /// What a client does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -37,8 +60,8 @@ pub(super) enum Snippet {
 }
 
 impl Snippet {
-    /// Returns the code in these languages, each with the language's name.
-    pub(super) fn written_in(self, wanted: &[Code], programs: Programs) -> Vec<(String, String)> {
+    /// Returns the code in all languages, each with the language's name; `preferred` ones come first.
+    pub(super) fn written_in(self, preferred: &[Code], programs: Programs) -> Vec<(String, String)> {
         let mark = format!(" snippet {}", super::name_of(&self));
         let cut = |program: &str| {
             let mut lines = program.lines().skip_while(|line| !line.ends_with(&mark));
@@ -47,7 +70,13 @@ impl Snippet {
             let lines: Vec<_> = lines.map(|line| line.get(indent..).unwrap_or_default()).collect();
             Some(lines.join("\n").replace('\t', "    "))
         };
-        let programs = programs.iter().filter(|(code, ..)| wanted.contains(code));
-        programs.filter_map(|(_, name, program)| Some(((*name).to_owned(), cut(program)?))).collect()
+        let written = |code: &Code| {
+            let snippet =
+                programs.iter().filter(|(of, _)| of == code).find_map(|(_, program)| cut(program))?;
+            Some((code.name().to_owned(), snippet))
+        };
+        let (first, rest): (Vec<_>, Vec<_>) =
+            Code::ALL.into_iter().partition(|code| preferred.contains(code));
+        first.iter().chain(&rest).filter_map(written).collect()
     }
 }

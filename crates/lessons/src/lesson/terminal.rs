@@ -62,6 +62,13 @@ impl Screen {
         true
     }
 
+    /// Lets the next output replace the last `rows` printed lines, if they are still on the screen.
+    pub(super) fn take_back(&self, rows: usize) {
+        if size().is_some_and(|(columns, height)| columns >= COLUMNS_MIN && rows < height) {
+            self.passing.set(rows);
+        }
+    }
+
     /// Fails if something could not be written.
     pub(super) fn check(&self) -> anyhow::Result<()> {
         match self.failure.get() {
@@ -77,6 +84,9 @@ impl Screen {
 pub(super) enum Key {
     Next,
     Back,
+    Restart,
+    /// Shows the code in the next programming language.
+    Code,
     Quit,
 }
 
@@ -96,6 +106,8 @@ impl Keys {
             let mut keys = io::stdin().lock().bytes().map_while(Result::ok).filter_map(|byte| match byte {
                 _ if byte == enter || byte == b' ' => Some(Key::Next),
                 b'b' => Some(Key::Back),
+                b'r' => Some(Key::Restart),
+                b'c' => Some(Key::Code),
                 b'q' => Some(Key::Quit),
                 _ => None,
             });

@@ -11,15 +11,15 @@ import org.apache.rocketmq.client.producer.TransactionMQProducer;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
 
-/** Makes the clients for Exercise.java, and runs it. There is nothing to mend here. */
+/** Creates the clients for Exercise.java and runs it. This file needs no changes. */
 public class Clients implements AutoCloseable {
     final DefaultMQProducer producer = new DefaultMQProducer("learner");
     private final Deque<Runnable> shutdowns = new ArrayDeque<>();
 
     public static void main(String[] args) throws Exception {
-        String namesrv = Objects.requireNonNull(System.getenv("NAMESRV_ADDR"), "set NAMESRV_ADDR as the exercise says");
+        String namesrv = Objects.requireNonNull(System.getenv("NAMESRV_ADDR"), "set NAMESRV_ADDR as shown by the exercise");
         try (Clients clients = new Clients(namesrv)) {
-            System.out.println("Running. Check in the terminal of the exercise; Enter here stops this program.");
+            System.out.println("Running. Press Enter in the exercise's terminal to check, or here to stop.");
             System.in.read();
         }
     }
@@ -40,7 +40,7 @@ public class Clients implements AutoCloseable {
         return new String(message.getBody(), UTF_8);
     }
 
-    /** Tells the exercise that a piece of work is done. */
+    /** Reports finished work to the exercise. */
     void report(String key, String work) {
         try {
             producer.send(message("done", key, work));
@@ -60,14 +60,14 @@ public class Clients implements AutoCloseable {
         return consumer;
     }
 
-    /** Starts a producer that answers the server's checks. */
+    /** Starts a producer that answers transaction checks. */
     void transactionProducer(String group, String topic, TransactionListener listener) throws Exception {
         var teller = new TransactionMQProducer(group);
         teller.setNamesrvAddr(producer.getNamesrvAddr());
         teller.setTransactionListener(listener);
         teller.start();
         shutdowns.push(teller::shutdown);
-        // Otherwise the broker would hear of it only after its first message.
+        // Otherwise the broker would learn of this producer only after its first send.
         var connection = MQClientManager.getInstance().getOrCreateMQClientInstance(teller);
         connection.updateTopicRouteInfoFromNameServer(topic);
         connection.sendHeartbeatToAllBrokerWithLock();

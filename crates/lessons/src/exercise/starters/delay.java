@@ -1,4 +1,4 @@
-/** The shop reminds itself of an unpaid order. */
+/** Schedules a reminder for an unpaid order. */
 class Exercise {
     static void run(Clients clients) throws Exception {
         var message = Clients.message("reminders", "order-1", "cancel unless paid");

@@ -1,7 +1,7 @@
 import java.util.concurrent.ConcurrentHashMap;
 import org.apache.rocketmq.client.consumer.listener.*;
 
-/** Billing books payments. */
+/** Books each payment. */
 class Exercise {
     static void run(Clients clients) throws Exception {
         var booked = ConcurrentHashMap.newKeySet();

@@ -1,6 +1,6 @@
 import org.apache.rocketmq.client.consumer.listener.*;
 
-/** Shipping sends off what is paid. */
+/** Ships paid orders. */
 class Exercise {
     static void run(Clients clients) throws Exception {
         var consumer = clients.consumer("shipping");

@@ -1,7 +1,7 @@
 import java.util.concurrent.ConcurrentHashMap;
 import org.apache.rocketmq.client.consumer.listener.*;
 
-/** The warehouse works through the steps of orders. */
+/** Processes the events of each order. */
 class Exercise {
     static void run(Clients clients) throws Exception {
         var tried = ConcurrentHashMap.newKeySet();
@@ -10,7 +10,7 @@ class Exercise {
         consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
             var message = messages.get(0);
             String step = Clients.text(message);
-            // The bank is busy at the first try. That is not yours to mend.
+            // Simulates a payment that fails on its first attempt. Leave this as it is.
             if (step.equals("pay") && tried.add(message.getKeys())) {
                 return ConsumeConcurrentlyStatus.RECONSUME_LATER;
             }

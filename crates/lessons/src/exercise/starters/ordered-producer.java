@@ -1,7 +1,7 @@
 import java.util.List;
 import org.apache.rocketmq.client.producer.selector.*;
 
-/** The shop tells what happens to its orders. */
+/** Publishes the events of three orders. */
 class Exercise {
     static void run(Clients clients) throws Exception {
         for (String order : List.of("A", "B", "C")) {

@@ -1,7 +1,7 @@
 import java.math.BigDecimal;
 import org.apache.rocketmq.client.consumer.listener.*;
 
-/** The printers print invoices. */
+/** Prints invoices. */
 class Exercise {
     static void run(Clients clients) throws Exception {
         var consumer = clients.consumer("printers");

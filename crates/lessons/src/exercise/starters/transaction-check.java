@@ -3,7 +3,7 @@ import java.util.Set;
 import org.apache.rocketmq.client.producer.*;
 import org.apache.rocketmq.common.message.*;
 
-/** A teller takes over from one that died. */
+/** Answers the transaction checks for a producer that crashed. */
 class Exercise {
     static void run(Clients clients) throws Exception {
         Set<String> books = new HashSet<>(Set.of("t1", "t3"));

@@ -1,7 +1,7 @@
 import java.util.List;
 import org.apache.rocketmq.client.consumer.listener.*;
 
-/** Two services, each with a consumer of its own. */
+/** Two services, each with its own consumer. */
 class Exercise {
     static void run(Clients clients) throws Exception {
         for (String service : List.of("stock", "mail")) {

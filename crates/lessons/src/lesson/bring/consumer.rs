@@ -39,33 +39,36 @@ impl Consuming {
     fn describe(self) -> (Text<'static>, Text<'static>, Snippet) {
         match self {
             Self::All => (
-                ["Your consumer finishes every message.", "你的消费者处理完每一条消息。"],
-                ["Answer that each has succeeded.", "每条都返回成功。"],
+                ["Your consumer processes every message.", "你的消费者处理完每一条消息。"],
+                ["Return success for each.", "每条都返回成功。"],
                 Snippet::Consume,
             ),
             Self::Orderly => (
-                ["Your consumer works in order.", "你的消费者按顺序消费。"],
+                ["Your consumer processes messages in order.", "你的消费者按顺序消费。"],
                 [
-                    "Take one after the other, as an orderly consumer. One with the body \"bad\" comes later, and must fail.",
+                    "Use an orderly consumer. A later message has the body \"bad\" and must fail.",
                     "请用顺序消费，逐条处理。稍后消息体为“bad”的那条要失败。",
                 ],
                 Snippet::Orderly,
             ),
             Self::Failing => (
-                ["Your consumer gives back what it cannot handle.", "你的消费者会退回处理不了的消息。"],
                 [
-                    "The one with the body \"bad\" must fail, the others succeed.",
+                    "Your consumer reports a failure for messages it cannot process.",
+                    "你的消费者会退回处理不了的消息。",
+                ],
+                [
+                    "The one with the body \"bad\" must fail; the others must succeed.",
                     "消息体为“bad”的要失败，其余的要成功。",
                 ],
                 Snippet::Consume,
             ),
             Self::Broadcast => (
                 [
-                    "Your consumer gets every message, whoever else does.",
+                    "Your consumer receives every message, regardless of other consumers.",
                     "无论还有谁在消费，你的消费者都收到每条消息。",
                 ],
                 [
-                    "Use broadcasting; by gRPC, add something of your own to the name of the group.",
+                    "Use broadcasting mode. With gRPC, add your own suffix to the group name instead.",
                     "请用广播模式；gRPC 客户端请在组名后加上自己的后缀。",
                 ],
                 Snippet::Broadcast,
@@ -73,9 +76,9 @@ impl Consuming {
             Self::Pop => (
                 [
                     "Your consumer pops messages and acknowledges each.",
-                    "你的消费者用 Pop 取消息，并逐条确认。",
+                    "你的消费者用 POP 取消息，并逐条确认。",
                 ],
-                ["Pop them, as the clients by gRPC do.", "请像 gRPC 客户端那样用 Pop 消费。"],
+                ["Use POP, as the gRPC clients do.", "请像 gRPC 客户端那样用 POP 消费。"],
                 Snippet::Pop,
             ),
         }
@@ -125,41 +128,44 @@ impl ObservedBehaviour {
         }
         require!(
             read == topic,
-            "It reads the topic {read}, not {topic}.",
-            "它读的是 Topic {read}，而不是 {topic}。"
+            "Your consumer reads topic \"{read}\"; expected \"{topic}\".",
+            "它读的是 Topic “{read}”，而不是“{topic}”。"
         );
         if consuming == Consuming::Broadcast {
             require!(
                 self.broadcasts || by != group,
-                "It shares the messages with the other members of {group}: that is clustering, not broadcasting.",
-                "它与 {group} 的其他成员分摊消息：这是集群模式，不是广播模式。",
+                "Your consumer shares the messages with the rest of group \"{group}\". That is clustering, not \
+                 broadcasting.",
+                "它与消费者组“{group}”的其他成员分摊消息：这是集群模式，不是广播模式。",
             );
         } else {
             require!(
                 by == group,
-                "It is in the group {by}, not in {group}.",
-                "它在组 {by} 里，而不是 {group}。"
+                "Your consumer is in group \"{by}\"; expected \"{group}\".",
+                "它在消费者组“{by}”里，而不是“{group}”。"
             );
             require!(
                 !self.broadcasts,
-                "It broadcasts, so the server never learns how far it is.",
-                "它用了广播模式，服务器无从知道它的进度。"
+                "Your consumer uses broadcasting mode, so the broker cannot track its offsets. Use clustering mode.",
+                "它用了广播模式，Broker 无从知道它的进度。"
             );
         }
         require!(
             consuming != Consuming::Orderly || !pulls || self.locks,
-            "It pulls without locking the queue, so another consumer could overtake it. Use an orderly listener.",
+            "Your consumer pulls without locking the queue, so another consumer could overtake it. Use an orderly \
+             listener.",
             "它没有锁定队列就拉取消息，别的消费者可能抢在它前面。请使用顺序消费的监听器。",
         );
         require!(
             consuming != Consuming::Pop || !pulls,
-            "It pulls, which takes a whole queue. Use a SimpleConsumer of a client by gRPC.",
+            "Your consumer pulls, which occupies a whole queue. Use the SimpleConsumer of a gRPC client.",
             "它用的是 Pull，会独占整个队列。请使用 gRPC 客户端的 SimpleConsumer。",
         );
         require!(
             !pulls || !self.has_to_share || field("queueId").is_none_or(|id| id != "1"),
-            "It reads queue 1, which belongs to another member of {group}. Subscribe, and let the library share the queues.",
-            "它读了队列 1，而这个队列属于 {group} 的另一个成员。请用订阅的方式，让客户端库分配队列。",
+            "Your consumer reads queue 1, which is assigned to another member of group \"{group}\". Subscribe, and let \
+             the client library rebalance.",
+            "它读了队列 1，而这个队列属于消费者组“{group}”的另一个成员。请用订阅的方式，让客户端库分配队列。",
         );
         self.pops = !pulls;
         // The server first corrects a consumer that remembers an offset of an earlier lesson.
@@ -263,8 +269,8 @@ impl<'a> UserConsumer<'a> {
         stage.claim(["Your consumer", "你的消费者"], claim).await?;
         stage
             .act([
-                &format!("Consume the topic {topic} in the group {group}. Three messages come. {english}"),
-                &format!("以组 {group} 消费 Topic {topic}，先来三条消息。{chinese}"),
+                &format!("Consume topic \"{topic}\" as group \"{group}\". It gets three messages. {english}"),
+                &format!("以消费者组“{group}”消费 Topic “{topic}”，先来三条消息。{chinese}"),
             ])
             .await;
         let mut user = Self {
@@ -319,7 +325,8 @@ impl<'a> UserConsumer<'a> {
         let rest = rest.join(", ");
         require!(
             rest.is_empty() || (may_go_on && self.observer.has_time_left()),
-            "It has not finished {rest}. Acknowledge each message, and let the consumer run until it has committed.",
+            "Your consumer has not finished {rest}. Acknowledge each message, and keep it running until it commits its \
+             offsets.",
             "它没有处理完 {rest}。请确认每条消息，并让消费者运行到提交位点为止。",
         );
         Ok(!rest.is_empty())
@@ -361,7 +368,7 @@ impl<'a> UserConsumer<'a> {
                 EventKind::Delivered { .. } => {
                     require!(
                         !is_retry || is_bad || key == LENT,
-                        "{key} came again, although it is good.",
+                        "{key} was redelivered, but should have succeeded.",
                         "{key} 没有问题，却又来了一次。"
                     );
                     if is_retry && is_bad {
@@ -372,19 +379,23 @@ impl<'a> UserConsumer<'a> {
                     !self.commits || (is_retry && is_bad)
                 }
                 EventKind::Failed => {
-                    require!(is_bad, "It gave {key} back, which is good.", "{key} 没有问题，它却退回了。");
+                    require!(
+                        is_bad,
+                        "Your consumer failed {key}, which should succeed.",
+                        "{key} 没有问题，它却退回了。"
+                    );
                     false
                 }
                 _ => {
                     require!(
                         self.delivered.contains(key),
-                        "It skipped {key}. Subscribe to all tags, with *.",
+                        "Your consumer skipped {key}. Subscribe to all tags with *.",
                         "它跳过了 {key}。请用 * 订阅所有 Tag。"
                     );
                     // A retry is acknowledged when it becomes a dead letter.
                     require!(
                         !is_bad || is_retry || self.behaviour.sent_back,
-                        "It answered that {key} has succeeded, so {key} never comes again. Answer that it has failed.",
+                        "Your consumer returned success for {key}, so it is never retried. Return a failure instead.",
                         "它对 {key} 返回了成功，{key} 再也不会重来。请返回消费失败。",
                     );
                     !is_bad

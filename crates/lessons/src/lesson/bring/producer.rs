@@ -42,7 +42,7 @@ impl Sending {
             ),
             Self::ByKey => (
                 [
-                    "Your producer keeps the steps of each order in order.",
+                    "Your producer keeps the events of each order in sequence.",
                     "你的生产者让每个订单的步骤保持有序。",
                 ],
                 [
@@ -53,25 +53,27 @@ impl Sending {
             ),
             Self::Transactions => (
                 [
-                    "Your producer commits, rolls back, and answers a check.",
-                    "你的生产者会提交、回滚，并应答回查。",
+                    "Your producer commits, rolls back and answers a transaction check.",
+                    "你的生产者会提交、回滚，并响应回查。",
                 ],
                 [
-                    "each in a transaction. Commit A, roll B back, and leave C undecided until the server asks; then commit it. Roll back any other key.",
-                    "各用一个事务：提交 A，回滚 B；C 先不决定，等服务器回查时再提交。其他 Key 一律回滚。",
+                    "each in a transaction. Commit A, roll back B, and commit C only when the broker checks it. Roll \
+                     back any other key.",
+                    "各用一个事务：提交 A，回滚 B；C 先不决定，等 Broker 回查时再提交。其他 Key 一律回滚。",
                 ],
                 &[Snippet::Transaction, Snippet::Check],
             ),
             Self::Delayed => (
-                ["Your producer's messages come later.", "你的生产者发送的消息会延时到达。"],
-                ["one message for each key, to come in a minute.", "每个 Key 一条，一分钟后投递。"],
+                ["Your producer sends delayed messages.", "你的生产者发送的消息会延时到达。"],
+                ["one message for each key, delayed by a minute.", "每个 Key 一条，一分钟后投递。"],
                 &[Snippet::DelayLevel],
             ),
             Self::Numbered => (
-                ["Your producer sends one number after the other.", "你的生产者逐个发送编号。"],
+                ["Your producer sends consecutive numbers.", "你的生产者逐个发送编号。"],
                 [
-                    "in turn and without end, a few each second, with the bodies 1, 2, 3 and so on. Repeat each until it is answered SEND_OK.",
-                    "轮流发，不要停，每秒几条，消息体依次为 1、2、3……每条都要重发到返回 SEND_OK 为止。",
+                    "round robin and continuously, a few per second, with the bodies 1, 2, 3 and so on. Resend each \
+                     until it gets SEND_OK.",
+                    "轮询发送，不要停，每秒几条，消息体依次为 1、2、3……每条都要重发到返回 SEND_OK 为止。",
                 ],
                 &[Snippet::SendAgain],
             ),
@@ -94,8 +96,8 @@ pub(super) async fn teach(task: Task, stage: &mut Stage, context: &Context) -> a
     stage.claim(["Your producer", "你的生产者"], claim).await?;
     stage
         .act([
-            &format!("Send to the topic {topic} with the keys A, B and C: {english}"),
-            &format!("向 Topic {topic} 发送 Key 为 A、B、C 的消息，{chinese}"),
+            &format!("Send to topic \"{topic}\" with the keys A, B and C: {english}"),
+            &format!("向 Topic “{topic}”发送 Key 为 A、B、C 的消息，{chinese}"),
         ])
         .await;
     let mut observer = Observer::invite(stage, context, snippets).await;
@@ -123,13 +125,13 @@ async fn receive(task: Task, queues: &[Queue], observer: &mut Observer<'_>) -> a
         let (count, open) = (sent.len(), undecided.join(", "));
         require!(
             observer.has_time_left() || count == wanted,
-            "Only {count} of {wanted} messages came.",
+            "Only {count} of {wanted} messages arrived.",
             "应有 {wanted} 条消息，只来了 {count} 条。"
         );
         require!(
             observer.has_time_left(),
-            "Nothing was decided about {open}. The producer must keep running until the server has asked.",
-            "{open} 始终未决。生产者必须保持运行，直到服务器回查。",
+            "Neither committed nor rolled back: {open}. Keep the producer running until the transaction check.",
+            "{open} 始终未决。生产者必须保持运行，直到 Broker 回查。",
         );
         let (_, events) = observer.poll().await;
         while let Some(bytes) = master.record_from(at) {
@@ -158,18 +160,18 @@ async fn receive(task: Task, queues: &[Queue], observer: &mut Observer<'_>) -> a
                     MessageRecord::decode(&bytes)?.property(KEYS_PROPERTY).unwrap_or_default().trim_end();
                 require!(
                     commit || key == "B",
-                    "{key} was rolled back, not committed.",
+                    "{key} was rolled back, but should be committed.",
                     "{key} 应当提交，却被回滚了。"
                 );
                 require!(
                     !commit || key != "B",
-                    "B was committed, not rolled back.",
+                    "B was committed, but should be rolled back.",
                     "B 应当回滚，却被提交了。"
                 );
                 require!(
                     checked || key != "C",
-                    "C was committed before the server asked.",
-                    "服务器还没回查，C 就被提交了。"
+                    "C was committed before the transaction check.",
+                    "Broker 还没回查，C 就被提交了。"
                 );
                 undecided.retain(|other| *other != key);
             }
@@ -177,7 +179,7 @@ async fn receive(task: Task, queues: &[Queue], observer: &mut Observer<'_>) -> a
     }
     require!(
         sending != Sending::Spread || queues.iter().all(|queue| sent.values().any(|it| it.queue != *queue)),
-        "All messages went to one queue, so only one consumer could work. Let the producer choose the queues.",
+        "All messages went to one queue, so only one consumer can be active. Let the producer select the queues.",
         "所有消息都进了同一个队列，只有一个消费者能工作。请让生产者自己选择队列。",
     );
 
@@ -185,7 +187,9 @@ async fn receive(task: Task, queues: &[Queue], observer: &mut Observer<'_>) -> a
     if sending == Sending::Delayed {
         context.control_clock("advance", "61s").await?;
     }
-    context.until("all is in its queue", async || Ok(master.is_dispatched_master().then_some(()))).await?;
+    context
+        .until("all messages are dispatched", async || Ok(master.is_dispatched_master().then_some(())))
+        .await?;
     let mut come = 0;
     for queue in queues {
         come += consumer.take_all(queue).await?.len();
@@ -193,7 +197,7 @@ async fn receive(task: Task, queues: &[Queue], observer: &mut Observer<'_>) -> a
     let due = wanted - usize::from(sending == Sending::Transactions);
     require!(
         come == due,
-        "The consumer got {come} messages in time, not {due}.",
+        "The consumer received {come} messages in time; expected {due}.",
         "消费者按时收到 {come} 条消息，而不是 {due} 条。"
     );
     Ok(sent.into_values().collect())
@@ -209,13 +213,13 @@ fn judge(
     let key = readable(record.property(KEYS_PROPERTY).unwrap_or_default().as_bytes());
     require!(
         KEYS.contains(&&*key),
-        "A message has the key \"{key}\", not A, B or C.",
+        "A message has the key \"{key}\"; expected A, B or C.",
         "消息的 Key 是“{key}”，而不是 A、B 或 C。"
     );
     require!(
         before.len() < if sending == Sending::ByKey { 4 } else { 1 },
-        "There are too many messages with the key {key}.",
-        "Key 为 {key} 的消息太多了。",
+        "Too many messages have the key \"{key}\".",
+        "Key 为“{key}”的消息太多了。",
     );
     match sending {
         Sending::Spread | Sending::Numbered => {}
@@ -224,23 +228,24 @@ fn judge(
             let there = before.first().map_or(here, |first| first.queue.queue_id);
             require!(
                 here == there,
-                "Order {key} is in the queues {there} and {here}, so its steps have no order. Let the key pick the queue.",
+                "Order {key} is in queues {there} and {here}, so its events are not ordered. Select the queue by key.",
                 "订单 {key} 分散在队列 {there} 和 {here}，步骤没有顺序。请用 Key 选择队列。",
             );
             require!(
                 body == step.to_string(),
-                "Step {step} of order {key} was due, and \"{body}\" came. Wait for each answer before the next send.",
-                "订单 {key} 应当是第 {step} 步，来的却是“{body}”。请等到应答后再发下一条。",
+                "Expected event {step} of order {key}, but received \"{body}\". Wait for each send result before the \
+                 next send.",
+                "订单 {key} 应当是第 {step} 步，来的却是“{body}”。请等到响应后再发下一条。",
             );
         }
         Sending::Transactions => require!(
             record.topic == TRANS_HALF_TOPIC,
-            "{key} is no half message: consumers get it whatever becomes of the local transaction.",
+            "{key} is not a half message, so consumers receive it even if the local transaction fails.",
             "{key} 不是半消息：无论本地事务结果如何，消费者都会收到它。",
         ),
         Sending::Delayed => require!(
             [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&record.topic),
-            "{key} came at once. Give it a delay level, or a time that lies ahead.",
+            "{key} was delivered immediately. Set a delay level or a future delivery time.",
             "{key} 立刻就到了。请设置延时等级，或指定一个将来的时刻。",
         ),
     }
@@ -251,8 +256,8 @@ fn judge_topic(topic: &str, meant: &str) -> anyhow::Result<()> {
     let meant = readable(meant.as_bytes());
     require!(
         meant == topic,
-        "A message went to the topic {meant}, not to {topic}.",
-        "消息发到了 Topic {meant}，而不是 {topic}。"
+        "A message was sent to topic \"{meant}\"; expected \"{topic}\".",
+        "消息发到了 Topic “{meant}”，而不是“{topic}”。"
     );
     Ok(())
 }

@@ -51,17 +51,17 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .claim(
             ["One consumer", "一个消费者"],
             [
-                "One consumer that handles one message at a time needs the time of all messages together.",
+                "A single-threaded consumer needs the sum of all processing times.",
                 "一个消费者逐条处理，总耗时是每条耗时之和。",
             ],
         )
         .await?;
     stage
         .act([
-            "Twelve photos have piled up in two queues; 1·b is photo b in queue 1. To shrink one takes a second. The server's \
-             clock stands still, and moves by one second whenever every consumer has shrunk a photo.",
-            "两个队列里堆积了 12 张照片，1·b 表示队列 1 里的照片 b。压缩一张要一秒。服务器的时钟停住，\
-             每当所有消费者各压缩完一张，就拨快一秒。",
+            "Two queues have a backlog of 12 photos; 1·b is photo b in queue 1. Resizing one takes a second. The clock \
+             is frozen, and advances by 1 s each time every consumer has resized a photo.",
+            "两个队列里堆积了 12 张照片，1·b 表示队列 1 里的照片 b。压缩一张要一秒。时钟已冻结，\
+             每当所有消费者各压缩完一张，就快进一秒。",
         ])
         .await;
     let alone = work_off(context, &mut crew(context, "crew-of-1", 1, TOPIC).await?, &queues).await?;
@@ -70,21 +70,21 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             alone.seconds == PILE as i64 && alone.is(&pile),
             [
-                &format!("It took {} s for {PILE} photos.", alone.seconds),
+                &format!("It took {} s to process {PILE} photos.", alone.seconds),
                 &format!("{PILE} 张照片用了 {} 秒。", alone.seconds),
             ],
         )
         .await?;
     stage
         .because([
-            "Look here first. Java's push consumer handles 20 messages at a time by default (consumeThreadMin); this one \
-             handles one, so that you can count. More threads cost less than more machines, if the work mostly waits.",
+            "Check the thread count first. This consumer has one thread; Java's push consumer has 20 by default \
+             (consumeThreadMin). For I/O-bound work, more threads are cheaper than more machines.",
             "先从这里查起。Java 的推模式消费者默认同时处理 20 条（consumeThreadMin），本课为了便于计数只处理一条。\
              如果时间主要花在等待上，加线程比加机器便宜。",
         ])
         .await;
     stage.by_hand(Snippet::Consume, &format!("topicStatus -t {TOPIC}")).await;
-    stage.see("rmq-lite offset list --name demo").await;
+    stage.see("offset list").await;
 
     stage
         .claim(
@@ -94,7 +94,7 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .await?;
     stage
         .act([
-            "Another group has the same pile before it, as each group has its own offsets. It has two consumers.",
+            "Each group has its own offsets, so a new group sees the same backlog. This group has two consumers.",
             "每个组有自己的位点，所以另一个组面对的是同样的堆积。这个组有两个消费者。",
         ])
         .await;
@@ -111,7 +111,7 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .await?;
     stage
         .because([
-            "Each has a queue of its own, and neither waits for the other.",
+            "Each consumer has its own queue, and neither waits for the other.",
             "各有各的队列，互不等待。",
         ])
         .await;
@@ -119,49 +119,51 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["Still more consumers", "再加消费者"],
+            ["More consumers than queues", "再加消费者"],
             [
-                "Once each queue has a consumer, further consumers bring nothing.",
+                "Once every queue has a consumer, more consumers do not help.",
                 "每个队列都有了消费者之后，再加消费者没有用。",
             ],
         )
         .await?;
-    stage.act(["The same pile, now with four consumers.", "同样的堆积，这次四个消费者。"]).await;
+    stage
+        .act(["A group of four consumers processes the same backlog.", "同样的堆积，这次四个消费者。"])
+        .await;
     let four = work_off(context, &mut crew(context, "crew-of-4", 4, TOPIC).await?, &queues).await?;
     four.show(stage);
     stage
         .verify(
             four.seconds == two.seconds && four.idle() == 2 && four.is(&pile),
             [
-                &format!("{} s, as with two consumers. The other two got nothing.", four.seconds),
+                &format!("{} s, the same as with two consumers. The other two were idle.", four.seconds),
                 &format!("{} 秒，与两个消费者时相同。另外两个什么也没收到。", four.seconds),
             ],
         )
         .await?;
     stage
         .because([
-            "A queue has one consumer of a group at a time, as the lesson \"rebalance\" shows. The lesson \"pop\" does without \
-             that.",
+            "Within a group, a queue has one consumer at a time (see the lesson \"rebalance\"). POP consumption removes \
+             that limit (lesson \"pop\").",
             "一个队列同一时刻只归组内一个消费者，见 rebalance 一课。pop 一课里没有这个限制。",
         ])
         .await;
     stage.by_hand(Snippet::Consume, &format!("allocateMQ -t {TOPIC} -i 1,2,3,4")).await;
-    stage.see("rmq-lite offset show crew-of-4 --name demo").await;
+    stage.see("offset show crew-of-4").await;
 
     stage
         .claim(
             ["More queues", "加队列"],
             [
-                "More queues help with the messages that come, not with those that are there already.",
+                "More queues help with new messages, but not with the existing backlog.",
                 "加队列只对新来的消息有用，对已经堆积的没有用。",
             ],
         )
         .await?;
     stage
         .act([
-            "The topic gets four queues instead of two. Four consumers work off the pile. Then twelve new photos come, and they \
-             work off those.",
-            "把 Topic 从两个队列加到四个。四个消费者先处理堆积，然后又来 12 张新照片，再处理这些。",
+            "The topic grows from two queues to four. Four consumers process the backlog (top), then 12 new photos \
+             (bottom).",
+            "把 Topic 从两个队列加到四个。四个消费者先处理堆积（上），再处理 12 张新照片（下）。",
         ])
         .await;
     let more_queues = context.topic(TOPIC, 4).await?;
@@ -180,33 +182,32 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
                 && new.idle() == 0
                 && new.is(&come),
             [
-                &format!("The pile took {} s as before, the new photos {} s.", old.seconds, new.seconds),
+                &format!("The backlog still took {} s; the new photos took {} s.", old.seconds, new.seconds),
                 &format!("堆积的仍然用了 {} 秒，新照片用了 {} 秒。", old.seconds, new.seconds),
             ],
         )
         .await?;
     stage
         .because([
-            "A message stays in the queue into which it was sent. Producers spread only new ones over all four.",
-            "消息发到哪个队列就留在哪个队列，生产者只会把新消息分散到四个队列。",
+            "Stored messages never move. Only new ones are spread over four queues.",
+            "已存储的消息不会移动，只有新消息才分散到四个队列。",
         ])
         .await;
-    stage.by_hand(Snippet::Send, &format!("updateTopic -c DefaultCluster -t {TOPIC} -r 4 -w 4")).await;
-    stage.see("rmq-lite topic create own --queues 8 --name demo").await;
+    stage.by_hand(Snippet::Send, &format!("topicRoute -t {TOPIC}")).await;
 
     stage
         .claim(
             ["A new topic", "换新 Topic"],
             [
-                "Copied to a new topic with more queues, the pile too is worked off by more consumers at once.",
+                "Forwarding the backlog to a topic with more queues lets more consumers process it.",
                 "把堆积的消息转发到队列更多的新 Topic，就能由更多消费者同时处理。",
             ],
         )
         .await?;
     stage
         .act([
-            "A new topic has six queues. One consumer reads the pile and sends each photo on as it is, without shrinking it. Six \
-             consumers wait at the new topic.",
+            "One consumer forwards each photo, unprocessed, to a new topic with six queues. Six consumers process them \
+             there.",
             "新 Topic 有六个队列。一个消费者读出堆积的照片，不压缩，原样转发。六个消费者在新 Topic 上处理。",
         ])
         .await;
@@ -229,26 +230,22 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
             six.seconds * 3 == two.seconds && six.is(&copies) && keys(&copies) == keys(&pile),
             [
                 &format!(
-                    "{} s instead of {} s. To copy the photos took {copied_ms} ms, by your own clock.",
+                    "{} s instead of {} s. Forwarding took {copied_ms} ms of real time.",
                     six.seconds, two.seconds
                 ),
-                &format!(
-                    "{} 秒，原来是 {} 秒。转发本身用了 {copied_ms} 毫秒（按你的时钟）。",
-                    six.seconds, two.seconds
-                ),
+                &format!("{} 秒，原来是 {} 秒。转发实际用了 {copied_ms} 毫秒。", six.seconds, two.seconds),
             ],
         )
         .await?;
     stage
         .because([
-            "To send a message on is quick; the work behind it is not. Two things to think of: messages that must stay in order \
-             need a queue by their key there, too, and a database behind the consumers must stand six at once.",
-            "转发很快，慢的是后面的处理。注意两点：需要有序的消息，转发时也要按 Key 选队列；\
-             消费者背后的数据库也要承受得住六倍的并发。",
+            "Forwarding is fast; processing is slow. Forward ordered messages by key, and check that your database can \
+             handle six consumers at once.",
+            "转发很快，慢的是处理。顺序消息转发时也要按 Key 选队列，并确认数据库承受得住六个消费者的并发。",
         ])
         .await;
     stage.by_hand(Snippet::Send, &format!("topicStatus -t {WIDE_TOPIC}")).await;
-    stage.see(&format!("rmq-lite topic show {WIDE_TOPIC} --name demo")).await;
+    stage.see(&format!("topic show {WIDE_TOPIC}")).await;
     Ok(())
 }
 

@@ -54,17 +54,18 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["Everybody gets everything", "人人有份"],
+            ["Broadcasting and clustering", "广播与集群"],
             [
-                "In a broadcast group every member gets every message. In a clustering group the members share them.",
+                "In broadcasting mode every consumer in a group receives every message. In clustering mode the \
+                 consumers share the messages.",
                 "广播模式下，组里每个成员都收到每条消息；集群模式下，成员分摊消息。",
             ],
         )
         .await?;
     stage
         .act([
-            "A shop sends four prices to two queues. Three caches must know all of them: they are a group with \
-             MessageModel.BROADCASTING. Two printers make one label for each price: they are an ordinary group.",
+            "A shop sends four prices to two queues. Three caches need every price, so their group uses \
+             MessageModel.BROADCASTING. Two printers share the work of printing labels, so their group uses clustering.",
             "商店把四个价格发往两个队列。三个缓存都要知道所有价格，组成 MessageModel.BROADCASTING 的组；\
              两台打印机为每个价格只打一张标签，组成普通的组。",
         ])
@@ -92,14 +93,14 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
                 && labels.iter().all(|printed| printed.len() == 2)
                 && are_same(&labels.concat(), &sent),
             [
-                "Each cache got all four prices. The printers got two each, and none twice.",
+                "Each cache received all four prices. Each printer received two, with no duplicates.",
                 "每个缓存都收到全部四个价格；两台打印机各收到两个，没有重复。",
             ],
         )
         .await?;
     stage
         .because([
-            "A broadcast member reads all queues, whoever else is there. More members mean more copies, not less work for \
+            "A broadcasting consumer reads all queues. Adding consumers adds copies; it does not reduce the load on \
              each.",
             "广播组的成员各自读取所有队列，与其他成员无关。成员越多，副本越多，每个成员的工作并不减少。",
         ])
@@ -108,19 +109,19 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["Offsets of its own", "各记各的位点"],
+            ["Local offsets", "本地位点"],
             [
-                "A broadcast member knows by itself how far it is. The server does not.",
-                "广播组的成员自己记录消费到哪里，服务器不知道。",
+                "A broadcasting consumer stores its own offsets; the broker has none.",
+                "广播组的成员自己记录消费到哪里，Broker 不知道。",
             ],
         )
         .await?;
     stage
         .act([
-            "Two more prices come, one in each queue. Cache 1 reads both queues, cache 2 only the first, cache 3 none. We \
-             ask the server how far both groups are; then all three read on.",
+            "Each queue gets one more price. cache-1 reads both queues, cache-2 only the first, cache-3 neither. The \
+             lesson queries both groups' offsets on the broker, then all caches catch up.",
             "又来两个价格，每个队列一个。缓存 1 读两个队列，缓存 2 只读第一个，缓存 3 都没读。\
-             向服务器查询两个组的位点，然后三个缓存继续读。",
+             向 Broker 查询两个组的位点，然后三个缓存继续读。",
         ])
         .await;
     forget(&mut caches);
@@ -144,37 +145,37 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
                 && of_printers == [2, 2]
                 && caches.iter().all(|cache| are_same(&cache.got, &sent)),
             [
-                "The server has the offsets of the printers and none of the caches. Still each cache went on where it was: \
-                 no price is missing, none came twice.",
-                "服务器有打印机组的位点，没有缓存组的。但每个缓存都从自己的位置继续，不缺也不重。",
+                "The broker has offsets for the printers but not for the caches. Still, each cache resumed correctly: \
+                 no gaps, no duplicates.",
+                "Broker 有打印机组的位点，没有缓存组的。但每个缓存都从自己的位置继续，不缺也不重。",
             ],
         )
         .await?;
     stage
         .because([
-            "One offset for a group and queue cannot say how far three members are. So libraries keep them on the member's \
-             disk, Java's in ~/.rocketmq_offsets, and consumerProgress does not show who lags behind.",
+            "One offset per group and queue cannot track three consumers. Clients keep these offsets on local disk \
+             (Java: ~/.rocketmq_offsets), so consumerProgress cannot show their lag.",
             "每个组在每个队列上只有一个位点，表示不了三个成员的进度。所以客户端把位点存在本机磁盘上\
              （Java 在 ~/.rocketmq_offsets），用 consumerProgress 看不出谁落后。",
         ])
         .await;
     stage.by_hand(Snippet::Broadcast, &format!("consumerProgress -g {PRINTERS}")).await;
-    stage.see(&format!("rmq-lite offset show {PRINTERS} --name demo")).await;
+    stage.see(&format!("offset show {PRINTERS}")).await;
 
     stage
         .claim(
             ["A message fails", "消费失败"],
             [
-                "A message that fails comes again in a clustering group, and does not in a broadcast group.",
+                "A failed message is retried in clustering mode, but not in broadcasting mode.",
                 "消费失败的消息，集群模式下会重来，广播模式下不会。",
             ],
         )
         .await?;
     stage
         .act([
-            "The price of tea changes. Printer 1 is out of paper and cache 2 out of memory: both answer RECONSUME_LATER. \
-             Then an hour passes.",
-            "茶的价格变了。打印机 1 缺纸，缓存 2 内存不足，都返回 RECONSUME_LATER。然后过去一小时。",
+            "The price of tea changes. printer-1 and cache-2 both fail (✗) and return RECONSUME_LATER. Then the clock \
+             advances by an hour.",
+            "茶的价格变了。打印机 1 缺纸，缓存 2 内存不足，都返回 RECONSUME_LATER。然后把时钟快进一小时。",
         ])
         .await;
     forget(&mut caches);
@@ -196,7 +197,8 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
     printer.done(&again).await?;
     caches[1].read(&queues).await?;
     for (name, got) in [("printer-1", vec![&failed, &again]), ("cache-2", dropped.iter().collect())] {
-        let tries: Vec<_> = got.into_iter().map(text).collect();
+        let tries = got.into_iter().map(text).zip(["·✗", ""]);
+        let tries: Vec<_> = tries.map(|(text, mark)| text + mark).collect();
         stage.lane(name, tries.iter().map(|text| &**text));
     }
     stage
@@ -206,15 +208,15 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
                 && again.reconsume_times == 1
                 && caches[1].got.is_empty(),
             [
-                "The printer got the price a second time. The cache did not, and still has the old one.",
+                "The printer received the price again. The cache did not, and still has the old price.",
                 "打印机又收到一次这个价格；缓存没有再收到，里面还是旧价格。",
             ],
         )
         .await?;
     stage
         .because([
-            "A retry is a copy in the retry topic of the group, for any one of its members. In a broadcast group that would \
-             mostly be the wrong one. So libraries do not send such a message back: try again yourself before you return.",
+            "A retry goes through the group's retry topic to any one consumer, often not the one that failed. So \
+             broadcasting clients do not send messages back. Retry in your listener before you return.",
             "重试是把副本放进该组的重试 Topic，由任意一个成员取走。对广播组来说，取走的多半不是失败的那个，\
              所以客户端不会退回消息：请在返回之前自己重试。",
         ])
@@ -223,17 +225,18 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["Away and back", "离开又回来"],
+            ["A consumer restarts", "消费者重启"],
             [
-                "A broadcast member that comes back gets what it missed only if it still has its offsets.",
+                "After a restart, a broadcasting consumer receives the messages it missed only if it still has its \
+                 offsets.",
                 "广播组的成员回来后，只有位点还在，才能补上错过的消息。",
             ],
         )
         .await?;
     stage
         .act([
-            "Caches 2 and 3 end, and two prices change. Then both start again: cache 2 with its file of offsets, cache 3 in \
-             a new container, without it. One more price changes.",
+            "cache-2 and cache-3 stop, and two prices change. cache-2 restarts with its offset file, cache-3 in a new \
+             container without it. Then one more price changes.",
             "缓存 2 和 3 停止，其间两个价格变了。然后两者重启：缓存 2 的位点文件还在；缓存 3 换了新容器，文件没了。\
              之后又有一个价格变了。",
         ])
@@ -259,35 +262,36 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             caches[..2].iter().all(|cache| are_same(&cache.got, &all)) && are_same(&caches[2].got, &later),
             [
-                "Cache 2 got all three prices, as did cache 1, which had stayed. Cache 3 got only the last one.",
+                "cache-2 received all three prices, like cache-1, which kept running. cache-3 received only the last \
+                 one.",
                 "缓存 2 收到全部三个价格，与一直在线的缓存 1 相同；缓存 3 只收到最后一个。",
             ],
         )
         .await?;
     stage
         .because([
-            "Nobody takes over for a broadcast member, and nobody remembers for it. So do not rely on messages alone: load \
-             everything when you start, from the database for example, and let messages tell what changes.",
+            "No other consumer takes over, and the broker does not track the progress. Load the full state at startup, \
+             for example from a database, and use messages only for changes.",
             "没有谁替广播组的成员消费，也没有谁替它记录。所以不要只靠消息：启动时先全量加载（例如从数据库），\
              之后再用消息获知变化。",
         ])
         .await;
     stage.by_hand(Snippet::Broadcast, &format!("consumerConnection -g {CACHES}")).await;
-    stage.see("rmq-lite client list --name demo").await;
+    stage.see("client list").await;
 
     stage
         .claim(
-            ["A group for each", "每人一个组"],
+            ["One group per consumer", "每个消费者一个组"],
             [
-                "A member that is a group of its own gets every message, and the server remembers how far it is.",
-                "自成一组的成员能收到每条消息，而且服务器会记住它的进度。",
+                "A consumer with its own group receives every message, and the broker tracks its progress.",
+                "自成一组的成员能收到每条消息，而且 Broker 会记住它的进度。",
             ],
         )
         .await?;
     stage
         .act([
-            "Two tills are each an ordinary group, and have read all prices so far. Both end, two prices change, and both \
-             start again without any file.",
+            "Two tills each have their own clustering group and have read all prices. Both stop, two prices change, and \
+             both restart with no local files.",
             "两台收银机各自是一个普通的组，已读完此前所有价格。两者停止，其间两个价格变了，然后不带任何文件重启。",
         ])
         .await;
@@ -304,16 +308,16 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             are_same(&before[0], &before[1]) && after.iter().all(|got| are_same(got, &missed)),
             [
-                "Each till got exactly the two prices that it had missed.",
+                "Each till received exactly the two prices that it had missed.",
                 "每台收银机恰好收到自己错过的两个价格。",
             ],
         )
         .await?;
     stage
         .because([
-            "Every group gets every message, and has offsets and retries at the server. Clients by gRPC broadcast only in \
-             this way. Each member needs a name that stays the same.",
-            "每个组都收到每条消息，位点和重试都在服务器上。gRPC 客户端只能这样实现广播。\
+            "Every group receives every message and has its own offsets and retries on the broker. gRPC clients can \
+             broadcast only this way. Each consumer needs a stable group name.",
+            "每个组都收到每条消息，位点和重试都在 Broker 上。gRPC 客户端只能这样实现广播。\
              每个成员需要一个固定不变的名字。",
         ])
         .await;

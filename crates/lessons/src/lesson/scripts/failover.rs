@@ -22,14 +22,14 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .claim(
             ["One leader", "一个 Leader"],
             [
-                "Three brokers elect one leader, and only that one takes messages.",
+                "Three brokers elect one leader, and only the leader accepts messages.",
                 "三个 Broker 选出一个 Leader，只有它接收消息。",
             ],
         )
         .await?;
     stage
         .act([
-            "The brokers n0, n1 and n2 are a Raft group. A bidder offers the bid b1 to each of them.",
+            "Brokers n0, n1 and n2 form a Raft group. A bidder sends bid b1 to each of them.",
             "Broker n0、n1、n2 组成一个 Raft 组。竞拍者把出价 b1 分别发给它们。",
         ])
         .await;
@@ -40,7 +40,7 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         }
         Ok((answers.contains(&"SEND_OK") && group.leader().await? == before).then_some((before, answers)))
     };
-    let ((leader, term), answers) = context.until("a leader takes the bid", offer_to_all).await?;
+    let ((leader, term), answers) = context.until("a leader accepts the bid", offer_to_all).await?;
     for (number, answer) in answers.iter().enumerate() {
         stage.lane(&name(number, Some(leader)), [*answer]);
     }
@@ -48,15 +48,15 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             answers.iter().enumerate().all(|(number, answer)| (*answer == "SEND_OK") == (number == leader)),
             [
-                &format!("n{leader} leads in term {term} and took the bid. The other two refused it."),
+                &format!("n{leader} is the leader in term {term} and accepted the bid. The two followers rejected it."),
                 &format!("n{leader} 是第 {term} 任期的 Leader，接收了出价；另外两个拒绝了。"),
             ],
         )
         .await?;
     stage
         .because([
-            "Each broker votes once in a term, and a leader needs two of the three votes. It registers with broker id 0, \
-             so clients take it for the master.",
+            "Each broker votes once per term, and a leader needs two of the three votes. It registers with broker ID 0, \
+             so clients treat it as the master.",
             "每个 Broker 在一个任期里只投一票，当选需要三票中的两票。Leader 以 brokerId 0 注册，\
              所以客户端把它当作 Master。",
         ])
@@ -67,14 +67,14 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .claim(
             ["Three copies", "三份副本"],
             [
-                "Every member gets the messages of the leader, in the same order.",
+                "Every follower replicates the leader's messages, in the same order.",
                 "每个成员都得到 Leader 的消息，顺序相同。",
             ],
         )
         .await?;
     stage
         .act([
-            "The bidder sends b2 and b3. We read the queue at each broker.",
+            "The bidder sends b2 and b3. The lesson reads the queue on each broker.",
             "竞拍者发送 b2 和 b3，然后分别在每个 Broker 上读这个队列。",
         ])
         .await;
@@ -84,8 +84,8 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
     stage.verify(all_have, ["All three have b1, b2 and b3.", "三个 Broker 都有 b1、b2、b3。"]).await?;
     stage
         .because([
-            "The leader passes its log on, and answers SEND_OK once two of the three have the message. No consumer sees \
-             it before.",
+            "The leader replicates its log and returns SEND_OK once two of the three brokers have the message. \
+             Consumers cannot see it before then.",
             "Leader 把日志复制出去，三个中有两个存下后才返回 SEND_OK，在此之前消费者也看不到它。",
         ])
         .await;
@@ -93,17 +93,17 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["The leader dies", "Leader 宕机"],
+            ["The leader crashes", "Leader 宕机"],
             [
-                "When the leader is gone the others elect a new one, which has every acknowledged message.",
+                "When the leader crashes, the others elect a new one that has every acknowledged message.",
                 "Leader 宕机后，其余成员选出新的 Leader，已确认的消息一条不少。",
             ],
         )
         .await?;
     stage
         .act([
-            "We kill the leader, and ask the NameServer until it names another master.",
-            "杀掉 Leader，然后不断查询 NameServer，直到它给出另一个 Master。",
+            "The lesson kills the leader (†) and polls the NameServer until it reports a new master.",
+            "终止 Leader，然后不断查询 NameServer，直到它给出另一个 Master。",
         ])
         .await;
     let (former, former_term) = group.leader().await?;
@@ -114,15 +114,15 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             leader != former && term > former_term && all_have,
             [
-                &format!("n{leader} leads in term {term}, and has all three bids."),
+                &format!("n{leader} is the leader in term {term} and has all three bids."),
                 &format!("n{leader} 成为第 {term} 任期的 Leader，三个出价都在。"),
             ],
         )
         .await?;
     stage
         .because([
-            "The others miss its heartbeats and hold an election, which takes less than a second. A leader that is stopped \
-             in order calls the election itself. Nobody changes a configuration.",
+            "When heartbeats stop, the followers hold an election, which takes under a second. A leader that shuts down \
+             cleanly triggers the election itself. No configuration change is needed.",
             "其他成员发现心跳中断后发起选举，用时不到一秒；正常停止的 Leader 则会主动发起选举。全程不用修改配置。",
         ])
         .await;
@@ -130,16 +130,16 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["Clients go on", "客户端继续工作"],
+            ["Clients continue", "客户端继续工作"],
             [
-                "With two of the three brokers, sending and consuming go on.",
+                "With two of three brokers running, sending and consuming continue.",
                 "三个 Broker 剩下两个，发送和消费照常进行。",
             ],
         )
         .await?;
     stage
         .act([
-            "The bidder asks for the route again and sends b4. A consumer reads the queue at the new leader.",
+            "The bidder refreshes its route and sends b4. A consumer reads the queue on the new leader.",
             "竞拍者重新查询路由，发送 b4。消费者在新 Leader 上读这个队列。",
         ])
         .await;
@@ -158,15 +158,15 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             all_have && got == BIDS[..4],
             [
-                "b4 was answered SEND_OK, and the consumer got all four bids.",
+                "b4 got SEND_OK, and the consumer received all four bids.",
                 "b4 得到了 SEND_OK，消费者收到全部四个出价。",
             ],
         )
         .await?;
     stage
         .because([
-            "Two are still a majority. Libraries find the new leader when they next ask for the route: Java's within 30 s \
-             (pollNameServerInterval). Until then their sends fail.",
+            "Two brokers are still a majority. Clients find the new leader at their next route update, in Java within \
+             30 s (pollNameServerInterval). Until then their sends fail.",
             "两个仍是多数。客户端下次更新路由时才会找到新 Leader，Java 客户端最多 30 秒（pollNameServerInterval），\
              在此之前发送会失败。",
         ])
@@ -177,20 +177,22 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .claim(
             ["No majority", "失去多数"],
             [
-                "One broker of three takes no messages, even if it was the leader.",
+                "One broker out of three rejects sends, even if it was the leader.",
                 "三个 Broker 只剩一个时，即使它原是 Leader，也不再接收消息。",
             ],
         )
         .await?;
     stage
         .act([
-            "We kill the follower, too. Once the NameServer names no master, the bidder tries b5 at the broker that is \
-             left.",
-            "再杀掉那个 Follower。等 NameServer 不再给出 Master，竞拍者把 b5 发给仅剩的 Broker。",
+            "The lesson also kills the follower. Once the NameServer reports no master, the bidder sends b5 to the \
+             remaining broker.",
+            "再终止那个 Follower。等 NameServer 不再给出 Master，竞拍者把 b5 发给仅剩的 Broker。",
         ])
         .await;
     let (last, _) = group.leader().await?;
-    group.kill((0..3).find(|number| ![former, last].contains(number)).context("there is no follower")?).await;
+    group
+        .kill((0..3).find(|number| ![former, last].contains(number)).context("no follower is running")?)
+        .await;
     context.without_master().await?;
     let answer = offer(&group.members[last], BIDS[4]).await?;
     let all_have = group.show(stage, &BIDS[..4]).await?;
@@ -198,15 +200,15 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             answer != "SEND_OK" && all_have,
             [
-                &format!("n{last} has stepped down and answers {answer}. What it has can still be read."),
-                &format!("n{last} 已退位，应答是 {answer}。已有的消息仍然可读。"),
+                &format!("n{last} stepped down and responds {answer}. Its messages can still be read."),
+                &format!("n{last} 已退位，响应是 {answer}。已有的消息仍然可读。"),
             ],
         )
         .await?;
     stage
         .because([
-            "For all it knows, the other two are alive and have a leader of their own. Three brokers outlive one failure, \
-             five outlive two.",
+            "It cannot tell whether the other two are down or have elected their own leader. Three brokers tolerate one \
+             failure; five tolerate two.",
             "在它看来，另外两个也许还活着，并且选出了自己的 Leader。三个 Broker 能容忍一个故障，五个能容忍两个。",
         ])
         .await;
@@ -214,9 +216,9 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["The first leader is back", "原 Leader 归来"],
+            ["The old leader returns", "原 Leader 恢复"],
             [
-                "A broker that comes back makes a majority again, and gets what it has missed.",
+                "A restarted broker restores the majority and catches up.",
                 "Broker 恢复后重新构成多数，并补上错过的消息。",
             ],
         )
@@ -224,7 +226,7 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
     stage
         .act([
             &format!(
-                "We start n{former}, which has never seen b4. After the election the bidder sends b5 again."
+                "The lesson restarts n{former}, which does not have b4. After the election the bidder resends b5."
             ),
             &format!("启动从未见过 b4 的 n{former}。选举之后，竞拍者重发 b5。"),
         ])
@@ -238,15 +240,15 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             all_have,
             [
-                &format!("n{leader} leads in term {term}. Both have all five bids."),
+                &format!("n{leader} is the leader in term {term}. Both brokers have all five bids."),
                 &format!("n{leader} 是第 {term} 任期的 Leader，两个 Broker 都有全部五个出价。"),
             ],
         )
         .await?;
     stage
         .because([
-            "Nobody votes for a candidate whose log is older than its own. Any two brokers include one that has b4, so no \
-             leader can lack it.",
+            "A broker never votes for a candidate whose log is behind its own. Any two brokers include one that has b4, \
+             so every leader has it.",
             "没有谁会投票给日志比自己旧的候选者。任意两个 Broker 中总有一个存着 b4，所以 Leader 不可能缺少它。",
         ])
         .await;

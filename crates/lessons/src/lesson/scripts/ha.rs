@@ -16,16 +16,13 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["A copy", "一份副本"],
-            [
-                "A slave has the messages of its master, in the same order.",
-                "Slave 拥有 Master 的消息，顺序相同。",
-            ],
+            ["A replica", "一份副本"],
+            ["A slave has its master's messages, in the same order.", "Slave 拥有 Master 的消息，顺序相同。"],
         )
         .await?;
     stage
         .act([
-            "An office sends three tickets to the master. We read the queue at both brokers.",
+            "A ticket office sends three tickets to the master. The lesson reads the queue on both brokers.",
             "售票处向 Master 发送三张票，然后分别在两个 Broker 上读这个队列。",
         ])
         .await;
@@ -43,8 +40,8 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .await?;
     stage
         .because([
-            "The slave says where its commit log ends, and the master sends the bytes from there on. The slave builds its \
-             queues from them.",
+            "The slave reports its max commit log offset, and the master streams the bytes from there. The slave builds \
+             its consume queues from them.",
             "Slave 报告自己的 CommitLog 写到了哪里，Master 从那里起发送字节，Slave 再据此建立自己的队列。",
         ])
         .await;
@@ -52,16 +49,17 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["The master dies", "Master 宕机"],
+            ["The master crashes", "Master 宕机"],
             [
-                "Without the master, consumers read on from the slave.",
+                "While the master is down, consumers continue from the slave.",
                 "Master 宕机后，消费者从 Slave 继续读。",
             ],
         )
         .await?;
     stage
         .act([
-            "A gate reads t1 from the master. Then the master is killed, and the gate asks the slave for the next offset.",
+            "A gate reads t1 from the master. The master is then killed (†), and the gate pulls the next offset from \
+             the slave.",
             "闸机从 Master 读到 t1。随后 Master 宕机，闸机向 Slave 要下一个位点的消息。",
         ])
         .await;
@@ -77,15 +75,15 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             is_gone && read == here,
             [
-                "The master does not answer. The gate got t2 and t3 from the slave.",
-                "Master 没有应答，闸机从 Slave 读到了 t2 和 t3。",
+                "The master is unreachable. The gate received t2 and t3 from the slave.",
+                "Master 没有响应，闸机从 Slave 读到了 t2 和 t3。",
             ],
         )
         .await?;
     stage
         .because([
-            "The route names both brokers, and an offset means the same at each. Libraries change over by themselves when \
-             they next ask for the route, within 30 s.",
+            "The route lists both brokers, and offsets are identical on both. Clients switch automatically at their \
+             next route update, within 30 s.",
             "路由里列有两个 Broker，同一位点在两边含义相同。客户端下次更新路由时（30 秒内）会自动切换。",
         ])
         .await;
@@ -93,16 +91,13 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["Nobody takes over", "无人接替"],
-            [
-                "A slave takes no messages, and does not become master.",
-                "Slave 不接收消息，也不会变成 Master。",
-            ],
+            ["No automatic failover", "不会自动切换"],
+            ["A slave rejects sends and does not become master.", "Slave 不接收消息，也不会变成 Master。"],
         )
         .await?;
     stage
         .act([
-            "The office asks the NameServer for a master, then tries the slave.",
+            "The office looks up the master at the NameServer, then tries to send to the slave.",
             "售票处向 NameServer 查询 Master，再试着发给 Slave。",
         ])
         .await;
@@ -114,15 +109,15 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             masters.is_empty() && status != "SEND_OK" && there == here,
             [
-                &format!("There is no master, and the slave answers {status}."),
-                &format!("没有 Master，Slave 的应答是 {status}。"),
+                &format!("No master is registered, and the slave responds {status}."),
+                &format!("没有 Master，Slave 的响应是 {status}。"),
             ],
         )
         .await?;
     stage
         .because([
-            "The slave cannot know whether the master is dead or only out of reach, and two masters would write two \
-             different logs. To go on sending takes a second pair of brokers, or an election.",
+            "A slave cannot tell a dead master from an unreachable one, and two masters would write conflicting logs. \
+             To keep sending you need a second master-slave pair, or leader election.",
             "Slave 分不清 Master 是宕机还是暂时连不上，而两个 Master 会写出两份不同的日志。要想继续发送，\
              需要另一组主从，或者选举。",
         ])
@@ -133,16 +128,16 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .claim(
             ["ASYNC_MASTER", "异步复制"],
             [
-                "An ASYNC_MASTER answers SEND_OK for a message that its slave does not have.",
+                "An ASYNC_MASTER returns SEND_OK before its slave has the message.",
                 "ASYNC_MASTER 返回 SEND_OK 时，Slave 未必有这条消息。",
             ],
         )
         .await?;
     stage
         .act([
-            "The master is back. We hold replication back, as a slow network does. The office sends t4, and the master \
-             dies again.",
-            "Master 恢复。我们暂停复制，模拟缓慢的网络。售票处发送 t4，Master 再次宕机。",
+            "The master restarts, and the lesson pauses replication to simulate a slow network. The office sends t4, \
+             and the master crashes again.",
+            "Master 恢复。暂停复制，模拟缓慢的网络。售票处发送 t4，Master 再次宕机。",
         ])
         .await;
     context.control_replication("start", "master").await?;
@@ -159,16 +154,16 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             status == "SEND_OK" && there == here[..3],
             [
-                "The office was told SEND_OK, and nobody can read t4.",
+                "The office received SEND_OK, but no consumer can read t4.",
                 "售票处得到了 SEND_OK，却没有人读得到 t4。",
             ],
         )
         .await?;
     stage
         .because([
-            "The master answers first and copies afterwards. The message comes back with the master, or never if its disk \
-             is lost.",
-            "Master 先应答，后复制。这条消息要等 Master 恢复才回来；如果磁盘坏了，就永远丢了。",
+            "The master responds first and replicates later. The message is available again when the master returns, or \
+             lost if its disk is.",
+            "Master 先响应，后复制。这条消息要等 Master 恢复才回来；如果磁盘坏了，就永远丢了。",
         ])
         .await;
     stage.by_hand(Snippet::Send, &format!("topicRoute -t {TOPIC}")).await;
@@ -177,15 +172,15 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .claim(
             ["SYNC_MASTER", "同步复制"],
             [
-                "A SYNC_MASTER does not answer SEND_OK while its slave is slow or away.",
+                "A SYNC_MASTER does not return SEND_OK while its slave is slow or down.",
                 "Slave 缓慢或不在时，SYNC_MASTER 不会返回 SEND_OK。",
             ],
         )
         .await?;
     stage
         .act([
-            "The master is back with brokerRole=SYNC_MASTER. The office sends t5 while replication is held back, and t6 \
-             when the slave has stopped.",
+            "The master restarts with brokerRole=SYNC_MASTER. The office sends t5 while replication is paused, and t6 \
+             after the slave has stopped.",
             "Master 以 brokerRole=SYNC_MASTER 重启。售票处在复制暂停时发送 t5，在 Slave 停止后发送 t6。",
         ])
         .await;
@@ -204,15 +199,15 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             [slow, away] == ["FLUSH_SLAVE_TIMEOUT", "SLAVE_NOT_AVAILABLE"] && there == here[..4],
             [
-                &format!("The answers were {slow} and {away}. Only the master has t5 and t6."),
-                &format!("应答分别是 {slow} 和 {away}。只有 Master 上有 t5 和 t6。"),
+                &format!("The statuses were {slow} and {away}. Only the master has t5 and t6."),
+                &format!("响应分别是 {slow} 和 {away}。只有 Master 上有 t5 和 t6。"),
             ],
         )
         .await?;
     stage
         .because([
-            "Java's send() throws nothing then: look at the status. The message is stored all the same, so sending it \
-             again makes a duplicate.",
+            "Java's send() does not throw in these cases, so check the status. The message is stored anyway, and \
+             resending it creates a duplicate.",
             "这时 Java 的 send() 不抛异常，必须检查返回的状态。消息其实已经存下，所以重发会产生重复。",
         ])
         .await;
@@ -220,18 +215,18 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["A promise that holds", "靠得住的承诺"],
+            ["SEND_OK means two copies", "SEND_OK 意味着两份副本"],
             [
-                "What a SYNC_MASTER has answered SEND_OK outlives it.",
+                "A message that got SEND_OK from a SYNC_MASTER survives its crash.",
                 "SYNC_MASTER 返回过 SEND_OK 的消息，在它宕机后依然存在。",
             ],
         )
         .await?;
     stage
         .act([
-            "The slave is back, but gets everything 200 ms late. The office sends t7. Right after the answer replication \
-             ends and the master dies.",
-            "Slave 恢复，但复制延迟 200 毫秒。售票处发送 t7，刚得到应答，复制就中断，Master 宕机。",
+            "The slave restarts with 200 ms of replication lag. The office sends t7. Right after the response, \
+             replication stops and the master crashes.",
+            "Slave 恢复，但复制延迟 200 毫秒。售票处发送 t7，刚得到响应，复制就中断，Master 宕机。",
         ])
         .await;
     context.control_replication("paused", false).await?;
@@ -248,16 +243,16 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             status == "SEND_OK" && there == here,
             [
-                "The answer was SEND_OK, and the slave has all seven tickets.",
-                "应答是 SEND_OK，Slave 上七张票都在。",
+                "The status was SEND_OK, and the slave has all seven tickets.",
+                "响应是 SEND_OK，Slave 上七张票都在。",
             ],
         )
         .await?;
     stage
         .because([
-            "The master answers only when the slave has reported the end of that message. Each send pays for it with a \
-             round trip to the slave.",
-            "Master 要等 Slave 报告已收到这条消息才应答，代价是每次发送多一次到 Slave 的往返。",
+            "The master responds only after the slave has acknowledged the message. The cost is a round trip to the \
+             slave for each send.",
+            "Master 要等 Slave 报告已收到这条消息才响应，代价是每次发送多一次到 Slave 的往返。",
         ])
         .await;
     stage.by_hand(Snippet::Send, "clusterList").await;

@@ -7,7 +7,7 @@ use rmq_lite_client::Queue;
 use rmq_lite_protocol::wire::message::java_string_hash;
 
 /// What happens to an order, in this order.
-const STEPS: [Text<'_>; 4] = [["create", "创建"], ["pay", "付款"], ["ship", "推送"], ["finish", "完成"]];
+const STEPS: [Text<'_>; 4] = [["create", "创建"], ["pay", "付款"], ["ship", "发货"], ["finish", "完成"]];
 /// The group whose consumers work in order.
 const GROUP: &str = "delivery";
 
@@ -20,27 +20,26 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["Queues in turn", "轮询发送"],
+            ["Round robin", "轮询发送"],
             [
-                "A queue keeps the order of its messages. A topic with several queues does not.",
+                "A queue preserves message order; a topic with several queues does not.",
                 "单个队列内的消息有序；有多个队列的 Topic 整体无序。",
             ],
         )
         .await?;
     stage
         .act([
-            "The orders A, B and C are created, paid, shipped and finished. A producer sends these twelve messages to \
-             two queues in turn, as producers do unless told otherwise. A consumer reads one queue, then the other.",
-            "订单 A、B、C 依次经历创建、付款、推送、完成。生产者把这 12 条消息轮流发往两个队列（默认行为），\
-             消费者先读完一个队列，再读另一个。",
+            "Orders A, B and C each have four events. The producer sends them round robin (the default) to two queues. \
+             A consumer reads each queue.",
+            "订单 A、B、C 各有四个事件。生产者把它们轮询发往两个队列（默认行为），消费者先读完一个队列，再读另一个。",
         ])
         .await;
-    let queues = context.topic("orders-in-turn", 2).await?;
+    let queues = context.topic("orders-round-robin", 2).await?;
     let mut sent = Vec::new();
     for (turn, (order, step)) in events(&orders).enumerate() {
         sent.push(shop.send(&queues[turn % 2], order, stage.say(step)).await?);
     }
-    let reader = Consumer::join(context, "reader", "readers", "orders-in-turn").await?;
+    let reader = Consumer::join(context, "reader", "readers", "orders-round-robin").await?;
     let mut received = Vec::new();
     for queue in &queues {
         for _ in within(queue, &sent) {
@@ -62,32 +61,32 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             queues.iter().all(as_sent) && !mixed.is_empty(),
             [
-                &format!("Each queue gave its messages as they were sent. The steps of {mixed} came in a wrong order."),
+                &format!("Each queue kept its order, but the events of orders {mixed} arrived out of order."),
                 &format!("每个队列都按发送顺序给出消息，但订单 {mixed} 的步骤乱了。"),
             ],
         )
         .await?;
     stage
         .because([
-            "Nobody compares the messages of two queues: each is read at its own speed.",
-            "没有谁去比较两个队列里的消息，每个队列各读各的，快慢不一。",
+            "Queues are consumed independently, so there is no order across them.",
+            "各个队列独立消费，队列之间没有顺序。",
         ])
         .await;
-    stage.by_hand(Snippet::Send, "topicStatus -t orders-in-turn").await;
+    stage.by_hand(Snippet::Send, "topicStatus -t orders-round-robin").await;
 
     stage
         .claim(
-            ["The same order, the same queue", "同一订单，同一队列"],
+            ["One queue per order", "同一订单，同一队列"],
             [
-                "If the order's number picks the queue, all steps of an order are in one queue, in order.",
+                "If the order ID selects the queue, all events of an order stay in one queue, in sequence.",
                 "用订单号选择队列，则同一订单的所有步骤都在同一队列里，而且有序。",
             ],
         )
         .await?;
     stage
         .act([
-            "The same twelve messages, now with a queue selector: hash of the order's number modulo the number of \
-             queues, as SelectMessageQueueByHash does.",
+            "The same 12 messages are sent with SelectMessageQueueByHash: the hash of the order ID, modulo the number \
+             of queues.",
             "同样的 12 条消息，这次用队列选择器：订单号的哈希值对队列数取模，与 SelectMessageQueueByHash 相同。",
         ])
         .await;
@@ -106,35 +105,36 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             orders.iter().all(has_own_queue),
             [
-                "The server's answers name one queue for each order, and offsets that grow step by step. \
-                 Orders may share a queue.",
-                "从服务器的应答看，每个订单只在一个队列里，位点逐步递增。不同订单可以共用一个队列。",
+                "The send results show one queue per order, with increasing offsets. Different orders can share a \
+                 queue.",
+                "从发送结果看，每个订单只在一个队列里，位点逐步递增。不同订单可以共用一个队列。",
             ],
         )
         .await?;
     stage
         .because([
-            "Only the order of one order's steps matters, and for that one queue is enough. The others work beside it.",
+            "Sequence matters only within an order, and one queue is enough for that. The other queues are consumed in \
+             parallel.",
             "业务只要求同一订单的步骤有序，一个队列就够了；其他队列可以并行。",
         ])
         .await;
     stage.by_hand(Snippet::SendByKey, "queryMsgByKey -t orders -k A").await;
-    stage.see("rmq-lite send own pay --key A --order-key A --name demo").await;
+    stage.see("send own pay --key A --order-key A").await;
 
     stage
         .claim(
-            ["One consumer for a queue", "一个队列，一个消费者"],
+            ["One consumer per queue", "一个队列，一个消费者"],
             [
-                "A queue that an orderly consumer has locked is refused to all others of its group.",
+                "While an orderly consumer holds a queue's lock, no other consumer in its group can lock that queue.",
                 "顺序消费者锁住的队列，同组的其他消费者拿不到。",
             ],
         )
         .await?;
     stage
         .act([
-            "Two consumers join a group. The first asks the server for the lock of queue 1, the second for those of \
-             both queues.",
-            "两个消费者加入同一个组。第一个向服务器申请队列 1 的锁，第二个申请两个队列的锁。",
+            "Two consumers join a group. The first requests the lock of queue 1; the second requests the locks of both \
+             queues.",
+            "两个消费者加入同一个组。第一个向 Broker 申请队列 1 的锁，第二个申请两个队列的锁。",
         ])
         .await;
     let first = Consumer::join(context, "consumer-1", GROUP, "orders").await?;
@@ -148,35 +148,34 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             locked == (vec![1], vec![0]),
             [
-                "The first got queue 1. The second asked for both and got only queue 0.",
+                "consumer-1 locked queue 1. consumer-2 could lock only queue 0.",
                 "第一个得到队列 1；第二个两个都要，只得到队列 0。",
             ],
         )
         .await?;
     stage
         .because([
-            "While members of a group change, two consumers may both believe that a queue is theirs. The server's lock \
-             decides.",
-            "组成员变化时，两个消费者可能都以为某个队列归自己，由服务器上的锁来裁决。",
+            "During a rebalance, two consumers can both assume that a queue is theirs. The broker's lock decides.",
+            "重平衡期间，两个消费者可能都以为某个队列归自己，由 Broker 上的锁来裁决。",
         ])
         .await;
     stage.by_hand(Snippet::Orderly, &format!("consumerConnection -g {GROUP}")).await;
-    stage.see(&format!("curl {}/api/v1/locks", context.web)).await;
+    stage.see_resource("locks").await;
 
     stage
         .claim(
-            ["A consumer dies", "消费者宕机"],
+            ["A consumer crashes", "消费者宕机"],
             [
-                "When a consumer dies, the lock of its queue moves to another one, and the order holds.",
+                "When a consumer crashes, another one takes over its queue lock, and order is preserved.",
                 "消费者宕机后，队列的锁转给另一个消费者，顺序不变。",
             ],
         )
         .await?;
     stage
         .act([
-            "The first consumer finishes three messages of queue 1 and dies with the fourth in its hands. The second one \
-             hears of it from the server, asks for the lock again and goes on.",
-            "第一个消费者处理完队列 1 的三条消息，拿着第四条时宕机。第二个从服务器得到通知，重新申请锁，接着消费。",
+            "consumer-1 processes three messages of queue 1 and crashes (†) during the fourth. consumer-2 is notified, \
+             locks the queue and continues.",
+            "第一个消费者处理完队列 1 的三条消息，拿着第四条时宕机。第二个从 Broker 得到通知，重新申请锁，接着消费。",
         ])
         .await;
     let mut by_first = Vec::new();
@@ -212,7 +211,7 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
             locked == [0, 1] && is_repeated && orders.iter().all(|order| is_in_order(stage, order, &all)),
             [
                 &format!(
-                    "The second consumer has both locks. {unfinished} came again, and no step came too early."
+                    "consumer-2 holds both locks. {unfinished} was redelivered, and no event arrived early."
                 ),
                 &format!("第二个消费者得到两把锁。{unfinished} 又来了一次，没有任何步骤提前。"),
             ],
@@ -220,8 +219,8 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .await?;
     stage
         .because([
-            "What was not committed comes again: at least once, so handling it twice must do no harm. Here a lock ends \
-             with the connection of its owner; Apache's broker keeps it for up to a minute.",
+            "Delivery is at least once: uncommitted messages are redelivered, so consumers must be idempotent. rmq-lite \
+             releases a lock when its connection closes; Apache's broker keeps it for up to a minute.",
             "没有提交位点的消息会重来，即“至少一次”，所以消费要幂等。这里的锁随连接断开而释放；\
              Apache 的 Broker 最多保留一分钟。",
         ])
@@ -232,14 +231,15 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .claim(
             ["A message fails", "消费失败"],
             [
-                "A message that fails holds up its own queue, and no other.",
+                "A failing message blocks its own queue, but no other.",
                 "消费失败的消息只堵住自己的队列，不影响别的队列。",
             ],
         )
         .await?;
     stage
         .act([
-            "Orders D, E and F come. Whenever D is to be paid, the consumer answers SUSPEND_CURRENT_QUEUE_A_MOMENT.",
+            "Orders D, E and F are sent. Each time the consumer receives D·pay, it returns \
+             SUSPEND_CURRENT_QUEUE_A_MOMENT.",
             "来了订单 D、E、F。每次处理 D 的付款，消费者都返回 SUSPEND_CURRENT_QUEUE_A_MOMENT。",
         ])
         .await;
@@ -259,7 +259,19 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
     for _ in within(&queues[1], &sent) {
         handled.push(consume(&second, &queues[1]).await?);
     }
-    show_queues(stage, &queues, &handled);
+    for queue in &queues {
+        let marked = |message: &Message| {
+            let is_among = |others: &[Message]| within(queue, others).any(|it| it.offset == message.offset);
+            let mark = match (is_among(&handled), is_among(&failed)) {
+                (true, _) => '✓',
+                (false, true) => '✗',
+                (false, false) => '…',
+            };
+            format!("{}·{mark}", text(message))
+        };
+        let items: Vec<_> = within(queue, &sent).map(marked).collect();
+        stage.lane(&queue_name(stage, queue.queue_id), items.iter().map(|item| &**item));
+    }
     let committed = [
         context.cluster.committed(&queues[0], GROUP).await?,
         context.cluster.committed(&queues[1], GROUP).await?,
@@ -271,18 +283,18 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
             failed[0].offset == failed[1].offset && committed == [Some(failed[0].offset), end] && waiting > 0,
             [
                 &format!(
-                    "{} came twice. Queue 1 is done. In queue 0 another {waiting} messages wait behind it, also those \
-                     of F.",
+                    "{} failed twice (✗) and blocks the {waiting} messages behind it (…), including those of order F. \
+                     Queue 1 is fully consumed (✓).",
                     text(&failed[0])
                 ),
-                &format!("{} 来了两次。队列 1 已消费完；队列 0 还有 {waiting} 条排在后面，F 也跟着等。", text(&failed[0])),
+                &format!("{} 消费失败 2 次（✗），阻塞了后面的 {waiting} 条消息（…），订单 F 也要等待。\
+                 队列 1 已消费完（✓）。", text(&failed[0])),
             ],
         )
         .await?;
     stage
         .because([
-            "To go on with the next message would break the order. So the consumer tries the same one again, after a \
-             second by default.",
+            "Skipping the message would break the order, so the consumer retries it, every second by default.",
             "跳过它就会破坏顺序，所以消费者反复重试同一条，默认间隔一秒。",
         ])
         .await;
@@ -290,14 +302,14 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["The queue goes on", "队列恢复"],
+            ["The queue resumes", "队列恢复"],
             [
-                "Once the message succeeds, its queue goes on where it was, in order.",
+                "Once the message succeeds, its queue resumes in order.",
                 "该消息一旦成功，队列从原处继续，仍然有序。",
             ],
         )
         .await?;
-    stage.act(["The third try to pay D succeeds.", "第三次处理 D 的付款，成功。"]).await;
+    stage.act(["The third attempt at D·pay succeeds.", "第三次处理 D 的付款，成功。"]).await;
     while within(&queues[0], &handled).count() < within(&queues[0], &sent).count() {
         handled.push(consume(&second, &queues[0]).await?);
     }
@@ -306,31 +318,34 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
     stage
         .verify(
             orders.iter().all(|order| is_complete(order) && is_in_order(stage, order, &handled)),
-            ["All twelve steps are done, each order's in order.", "12 个步骤全部完成，每个订单都有序。"],
+            [
+                "All 12 events were consumed, in sequence for each order.",
+                "12 个步骤全部完成，每个订单都有序。",
+            ],
         )
         .await?;
     stage
         .because([
-            "An orderly consumer retries without end by default. A message that can never succeed stops its queue for \
-             ever: set maxReconsumeTimes, and it becomes a dead letter.",
+            "By default an orderly consumer retries forever, so a message that can never succeed blocks its queue \
+             forever. Set maxReconsumeTimes to move it to the dead-letter queue.",
             "顺序消费默认无限重试，永远不会成功的消息会永远堵住队列：请设置 maxReconsumeTimes，让它进入死信队列。",
         ])
         .await;
     stage.by_hand(Snippet::Orderly, &format!("consumerProgress -g {GROUP}")).await;
-    stage.see("rmq-lite doctor --name demo").await;
+    stage.see("doctor").await;
 
     stage
         .claim(
-            ["One order for all", "全局有序"],
+            ["Global order", "全局有序"],
             [
-                "With a single queue all messages are in order, and only one consumer works.",
+                "With a single queue all messages are in order, but only one consumer is active.",
                 "只有一个队列时，所有消息都有序，但只有一个消费者在工作。",
             ],
         )
         .await?;
     stage
         .act([
-            "The twelve messages of A, B and C go to a topic with one queue. Two consumers ask for its lock.",
+            "The 12 messages of A, B and C are sent to a topic with one queue. Two consumers request its lock.",
             "把 A、B、C 的 12 条消息发往只有一个队列的 Topic，两个消费者都申请它的锁。",
         ])
         .await;
@@ -350,15 +365,15 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             got == [Some(texts(&sent)), None],
             [
-                "The first got all twelve exactly as they were sent. The second was refused the lock.",
+                "auditor-1 received all 12 in the order they were sent. auditor-2 did not get the lock.",
                 "第一个完全按发送顺序收到 12 条消息；第二个拿不到锁。",
             ],
         )
         .await?;
     stage
         .because([
-            "One queue is on one broker and has one consumer, and one failing message stops everything. Ask for order \
-             only among the messages that need it.",
+            "One queue means one broker and one consumer, and one failing message blocks everything. Order only the \
+             messages that need it.",
             "一个队列只在一个 Broker 上，只有一个消费者，一条消息失败就全部停下。所以只对确有需要的消息要求顺序。",
         ])
         .await;

@@ -20,14 +20,14 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .claim(
             ["One queue, three consumers", "一个队列，三个消费者"],
             [
-                "Consumers that pop get messages of the same queue at the same time.",
-                "用 Pop 消费时，多个消费者可以同时从同一个队列取消息。",
+                "With POP, several consumers can read the same queue at the same time.",
+                "用 POP 消费时，多个消费者可以同时从同一个队列取消息。",
             ],
         )
         .await?;
     stage
         .act([
-            "A topic has a single queue. Three calls come, and each of three agents pops one. Nobody has finished yet.",
+            "A topic has one queue. Three calls arrive, and three agents pop one each. None is acknowledged yet.",
             "Topic 只有一个队列。来了三个电话，三个客服各取一个，谁都还没处理完。",
         ])
         .await;
@@ -45,41 +45,34 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
             [&ann, &bob, &cem].map(name) == ["Ann", "Bob", "Cem"]
                 && [&ann, &bob, &cem].iter().all(|call| call.message.queue == queue),
             [
-                "Each agent has another call, all of them from queue 0.",
+                "Each agent received a different call, all from queue 0.",
                 "每个客服拿到的电话都不同，而且都来自队列 0。",
             ],
         )
         .await?;
     stage
         .because([
-            "The server lends out messages, not queues. So there is nothing to share among the members, and nobody is idle for \
-             want of a queue. The gRPC clients of 5.x work like this, and Java's remoting client with setClientRebalance(false) once \
-             the group's mode is POP.",
-            "服务器借出的是消息，不是队列。所以成员之间不用分配队列，也没有谁因为分不到队列而闲着。\
-             5.x 的 gRPC 客户端就是这样工作的；Java 的 remoting 客户端在 setClientRebalance(false) 且该组设为 POP 模式后也是如此。",
+            "The broker assigns messages, not queues, so there is no rebalance and no idle consumer. The 5.x gRPC \
+             clients use POP. Java's remoting client does with setClientRebalance(false), if the group's mode is POP.",
+            "Broker 分配的是消息，不是队列，所以没有重平衡，也没有空闲的消费者。5.x 的 gRPC 客户端使用 POP；\
+             Java 的 remoting 客户端在 setClientRebalance(false) 且该组设为 POP 模式后也是如此。",
         ])
         .await;
     stage.by_hand(Snippet::Pop, &format!("consumerConnection -g {GROUP}")).await;
-    stage
-        .see(&format!(
-            "NAMESRV_ADDR={} mqadmin setConsumeMode -c DefaultCluster -t {TOPIC} -g own -m POP",
-            context.namesrv
-        ))
-        .await;
 
     stage
         .claim(
-            ["A long call", "一个很长的电话"],
+            ["A slow message", "处理得慢的消息"],
             [
-                "A message that takes long does not hold up those behind it, and nobody else gets it meanwhile.",
+                "A slow message does not block the ones behind it, and is invisible to other consumers in the meantime.",
                 "处理得慢的消息不会堵住后面的，其间别人也收不到它。",
             ],
         )
         .await?;
     stage
         .act([
-            "Ann has much to say. Agents 2 and 3 finish their calls and acknowledge them. Two more calls come; they take them, \
-             finish them, and ask for more.",
+            "Ann's call takes a long time. Agents 2 and 3 acknowledge their calls, pop and acknowledge two new ones, \
+             then pop again.",
             "Ann 说个不停。客服 2 和 3 处理完各自的电话并确认。又来两个电话，他们取走、处理完，再来取。",
         ])
         .await;
@@ -100,35 +93,36 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             [&dora, &eve].map(name) == ["Dora", "Eve"] && more.iter().all(Option::is_none),
             [
-                "Agents 2 and 3 took all the calls behind Ann's, and then there was nothing: hers is invisible.",
+                "Agents 2 and 3 received every call after Ann's, then nothing: her call is invisible to them.",
                 "客服 2 和 3 接完了 Ann 后面的所有电话，之后再也取不到：Ann 的电话对他们不可见。",
             ],
         )
         .await?;
     stage
         .because([
-            "Each message is acknowledged by itself. With queues there is one committed offset, which cannot pass a message that \
-             is still being handled.",
+            "POP acknowledges each message separately. Pull consumers commit one offset per queue, which cannot move \
+             past an unfinished message.",
             "每条消息单独确认。而按队列消费时只有一个已提交的位点，它越不过还在处理的消息。",
         ])
         .await;
     stage.by_hand(Snippet::Pop, &format!("consumerProgress -g {GROUP}")).await;
-    stage.see(&format!("rmq-lite offset show {GROUP} --name demo")).await;
+    stage.see(&format!("offset show {GROUP}")).await;
 
     stage
         .claim(
-            ["Nobody answers", "没有确认"],
+            ["No acknowledgement", "没有确认"],
             [
-                "A message that is not acknowledged in time comes again, to whoever asks first.",
+                "A message that is not acknowledged in time is redelivered to the next consumer that pops.",
                 "没有按时确认的消息会重来，谁先来取就给谁。",
             ],
         )
         .await?;
     stage
         .act([
-            "Agent 1 dies in the middle of Ann's call. It was lent for 60 s. The other two ask after 59.999 s, and agent 3 once \
-             more after another millisecond.",
-            "客服 1 在 Ann 的电话中途宕机。这个电话借出 60 秒。另外两个在 59.999 秒时来取，再过 1 毫秒，客服 3 又来取。",
+            "Agent 1 crashes (†) during Ann's call, whose invisible time is 60 s. The other agents pop after 59.999 s, \
+             and agent 3 again 1 ms later.",
+            "客服 1 在 Ann 的电话中途宕机（†），这条消息的不可见时间是 60 秒。另外两个在 59.999 秒时来取，\
+             再过 1 毫秒，客服 3 又来取。",
         ])
         .await;
     drop(first);
@@ -145,36 +139,37 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
                 && name(&again) == name(&ann)
                 && again.message.reconsume_times == 1,
             [
-                "After 59.999 s there was nothing, after 60 s agent 3 got Ann's call.",
+                "Nothing was available at 59.999 s. At 60 s agent 3 received the call.",
                 "59.999 秒时什么也没有，到 60 秒时客服 3 接到了 Ann 的电话。",
             ],
         )
         .await?;
     stage
         .because([
-            "Nobody needs to notice that agent 1 is gone: the time is simply over. Apache's broker takes up to a few seconds \
-             longer. After 16 retries the message is a dead letter.",
-            "不需要谁发现客服 1 已经不在：借出的时间到了而已。Apache 的 Broker 会再晚一到几秒。重试 16 次后，消息进入死信队列。",
+            "No crash detection is needed: the invisible time simply expires. Apache's broker can take a few seconds \
+             longer. After 16 retries the message moves to the dead-letter queue.",
+            "不需要检测客服 1 是否宕机：不可见时间到期即可。Apache 的 Broker 会再晚一到几秒。重试 16 次后，\
+             消息进入死信队列。",
         ])
         .await;
     stage.by_hand(Snippet::Pop, &format!("printMsg -t %RETRY%{GROUP}_{TOPIC}")).await;
-    stage.see("rmq-lite clock advance 1m --name demo").await;
+    stage.see("clock advance 1m").await;
 
     stage
         .claim(
-            ["More time", "再借一会儿"],
+            ["Extending the invisible time", "延长不可见时间"],
             [
-                "A consumer that needs longer asks for more time, and the message stays invisible.",
+                "A consumer that needs more time can extend a message's invisible time.",
                 "消费者需要更久时可以延长时间，消息继续不可见。",
             ],
         )
         .await?;
     stage
         .act([
-            "Agent 2 pops Finn's call, and after 50 s asks for another 120 s. Agent 3 asks for calls 60 s after the pop, and \
-             again after 169.999 s. Then agent 2 acknowledges, and an hour passes.",
+            "Agent 2 pops Finn's call and after 50 s extends it by 120 s. Agent 3 pops at 60 s and at 169.999 s. Then \
+             agent 2 acknowledges, and the clock advances by an hour.",
             "客服 2 接了 Finn 的电话，50 秒后要求再延长 120 秒。客服 3 在取走后第 60 秒和第 169.999 秒各来取一次。\
-             然后客服 2 确认，再过去一小时。",
+             然后客服 2 确认，再把时钟快进一小时。",
         ])
         .await;
     desk.send(&queue, "Finn", "rings").await?;
@@ -193,30 +188,30 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
     stage
         .verify(
             name(&finn) == "Finn" && [after_60_s, after_169_s, after_an_hour].iter().all(Option::is_none),
-            ["Agent 3 got nothing, neither before nor after.", "客服 3 始终什么也没收到。"],
+            ["Agent 3 received nothing, before or after the acknowledgement.", "客服 3 始终什么也没收到。"],
         )
         .await?;
     stage
         .because([
-            "That is changeInvisibleDuration. Push consumers of 5.x need not ask: the server renews for as long as they are \
-             there.",
-            "这就是 changeInvisibleDuration。5.x 的推模式消费者不用自己要求：只要它还在，服务器就会自动续期。",
+            "Call changeInvisibleDuration to do this. 5.x push consumers do not need to: the server renews their \
+             messages while they are connected.",
+            "这就是 changeInvisibleDuration。5.x 的推模式消费者不用自己要求：只要它还在，服务端就会自动续期。",
         ])
         .await;
     stage.by_hand(Snippet::Extend, &format!("queryMsgByKey -t {TOPIC} -k Finn")).await;
-    stage.see(&format!("rmq-lite message list --topic {TOPIC} --name demo")).await;
+    stage.see(&format!("message list --topic {TOPIC}")).await;
 
     stage
         .claim(
-            ["Too late", "确认得太晚"],
-            ["An acknowledgement that comes too late counts for nothing.", "太晚的确认不算数。"],
+            ["A late acknowledgement", "确认得太晚"],
+            ["An acknowledgement after the invisible time has no effect.", "不可见时间过后的确认无效。"],
         )
         .await?;
     stage
         .act([
-            "Agent 2 pops Gus's call and forgets the time. After 60 s agent 3 gets the call, too. Now agent 2 acknowledges, and \
-             agent 3 does not. Another 60 s pass.",
-            "客服 2 接了 Gus 的电话，忘了时间。60 秒后客服 3 也接到这个电话。这时客服 2 确认，客服 3 没有确认。再过去 60 秒。",
+            "Agent 2 pops Gus's call and takes too long. After 60 s agent 3 also receives it. Agent 2 now acknowledges, \
+             but agent 3 does not. The clock advances by another 60 s.",
+            "客服 2 接了 Gus 的电话，忘了时间。60 秒后客服 3 也接到这个电话。这时客服 2 确认，客服 3 没有确认。再把时钟快进 60 秒。",
         ])
         .await;
     desk.send(&queue, "Gus", "rings").await?;
@@ -238,20 +233,21 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
                 && calls.map(|call| call.message.reconsume_times) == [0, 1, 2]
                 && more.is_none(),
             [
-                "The call came three times. Only the last acknowledgement, which was in time, ended that.",
+                "The call was delivered three times. Only the last acknowledgement was in time, and it stopped the \
+                 redeliveries.",
                 "这个电话来了三次。只有最后一次及时的确认才让它不再重来。",
             ],
         )
         .await?;
     stage
         .because([
-            "An acknowledgement is for one delivery, which its receipt names. So lend for longer than the work takes, and see to \
-             it that handling a message twice does no harm.",
-            "确认只针对某一次投递，由凭证（receipt）标明。所以不可见时间要长于处理时间，并且消费要幂等。",
+            "A receipt handle is valid for one delivery only. Set the invisible time above the processing time, and \
+             make consumers idempotent.",
+            "确认只针对某一次投递，由 receipt handle 标明。所以不可见时间要长于处理时间，并且消费要幂等。",
         ])
         .await;
     stage.by_hand(Snippet::Pop, &format!("topicStatus -t %RETRY%{GROUP}_{TOPIC}")).await;
-    stage.see(&format!("rmq-lite group show {GROUP} --name demo")).await;
+    stage.see(&format!("group show {GROUP}")).await;
     Ok(())
 }
 

@@ -32,17 +32,17 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["Alone", "独自一人"],
+            ["One consumer", "一个消费者"],
             [
-                "A consumer that is alone in its group gets the messages of all queues.",
+                "The only consumer in a group receives the messages of all queues.",
                 "组里只有一个消费者时，它收到所有队列的消息。",
             ],
         )
         .await?;
     stage
         .act([
-            "A topic has four queues, and each gets two parcels. 3·1 is the parcel with offset 1 in queue 3. There is one \
-             driver.",
+            "Each of a topic's four queues gets two parcels; 3·1 is the parcel at offset 1 of queue 3. The group has \
+             one consumer, driver-1.",
             "Topic 有四个队列，每个队列放两个包裹。3·1 表示队列 3 中位点为 1 的包裹。只有一个司机。",
         ])
         .await;
@@ -53,12 +53,12 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
     stage
         .verify(
             are_same(&drivers[0].got, &sent),
-            ["Driver 1 got all eight parcels.", "司机 1 收到全部八个包裹。"],
+            ["driver-1 received all eight parcels.", "司机 1 收到全部八个包裹。"],
         )
         .await?;
     stage
         .because([
-            "Queues are what a group shares, not messages. With one member there is nothing to share.",
+            "A group divides queues, not messages, among its consumers. A single consumer is assigned all of them.",
             "组内分配的是队列，而不是单条消息。只有一个成员时，不用分。",
         ])
         .await;
@@ -66,16 +66,16 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["A second one comes", "来了第二个"],
+            ["A second consumer joins", "第二个消费者加入"],
             [
-                "A new member takes over a part of the queues, and each message still goes to one member.",
+                "A new consumer takes over some of the queues, and each message still goes to one consumer.",
                 "新成员接管一部分队列，每条消息仍然只给一个成员。",
             ],
         )
         .await?;
     stage
         .act([
-            "Driver 2 joins the group. Then each queue gets two more parcels.",
+            "driver-2 joins the group. Then each queue gets two more parcels.",
             "司机 2 加入该组，然后每个队列再放两个包裹。",
         ])
         .await;
@@ -88,34 +88,34 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             drivers.iter().all(|driver| driver.got.len() == 4) && are_same(&all(&drivers), &sent),
             [
-                "Each driver got four parcels, those of two queues. None came twice.",
+                "Each driver received four parcels from two queues, with no duplicates.",
                 "两个司机各收到两个队列的四个包裹，没有重复。",
             ],
         )
         .await?;
     stage
         .because([
-            "The server tells all members that somebody has come. Each asks for the list of members, sorts it, and works out \
-             which queues are its own. As all do the same with the same list, they agree.",
-            "服务器通知所有成员：有人加入。每个成员取得成员列表，排序，自己算出哪些队列归自己。\
+            "The broker notifies the group of the change. Each consumer fetches the consumer list, sorts it and \
+             computes its own queues. All use the same list and algorithm, so the results agree.",
+            "Broker 通知所有成员：有人加入。每个成员取得成员列表，排序，自己算出哪些队列归自己。\
              大家用同样的列表、同样的算法，结果自然一致。",
         ])
         .await;
     stage.by_hand(Snippet::Consume, &format!("consumerConnection -g {GROUP}")).await;
-    stage.see(&format!("rmq-lite group show {GROUP} --name demo")).await;
+    stage.see(&format!("group show {GROUP}")).await;
 
     stage
         .claim(
-            ["More members than queues", "成员多于队列"],
+            ["More consumers than queues", "消费者多于队列"],
             [
-                "With more members than queues, some members get nothing.",
+                "With more consumers than queues, some consumers are idle.",
                 "成员比队列多时，多出来的成员收不到消息。",
             ],
         )
         .await?;
     stage
         .act([
-            "Three more drivers join, so that there are five for four queues.",
+            "Three more drivers join, making five drivers for four queues.",
             "又加入三个司机：四个队列，五个司机。",
         ])
         .await;
@@ -131,34 +131,34 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             loads == [2, 2, 2, 2, 0] && are_same(&all(&drivers), &sent),
             [
-                "Four drivers got the parcels of one queue each. Driver 5 has nothing to do.",
+                "Four drivers were assigned one queue each. driver-5 is idle.",
                 "四个司机各收到一个队列的包裹，司机 5 没事可做。",
             ],
         )
         .await?;
     stage
         .because([
-            "A queue has one consumer of a group at a time. So a topic needs at least as many queues as you will ever want \
-             consumers. Who waits is ready to step in, though.",
+            "Within a group, a queue has one consumer at a time. Create at least as many queues as you will need \
+             consumers. Idle ones act as standbys.",
             "一个队列同一时刻只归组内一个消费者。所以队列数至少要等于将来可能需要的消费者数。不过空闲的成员可以随时顶上。",
         ])
         .await;
     stage.by_hand(Snippet::Consume, &format!("allocateMQ -t {TOPIC} -i 1,2,3,4,5")).await;
-    stage.see("rmq-lite topic create own --queues 8 --name demo").await;
+    stage.see("topic create own --queues 8").await;
 
     stage
         .claim(
-            ["A member dies", "成员宕机"],
+            ["A consumer crashes", "消费者宕机"],
             [
-                "When a member dies, the others take over its queues, and what it had not finished comes again.",
+                "When a consumer crashes, the others take over its queues, and its unfinished messages are redelivered.",
                 "成员宕机后，其他成员接管它的队列，它没处理完的消息会重来。",
             ],
         )
         .await?;
     stage
         .act([
-            "Each queue gets two parcels. Driver 1 delivers one and dies with the second in its hands. Then the others share \
-             the queues anew.",
+            "Each queue gets two parcels. driver-1 finishes one and crashes (†) during the second. The other drivers \
+             rebalance.",
             "每个队列放两个包裹。司机 1 送完一个，拿着第二个时宕机。其他司机重新分配队列。",
         ])
         .await;
@@ -184,8 +184,8 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
             is_repeated && drivers.iter().all(is_busy) && are_same(&delivered, &sent),
             [
                 &format!(
-                    "{unfinished} came again, and all eight parcels are delivered. Driver 5 has work now. {moved} drivers \
-                     have other queues than before."
+                    "{unfinished} was redelivered, and all eight parcels were consumed. driver-5 is now active, and \
+                     {moved} drivers changed queues."
                 ),
                 &format!("{unfinished} 又来了一次，八个包裹全部送到。司机 5 现在有活了。{moved} 个司机换了队列。"),
             ],
@@ -193,7 +193,7 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .await?;
     stage
         .because([
-            "The list of members is one shorter, and everybody cuts it anew. By default that moves more queues than it must; \
+            "Every consumer recomputes its queues. The default strategy moves more queues than necessary; \
              AllocateMessageQueueConsistentHash moves fewer.",
             "成员列表短了一个，大家重新切分。默认算法移动的队列比必要的多，\
              AllocateMessageQueueConsistentHash 移动得少一些。",
@@ -203,17 +203,17 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["A queue moves at a bad moment", "队列在不巧的时候转移"],
+            ["Duplicates during a rebalance", "重平衡导致重复消费"],
             [
-                "If a queue moves while one of its messages is being handled, two members get that message.",
+                "If a queue is reassigned while one of its messages is being processed, two consumers receive that \
+                 message.",
                 "消息正在处理时队列转移，这条消息会被两个成员收到。",
             ],
         )
         .await?;
     stage
         .act([
-            "Nobody dies this time. Driver 2 is on its way with the first of two parcels when driver 1 comes back and gets \
-             the queue.",
+            "driver-2 is processing the first parcel of queue 0 when driver-1 rejoins and is assigned that queue.",
             "这次没有谁宕机。司机 2 正在送两个包裹中的第一个，司机 1 回来了，并分到这个队列。",
         ])
         .await;
@@ -231,20 +231,19 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             by == ["driver-1", "driver-2"] && are_same(&all(&drivers), &[sent, vec![on_the_way]].concat()),
             [
-                &format!("Drivers 1 and 2 both got {twice}. All others came once."),
+                &format!("Both drivers received {twice}. Every other parcel arrived once."),
                 &format!("司机 1 和司机 2 都收到 {twice}，其他包裹只来一次。"),
             ],
         )
         .await?;
     stage
         .because([
-            "The new owner begins at the committed offset, and whoever has lost a queue commits no more for it. So repeats \
-             come with every deployment, not only with crashes: handling a message twice must do no harm.",
-            "新主人从已提交的位点开始，而失去队列的成员不再为它提交位点。所以不只是宕机，每次发布都可能带来重复：消费必须幂等。",
+            "The new owner starts at the committed offset, and the old owner stops committing. So any deployment can \
+             cause duplicates, not only a crash: consumers must be idempotent.",
+            "新的消费者从已提交的位点开始，原来的消费者不再提交位点。所以不只是宕机，每次发布都可能带来重复：消费必须幂等。",
         ])
         .await;
     stage.by_hand(Snippet::Consume, &format!("consumerProgress -g {GROUP}")).await;
-    stage.see("rmq-lite demo ordered").await;
     Ok(())
 }
 

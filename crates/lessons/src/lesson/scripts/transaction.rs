@@ -93,12 +93,12 @@ impl Scenario<'_> {
             };
             let decided: BTreeSet<_> = halves.iter().filter(is_named).map(|half| half.key.clone()).collect();
             let all: BTreeSet<_> = halves.into_iter().map(|half| half.key).collect();
-            Ok(all.difference(&decided).eq(&undecided).then_some([("half:", all), ("op:", decided)]))
+            Ok(all.difference(&decided).eq(&undecided).then_some([all, decided]))
         };
-        for (topic, keys) in self.context.until("the op topic names what is decided", both).await? {
-            let keys = if keys.is_empty() { "-".to_owned() } else { Vec::from_iter(keys).join(" ") };
-            self.add(stage, SERVER, SERVER, [&format!("{topic:<5} {keys}"); 2]);
-        }
+        let topics = self.context.until("the op topic lists the resolved half messages", both).await?;
+        let [half, op] =
+            topics.map(|keys| if keys.is_empty() { "-".to_owned() } else { Vec::from_iter(keys).join(" ") });
+        self.add(stage, SERVER, SERVER, [&format!("half: {half}; op: {op}"); 2]);
         Ok(undecided)
     }
 
@@ -137,7 +137,7 @@ impl Scenario<'_> {
         };
         let (check, ()) =
             tokio::try_join!(answering, self.context.control_clock("advance_to_next", "check"))?;
-        self.add(stage, SERVER, actor, [&format!("{}?", check.0), &format!("回查 {}", check.0)]);
+        self.add(stage, SERVER, actor, [&format!("check {}", check.0), &format!("回查 {}", check.0)]);
         self.add(stage, actor, SERVER, check.1.name());
         self.note_half_topics(stage).await?;
         Ok(check)
@@ -173,23 +173,22 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
     let mut first = Producer::join(context, "teller-1", TELLERS).await?;
     // Otherwise the server might ask on its own while this program still works.
     context.control_clock("freeze", true).await?;
-    let three = [["teller 1", "柜员 1"], ["server", "服务器"], ["Ben's bank", "Ben 的银行"]];
+    let three = [["teller 1", "柜员 1"], ["broker", "Broker"], ["Ben's bank", "Ben 的银行"]];
     let four = [three[0], three[1], ["teller 2", "柜员 2"], three[2]];
-    let waiting = format!("curl {}/api/v1/transactions", context.web);
 
     stage
         .claim(
             ["Commit", "提交"],
             [
-                "Nobody gets a half message before its producer commits it.",
+                "Consumers cannot see a half message until its producer commits it.",
                 "生产者提交之前，谁也收不到半消息。",
             ],
         )
         .await?;
     stage
         .act([
-            "Anna and Ben have 100 each. Anna sends Ben 30: a half message first, then the money leaves her account, then \
-             the commit.",
+            "Anna and Ben have 100 each. Anna transfers 30: the teller sends a half message, debits her account, then \
+             commits.",
             "Anna 和 Ben 各有 100。Anna 给 Ben 转 30：先发半消息，再从她的账户扣款，最后提交。",
         ])
         .await;
@@ -203,21 +202,21 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             is_hidden && left.is_empty() && scenario.accounts.ben == 130 && scenario.accounts.sum() == SUM,
             [
-                "Ben's bank got nothing until the commit, then the message. Together they have 200.",
+                "Ben's bank received the message only after the commit. The total is still 200.",
                 "提交前 Ben 的银行什么也收不到，提交后才收到。两人合计仍是 200。",
             ],
         )
         .await?;
     stage
         .because([
-            "A half message is stored in a topic of the server's own, RMQ_SYS_TRANS_HALF_TOPIC. The commit copies it to \
-             the topic it is meant for, and notes in RMQ_SYS_TRANS_OP_HALF_TOPIC that it is decided.",
-            "半消息存放在服务器内部的 Topic RMQ_SYS_TRANS_HALF_TOPIC 里，提交时才复制到目标 Topic，\
-             并在 RMQ_SYS_TRANS_OP_HALF_TOPIC 里记下它已了结。",
+            "A half message is stored in RMQ_SYS_TRANS_HALF_TOPIC (\"half\"). The commit copies it to the real topic \
+             and marks it as resolved in RMQ_SYS_TRANS_OP_HALF_TOPIC (\"op\").",
+            "半消息存放在 RMQ_SYS_TRANS_HALF_TOPIC（half）中，提交时才复制到目标 Topic，\
+             并在 RMQ_SYS_TRANS_OP_HALF_TOPIC（op）中标记为已处理。",
         ])
         .await;
     stage.by_hand(Snippet::Transaction, &format!("printMsg -t {TOPIC}")).await;
-    stage.see("rmq-lite send own 30 --transaction commit --name demo").await;
+    stage.see("send own 30 --transaction commit").await;
 
     stage
         .claim(
@@ -230,7 +229,7 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .await?;
     stage
         .act([
-            "Anna wants to send 500, which she does not have. So the teller rolls back.",
+            "Anna tries to transfer 500, which she does not have. The teller rolls the transaction back.",
             "Anna 想转 500，但余额不足，柜员回滚。",
         ])
         .await;
@@ -243,31 +242,35 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             decision == Decision::Rollback && is_hidden && left.is_empty() && scenario.accounts.sum() == SUM,
             [
-                "The half topic has nothing to decide, Ben's bank got nothing, and together they have 200.",
-                "半消息已了结，Ben 的银行什么也没收到，两人合计仍是 200。",
+                "No half message is pending, Ben's bank received nothing, and the total is still 200.",
+                "没有未决的半消息，Ben 的银行什么也没收到，两人合计仍是 200。",
             ],
         )
         .await?;
     stage
         .because([
-            "The server only notes that the half message is dealt with. The log is never changed, only continued.",
-            "服务器只记下这条半消息已处理；日志只追加，不修改。",
+            "The commit log is append-only, so the broker does not delete the half message. It only marks it as \
+             resolved.",
+            "Broker 只记下这条半消息已处理；日志只追加，不修改。",
         ])
         .await;
     stage.by_hand(Snippet::Transaction, &format!("topicStatus -t {TRANS_HALF_TOPIC}")).await;
-    stage.see("rmq-lite send own 500 --transaction rollback --name demo").await;
+    stage.see("send own 500 --transaction rollback").await;
 
     stage
         .claim(
-            ["Not known yet", "状态未知"],
-            ["If the producer does not decide, the server asks it.", "生产者迟迟不决定，服务器会来回查。"],
+            ["Transaction check", "事务回查"],
+            [
+                "If the producer neither commits nor rolls back, the broker checks.",
+                "生产者迟迟不决定，Broker 会来回查。",
+            ],
         )
         .await?;
     stage
         .act([
-            "Anna sends 20. The money is taken, but the teller answers \"unknown\". Then the clock moves to the server's \
-             question, and the teller looks into the books.",
-            "Anna 转 20。款已扣，但柜员回答“未知”。把时钟拨到服务器回查之时，柜员查账后作答。",
+            "Anna transfers 20. The teller debits her account but returns \"unknown\". The clock advances to the \
+             transaction check.",
+            "Anna 转 20。款已扣，但柜员返回“未知”。快进时钟到事务回查，柜员查账后响应。",
         ])
         .await;
     let half = scenario.send_half(stage, &first, "t3", "20").await?;
@@ -284,35 +287,35 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
                 && on_the_way == 20
                 && scenario.accounts.sum() == SUM,
             [
-                "While t3 was undecided, 20 were on the way. The server asked about t3, the teller committed, and \
-                 together they have 200 again.",
-                "t3 未决时有 20 在途；服务器回查 t3，柜员提交，两人合计又是 200。",
+                "The broker checked t3, the teller found the debit in its database and committed. The total is 200 \
+                 again.",
+                "t3 未决时有 20 在途；Broker 回查 t3，柜员提交，两人合计又是 200。",
             ],
         )
         .await?;
     stage
         .because([
-            "The server cannot know what happened in the producer's database. It asks again, at most 15 times by default.",
-            "服务器无从知道生产者的数据库里发生了什么，只能回查，默认最多 15 次。",
+            "The broker cannot see the producer's database, so it sends checks, up to 15 by default.",
+            "Broker 无从知道生产者的数据库里发生了什么，只能回查，默认最多 15 次。",
         ])
         .await;
     stage.by_hand(Snippet::Check, &format!("printMsg -t {TRANS_OP_HALF_TOPIC}")).await;
-    stage.see(&waiting).await;
+    stage.see_resource("transactions").await;
 
     stage
         .claim(
-            ["The producer is gone", "生产者宕机"],
+            ["The producer crashes", "生产者宕机"],
             [
-                "If the producer dies before it decides, another one of its group is asked.",
-                "生产者在提交前宕机，服务器会问同组的另一个生产者。",
+                "The broker sends the check to any live producer in the same group.",
+                "生产者在提交前宕机，Broker 会回查同组的另一个生产者。",
             ],
         )
         .await?;
     stage
         .act([
-            "Anna sends 40. Teller 1 takes the money and dies before the commit. Teller 2 has never heard of t4, but has \
-             the same books.",
-            "Anna 转 40。柜员 1 扣款后、提交前宕机。柜员 2 从未听说 t4，但用的是同一本账。",
+            "Anna transfers 40. Teller 1 debits her account and crashes before the commit. Teller 2 uses the same \
+             database.",
+            "Anna 转 40。柜员 1 扣款后、提交前宕机。柜员 2 使用同一个数据库。",
         ])
         .await;
     let mut second = Producer::join(context, "teller-2", TELLERS).await?;
@@ -320,7 +323,7 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
     scenario.pay(stage, "t4", 40);
     drop(first);
     context.wait_for_single_producer(TELLERS).await?;
-    scenario.add(stage, TELLER, TELLER, ["† dies", "† 宕机"]);
+    scenario.add(stage, TELLER, TELLER, ["† crash", "† 宕机"]);
     let undecided = context.half_message_keys().await?;
     let on_the_way = SUM - scenario.accounts.sum();
     let check = scenario.answer(stage, OTHER, &mut second).await?;
@@ -333,15 +336,15 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
                 && on_the_way == 40
                 && scenario.accounts.sum() == SUM,
             [
-                "Teller 2 was asked about t4, found it paid, and committed. Ben has his 40; together they have 200.",
-                "柜员 2 被问到 t4，查到已扣款，于是提交。Ben 收到 40，两人合计 200。",
+                "Teller 2 found the debit for t4 and committed. The total is 200.",
+                "柜员 2 查到 t4 已扣款，于是提交。两人合计 200。",
             ],
         )
         .await?;
     stage
         .because([
-            "The question goes to the producer group, not to the sender. So the answer must come from what all members \
-             share, never from the memory of one.",
+            "A check can reach any member of the producer group, so answer it from shared storage, never from one \
+             process's memory.",
             "回查的对象是生产者组，而不是发送者本身。所以答案必须来自全组共享的数据，不能只在某个进程的内存里。",
         ])
         .await;
@@ -349,24 +352,24 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["Gone before it has paid", "扣款之前宕机"],
+            ["A crash before the debit", "扣款之前宕机"],
             [
-                "If the producer dies before its local transaction, the message is rolled back.",
+                "If the producer crashes before its local transaction, the message is rolled back.",
                 "生产者在本地事务之前宕机，消息会被回滚。",
             ],
         )
         .await?;
     stage
         .act([
-            "Anna sends 50. This time teller 2 dies right after the half message, and teller 3 is asked.",
-            "Anna 转 50。这次柜员 2 刚发完半消息就宕机，柜员 3 被问到。",
+            "Anna transfers 50. Teller 2 crashes right after sending the half message, and teller 3 receives the check.",
+            "Anna 转 50。柜员 2 刚发完半消息就宕机，柜员 3 收到回查。",
         ])
         .await;
     let mut third = Producer::join(context, "teller-3", TELLERS).await?;
     scenario.send_half(stage, &second, "t5", "50").await?;
     drop(second);
     context.wait_for_single_producer(TELLERS).await?;
-    scenario.add(stage, TELLER, TELLER, ["† dies", "† 宕机"]);
+    scenario.add(stage, TELLER, TELLER, ["† crash", "† 宕机"]);
     let check = scenario.answer(stage, OTHER, &mut third).await?;
     let left = context.half_message_keys().await?;
     let is_hidden = scenario.is_quiet().await?;
@@ -378,18 +381,18 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
                 && is_hidden
                 && scenario.accounts.sum() == SUM,
             [
-                "Nothing was paid for t5, so teller 3 rolled back. Ben got nothing; together they have 200.",
-                "账上没有 t5 的扣款，柜员 3 回滚。Ben 什么也没收到，两人合计 200。",
+                "Teller 3 found no debit for t5 and rolled back. The total is 200.",
+                "柜员 3 查不到 t5 的扣款，于是回滚。两人合计 200。",
             ],
         )
         .await?;
     stage
         .because([
-            "That is why the half message comes first: whatever happens later, the server knows whom to ask about what.",
-            "这就是先发半消息的理由：之后无论发生什么，服务器都知道该向谁问哪件事。",
+            "The half message is sent first so that the broker can check the outcome, whatever happens afterwards.",
+            "先发半消息，之后无论发生什么，Broker 都能回查事务的结果。",
         ])
         .await;
     stage.by_hand(Snippet::Check, &format!("printMsg -t {TOPIC}")).await;
-    stage.see(&waiting).await;
+    stage.see_resource("transactions").await;
     Ok(())
 }

@@ -25,17 +25,17 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["The power fails", "断电"],
+            ["A power failure", "断电"],
             [
-                "With ASYNC_FLUSH a power cut loses messages that were answered SEND_OK.",
+                "With ASYNC_FLUSH, a power failure can lose messages after SEND_OK.",
                 "异步刷盘时，断电会丢失已经返回 SEND_OK 的消息。",
             ],
         )
         .await?;
     stage
         .act([
-            "A shop sends the payment p1, which reaches the disk, and then p2. We play a power cut: the broker stops, all \
-             that it had not flushed is wiped, and it starts again.",
+            "A shop sends payment p1, which is flushed, and then p2. The lesson simulates a power failure: it stops the \
+             broker, erases all unflushed data and restarts the broker.",
             "商店发送付款 p1，它已落盘；接着发送 p2。然后模拟断电：Broker 停止，抹掉尚未刷盘的内容，再启动。",
         ])
         .await;
@@ -50,14 +50,14 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
     stage
         .verify(
             status == "SEND_OK" && before == ["p1", "p2"] && after == ["p1"],
-            ["The shop was told SEND_OK for p2, and p2 is gone.", "商店得到了 p2 的 SEND_OK，p2 却没了。"],
+            ["The shop received SEND_OK for p2, but p2 is lost.", "商店得到了 p2 的 SEND_OK，p2 却没了。"],
         )
         .await?;
     stage
         .because([
-            "By default the broker answers when the message is in the page cache. That outlives the process, but not the \
-             machine.",
-            "默认情况下，消息写入页缓存后 Broker 就应答。页缓存不怕进程崩溃，但怕机器断电。",
+            "By default the broker responds once the message is in the page cache, which survives a process crash but \
+             not a power failure.",
+            "默认情况下，消息写入页缓存后 Broker 就响应。页缓存不怕进程崩溃，但怕机器断电。",
         ])
         .await;
     stage.by_hand(Snippet::Send, &format!("topicStatus -t {TOPIC}")).await;
@@ -66,14 +66,14 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .claim(
             ["SYNC_FLUSH", "同步刷盘"],
             [
-                "With SYNC_FLUSH a message that was answered SEND_OK outlives a power cut.",
+                "With SYNC_FLUSH, a message that got SEND_OK survives a power failure.",
                 "同步刷盘时，已返回 SEND_OK 的消息不怕断电。",
             ],
         )
         .await?;
     stage
         .act([
-            "We set flushDiskType=SYNC_FLUSH. The shop sends p3, and the power fails in the same way.",
+            "The lesson sets flushDiskType=SYNC_FLUSH. The shop sends p3, and the power fails again.",
             "设置 flushDiskType=SYNC_FLUSH。商店发送 p3，再同样断电一次。",
         ])
         .await;
@@ -83,51 +83,53 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
     stage
         .verify(
             status == "SEND_OK" && before == ["p1", "p3"] && after == before,
-            ["p3 is still there.", "p3 还在。"],
+            ["p3 survived.", "p3 还在。"],
         )
         .await?;
     stage
         .because([
-            "The answer waits for the disk. Sends that wait together share one flush.",
-            "应答要等到刷盘完成。同时等待的多条消息共用一次刷盘。",
+            "The broker responds only after the fsync. Concurrent sends share one fsync.",
+            "响应要等到刷盘完成。同时等待的多条消息共用一次刷盘。",
         ])
         .await;
     stage.by_hand(Snippet::Send, "getBrokerConfig -c DefaultCluster").await;
 
     stage
         .claim(
-            ["The producer dies", "生产者宕机"],
+            ["The producer crashes", "生产者宕机"],
             [
-                "A producer that dies after its database commit loses a plain message, but not a half message.",
+                "If a producer crashes after its database commit, a normal message is lost, but a transactional message \
+                 is not.",
                 "生产者在数据库提交后宕机，普通消息会丢，半消息不会。",
             ],
         )
         .await?;
     stage
         .act([
-            "One shop books p4 and dies before it can send. Another sends p5 as a half message, books it, and dies at the \
-             same point. A third answers the server from the books.",
+            "One producer records p4 in its database and crashes before sending. Another sends p5 as a half message, \
+             records it and crashes too. A third answers the transaction check from the database.",
             "一家商店记下 p4，还没发送就宕机。另一家先把 p5 作为半消息发出，记账后在同一时刻宕机。\
-             第三家根据账本应答回查。",
+             第三家根据账本响应回查。",
         ])
         .await;
     let mut books = vec!["p4"];
     pay_and_die(context, &queue, "p5", &mut books).await?;
     let stored = context.keys(&queue, 3).await?;
-    stage.lane(stage.say(["booked", "已记账"]), books.iter().copied());
+    stage.lane(stage.say(["database", "数据库"]), books.iter().copied());
     stage.lane("master", stored.iter().map(|key| &**key));
     stage
         .verify(
             stored == ["p1", "p3", "p5"] && context.half_message_keys().await?.is_empty(),
             [
-                "The server asked about p5, which has arrived. It will never ask about p4.",
-                "服务器回查了 p5，p5 已送达；而 p4 永远不会有人问起。",
+                "The broker checked p5 and delivered it. It never learned of p4.",
+                "Broker 回查并投递了 p5，但它始终不知道 p4 的存在。",
             ],
         )
         .await?;
     stage
         .because([
-            "No setting of the broker saves a message that it has never seen. A half message tells it beforehand.",
+            "No broker setting can save a message that the broker never received. A half message registers it in \
+             advance.",
             "Broker 没见过的消息，任何配置都救不了。半消息的作用就是事先告诉它。",
         ])
         .await;
@@ -135,17 +137,17 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["The consumer dies", "消费者宕机"],
+            ["The consumer crashes", "消费者宕机"],
             [
-                "A consumer that answers before its work is done loses the message when it dies.",
+                "A consumer that returns success before finishing its work loses the message if it crashes.",
                 "消费者先返回成功再处理，宕机时消息就丢了。",
             ],
         )
         .await?;
     stage
         .act([
-            "One consumer hands p1 to another thread, answers that it has succeeded, and dies. The next dies over p3 \
-             without having answered. A third takes what is left.",
+            "ledger-1 passes p1 to another thread, returns success and crashes (†). ledger-2 crashes while processing \
+             p3. ledger-3 consumes the rest.",
             "第一个消费者把 p1 交给别的线程，返回成功后宕机。第二个处理 p3 时宕机，尚未返回。第三个取走剩下的。",
         ])
         .await;
@@ -163,32 +165,32 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .verify(
             left.iter().map(|it| &it.key).eq(["p3", "p5"]),
             [
-                "p3 came again. p1 did not, although nobody has entered it.",
+                "p3 was redelivered. p1 was not, although it was never processed.",
                 "p3 又来了一次；p1 没人入账，却不会再来。",
             ],
         )
         .await?;
     stage
         .because([
-            "The server knows only the committed offset. Do the work in the listener, and answer afterwards.",
-            "服务器只认已提交的位点。请在监听器里处理完，再返回成功。",
+            "The broker knows only the committed offset. Finish the work in the listener, then return success.",
+            "Broker 只认已提交的位点。请在监听器里处理完，再返回成功。",
         ])
         .await;
     stage.by_hand(Snippet::Consume, &format!("consumerProgress -g {GROUP}")).await;
 
     stage
         .claim(
-            ["The disk dies", "磁盘损坏"],
+            ["A disk failure", "磁盘损坏"],
             [
-                "With an ASYNC_MASTER a message is lost with its disk, in spite of a transaction and SYNC_FLUSH.",
+                "With ASYNC_MASTER, a disk failure loses messages, even with a transaction and SYNC_FLUSH.",
                 "异步复制时，即使用了事务消息和同步刷盘，消息也会随磁盘一起丢失。",
             ],
         )
         .await?;
     stage
         .act([
-            "A slave joins, and we hold replication back, as a slow network does. The shop commits p6, and the master is \
-             gone.",
+            "A slave connects, and the lesson pauses replication to simulate a slow network. The shop commits p6, and \
+             the master crashes (†).",
             "加入一个 Slave，然后暂停复制，模拟缓慢的网络。商店提交 p6，随后 Master 宕机。",
         ])
         .await;
@@ -212,7 +214,7 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
         .await?;
     stage
         .because([
-            "SYNC_FLUSH makes one copy safe from a power cut. It makes no second one.",
+            "SYNC_FLUSH protects one copy from a power failure. It does not create a second copy.",
             "同步刷盘只保证这一份不怕断电，并不会多出第二份。",
         ])
         .await;
@@ -220,19 +222,20 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
 
     stage
         .claim(
-            ["The whole chain", "完整的链条"],
+            ["All four protections", "四项措施齐备"],
             [
-                "With a transaction, SYNC_FLUSH, SYNC_MASTER and a late answer, a payment outlives all four failures.",
+                "With a transaction, SYNC_FLUSH, SYNC_MASTER and success returned only after processing, a payment \
+                 survives all four failures.",
                 "事务消息、同步刷盘、同步复制、处理完再返回，四者齐备，消息就经得起这四种故障。",
             ],
         )
         .await?;
     stage
         .act([
-            "The master's disk could be saved, and it is back as a SYNC_MASTER. The shop dies after booking p7. Then the \
-             power fails, the master is gone for good, and the first consumer dies over p7.",
-            "Master 的磁盘救了回来，它以 SYNC_MASTER 重启。商店记下 p7 后宕机；接着断电；Master 彻底损坏；\
-             第一个消费者处理 p7 时宕机。",
+            "The master restarts as SYNC_MASTER. The shop records p7 and crashes. Then the power fails, the master is \
+             lost, and ledger-1 crashes on p7.",
+            "Master 以 SYNC_MASTER 重启。商店记下 p7 后宕机；接着断电；Master 彻底损坏；\
+             ledger-1 处理 p7 时宕机。",
         ])
         .await;
     context.control_replication("start", "master").await?;
@@ -254,13 +257,13 @@ pub(super) async fn teach(stage: &mut Stage, context: &Context) -> anyhow::Resul
     stage
         .verify(
             here == there && unfinished.key == "p7" && again.key == "p7",
-            ["p7 has reached the ledger, by way of the slave.", "p7 经由 Slave 到达了账本。"],
+            ["p7 reached the ledger through the slave.", "p7 经由 Slave 到达了账本。"],
         )
         .await?;
     stage
         .because([
-            "Each link covers one failure and none of the others. The price: every send waits for a disk and a slave, and \
-             a message may come twice.",
+            "Each protection covers only one failure. The cost: every send waits for the disk and a slave, and \
+             duplicates are possible.",
             "每个环节只防一种故障，不能互相替代。代价是每次发送都要等磁盘和 Slave，而且消息可能重复。",
         ])
         .await;
@@ -306,7 +309,7 @@ async fn power_cut(
     wipe_unflushed()?;
     context.control_replication("start", "master").await?;
     let after = context.keys(queue, 0).await?;
-    for (name, keys) in [(["before cut", "断电前"], &before), (["after cut", "断电后"], &after)] {
+    for (name, keys) in [(["before", "断电前"], &before), (["after", "断电后"], &after)] {
         stage.lane(stage.say(name), keys.iter().map(|key| &**key));
     }
     Ok((before, after))

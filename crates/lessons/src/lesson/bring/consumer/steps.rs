@@ -16,13 +16,13 @@ const KEYS: [&str; 3] = ["D", "E", "F"];
 impl UserConsumer<'_> {
     pub(super) async fn takes_over(&mut self, stage: &mut Stage, other: Consumer<'_>) -> anyhow::Result<()> {
         let texts = [
-            ["A member dies", "成员宕机"],
+            ["Another consumer crashes", "成员宕机"],
             [
-                "Your consumer takes over the queue of a member that dies.",
+                "Your consumer takes over the queue of a crashed consumer.",
                 "成员宕机后，你的消费者接管它的队列。",
             ],
             [
-                "So far queue 1 has belonged to another member. That one finishes D, and dies with E in its hands.",
+                "Queue 1 is assigned to another consumer, which finishes D and crashes while processing E.",
                 "此前队列 1 属于另一个成员。它处理完 D，拿着 E 时宕机。",
             ],
         ];
@@ -40,7 +40,7 @@ impl UserConsumer<'_> {
         self.behaviour.has_to_share = false;
         self.finish(stage, &KEYS[1..]).await?;
         let text = [
-            "E came a second time, to yours, which went on with F.",
+            "E was redelivered to your consumer, which continued with F.",
             "E 又来了一次，由你的消费者处理，接着是 F。",
         ];
         stage.verify(unfinished.key == "E", text).await
@@ -50,11 +50,11 @@ impl UserConsumer<'_> {
         let texts = [
             ["A message fails", "消费失败"],
             [
-                "A message that fails holds up its own queue, and no other.",
+                "A failing message blocks its own queue, but no other.",
                 "消费失败的消息只堵住自己的队列，不影响别的队列。",
             ],
             [
-                "Queue 0 gets G, the bad H, and I. Then queue 1 gets J.",
+                "Queue 0 gets G, the bad message H, and I. Then queue 1 gets J.",
                 "队列 0 来了 G、坏消息 H 和 I，随后队列 1 来了 J。",
             ],
         ];
@@ -65,20 +65,23 @@ impl UserConsumer<'_> {
         self.finish(stage, &["J"]).await?;
         require!(
             !self.finished.contains("I"),
-            "It finished I before H. Try H again, and let those behind it wait.",
+            "Your consumer finished I before H. Retry H, and let the messages behind it wait.",
             "它抢在 H 之前处理了 I。请重试 H，让后面的消息等着。"
         );
         stage
-            .verify(true, ["G and J are finished. I waits behind H.", "G 和 J 已处理完，I 在 H 后面等着。"])
+            .verify(
+                true,
+                ["G and J were consumed. I is blocked behind H.", "G 和 J 已处理完，I 在 H 后面等着。"],
+            )
             .await
     }
 
     pub(super) async fn gets_what_is_committed(&mut self, stage: &mut Stage) -> anyhow::Result<()> {
         let texts = [
             ["Commit and rollback", "提交与回滚"],
-            ["Your consumer gets only what is committed.", "你的消费者只收到已提交的消息。"],
+            ["Your consumer receives only committed messages.", "你的消费者只收到已提交的消息。"],
             [
-                "A teller rolls D back, leaves E undecided, and commits F.",
+                "A producer rolls back D, leaves E pending and commits F.",
                 "柜员回滚 D，对 E 不作决定，提交 F。",
             ],
         ];
@@ -96,11 +99,11 @@ impl UserConsumer<'_> {
 
     pub(super) async fn gets_what_is_due(&mut self, stage: &mut Stage) -> anyhow::Result<()> {
         let texts = [
-            ["In order of time", "按时间先后"],
-            ["Your consumer gets only what is due.", "你的消费者只收到已到期的消息。"],
+            ["Delivery order", "按时间先后"],
+            ["Your consumer receives only messages that are due.", "你的消费者只收到已到期的消息。"],
             [
-                "D is to come in two hours, E in a minute. Then a minute passes.",
-                "D 两小时后投递，E 一分钟后投递。然后过去一分钟。",
+                "D is delayed by two hours and E by a minute. Then the clock advances by a minute.",
+                "D 两小时后投递，E 一分钟后投递。然后把时钟快进一分钟。",
             ],
         ];
         self.observer.step(stage, texts).await?;
@@ -124,7 +127,7 @@ impl UserConsumer<'_> {
         stage
             .verify(
                 is_alone,
-                [&format!("Yours got {key} and nothing else."), &format!("你的消费者只收到了 {key}。")],
+                [&format!("Your consumer received only {key}."), &format!("你的消费者只收到了 {key}。")],
             )
             .await
     }
@@ -133,17 +136,17 @@ impl UserConsumer<'_> {
         let texts = [
             ["Dead letters", "死信"],
             [
-                "What your consumer always fails ends as a dead letter.",
+                "A message that always fails moves to the dead-letter queue.",
                 "你的消费者总是处理失败的消息，最终进入死信队列。",
             ],
-            ["The clock moves on from retry to retry.", "把时钟一次次拨到下一次重试。"],
+            ["The clock advances from one retry to the next.", "把时钟一次次快进到下一次重试。"],
         ];
         self.observer.step(stage, texts).await?;
         // Before its first dead letter a group has no such list.
         while !self.context.open_dead_letters(self.task.group).await.is_ok_and(|open| open == 1) {
             require!(
                 self.observer.has_time_left(),
-                "B has not become a dead letter. Let it fail each time.",
+                "B has not reached the dead-letter queue. Fail it every time.",
                 "B 没有进入死信队列。请让它每次都失败。"
             );
             // Refused while the consumer has the message.
@@ -153,7 +156,7 @@ impl UserConsumer<'_> {
         self.poll(stage).await?;
         let tries = self.messages.iter().filter(|message| message.key == "B").count();
         let text = [
-            &*format!("B is a dead letter after {tries} tries."),
+            &*format!("B moved to the dead-letter queue after {tries} attempts."),
             &format!("B 尝试 {tries} 次后进入了死信队列。"),
         ];
         stage.verify(tries > 1, text).await
@@ -161,9 +164,15 @@ impl UserConsumer<'_> {
 
     pub(super) async fn reads_beside_another(&mut self, stage: &mut Stage) -> anyhow::Result<()> {
         let texts = [
-            ["Everybody gets everything", "人人有份"],
-            ["Another member takes nothing away from your consumer.", "其他成员不会分走你的消费者的消息。"],
-            ["Another cache joins. Then D, E and F come.", "另一个缓存加入，随后来了 D、E、F。"],
+            ["Another consumer joins", "另一个消费者加入"],
+            [
+                "Your consumer still receives every message when another one joins.",
+                "其他成员不会分走你的消费者的消息。",
+            ],
+            [
+                "Another consumer joins the group. Then D, E and F are sent.",
+                "另一个缓存加入，随后来了 D、E、F。",
+            ],
         ];
         self.observer.step(stage, texts).await?;
         let other = Consumer::join_broadcast(self.context, OTHER, self.task.group, self.task.topic).await?;
@@ -174,7 +183,9 @@ impl UserConsumer<'_> {
         for sent in &self.messages[before..] {
             got.extend(other.poll_from(&sent.queue, sent.offset).await?.map(|message| message.key));
         }
-        stage.verify(got == KEYS, ["Both got all three.", "两者都收到了全部三条。"]).await
+        stage
+            .verify(got == KEYS, ["Both consumers received all three messages.", "两者都收到了全部三条。"])
+            .await
     }
 
     pub(super) async fn gets_what_was_lent(
@@ -184,13 +195,13 @@ impl UserConsumer<'_> {
         mut lent: Popped,
     ) -> anyhow::Result<()> {
         let texts = [
-            ["Nobody answers", "没有确认"],
+            ["No acknowledgement", "没有确认"],
             [
-                "Your consumer gets what another has not acknowledged in time.",
+                "Your consumer receives a message that another did not acknowledge in time.",
                 "别人没有按时确认的消息，会交给你的消费者。",
             ],
             [
-                "Another agent has had Z all along. It asks for one more second, and dies.",
+                "Another consumer popped Z earlier. It sets the invisible time to one second and crashes.",
                 "另一个客服一直拿着 Z。它要求再延长一秒，随后宕机。",
             ],
         ];
@@ -203,7 +214,10 @@ impl UserConsumer<'_> {
         stage
             .verify(
                 was_invisible,
-                ["Yours got Z only now, and acknowledged it.", "你的消费者这时才收到 Z，并确认了它。"],
+                [
+                    "Your consumer received Z only then, and acknowledged it.",
+                    "你的消费者这时才收到 Z，并确认了它。",
+                ],
             )
             .await
     }
@@ -211,21 +225,23 @@ impl UserConsumer<'_> {
     pub(super) async fn reads_from_the_slave(&mut self, stage: &mut Stage) -> anyhow::Result<()> {
         if self.behaviour.pops {
             let text = [
-                "Yours pops, and a slave lends no messages. Bring it to the lesson \"failover\" to see it outlive a broker.",
-                "你的消费者用的是 Pop，而 Slave 不出借消息。想看它如何度过 Broker 宕机，请看 failover 一课。",
+                "Step 2 needs a pull consumer, because a slave does not serve POP. To see yours survive a broker crash, \
+                 use the lesson \"failover\".",
+                "第 2 步需要 Pull 消费者，因为 Slave 不支持 POP。想看你的消费者如何度过 Broker 宕机，\
+                 请用 failover 一课。",
             ];
-            stage.paragraph(Tone::Plain, ["left out", "略过"], text).await;
+            stage.paragraph(Tone::Plain, ["skipped", "略过"], text).await;
             return Ok(());
         }
         let texts = [
-            ["The master dies", "Master 宕机"],
+            ["The master crashes", "Master 宕机"],
             [
-                "Without the master, your consumer reads on from the slave.",
+                "While the master is down, your consumer continues from the slave.",
                 "Master 宕机后，你的消费者从 Slave 继续读。",
             ],
             [
-                "The master takes D, E and F, and is killed before it has given them out. Libraries need up to 30 s to notice.",
-                "Master 收下 D、E、F，还没投递就被杀掉。客户端最多需要 30 秒才会发现。",
+                "The master stores D, E and F and is killed before delivering them. Clients need up to 30 s to notice.",
+                "Master 收下 D、E、F，还没投递就被终止。客户端最多需要 30 秒才会发现。",
             ],
         ];
         self.observer.step(stage, texts).await?;
@@ -241,15 +257,17 @@ impl UserConsumer<'_> {
         stage
             .verify(
                 were_held_back,
-                ["Yours got all three from the slave.", "你的消费者从 Slave 读到了全部三条。"],
+                ["Your consumer received all three from the slave.", "你的消费者从 Slave 读到了全部三条。"],
             )
             .await
     }
 
     /// Has the master refuse the consumer's pulls, and waits until it holds none from before.
     async fn refuse_pulls(&mut self, stage: &Stage) -> anyhow::Result<()> {
-        let refusal =
-            Mishap::Refuse { code: response::SYSTEM_BUSY, remark: "the master is about to die".to_owned() };
+        let refusal = Mishap::Refuse {
+            code: response::SYSTEM_BUSY,
+            remark: "the lesson is about to stop the master".to_owned(),
+        };
         let mut fault = Fault::at(FaultPoint::Request(refusal)).for_topic(self.task.topic);
         fault.only.group = Some(self.task.group.to_owned());
         self.context.host.faults().order(fault);
@@ -264,17 +282,17 @@ impl UserConsumer<'_> {
 
     pub(super) async fn follows_the_leader(&mut self, stage: &mut Stage) -> anyhow::Result<()> {
         let texts = [
-            ["The leader dies", "Leader 宕机"],
-            ["Your consumer goes on at the new leader.", "你的消费者在新 Leader 上继续消费。"],
+            ["The leader crashes", "Leader 宕机"],
+            ["Your consumer continues on the new leader.", "你的消费者在新 Leader 上继续消费。"],
             [
-                "We kill the leader, and send D, E and F to the next one. Libraries need up to 30 s to find it.",
-                "杀掉 Leader，把 D、E、F 发给新的 Leader。客户端最多需要 30 秒才能找到它。",
+                "The lesson kills the leader and sends D, E and F to the new one. Clients need up to 30 s to find it.",
+                "终止 Leader，把 D、E、F 发给新的 Leader。客户端最多需要 30 秒才能找到它。",
             ],
         ];
         self.observer.step(stage, texts).await?;
         self.context.host.kill_master().await;
         self.send(0, &KEYS).await?;
         self.finish(stage, &KEYS).await?;
-        stage.verify(true, ["Yours has finished all three.", "你的消费者处理完了全部三条。"]).await
+        stage.verify(true, ["Your consumer processed all three.", "你的消费者处理完了全部三条。"]).await
     }
 }

@@ -20,13 +20,13 @@ pub(super) async fn answers_for_another(
     mut observer: Observer<'_>,
 ) -> anyhow::Result<()> {
     let texts = [
-        ["Another producer dies", "另一个生产者宕机"],
+        ["Another producer crashes", "另一个生产者宕机"],
         [
-            "Your producer answers for a member of its group that has died.",
-            "你的生产者替同组已宕机的成员应答回查。",
+            "Your producer answers the transaction check for a crashed member of its group.",
+            "你的生产者替同组已宕机的成员响应回查。",
         ],
         [
-            "Another producer of its group sends the half message D, and dies before its local transaction.",
+            "Another producer in the group sends half message D and crashes before its local transaction.",
             "同组的另一个生产者发出半消息 D，还没执行本地事务就宕机了。",
         ],
     ];
@@ -35,18 +35,22 @@ pub(super) async fn answers_for_another(
     loop {
         require!(
             observer.has_time_left(),
-            "Nothing was decided about D. Keep running, and roll back what the books do not have.",
+            "D was neither committed nor rolled back. Keep the producer running, and roll back transactions that are \
+             not in your database.",
             "D 始终未决。请保持运行，账上没有的就回滚。"
         );
         for event in observer.poll().await.1 {
             if let EventKind::Decided { commit, checked } = event.kind {
                 require!(
                     !commit,
-                    "It committed D, which nobody has booked. Answer a check from the books.",
+                    "Your producer committed D, whose local transaction never ran. Answer transaction checks from your \
+                     database.",
                     "它提交了没有人记过账的 D。回查时请根据账本作答。"
                 );
-                let text =
-                    ["The server asked yours, which rolled D back.", "服务器回查了你的生产者，它回滚了 D。"];
+                let text = [
+                    "Your producer received the transaction check and rolled back D.",
+                    "Broker 回查了你的生产者，它回滚了 D。",
+                ];
                 return stage.verify(checked, text).await;
             }
         }
@@ -65,14 +69,14 @@ pub(super) async fn outlives_a_broker(
     stage.verify(true, DONE).await?;
     if task.lesson == Lesson::Ha {
         let texts = [
-            ["The slave is away", "Slave 不在"],
+            ["The slave is down", "Slave 宕机"],
             [
-                "Your producer repeats what was not answered SEND_OK.",
+                "Your producer resends messages that did not get SEND_OK.",
                 "没有得到 SEND_OK 的消息，你的生产者会重发。",
             ],
             [
-                "The master is a SYNC_MASTER. We stop its slave for five sends, which are answered SLAVE_NOT_AVAILABLE.",
-                "Master 是 SYNC_MASTER。让 Slave 停止五次发送的时间，这五次的应答都是 SLAVE_NOT_AVAILABLE。",
+                "The master is a SYNC_MASTER. The lesson stops its slave for five sends, which get SLAVE_NOT_AVAILABLE.",
+                "Master 是 SYNC_MASTER。让 Slave 停止五次发送的时间，这五次的响应都是 SLAVE_NOT_AVAILABLE。",
             ],
         ];
         numbers.observer.step(stage, texts).await?;
@@ -85,20 +89,22 @@ pub(super) async fn outlives_a_broker(
         let (refused, next) = (numbers.stored[at], numbers.last());
         require!(
             next == refused,
-            "{refused} was answered SLAVE_NOT_AVAILABLE, and it went on with {next}. Look at the status: nothing is thrown.",
-            "{refused} 的应答是 SLAVE_NOT_AVAILABLE，它却接着发了 {next}。请检查返回的状态，这时不会抛异常。"
+            "{refused} got SLAVE_NOT_AVAILABLE, but your producer continued with {next}. Check the send status: no \
+             exception is thrown.",
+            "{refused} 的响应是 SLAVE_NOT_AVAILABLE，它却接着发了 {next}。请检查返回的状态，这时不会抛异常。"
         );
         context.reconnect_slave().await?;
     } else {
         let texts = [
-            ["The leader dies", "Leader 宕机"],
+            ["The leader crashes", "Leader 宕机"],
             [
-                "Your producer goes on at the new leader, and loses nothing.",
+                "Your producer continues on the new leader and loses nothing.",
                 "你的生产者在新 Leader 上继续发送，一条不丢。",
             ],
             [
-                "We kill the leader. Libraries need up to 30 s to find the next one, and until then their sends fail.",
-                "杀掉 Leader。客户端最多需要 30 秒才能找到新的 Leader，在此之前发送都会失败。",
+                "The lesson kills the leader. Clients need up to 30 s to find the new one, and their sends fail until \
+                 then.",
+                "终止 Leader。客户端最多需要 30 秒才能找到新的 Leader，在此之前发送都会失败。",
             ],
         ];
         numbers.observer.step(stage, texts).await?;
@@ -138,7 +144,7 @@ impl Numbers<'_> {
     async fn catch_up(&mut self) -> anyhow::Result<usize> {
         let context = self.observer.context;
         let is_dispatched = || context.host.brokers().iter().any(|it| it.is_dispatched_master());
-        context.until("all is in its queue", async || Ok(is_dispatched().then_some(()))).await?;
+        context.until("all messages are dispatched", async || Ok(is_dispatched().then_some(()))).await?;
         let (_, end) = context
             .at_master(async |master| master.cluster.bounds(&master.queue(self.topic, 0)).await)
             .await?;
@@ -154,7 +160,7 @@ impl Numbers<'_> {
         let (context, last) = (self.observer.context, self.last());
         require!(
             self.observer.has_time_left(),
-            "No number came after {last}. Keep sending, also after an error.",
+            "No number arrived after {last}. Keep sending, even after an error.",
             "{last} 之后再没有编号了。请持续发送，出错后也不要停。"
         );
         for request in self.observer.poll().await.0 {
@@ -178,7 +184,7 @@ impl Numbers<'_> {
             self.observer.mark_started();
             require!(
                 number > 0 && [due - 1, due].contains(&number),
-                "{due} was due, and \"{body}\" came. Repeat each number until it is answered SEND_OK.",
+                "Expected {due}, but received \"{body}\". Resend each number until it gets SEND_OK.",
                 "应当是 {due}，来的却是“{body}”。每个编号都要重发到返回 SEND_OK 为止。"
             );
             self.stored.push(number);

@@ -26,7 +26,7 @@ final class Exercise implements AutoCloseable {
             addresses = text;
         }
         namesrv = addresses.replaceAll(".*NAMESRV_ADDR=(\\S+).*", "$1");
-        grpc = addresses.replaceAll(".*gRPC +(\\S+).*", "$1");
+        grpc = addresses.replaceAll(".*ROCKETMQ_ENDPOINTS=(\\S+).*", "$1");
     }
 
     static String say(String english, String chinese) {
