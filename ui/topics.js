@@ -52,11 +52,10 @@ const LastMessage = ({of: {messages, last_stored_ms}, now}) =>
   (messages !== 0 && last_stored_ms !== null ? ago(last_stored_ms, now) : html`<span class="quiet">${messages === 0 ? say`none` : say`unknown`}</span>`);
 
 /** @param {{topic: Topic}} props */
-function GroupLinks({topic: {name, group_count, first_groups}}) {
+function GroupLinks({topic: {group_count, first_groups}}) {
   if (!group_count) return html`<span class="quiet">${say`none`}</span>`;
-  const more = group_count - first_groups.length;
-  return html`<span class="group-links"><span>${first_groups.map((group, at) => html`${at > 0 && ', '}<a href=${to('groups', group)}>${group}</a>`)}</span>
-    ${more > 0 && html`<a href=${to('topics', name)}>+${count(more)}</a>`}</span>`;
+  return html`<span class="group-links">${group_count > 1 && html`<span class="quiet">${count(group_count)}: </span>`}${
+    first_groups.map((group, at) => html`${at > 0 && ', '}<a href=${to('groups', group)}>${group}</a>`)}${group_count > first_groups.length && ', …'}</span>`;
 }
 
 /** @param {{topic: Topic, small?: boolean}} props `small` shows it on narrow screens only */

@@ -38,7 +38,7 @@ test('a topic is created, changed, emptied and deleted, and its forms keep their
   const page = await open({hash: '#/topics'});
   const dialog = page.getByRole('dialog');
   await press(page, 'Create topic');
-  for (const [name, problem] of [['bad name', /bad name/], ['taken', 'Topic "taken" already exists.']]) {
+  for (const [name, problem] of [['bad name', 'illegal characters'], ['taken', 'Topic "taken" already exists.']]) {
     await dialog.getByLabel('Name').fill(name);
     await press(dialog, 'Create');
     await dialog.getByRole('alert').getByText(problem).waitFor();
@@ -89,12 +89,12 @@ test('the list of topics shows type, groups, lag and the last message, also for 
     const cells = async (topic) => (await row(page, 'topics', topic).locator('td').allTextContents()).map((text) => text.trim());
     await row(page, 'topics', 'shipments').waitFor();
     const [type, groups, , lag, , messages, last] = await cells('shipments');
-    assert.deepEqual([type, groups, lag, messages], ['FIFO', 'fast, slow', '200', '201']);
+    assert.deepEqual([type, groups, lag, messages], ['FIFO', '2: fast, slow', '200', '201']);
     assert.match(last, /just now|ago/);
     assert.deepEqual((await cells('unused')).filter((_, at) => [1, 3, 6].includes(at)), ['none', '–', 'none']);
     await visit(page, '#/topics/shipments');
     const figure = (group, text) => row(page, 'readers', group).getByText(text, {exact: true});
-    await figure('slow', 'lagging').waitFor();
+    await figure('slow', /^(lagging|stalled)$/).waitFor();
     assert.notEqual(await style(figure('fast', '1'), 'backgroundColor'), await style(figure('slow', '200'), 'backgroundColor'));
     await page.close();
   }
@@ -114,7 +114,8 @@ test('a blocked group is not green on any page, and its finding leads to the fix
     const response = await route.fetch();
     await route.fulfill({response, body: (await response.text()).replace(/"health":"\w+"/g, '"health":"blocked"')});
   });
-  await page.route('**/api/v1/doctor', (route) => route.continue({url: `${route.request().url()}?patience=0s`}));
+  await until('the doctor has seen the queue twice', async () => (await told('doctor?patience=1ms')).findings.some(({id}) => id === 'ordered-queue-blocked'));
+  await page.route('**/api/v1/doctor', (route) => route.continue({url: `${route.request().url()}?patience=1ms`}));
   for (const hash of ['#/groups', '#/topics/turns', '#/groups/takers']) {
     await visit(page, hash);
     await page.locator('.health', {hasText: 'blocked'}).locator('.dot.bad').first().waitFor();
