@@ -256,6 +256,7 @@ impl Server {
         let slots = Arc::new(BrokerSlots {
             all: slots,
             is_group: settings.members.is_some(),
+            grpc: sockets.grpc.as_ref().map(local).transpose()?.map(dialable),
             server_clock,
             life: back.clone(),
             start_faults: ArcSwap::default(),

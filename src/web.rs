@@ -2,7 +2,8 @@
 //!
 //! Serves `/healthz` (the process answers), `/readyz` (it takes messages; while a store recovers: how far that is),
 //! `/metrics`, [JSON](api) below `/api/v1/`, and the files of the console. [`guard`] keeps pages of other origins away,
-//! [`connection`] bounds what a peer can hold, and [`control`] is how handlers change the process.
+//! [`connection`] bounds what a peer can hold, and [`control`] is how handlers change the process. [`health`] and
+//! [`history`] describe its brokers now and over the last hour.
 
 use std::sync::Arc;
 
@@ -30,6 +31,8 @@ mod connection;
 mod contract;
 mod control;
 mod guard;
+mod health;
+mod history;
 mod seed_permit;
 mod state;
 #[cfg(test)]
@@ -38,6 +41,7 @@ mod tests;
 pub use control::{Brokers, ClockAdvanceReport as Travelled, Which};
 pub(crate) use control::{ClockAdvanceReport, Control, Outcome, no_broker};
 use guard::Names;
+use history::History;
 use seed_permit::SeedPermits;
 pub(crate) use state::AppState;
 pub use state::AppState as Shown;
@@ -110,7 +114,7 @@ pub fn serve(socket: TcpListener, state: AppState, life: &Lifecycle) {
     let bound = match socket.local_addr() {
         Ok(address) => address.ip(),
         Err(cause) => {
-            tracing::error!("the console has no address and is not served: {cause}");
+            tracing::error!("cannot serve the console: its socket has no address: {cause}");
             return;
         }
     };
@@ -121,7 +125,9 @@ pub fn serve(socket: TcpListener, state: AppState, life: &Lifecycle) {
             broker.client_mistaken(Purpose::Console, wanted, client, port);
         }
     };
-    connection::serve(socket, router(state, names), Arc::new(mistaken), life);
+    let (state, history) = (Arc::new(state), Arc::<History>::default());
+    life.spawn_until_cancelled("history", history.clone().record(state.clone()));
+    connection::serve(socket, router(state, history, names), Arc::new(mistaken), life);
 }
 
 /// Serves the console's page on `socket` until `life` is cancelled, with the resources of `api` below `/api/v1` instead of those
@@ -139,7 +145,7 @@ pub(crate) fn serve_page(
         .fallback(async || {
             Problem::not_found(coded!(
                 "remote-resource-not-found",
-                "a console of a cluster has no such resource"
+                "this resource is not available in `rmq-lite console`"
             ))
         })
         .method_not_allowed_fallback(unknown_method);
@@ -161,13 +167,13 @@ fn guarded(router: Router, changes: WebChanges, names: Names) -> Router {
         .layer(middleware::from_fn_with_state(names, guard::guard))
 }
 
-fn router(state: AppState, names: Names) -> Router {
-    let (changes, state) = (state.changes.clone(), Arc::new(state));
+fn router(state: Arc<AppState>, history: Arc<History>, names: Names) -> Router {
+    let changes = state.changes.clone();
     let router = Router::new()
         .route("/healthz", get(alive))
         .route("/readyz", get(readyz))
         .route("/metrics", get(scrape).route_layer(Extension(Arc::new(Semaphore::new(SCRAPES_MAX)))))
-        .nest("/api/v1", api::router(state.clone()))
+        .nest("/api/v1", api::router(state.clone()).layer(Extension(history)))
         .fallback(assets::file)
         .method_not_allowed_fallback(unknown_method)
         .with_state(state);
@@ -177,7 +183,7 @@ fn router(state: AppState, names: Names) -> Router {
 async fn unknown_method() -> Problem {
     Problem::new(
         StatusCode::METHOD_NOT_ALLOWED,
-        coded!("method-not-allowed", "this resource does not know that method"),
+        coded!("method-not-allowed", "this resource does not support that HTTP method"),
     )
 }
 
@@ -200,7 +206,7 @@ async fn scrape(
     let Some(broker) = state.broker() else {
         return Err(Problem::not_found(coded!(
             "no-broker-metrics",
-            "no broker runs in this process, and only brokers have metrics"
+            "no metrics are available: no master broker is running in this process"
         )));
     };
     // The permit goes with the work, which continues when the client disconnects.

@@ -39,10 +39,10 @@ async function ask(path, how) {
 /** Returns an answer that is no refusal. @param {string} path @param {RequestInit} how */
 async function request(path, how) {
   // A browser words its own errors in English.
-  const answer = await fetch(`/api/v1/${path}`, how).catch((cause) => { throw new DOMException(say`The server does not answer`, cause.name); });
+  const answer = await fetch(`/api/v1/${path}`, how).catch((cause) => { throw new DOMException(say`The server is not responding`, cause.name); });
   if (answer.ok) return answer;
   const problem = await answer.json().catch(() => ({}));
-  throw new Refusal(answer.status, problem.detail ? sayCoded(problem) : say`the server answers ${answer.status}`);
+  throw new Refusal(answer.status, problem.detail ? sayCoded(problem) : say`the server responded with status ${answer.status}`);
 }
 
 /** @template T @param {string} path @returns {Promise<T>} */
@@ -133,6 +133,9 @@ export const consume = (group, client, id) => change('POST', `groups/${part(grou
 
 /** Tells which queues are consumed in order; brokers elsewhere do not say. @param {Overview | null} overview @returns {Promise<QueueLock[]>} */
 export const locks = (overview) => (overview?.server.cluster ? Promise.resolve([]) : read('locks'));
+
+/** @param {{topic?: string, group?: string}} subject @returns {Promise<import('./api-types.js').TrafficHistory>} */
+export const history = (subject) => read(`history?${query(subject)}`);
 
 /** @returns {Promise<Replication>} */
 export const replication = () => read('replication');

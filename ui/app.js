@@ -1,19 +1,21 @@
-// The console's frame: who is shown, where one can go, the search, and the keys.
+// The console's frame: header, navigation, search and keyboard shortcuts.
 
 import {render} from 'preact';
-import {useEffect, useRef, useState} from 'preact/hooks';
+import {useEffect, useLayoutEffect, useRef, useState} from 'preact/hooks';
+import {alertsOf, Brokers, NoBroker} from './brokers.js';
 import {ClientsPage} from './clients.js';
-import {clientAddress, Connect} from './connect.js';
+import {clientAddress, Connect, grpcAddress} from './connect.js';
 import {span} from './format.js';
 import {GroupPage} from './groups.js';
+import {Hold} from './hold.js';
 import {LabPage} from './lab.js';
-import {LessonPage} from './lessons.js';
+import {LessonLink, LessonPage} from './lessons.js';
 import {LettersPage} from './letters.js';
-import {useLive} from './live.js';
+import {LiveContext, useLive} from './live.js';
 import {MessagePage, MessagesPage} from './messages.js';
-import {Copy, Dialog, html, typed} from './parts.js';
+import {Dialog, html} from './parts.js';
 import {FindPage, isUnused, ListPage, Outside, OverviewPage} from './overview.js';
-import {to, useRoute} from './route.js';
+import {currentRoute, to, useRoute} from './route.js';
 import {TailPage} from './tail.js';
 import {TopicPage} from './topics.js';
 import {WaitingPage} from './waiting.js';
@@ -25,53 +27,84 @@ import {language, say, sayCoded, translate} from './words.js';
 
 /** The pages that have a link in the frame, each with the key that leads there after `g`. @returns {[string, string, string][]} */
 const places = () => [['', 'o', say`Overview`], ['topics', 't', say`Topics`], ['groups', 'g', say`Groups`], ['messages', 'm', say`Messages`],
-  ['letters', 'd', say`Dead letters`], ['live', 'e', say`Live`], ['waiting', 'w', say`Waiting`], ['clients', 'c', say`Clients`], ['lab', 'l', say`Lab`]];
+  ['letters', 'd', say`Dead letters`], ['live', 'e', say`Live`], ['waiting', 'w', say`Delays and transactions`], ['clients', 'c', say`Clients`], ['lab', 'l', say`Lab`],
+  ['lessons', 's', say`Lessons`]];
 
 /** The pages that only a server has, not a cluster elsewhere. */
-const OF_A_SERVER = ['live', 'waiting', 'clients', 'lab'];
+const OF_A_SERVER = ['live', 'waiting', 'clients', 'lab', 'lessons'];
+/** The pages that work while no broker runs. */
+const WITHOUT_A_BROKER = ['', 'lab', 'lessons'];
 
 const root = document.documentElement;
 
-/** Chooses light or dark, whichever is not shown now; start.js reads the choice. */
-function repaint() {
-  const isDark = root.dataset.theme ? root.dataset.theme === 'dark' : matchMedia('(prefers-color-scheme: dark)').matches;
-  root.dataset.theme = isDark ? 'light' : 'dark';
-  localStorage.setItem('theme', root.dataset.theme);
+const isDark = () => (root.dataset.theme ? root.dataset.theme === 'dark' : matchMedia('(prefers-color-scheme: dark)').matches);
+
+/** Switches between light and dark; start.js reads the choice. */
+function ThemeButton() {
+  const [, setTheme] = useState('');
+  const toggle = () => {
+    const theme = isDark() ? 'light' : 'dark';
+    localStorage.setItem('theme', root.dataset.theme = theme);
+    setTheme(theme);
+  };
+  const label = isDark() ? say`Switch to the light theme` : say`Switch to the dark theme`;
+  return html`<button type="button" class="plain theme" aria-label=${label} title=${label} onClick=${toggle}></button>`;
 }
 
 const isFinding = () => location.hash.startsWith(to('find'));
 
+/** The search box. Its text is the user's: a render never writes it, and a navigation only if the URL then differs. */
+function Search() {
+  const box = useRef(/** @type {HTMLInputElement | null} */ (null));
+  /** The page to which an empty search returns. */
+  const former = useRef('');
+  const find = () => {
+    const text = box.current?.value.trim();
+    if (isFinding()) {
+      location.replace(text ? to('find', text) : former.current || to(''));
+    } else if (text) {
+      former.current = location.hash || to('');
+      location.hash = to('find', text);
+    }
+  };
+  useLayoutEffect(() => {
+    const input = /** @type {HTMLInputElement} */ (box.current);
+    // The route is read from the URL as it is now, which already has every keystroke.
+    const follow = () => {
+      const text = isFinding() ? currentRoute().name : '';
+      if (input.value.trim() !== text) input.value = text;
+    };
+    follow();
+    addEventListener('hashchange', follow);
+    return () => removeEventListener('hashchange', follow);
+  }, []);
+  const key = (/** @type {KeyboardEvent} */ event) => {
+    if (event.key !== 'Escape' || event.isComposing || !box.current) return;
+    box.current.value = '';
+    find();
+  };
+  return html`<label class="search"><span class="offscreen">${say`Search topics, groups and messages`}</span>
+    <input type="search" ref=${box} placeholder=${say`Search by name, key or ID`} spellcheck=${false} autocomplete="off" onInput=${find} onKeyDown=${key} />
+    <kbd aria-hidden="true">/</kbd></label>`;
+}
+
 function App() {
   const live = useLive();
   const route = useRoute();
-  const [connecting, setConnecting] = useState(false);
-  const [helping, setHelping] = useState(false);
-  const box = useRef(/** @type {HTMLInputElement | null} */ (null));
-  /** Where the search began, and leads back to. */
-  const former = useRef('');
-  const find = (/** @type {string} */ text) => {
-    const link = text.trim() ? to('find', text) : former.current || to('');
-    if (isFinding()) {
-      location.replace(link);
-    } else {
-      former.current = location.hash || to('');
-      location.hash = link;
-    }
-  };
+  const [dialog, setDialog] = useState('');
 
   useEffect(() => {
     let before = '';
     const key = (/** @type {KeyboardEvent} */ event) => {
       const target = /** @type {HTMLElement} */ (event.target);
-      if (event.key === 'Escape' && target === box.current && isFinding()) location.hash = former.current;
       if (target.matches('input, textarea, select') || event.ctrlKey || event.metaKey || event.altKey || document.querySelector('dialog')) return;
       const place = places().find(([, letter]) => before === 'g' && letter === event.key);
       before = place ? '' : event.key;
       if (place) location.hash = to(place[0]);
-      else if (event.key === '?') setHelping(true);
+      else if (event.key === '?') setDialog('help');
       else if (event.key === '/') {
         event.preventDefault();
-        box.current?.focus();
+        /** @type {HTMLInputElement | null} */ (document.querySelector('nav .search input'))?.focus();
       }
     };
     document.addEventListener('keydown', key);
@@ -80,80 +113,82 @@ function App() {
 
   const {overview, error} = live;
   if (!overview) {
-    return html`<header><${Brand} /></header>${error && html`<main class="waiting"><p>${say`${error}. Trying again …`}</p></main>`}`;
+    return html`<header><${Brand} /></header>${error && html`<main class="waiting"><p>${say`${error}. Retrying…`}</p></main>`}`;
   }
-  const address = clientAddress(overview);
-  const isFirst = route.page === '' && isUnused(overview);
-  return html`
-    <${Header} overview=${overview} error=${error} address=${address} connecting=${connecting || isFirst}
-      onConnect=${isFirst ? undefined : () => setConnecting(!connecting)} />
-    <nav aria-label=${say`Pages`}>${places().filter(([page]) => !overview.server.cluster || !OF_A_SERVER.includes(page)).map(([page, , name]) => html`<a key=${page} href=${to(page)}
-        aria-current=${route.page === page ? 'page' : undefined}>${name}</a>`)}
-      <label class="search"><span class="offscreen">${say`Find topics, groups and messages`}</span>
-        <input type="search" ref=${box} value=${route.page === 'find' ? route.name : ''} placeholder=${say`Name, message id or key`} spellcheck=${false}
-          autocomplete="off" onInput=${(/** @type {InputEvent} */ event) => find(typed(event))} />
-        <kbd aria-hidden="true">/</kbd></label></nav>
+  const {server, broker} = overview;
+  const close = () => setDialog('');
+  const refusal = broker?.refusal_text && sayCoded(broker.refusal_text);
+  // The Overview of an unused server has these instructions already.
+  const canConnect = (clientAddress(overview) || grpcAddress(overview)) && !(route.page === '' && isUnused(overview));
+  return html`<${LiveContext.Provider} value=${live}>
+    <${Header} live=${live} overview=${overview} page=${route.page} onConnect=${canConnect ? () => setDialog('connect') : undefined} />
+    <nav aria-label=${say`Pages`}>${places().filter(([page]) => !server.cluster || !OF_A_SERVER.includes(page)).map(([page, , name]) => html`<a key=${page} href=${to(page)}
+        aria-current=${route.page === page ? 'page' : undefined}>${name}</a>`)}<${Search} /></nav>
     <main class=${error ? 'stale' : ''}>
-      ${error && html`<p class="banner bad" role="alert">${say`${error}. The figures are old; trying again …`}</p>`}
-      ${overview.broker?.refusal_text && html`<p class="banner bad" role="alert">${say`Messages are refused: ${sayCoded(overview.broker.refusal_text)}`}</p>`}
-      ${address && connecting && !isFirst && html`<${Connect} address=${address} first=${false} />`}
-      <${Page} route=${route} live=${live} address=${address} />
+      ${error && html`<p class="banner bad" role="alert">${say`${error}. The data below is out of date. Retrying…`}</p>`}
+      <${Hold}>${refusal && html`<p class="banner bad" role="alert">${server.cluster ? refusal : say`The broker is rejecting messages: ${refusal}`}</p>`}<//>
+      <${Page} route=${route} live=${live} overview=${overview} />
     </main>
-    ${helping && html`<${Help} onClose=${() => setHelping(false)} />`}
-    <footer><span>rmq-lite ${overview.server.version}</span> ${!overview.server.cluster && html`<a href="/api/v1/openapi.json">API</a> <a href="/metrics">${say`Metrics`}</a>`}
-      <button type="button" class="link" onClick=${repaint}>${say`Light or dark`}</button>
-      <button type="button" class="link" lang=${language === 'zh' ? 'en' : 'zh-CN'} onClick=${translate}>${language === 'zh' ? 'English' : '中文'}</button>
-      <button type="button" class="link" onClick=${() => setHelping(true)}>${say`Keyboard`}</button>
-      ${overview.broker && html`<span>${overview.broker.store.path}</span>`}</footer>`;
+    ${dialog === 'help' && html`<${Help} onClose=${close} />`}
+    ${dialog === 'connect' && html`<${Dialog} title=${say`Connect`} onClose=${close}><${Connect} overview=${overview} />
+      <p class="choices"><button type="button" class="plain" onClick=${close}>${say`Close`}</button></p><//>`}
+    <footer><span>rmq-lite ${server.version}</span> ${!server.cluster && html`<a href="/api/v1/openapi.json">API</a> <a href="/metrics">${say`Metrics`}</a>`}
+      <button type="button" class="link" onClick=${() => setDialog('help')}>${say`Keyboard shortcuts`}</button>
+      ${broker && html`<span>${broker.store.path}</span>`}</footer><//>`;
 }
 
-/** @param {{route: Route, live: Live, address: string | null}} props */
-function Page({route: {page, name, query}, live, address}) {
+/** @param {{route: Route, live: Live, overview: Overview}} props */
+function Page({route: {page, name, query}, live, overview}) {
+  if (!overview.broker && !WITHOUT_A_BROKER.includes(page)) return html`<${NoBroker} overview=${overview} /><${Brokers} overview=${overview} />`;
   if (page === 'topics' && name) return html`<${TopicPage} key=${name} name=${name} query=${query} live=${live} />`;
   if (page === 'groups' && name) return html`<${GroupPage} key=${name} name=${name} live=${live} />`;
   if (page === 'letters' && name) return html`<${LettersPage} key=${name} group=${name} query=${query} live=${live} />`;
   if (['topics', 'groups', 'letters'].includes(page)) return html`<${ListPage} key=${page} page=${page} query=${query} live=${live} />`;
   if (page === 'messages') return name ? html`<${MessagePage} key=${name} id=${name} query=${query} live=${live} />` : html`<${MessagesPage} query=${query} live=${live} />`;
   if (page === 'find' && name.trim()) return html`<${FindPage} text=${name.trim()} live=${live} />`;
-  if (live.overview?.server.cluster && OF_A_SERVER.includes(page)) return html`<${Outside} />`;
+  if (overview.server.cluster && OF_A_SERVER.includes(page)) return html`<${Outside} />`;
   if (page === 'live') return html`<${TailPage} key=${query.get('topic')} topic=${query.get('topic') ?? ''} live=${live} />`;
   if (page === 'waiting') return html`<${WaitingPage} query=${query} live=${live} />`;
   if (page === 'clients') return html`<${ClientsPage} live=${live} />`;
   if (page === 'lab') return html`<${LabPage} live=${live} />`;
-  if (page === 'lessons' && !live.overview?.server.cluster) return html`<${LessonPage} name=${name} />`;
-  return html`<${OverviewPage} live=${live} address=${address} />`;
+  if (page === 'lessons') return html`<${LessonPage} name=${name} />`;
+  return html`<${OverviewPage} live=${live} overview=${overview} />`;
 }
 
 const Brand = () => html`<a class="brand" href=${to('')}><img src="/icon.svg" alt="" width="28" height="28" /><h1>rmq-lite</h1></a>`;
 
-/** @param {{overview: Overview, error: string | null, address: string | null, connecting: boolean,
- *   onConnect?: () => void}} props */
-function Header({overview, error, address, connecting, onConnect}) {
-  const {broker, brokers} = overview;
-  const others = brokers.filter((other) => other.name !== broker?.name || other.id !== broker?.id).length;
+/** The dot is green only if nothing is wrong. @param {{live: Live, overview: Overview, page: string, onConnect?: () => void}} props */
+function Header({live: {error, now}, overview, page, onConnect}) {
+  const {server, broker, brokers, local_brokers: local = []} = overview;
+  const alerts = error ? [{tone: 'bad', text: say`not responding`}] : alertsOf(overview);
+  const status = alerts.map(({text}) => text).join(' · ') || say`healthy`;
+  const tone = alerts[0]?.tone ?? 'good';
+  const named = broker ?? (local.length > 0 ? brokers.find(({address}) => local.some((one) => one.address === address)) : null);
+  const others = new Set(brokers.map(({name}) => name).filter((name) => name !== named?.name)).size;
   return html`<header>
     <${Brand} />
     <div class="who">
-      <span class=${`dot ${error ? 'bad pulse' : 'good'}`} role="img" aria-label=${error ? say`no answer` : say`live`}></span>
-      ${broker ? html`<span>${broker.cluster} <span class="quiet">/</span> <b>${broker.name}</b></span>
-        ${broker.started_ms !== null && html`<span class="quiet up">${say`up ${span(overview.server.now_ms - broker.started_ms)}`}</span>`}`
-        : html`<span>${brokers.length === 0 ? say`NameServer without brokers` : say`NameServer with ${brokers.length} brokers`}</span>`}
-      ${overview.server.skew_ms > 0 && html`<a class="quiet" href=${to('lab')}>${say`clock ${span(overview.server.skew_ms)} ahead`}</a>`}
-      ${broker && others > 0 && html`<span class="quiet">${others === 1 ? say`and 1 more broker` : say`and ${others} more brokers`}</span>`}
+      <a class=${`status ${tone}`} href=${to('')} title=${status}><span class=${`dot ${tone} ${error ? 'pulse' : ''}`}></span>${status}</a>
+      ${server.skew_ms > 0 && html`<a class="quiet" href=${to('lab')}>${say`clock ${span(server.skew_ms)} ahead`}</a>`}
+      ${named ? html`<span>${named.cluster} <span class="quiet">/</span> <b>${named.name}</b></span>` : local.length === 0 && html`<b>NameServer</b>`}
+      ${named && others > 0 && html`<span class="quiet">${others === 1 ? say`and 1 more broker` : say`and ${others} more brokers`}</span>`}
+      ${!error && broker && broker.started_ms !== null && html`<span class="quiet up">${say`up ${span(now - broker.started_ms)}`}</span>`}
     </div>
-    ${address && html`<div class="address">
-      ${!connecting && html`<${Copy} text=${`NAMESRV_ADDR=${address}`} />`}
-      ${onConnect && html`<button type="button" class="plain" aria-expanded=${connecting} onClick=${onConnect}>
-        ${connecting ? say`Close` : say`Connect`}</button>`}
-    </div>`}
+    <div class="tools">
+      ${!server.cluster && page !== 'lessons' && html`<${LessonLink} />`}
+      ${onConnect && html`<button type="button" class="plain" onClick=${onConnect}>${say`Connect`}</button>`}
+      <button type="button" class="plain" lang=${language === 'zh' ? 'en' : 'zh-CN'} onClick=${translate}>${language === 'zh' ? 'English' : '中文'}</button>
+      <${ThemeButton} />
+    </div>
   </header>`;
 }
 
 /** @param {{onClose: () => void}} props */
-const Help = ({onClose}) => html`<${Dialog} title=${say`Keyboard`} onClose=${onClose}><table><tbody>
-    <tr><td><kbd>/</kbd></td><td>${say`Find topics, groups and messages`}</td></tr>
+const Help = ({onClose}) => html`<${Dialog} title=${say`Keyboard shortcuts`} onClose=${onClose}><table><tbody>
+    <tr><td><kbd>/</kbd></td><td>${say`Search topics, groups and messages`}</td></tr>
     ${places().map(([page, letter, name]) => html`<tr key=${page}><td><kbd>g</kbd> <kbd>${letter}</kbd></td><td>${name}</td></tr>`)}
-    <tr><td><kbd>?</kbd></td><td>${say`These keys`}</td></tr></tbody></table>
+    <tr><td><kbd>Esc</kbd></td><td>${say`Close a dialog, or clear the search`}</td></tr>
+    <tr><td><kbd>?</kbd></td><td>${say`Show this list`}</td></tr></tbody></table>
   <p class="choices"><button type="button" class="plain" onClick=${onClose}>${say`Close`}</button></p><//>`;
 
 const place = document.getElementById('app');

@@ -134,4 +134,23 @@ export const doctor = {
   'subject-client': '客户端 {client}',
   'client-clock-ahead': '客户端 {client} 的时钟比服务快：它发往主题“{topic}”的消息，生成时间超前了 {ahead}',
   'remedy-set-client-clock': '请校准那台机器的时钟（NTP）：否则定时消息会晚到同样长的时间',
+
+  // Brokers and replication
+  'subject-broker': 'Broker {name}',
+  'subject-raft-group': 'Raft 组',
+  'master-is-down': '主节点已下线，生产者无法发送消息',
+  'slave-is-down': '从节点已下线，新消息不会复制到从节点',
+  'slave-is-behind': '有从节点落后主节点太多，不再视为已同步',
+  'slave-is-disconnected': '从节点未连接到主节点',
+  'replication-is-paused': '复制已暂停，新消息只存储在主节点上',
+  'replication-is-delayed': '复制被 `rmq-lite replication lag` 延迟',
+  'raft-member-is-down': 'Raft 成员“{name}”已下线',
+  'raft-member-has-failed': 'Raft 成员“{name}”发生故障或已被移出该组',
+  'raft-quorum-lost': 'Raft 组已失去多数派，正在拒绝消息：{total} 个投票成员中有 {down} 个已下线，至少需要 {needed} 个在运行',
+  'raft-has-no-leader': 'Raft 组没有领导者，选出领导者之前会拒绝消息',
+  'remedy-start-broker': '请运行 `rmq-lite replication start {name}`',
+  'remedy-start-member': '请启动成员“{name}”的进程',
+  'remedy-resume-replication': '请运行 `rmq-lite replication resume`',
+  'remedy-replication-status': '运行 `rmq-lite replication status` 查看详情',
+  'remedy-raft-status': '运行 `rmq-lite raft status` 查看详情',
 };

@@ -59,6 +59,6 @@ export const clock = (at, now) => (day.format(at) === day.format(now) ? time.for
 /** What kind of client it is, and where. @param {GroupMember | ConnectedClient} client */
 export const clientKind = ({language, version, protocol, address}) => [`${language.toLowerCase()} ${version.replace(/^V(\d+)_(\d+)_/, '$1.$2.')}`, protocol, address].filter(Boolean).join(', ');
 
-/** Who holds a queue, and until when. @param {QueueLock} lock @param {number} now */
+/** Which client has locked a queue, and until when. @param {QueueLock} lock @param {number} now */
 export const heldBy = ({client_id, expires_ms}, now) =>
-  (client_id ? say`in order, by ${client_id} until ${clock(expires_ms, now)}` : say`in order, held until ${clock(expires_ms, now)}`);
+  (client_id ? say`locked by ${client_id} until ${clock(expires_ms, now)}` : say`locked until ${clock(expires_ms, now)}`);

@@ -1,18 +1,20 @@
 // Keeps the page fresh: the server tells when something has changed, and counters become rates here.
 
+import {createContext} from 'preact';
 import {useEffect, useLayoutEffect, useRef, useState} from 'preact/hooks';
 import * as api from './api.js';
 import {say} from './words.js';
 
 /** @import {Changed, News, Overview} from './api-types.js' */
 /** @typedef {{in: number, out: number}} Rates messages per second */
-/** @typedef {{overview: Overview | null, error: string | null, rates: Rates, history: Rates[], news: News[], now: number}} Live
- *   `overview` is another object after each change; `now` is the server's clock, and goes on between two answers */
+/** @typedef {{overview: Overview | null, error: string | null, rates: Rates, history: {at: number, in: number | null, out: number | null}[], news: News[], now: number}} Live
+ *   `overview` is a new object after each change; `now` is the server's clock, and keeps running between responses; `history` is only
+ *   for a remote cluster, which records none */
 
 /** How often times and the chart move on, and a server that does not answer is tried again. */
 const INTERVAL_MS = 1000;
-/** Seconds of which the rates are kept. */
-export const HISTORY = 60;
+/** How many seconds of a remote cluster's rates are kept. */
+const HISTORY = 3600;
 const NEWS_MAX = 8;
 /** How long something is news. */
 export const NEWS_MS = 60_000;
@@ -24,16 +26,22 @@ const changes = new EventTarget();
 /** Since when no change was missed, and how far apart they are told. */
 const stream = {since: 0, pause: INTERVAL_MS};
 
+/** Gives components the page's one `Live`. */
+export const LiveContext = createContext(/** @type {Live} */ ({}));
+
 /** @returns {Live} */
 export function useLive() {
   const {value, error, again} = useFresh(look, null, '', 'figures');
   const [news, setNews] = useState(/** @type {News[]} */ ([]));
-  const [history, setHistory] = useState(/** @type {Rates[]} */ ([]));
+  const [history, setHistory] = useState(/** @type {Live['history']} */ ([]));
+  const [, setSeconds] = useState(0);
   const overview = value?.overview ?? null;
   const broker = overview?.broker;
-  const rates = {in: Math.max(0, useRate(overview, broker?.messages_in)), out: Math.max(0, useRate(overview, broker?.messages_out))};
-  const latest = useRef({rates, error});
-  latest.current = {rates, error};
+  // After a restart or an election, the counters are another broker's.
+  const counter = `${broker?.address} ${broker?.started_ms}`;
+  const rates = {in: Math.max(0, useRate(overview, broker?.messages_in, counter)), out: Math.max(0, useRate(overview, broker?.messages_out, counter))};
+  const latest = useRef({rates, error, overview});
+  latest.current = {rates, error, overview};
   useEffect(() => {
     /** @type {EventSource | null} */
     let source = null;
@@ -67,7 +75,8 @@ export function useLive() {
       if (document.hidden) return;
       listen();
       if (latest.current.error) again();
-      setHistory((before) => [...before, latest.current.rates].slice(-HISTORY));
+      setSeconds((seconds) => seconds + 1);
+      if (latest.current.overview?.server.cluster) setHistory((before) => withRates(before, latest.current.error ? null : latest.current.rates));
     }, INTERVAL_MS);
     document.addEventListener('visibilitychange', listen);
     // A change of one's own does not wait for the stream's pause.
@@ -84,18 +93,28 @@ export function useLive() {
   return {overview, error, rates, history, news, now};
 }
 
+/** Appends the current rates, or a gap if they are unknown or the page was hidden. @param {Live['history']} history @param {Rates | null} rates */
+function withRates(history, rates) {
+  const at = Date.now();
+  const isKnown = rates && at - (history.at(-1)?.at ?? 0) < 3 * INTERVAL_MS;
+  return [...history.slice(1 - HISTORY), {at, ...isKnown ? rates : {in: null, out: null}}];
+}
+
 async function look() {
   try {
     return {overview: await api.overview(), at: Date.now()};
   } catch (cause) {
     const silent = cause instanceof TypeError || cause instanceof DOMException;
-    throw new Error(silent ? say`The server does not answer` : say`The server has a problem (${/** @type {Error} */ (cause).message})`);
+    throw new Error(silent ? say`The server is not responding` : say`The server reported an error (${/** @type {Error} */ (cause).message})`);
   }
 }
 
-/** Returns by how much a figure of an answer grows each second. @param {object | null} answer @param {number | null} [count] */
-export function useRate(answer, count) {
+/** Returns how much a counter in a response grows per second.
+ * @param {object | null} answer @param {number | null} [count] @param {string} [counter] identifies the counter; when it changes, the rate starts over */
+export function useRate(answer, count, counter = '') {
   const kept = useRef(/** @type {{answer: object, at: number, count: number}[]} */ ([]));
+  const known = useRef(counter);
+  if (known.current !== counter) [known.current, kept.current] = [counter, []];
   if (!answer || typeof count !== 'number') return 0;
   const at = performance.now();
   const before = kept.current.at(-1);

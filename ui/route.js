@@ -1,6 +1,6 @@
 // Which page is shown stands behind the # of the address, so that every one has a link.
 
-import {useEffect, useState} from 'preact/hooks';
+import {useLayoutEffect, useState} from 'preact/hooks';
 
 /** @typedef {{page: string, name: string, query: URLSearchParams}} Route */
 
@@ -21,12 +21,15 @@ export function to(page, name = '', query = {}) {
   return `#/${page}${name && `/${encodeURIComponent(name)}`}${wanted && `?${wanted}`}`;
 }
 
+/** Returns the route of the URL as it is now. */
+export const currentRoute = () => parse(location.hash);
+
 /** @returns {Route} */
 export function useRoute() {
-  const [route, setRoute] = useState(() => parse(location.hash));
-  useEffect(() => {
+  const [route, setRoute] = useState(currentRoute);
+  useLayoutEffect(() => {
     const change = () => {
-      setRoute(parse(location.hash));
+      setRoute(currentRoute());
       // A dialog belongs to the page on which it was opened.
       document.querySelector('dialog')?.close();
     };

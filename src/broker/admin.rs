@@ -16,6 +16,7 @@ use crate::wire::body::group::SubscriptionGroupConfig;
 pub(crate) mod census;
 #[cfg(test)]
 mod schemas;
+pub(crate) mod traffic;
 mod view;
 
 impl Broker {

@@ -27,6 +27,7 @@ use rmq_lite_text::suggest::edit_distance_within;
 use rmq_lite_text::{CodedText, coded};
 
 mod apache;
+pub(crate) mod brokers;
 mod condition;
 mod connections;
 mod filters;
@@ -56,12 +57,18 @@ const LOGGED_MAX: usize = 1_000;
 const EDITS_MAX: usize = 2;
 
 /// Everything that is looked for, the worst first.
-static KINDS: [Kind; 27] = [
+static KINDS: [Kind; 33] = [
+    error("master-down", brokers::of_process),
+    error("raft-no-leader", brokers::of_process),
     error("subscriptions-differ", members::subscriptions_differ).in_memory(),
     error("message-models-differ", members::message_models_differ).in_memory(),
     error("client-id-shared", members::client_id_shared).in_memory(),
     error("wrong-port", connections::wrong_port).in_memory(),
     error("broker-out-of-reach", connections::broker_out_of_reach).in_memory(),
+    warning("raft-member-down", brokers::of_process),
+    warning("slave-down", brokers::of_process),
+    warning("replication-paused", brokers::of_process),
+    warning("slave-out-of-sync", brokers::of_process),
     warning("misspelt-topic", topics::misspelt_topic),
     warning("misspelt-filter", filters::misspelt_filter),
     warning("queue-without-consumer", standstill::queue_without_consumer).in_memory(),
@@ -111,6 +118,24 @@ const fn note(id: &'static str, look: Search) -> Kind {
 }
 
 impl Kind {
+    fn finding(&self, Symptom { subject, detail, remedy, evidence }: Symptom) -> CodedFinding {
+        CodedFinding {
+            code: detail.code().to_owned(),
+            params: detail.params().clone(),
+            finding: Finding {
+                id: self.id,
+                severity: self.severity,
+                subject: subject.to_string(),
+                detail: detail.into(),
+                remedy: remedy.to_string(),
+                docs: format!("rmq-lite doctor --explain {}", self.id),
+                evidence,
+            },
+            subject_text: subject,
+            remedy_text: remedy,
+        }
+    }
+
     const fn in_memory(self) -> Self {
         Self { is_in_memory: true, ..self }
     }
@@ -282,21 +307,7 @@ impl Broker {
         };
         let of_kind = |kind: &'static Kind| {
             let found = (kind.look)(&look).into_iter().take(OF_A_KIND_MAX).map(Symptom::shortened);
-            found.map(move |Symptom { subject, detail, remedy, evidence }| CodedFinding {
-                code: detail.code().to_owned(),
-                params: detail.params().clone(),
-                finding: Finding {
-                    id: kind.id,
-                    severity: kind.severity,
-                    subject: subject.to_string(),
-                    detail: detail.into(),
-                    remedy: remedy.to_string(),
-                    docs: format!("rmq-lite doctor --explain {}", kind.id),
-                    evidence,
-                },
-                subject_text: subject,
-                remedy_text: remedy,
-            })
+            found.map(move |symptom| kind.finding(symptom))
         };
         KINDS.iter().filter(|kind| wanted(kind)).flat_map(of_kind).collect()
     }

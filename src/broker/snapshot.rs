@@ -130,6 +130,11 @@ pub struct Snapshots {
 }
 
 impl Snapshots {
+    /// Keeps resets and restores waiting while the guard lives. Take it before any other lock of the broker.
+    pub(super) fn exclude_restores(&self) -> parking_lot::MutexGuard<'_, ()> {
+        self.exclusive.lock()
+    }
+
     /// Keeps a snapshot under a name, instead of a former one; says whether there was room.
     pub fn keep(&self, name: &str, snapshot: Snapshot) -> bool {
         let mut all = self.by_name.lock();

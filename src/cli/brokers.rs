@@ -181,6 +181,7 @@ async fn list(session: &Session, registered: Vec<RegisteredBroker>) -> anyhow::R
                 ("cluster", |row| row.cluster.as_str().into()),
                 ("broker", |row| row.name.as_str().into()),
                 ("id", |row| row.id.into()),
+                ("member", |row| row.member.as_ref().into()),
                 ("address", |row| row.address.as_str().into()),
                 ("version", |row| row.version.as_ref().into()),
                 ("messages in today", |row| row.in_today.into()),

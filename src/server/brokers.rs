@@ -46,6 +46,8 @@ pub(super) struct BrokerSlots {
     pub(super) start_faults: ArcSwap<Vec<Fault>>,
     /// The file to which a reset returns.
     pub(super) seed_file: Option<Arc<SeedFile>>,
+    /// The gRPC endpoint for clients on this machine, `host:port`.
+    pub(super) grpc: Option<String>,
     /// Whether the data outlive the process.
     pub(super) is_durable: bool,
 }
@@ -350,6 +352,15 @@ impl Control for Arc<BrokerSlots> {
 
     fn start_broker(&self, which: Which) -> Outcome<'_, ()> {
         Box::pin(self.start_now(which))
+    }
+
+    fn broker_address(&self, which: Which) -> Option<String> {
+        let [address, ..] = self.of(which)?.addresses();
+        Some(address)
+    }
+
+    fn grpc_address(&self) -> Option<String> {
+        self.grpc.clone()
     }
 }
 

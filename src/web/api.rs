@@ -32,6 +32,7 @@ pub(crate) mod doctor;
 mod events;
 pub(crate) mod extract;
 mod faults;
+mod history;
 mod idle;
 pub(crate) mod lesson;
 mod local;
@@ -72,6 +73,7 @@ pub(super) fn all() -> Resource {
         snapshots::resource(),
         replication::resource(),
         faults::resource(),
+        history::resource(),
         doctor::resource(),
         lesson::resource(),
     ];

@@ -92,8 +92,8 @@ pub(super) fn serve(socket: TcpListener, app: Router, mistaken: Mistaken, life: 
             let full = places.make_room();
             if full && !crowded {
                 tracing::warn!(
-                    "the console has {CONNECTIONS_MAX} connections; for each further one the peer that keeps it waiting \
-                     longest is let go"
+                    "the console has reached its limit of {CONNECTIONS_MAX} connections; each new one closes the \
+                     connection that has been idle longest"
                 );
             }
             crowded = full;
@@ -216,7 +216,7 @@ pub(super) async fn whole(request: Request, next: Next) -> Response {
         Err(_) => {
             let detail = coded!(
                 "request-body-timeout",
-                "the body did not arrive within {seconds} seconds",
+                "the request body did not arrive within {seconds} seconds",
                 seconds = BODY_LIMIT.as_secs()
             );
             return refuse(StatusCode::REQUEST_TIMEOUT, detail);
@@ -226,7 +226,7 @@ pub(super) async fn whole(request: Request, next: Next) -> Response {
     if place.as_ref().is_some_and(|place| !place.set(work)) {
         let detail = coded!(
             "too-many-http-requests",
-            "the console works on {max} requests already; try again later",
+            "too many concurrent HTTP requests (the limit is {max}); try again later",
             max = AT_WORK_MAX
         );
         return refuse(StatusCode::SERVICE_UNAVAILABLE, detail);
@@ -245,11 +245,11 @@ fn check_head(head: &Parts) -> Result<(), Problem> {
     let detail = if target_bytes + header_bytes > HEAD_BYTES_MAX {
         coded!(
             "request-head-too-large",
-            "the URL and the headers of a request may have at most {max} bytes together",
+            "the request's URL and headers exceed the limit of {max} bytes",
             max = HEAD_BYTES_MAX
         )
     } else if head.headers.len() > HEADERS_MAX {
-        coded!("too-many-headers", "a request may have at most {max} headers", max = HEADERS_MAX)
+        coded!("too-many-headers", "the request exceeds the limit of {max} headers", max = HEADERS_MAX)
     } else {
         return Ok(());
     };
@@ -262,13 +262,13 @@ async fn read_body(head: &Parts, body: Body, bytes_max: usize) -> Result<Bytes, 
         let detail = if bytes_max == SEED_BYTES_MAX {
             coded!(
                 "seed-too-large",
-                "a seed file may have at most {max} bytes over HTTP; `rmq-lite start --seed FILE` has no limit",
+                "the seed file exceeds the HTTP limit of {max} bytes; `rmq-lite start --seed FILE` has no limit",
                 max = bytes_max
             )
         } else {
             coded!(
                 "request-body-too-large",
-                "the body of this request may have at most {max} bytes",
+                "the request body exceeds the limit of {max} bytes",
                 max = bytes_max
             )
         };
@@ -287,10 +287,8 @@ async fn read_body(head: &Parts, body: Body, bytes_max: usize) -> Result<Bytes, 
                 Some(Ok(part)) if bytes.len() + part.len() <= bytes_max => bytes.extend_from_slice(&part),
                 Some(Ok(_)) => break,
                 Some(Err(_)) => {
-                    let text = coded!(
-                        "request-body-incomplete",
-                        "the body of the request is incomplete or malformed"
-                    );
+                    let text =
+                        coded!("request-body-incomplete", "the request body is incomplete or malformed");
                     return Err(Problem::bad_request(text));
                 }
             }
@@ -351,14 +349,14 @@ impl Patient {
         let (who, wanted) = match first[0] {
             // First byte of a frame's length, which is less than 16 MiB.
             0 => (
-                "a RocketMQ client speaks to the console's port; it needs the NameServer's or the broker's",
+                "a remoting client connected to the console port; use the NameServer port",
                 Some(Purpose::NameServer),
             ),
             HANDSHAKE if !wants_only_http2(first) => {
-                ("somebody speaks TLS to the console, which is served without: http://, not https://", None)
+                ("a client tried TLS on the console port; use http://, not https://", None)
             }
             _ if first[0] == HANDSHAKE || first.starts_with(HTTP2) => {
-                ("a gRPC client speaks to the console's port; it needs the gRPC port", Some(Purpose::Grpc))
+                ("a gRPC client connected to the console port; use the gRPC port", Some(Purpose::Grpc))
             }
             _ => return,
         };
@@ -550,7 +548,7 @@ mod tests {
         rest(&mut stream).await;
         let log = std::fs::read_to_string(log.path()).unwrap();
         assert!(
-            log.contains(&peer) && log.contains("a RocketMQ client speaks to the console's port"),
+            log.contains(&peer) && log.contains("a remoting client connected to the console port"),
             "{log}"
         );
     }

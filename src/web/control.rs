@@ -34,7 +34,7 @@ impl Which {
             (_, Some(number)) => Ok(Self::Member(number)),
             _ => Err(coded!(
                 "invalid-process-broker-name",
-                "there is no broker `{name}`: say master or slave, in a Raft group leader or n0, n1 …",
+                "unknown broker \"{name}\"; use `master` or `slave`, or in a Raft group `leader`, `n0`, `n1`, …",
                 name = format!("{name:.40}")
             )),
         }
@@ -44,7 +44,7 @@ impl Which {
     pub(crate) fn not_found(self) -> CodedText {
         coded!(
             "process-broker-not-found",
-            "no {name} belongs to this process; start has --slave and --raft",
+            "this server has no broker \"{name}\"; `rmq-lite start` adds brokers with `--slave` or `--raft`",
             name = self.to_string()
         )
     }
@@ -128,6 +128,14 @@ pub trait Control: Send + Sync {
     fn empty_topic(&self, topic: String) -> Outcome<'_, i64>;
     fn restore_snapshot(&self, snapshot: Arc<Snapshot>) -> Outcome<'_, ()>;
     fn start_broker(&self, which: Which) -> Outcome<'_, ()>;
+    /// Returns where a broker listens for clients when it runs.
+    fn broker_address(&self, _: Which) -> Option<String> {
+        None
+    }
+    /// Returns the gRPC endpoint for clients on this machine.
+    fn grpc_address(&self) -> Option<String> {
+        None
+    }
 }
 
 /// Adapts another crate's implementation. All its errors get the same code.
@@ -172,7 +180,10 @@ fn with_code<T: 'static>(work: BoxFuture<'_, Result<T, String>>) -> Outcome<'_, 
 
 /// The error of an operation that needs a broker, in a process without a running one.
 pub(crate) fn no_broker() -> CodedText {
-    coded!("no-broker-running", "no broker runs in this process")
+    coded!(
+        "no-broker-running",
+        "no master broker is running in this process; `rmq-lite replication status` shows which brokers are down"
+    )
 }
 
 /// What happened during an advance of the clock.

@@ -91,18 +91,18 @@ fn check(names: &Names, request: &Request) -> Result<(), Problem> {
     let headers = request.headers();
     let host = own_host(names, request)?;
     if headers.contains_key(ORIGIN) && !is_own_origin(headers, &host) {
-        let detail = coded!("foreign-origin", "this request comes from a page of another origin");
+        let detail = coded!("foreign-origin", "cross-origin requests are not allowed");
         return Err(Problem::new(StatusCode::FORBIDDEN, detail));
     }
     let word = |name: &str| headers.get(name).map_or("", |value| value.to_str().unwrap_or("?"));
     let foreign = !matches!(word("sec-fetch-site"), "" | "same-origin" | "none");
     if foreign && word("sec-fetch-mode") != "navigate" {
-        let detail = coded!("foreign-site", "this request comes from a page of another site");
+        let detail = coded!("foreign-site", "cross-site requests are not allowed");
         return Err(Problem::new(StatusCode::FORBIDDEN, detail));
     }
     let changes = !request.method().is_safe();
     if changes && foreign {
-        let detail = coded!("foreign-site-change", "a page of another site may not change anything here");
+        let detail = coded!("foreign-site-change", "cross-site requests cannot make changes");
         return Err(Problem::new(StatusCode::FORBIDDEN, detail));
     }
     Ok(())
@@ -113,7 +113,7 @@ fn own_host(names: &Names, request: &Request) -> Result<Authority, Problem> {
     let unclear = || {
         Problem::new(
             StatusCode::BAD_REQUEST,
-            coded!("invalid-host-header", "the request needs one Host header"),
+            coded!("invalid-host-header", "the request must have exactly one valid Host header"),
         )
     };
     let mut hosts = request.headers().get_all(HOST).iter();
@@ -124,7 +124,7 @@ fn own_host(names: &Names, request: &Request) -> Result<Authority, Problem> {
         if !names.are_ours(authority.host()) {
             let detail = coded!(
                 "unknown-host",
-                "this server does not answer as {host}; use localhost or its IP address, or name it with --advertise",
+                "host \"{host}\" is not allowed; use localhost or the server's IP address, or allow the name with `--advertise`",
                 host = authority.host()
             );
             return Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, detail));
@@ -180,14 +180,14 @@ pub(super) fn refusal(
         WebChanges::WithToken(_) => {
             let detail = coded!(
                 "token-required",
-                "changes from other machines need the server's --web-token, as `Authorization: Bearer TOKEN`"
+                "changes from other machines require the server's `--web-token`, sent as `Authorization: Bearer TOKEN`"
             );
             Some(Problem::new(StatusCode::UNAUTHORIZED, detail))
         }
         WebChanges::Refused => {
             let detail = coded!(
                 "server-read-only",
-                "this server is read-only for other machines; start it with --web-token to allow changes from them"
+                "this server is read-only for other machines; start it with `--web-token` to allow changes from them"
             );
             Some(Problem::new(StatusCode::FORBIDDEN, detail))
         }

@@ -125,7 +125,7 @@ async fn ask(bound: IpAddr, advertised: Option<&str>, line: &str, headers: &str)
         clock: Clock::starting_at(1_000),
     };
     let names = Names { bound, advertised: advertised.map(str::to_owned) };
-    let service = TowerToHyperService::new(router(state, names));
+    let service = TowerToHyperService::new(router(Arc::new(state), Arc::default(), names));
     let response = service.call(request.body(Body::empty()).unwrap()).await.unwrap();
     let (parts, body) = response.into_parts();
     let body = String::from_utf8(to_bytes(body, 1 << 20).await.unwrap().to_vec()).unwrap();
@@ -170,7 +170,7 @@ async fn only_our_names_are_answered() {
     assert_eq!(status(EVERY, None, "mq.example.com").await, 421);
     assert_eq!(status(EVERY, Some("MQ.example.com"), "mq.example.com:80").await, 200);
     let answer = ask(LOOPBACK, None, "GET /", "Host: evil.example").await;
-    assert!(answer.detail().contains("does not answer as evil.example"), "{}", answer.body);
+    assert!(answer.detail().contains("host \"evil.example\" is not allowed"), "{}", answer.body);
 }
 
 /// Requests without a Host, with two, with nonsense, or with a target that names another host are refused.
@@ -274,7 +274,7 @@ async fn a_problem_has_its_code_and_parameters() {
             "status": 404,
             "code": "file-not-found",
             "params": {"path": "nothing"},
-            "detail": "there is no /nothing; the console is at /, the API at /api/v1/",
+            "detail": "\"/nothing\" not found; the console is at / and the API at /api/v1/",
         })
     );
 }
@@ -354,7 +354,7 @@ async fn wrong_methods_are_named_so() {
             .replace("{client}", "C");
         let answer = ask(LOOPBACK, None, &format!("PATCH {path}"), "Host: localhost").await;
         assert_eq!(answer.status, 405, "{path}");
-        assert!(answer.detail().contains("does not know that method"), "{}", answer.body);
+        assert!(answer.detail().contains("does not support that HTTP method"), "{}", answer.body);
         let allowed = answer.headers[ALLOW].to_str().unwrap().split(',').filter(|method| *method != "HEAD");
         let allowed: BTreeSet<String> = allowed.map(str::to_lowercase).collect();
         assert_eq!(allowed, methods.as_object().unwrap().keys().cloned().collect(), "{path}");

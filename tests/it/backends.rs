@@ -26,6 +26,8 @@ const UNKNOWABLE_REMOTELY: &[(&str, &[&str])] = &[
     ("", &["broker.held_pulls", "broker.bytes_in", "broker.bytes_out", "brokers.silent_ms"]),
     ("", &["broker.store.path", "broker.store.flush_behind_bytes"]),
     ("", &["broker.store.disk_total_bytes", "broker.store.disk_free_bytes"]),
+    // Only a process knows its stopped brokers.
+    ("", &["local_brokers"]),
     // Not in a broker's list of connections.
     ("clients", &["protocol", "last_heard_ms"]),
     ("groups/", &["clients.protocol", "clients.last_heard_ms", "clients.subscriptions"]),

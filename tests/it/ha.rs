@@ -204,9 +204,9 @@ async fn replication_is_held_back() {
     assert_eq!(send(&rig.broker, "after".to_owned()).await, response::SUCCESS);
     assert_eq!(rig.server.slave().unwrap().ha_view().0, rig.server.broker().unwrap().ha_view().0);
     for (wish, detail) in [
-        ("{}", "nothing is asked for"),
-        (r#"{"lag_ms":600001}"#, "0 to 600000"),
-        (r#"{"stop":"namesrv"}"#, "there is no broker `namesrv`"),
+        ("{}", "the request is empty"),
+        (r#"{"lag_ms":600001}"#, "between 0 and 600000"),
+        (r#"{"stop":"namesrv"}"#, "unknown broker"),
         (r#"{"pause":true}"#, "unknown field `pause`"),
     ] {
         let (status, problem) = web::post(&rig.server, "/api/v1/replication", wish).await;
@@ -230,7 +230,7 @@ async fn either_is_stopped_and_started() {
     let master = rig.server.endpoints().broker.clone().unwrap();
     assert!(Client::connect(&master, &rig.clock, &rig.life).await.is_err(), "its port is closed");
     let (status, problem) = web::post(&rig.server, "/api/v1/replication", r#"{"paused":true}"#).await;
-    assert!(status == 409 && problem.contains("the master does not run"), "{problem}");
+    assert!(status == 409 && problem.contains("the master is down"), "{problem}");
     assert_eq!(read_all(&slave, 1).await, ["first"]);
     steer(&rig, r#"{"stop":"master"}"#).await; // is stopped already
     steer(&rig, r#"{"start":"master"}"#).await;

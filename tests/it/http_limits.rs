@@ -41,6 +41,7 @@ const OPERATIONS: &[(&str, &str, &str)] = &[
     ("GET", "/api/v1/requests", ""),
     ("GET", "/api/v1/lesson", ""),
     ("GET", "/api/v1/locks", ""),
+    ("GET", "/api/v1/history", ""),
     ("GET", "/api/v1/transactions", ""),
     ("GET", "/api/v1/delayed", ""),
     ("GET", "/api/v1/clock", ""),

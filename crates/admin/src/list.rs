@@ -14,7 +14,7 @@ use rmq_lite_text::coded;
 use serde::{Deserialize, Serialize};
 
 use crate::errors::invalid_cursor;
-use crate::model::{DeadLetters, Group, Topic, TopicKind, Totals};
+use crate::model::{DeadLetters, Group, GroupHealth, Topic, TopicKind, Totals};
 use crate::problem::Problem;
 
 /// The shortest time over which rates are measured, so that the pages of one moment have one order.
@@ -298,6 +298,12 @@ impl Sample {
     }
 }
 
+/// Says whether a group has a problem short of being blocked. Retries are part of normal operation.
+fn needs_attention(health: GroupHealth) -> bool {
+    use GroupHealth::{DeadLetters, Inconsistent, Lagging, Offline, Stalled};
+    matches!(health, Lagging | DeadLetters | Offline | Stalled | Inconsistent)
+}
+
 impl Totals {
     /// Adds up all topics and groups.
     pub(crate) fn of(topics: &[Topic], groups: &[Group]) -> Self {
@@ -310,6 +316,8 @@ impl Totals {
             outstanding: own().filter_map(pending_at_least).sum(),
             failed: own().map(|group| group.retrying.unwrap_or(0) + group.delayed.unwrap_or(0)).sum(),
             groups_behind: own().filter(|group| pending_at_least(group) > Some(0)).count(),
+            groups_blocked: own().filter(|group| group.health == GroupHealth::Blocked).count(),
+            groups_unhealthy: own().filter(|group| needs_attention(group.health)).count(),
         }
     }
 }

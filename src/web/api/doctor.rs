@@ -2,16 +2,18 @@
 
 use std::sync::Arc;
 
-use axum::Extension;
 use axum::extract::State;
 use axum::http::Method;
+use axum::{Extension, Json};
+use rmq_lite_admin::Problem;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
 use super::conditions::span;
 use super::extract::InQuery;
-use super::{JsonResult, Resource, Shared, of_broker};
-use crate::broker::doctor::{CodedFinding, PATIENCE};
+use super::{JsonResult, Resource, Shared};
+use crate::broker::doctor::{CodedFinding, PATIENCE, Severity, brokers};
+use crate::web::{Which, health, no_broker, read};
 
 pub(super) fn resource() -> Resource {
     // One examination at a time, so that many requests cannot occupy the threads that the broker needs.
@@ -49,10 +51,18 @@ async fn doctor(
 ) -> JsonResult<Findings> {
     let patience = span("patience", query.patience.as_deref(), PATIENCE)?;
     let turn = turns.acquire_owned().await;
-    of_broker(state, move |broker| {
+    let broker = state.broker();
+    if broker.is_none() && !state.brokers.has(Which::Master) {
+        return Err(Problem::not_found(no_broker()));
+    }
+    let findings = read(move || {
         // The permit goes with the work, which continues when the client disconnects.
         let _turn = turn;
-        Findings { findings: broker.coded_findings(patience) }
-    })
-    .await
+        let mut findings = brokers::findings(&health::local_brokers(&state));
+        findings.extend(broker.iter().flat_map(|broker| broker.coded_findings(patience)));
+        let with =
+            |severity| findings.iter().filter(move |coded| coded.finding.severity == severity).cloned();
+        [Severity::Error, Severity::Warning, Severity::Note].into_iter().flat_map(with).collect()
+    });
+    Ok(Json(Findings { findings: findings.await? }))
 }

@@ -54,17 +54,17 @@ pub(super) fn resource() -> Resource {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct EventsQuery {
-    /// Only events of this topic's messages.
+    /// Only events for this topic's messages.
     topic: Option<String>,
-    /// Only events of this group.
+    /// Only events for this consumer group.
     group: Option<String>,
     /// Only these kinds of events, separated by commas, such as `stored,delivered`.
     what: Option<String>,
-    /// `true` sends at most 100 events a second, and a `gap` event for the others.
+    /// `true` sends at most 100 events a second, and a `gap` event in place of the rest.
     #[serde(default)]
     sample: bool,
-    /// `true` sends only `changed` events, and allows no other parameter. The first event comes at once, with the news of
-    /// the last minute. The stream continues while the broker is stopped.
+    /// `true` sends only `changed` events, and allows no other parameter. The first event is sent immediately, with the
+    /// `news` of the last minute. The stream continues while the broker is stopped.
     #[serde(default)]
     changes: bool,
 }
@@ -103,7 +103,7 @@ async fn listen(
         if query.sample || query.topic.or(query.group).or(query.what).is_some() {
             return Err(Problem::bad_request(coded!(
                 "event-filter-with-changes",
-                "changes cannot be combined with topic, group, what or sample"
+                "`changes` cannot be combined with `topic`, `group`, `what` or `sample`"
             )));
         }
         return Ok(changes::listen(state, writes, acquire_slot(slots)?));
@@ -139,7 +139,7 @@ fn acquire_slot(slots: Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Problem> 
     slots.try_acquire_owned().map_err(|_| {
         unavailable(coded!(
             "too-many-event-listeners",
-            "{max} clients listen already; try again when one has gone",
+            "too many event streams (the limit is {max}); close one and try again",
             max = LISTENERS_MAX
         ))
     })
@@ -157,7 +157,7 @@ fn former_position(headers: &HeaderMap) -> Result<Option<Position>, Problem> {
     let unknown = || {
         Problem::bad_request(coded!(
             "invalid-last-event-id",
-            "Last-Event-ID is not the id of an event from here"
+            "Last-Event-ID is not an event ID from this server"
         ))
     };
     position.map(Some).ok_or_else(unknown)

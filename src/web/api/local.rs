@@ -21,7 +21,7 @@ use crate::broker::client::connections::{consume_message_directly, get_consumer_
 use crate::broker::message::feed::{Feed, Interest, Position};
 use crate::broker::{Broker, group, send, topic, transaction};
 use crate::remoting::{Call, CodedOutcome};
-use crate::web::{AppState, read};
+use crate::web::{AppState, health, read};
 use crate::wire::body::running::{ConsumeMessageDirectlyResult, ConsumerRunningInfo};
 use crate::wire::code::{request, response};
 use crate::wire::command::Body;
@@ -66,10 +66,17 @@ impl Backend for LocalBackend {
                 skew_ms: state.clock.skew_ms(),
                 scale: state.clock.rate(),
                 namesrv: state.name_server_address.clone(),
+                grpc: state.control().grpc_address(),
                 cluster: None,
             };
             let registered = state.name_server.iter().flat_map(|name_server| name_server.brokers());
+            let local_brokers = health::local_brokers(&state);
+            let member_at = |address: &String| {
+                let mut members = local_brokers.iter().filter(|local| local.voter.is_some());
+                Some(members.find(|member| member.address.as_ref() == Some(address))?.name.clone())
+            };
             let brokers = registered.map(|broker| RegisteredBroker {
+                member: member_at(&broker.broker_addr),
                 cluster: broker.cluster_name,
                 name: broker.broker_name,
                 id: broker.broker_id,
@@ -80,6 +87,7 @@ impl Backend for LocalBackend {
                 server,
                 broker: state.broker().map(|broker| broker.admin_state()),
                 brokers: brokers.collect(),
+                local_brokers,
             }
         }))
     }

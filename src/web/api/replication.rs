@@ -18,8 +18,8 @@ use super::extract::{InQuery, JsonBody};
 use super::{JsonResult, Resource, Shared};
 use crate::broker::Broker;
 use crate::ha::throttle::LAG_MS_MAX;
-use crate::raft::{GroupStatus, Role, Status};
-use crate::web::{AppState, Which};
+use crate::raft::{GroupStatus, Role};
+use crate::web::{AppState, Which, health};
 use rmq_lite_admin::Problem;
 use rmq_lite_text::{CodedText, coded};
 
@@ -45,12 +45,12 @@ pub(super) fn resource() -> Resource {
 pub(crate) struct Replication {
     /// The broker of the process; null if it runs only a NameServer.
     pub(crate) master: Option<BrokerState<MasterState>>,
-    /// The slave of `--slave`.
+    /// The slave started by `--slave`.
     pub(crate) slave: Option<BrokerState<SlaveState>>,
     /// The Raft group, if the brokers are in one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) raft: Option<GroupStatus>,
-    /// The `trouble` of the members of `raft` with its code, by their `id`.
+    /// The `trouble` of each Raft member with its code, by member `id`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     trouble_texts: BTreeMap<String, CodedText>,
     /// Changes whenever `raft` does.
@@ -62,7 +62,7 @@ pub(crate) struct Replication {
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Replicating{T}"))]
 pub(crate) struct BrokerState<T> {
-    /// Whether the broker runs. If not, the other fields are absent.
+    /// Whether the broker is running. If not, the other fields are absent.
     running: bool,
     #[serde(flatten)]
     pub(crate) state: Option<T>,
@@ -77,7 +77,7 @@ pub(crate) struct MasterState {
     pub(crate) log_ends: i64,
     /// Whether replication is paused.
     pub(crate) paused: bool,
-    /// By how many milliseconds replication is delayed.
+    /// The injected replication delay, in milliseconds.
     pub(crate) lag_ms: u64,
     /// How many slaves a send waits for.
     wanted: usize,
@@ -95,9 +95,9 @@ pub(crate) struct SlaveOfMaster {
     /// The commit log offset that it has acknowledged.
     acked: i64,
     pub(crate) in_sync: bool,
-    /// Bytes of the commit log that it does not have yet.
+    /// Bytes of the commit log that it has not replicated yet.
     pub(crate) lag_bytes: i64,
-    /// The age of the first message that it does not have, in milliseconds.
+    /// The age of the first message that it has not replicated, in milliseconds.
     pub(crate) lag_ms: i64,
     /// Bytes sent in the last whole second.
     bytes_per_second: u64,
@@ -115,7 +115,7 @@ pub(crate) struct SlaveState {
     bytes_per_second: u64,
 }
 
-/// A change of replication. At least one field is required.
+/// A change to replication. At least one field is required.
 #[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -136,7 +136,7 @@ pub(crate) struct ReplicationRequest {
 struct ReplicationQuery {
     /// The `version` of an earlier response.
     since: Option<u32>,
-    /// How long to wait for another version, such as `30s`.
+    /// The maximum wait for a new version, such as `30s`.
     wait: Option<String>,
 }
 
@@ -167,14 +167,16 @@ async fn change(
     let throttles = request.paused.is_some() || request.lag_ms.is_some();
     let conflict = |text: CodedText| Problem::new(StatusCode::CONFLICT, text);
     if !throttles && stop.is_none() && start.is_none() {
-        let text =
-            coded!("replication-request-empty", "nothing is asked for: say paused, lag_ms, stop or start");
+        let text = coded!(
+            "replication-request-empty",
+            "the request is empty; set `paused`, `lag_ms`, `stop` or `start`"
+        );
         return Err(Problem::bad_request(text));
     }
     if let Some(lag_ms) = request.lag_ms.filter(|lag_ms| *lag_ms > LAG_MS_MAX) {
         let text = coded!(
             "replication-lag-out-of-range",
-            "lag_ms is {lag_ms}; 0 to {max} are possible",
+            "`lag_ms` must be between 0 and {max}, but is {lag_ms}",
             lag_ms,
             max = LAG_MS_MAX
         );
@@ -186,7 +188,7 @@ async fn change(
     if throttles && !state.brokers.members().is_empty() {
         return Err(conflict(coded!(
             "raft-throttle-unsupported",
-            "a Raft group's log is not held back; stop a member instead"
+            "replication in a Raft group cannot be paused or delayed; stop a member instead"
         )));
     }
     let has_no_leader = || state.broker().is_none_or(|broker| broker.is_slave());
@@ -195,20 +197,23 @@ async fn change(
     {
         return Err(conflict(coded!(
             "raft-leader-not-elected",
-            "the group has yet to elect that leader; name a member, such as n0"
+            "`leader` can only name a running, elected leader; specify a member, such as `n0`"
         )));
     }
     if let Some(which) = stop {
-        tracing::info!(%which, "stopped by order");
+        // In a Raft group, `master` and `leader` stand for a member.
+        let member = state.brokers.running(which).and_then(|broker| Some(broker.member()?.status().id));
+        tracing::info!(which = %member.unwrap_or_else(|| which.to_string()), "stopping a broker on request");
         state.brokers.stop(which).await;
     }
     if let Some(which) = start {
-        tracing::info!(%which, "started by order");
+        tracing::info!(%which, "starting a broker on request");
         state.control().start_broker(which).await.map_err(conflict)?;
     }
     if throttles {
-        let master =
-            state.broker().ok_or_else(|| conflict(coded!("master-stopped", "the master does not run")))?;
+        let master = state.broker().ok_or_else(|| {
+            conflict(coded!("master-stopped", "the master is down; run `rmq-lite replication start master`"))
+        })?;
         master.throttle_replication(request.paused, request.lag_ms);
     }
     Ok(Json(replication_state(&state)))
@@ -226,8 +231,8 @@ pub(super) fn progress(state: &AppState) -> u64 {
 }
 
 fn replication_state(state: &AppState) -> Replication {
-    let views: Vec<_> = state.brokers.members().iter().map(|status| status.borrow().clone()).collect();
-    let raft = Status::of_group(&views);
+    let views = health::raft_views(state);
+    let raft = health::raft_group(&views);
     let trouble_of = |number| {
         let broker =
             state.brokers.running(Which::Member(number)).or_else(|| state.brokers.running(Which::Master))?;

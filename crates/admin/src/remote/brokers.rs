@@ -22,6 +22,9 @@ pub struct BrokerTraffic {
     pub cluster: String,
     pub name: String,
     pub id: Option<i64>,
+    /// Its name in its Raft group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member: Option<String>,
     pub address: String,
     pub version: Option<String>,
     pub in_today: Option<i64>,
@@ -40,6 +43,7 @@ pub async fn registered(cluster: &Cluster) -> anyhow::Result<Vec<RegisteredBroke
             id: Some(id),
             address,
             silent_ms: None,
+            member: None,
         }));
     }
     Ok(registered)
@@ -61,12 +65,13 @@ pub async fn traffic(cluster: &Cluster, brokers: Vec<RegisteredBroker>) -> Vec<B
             Err(cause) => (BTreeMap::new(), Some(format!("{cause:#}"))),
         };
         let version = info.remove("brokerVersionDesc");
+        let member = info.remove("raftSelfId");
         let figure = |key: &str| info.get(key)?.parse::<i64>().ok();
         let today = |now, morning| Some(figure(now)? - figure(morning)?);
         let in_today = today("msgPutTotalTodayNow", "msgPutTotalTodayMorning");
         let out_today = today("msgGetTotalTodayNow", "msgGetTotalTodayMorning");
         let RegisteredBroker { cluster, name, id, address, .. } = broker;
-        BrokerTraffic { cluster, name, id, address, version, in_today, out_today, problem }
+        BrokerTraffic { cluster, name, id, member, address, version, in_today, out_today, problem }
     });
     join_all(requests).await
 }

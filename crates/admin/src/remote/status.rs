@@ -9,7 +9,7 @@ use rmq_lite_system::clock::Clock;
 use super::snapshot::ClusterSnapshot;
 use super::{POLL_PERIOD, RemoteBackend};
 use crate::backend::View as _;
-use crate::model::{BrokerState, ClientRole, ClusterState, ServerState, StoreState};
+use crate::model::{BrokerState, ClientRole, ClusterState, RegisteredBroker, ServerState, StoreState};
 use crate::report;
 
 impl RemoteBackend {
@@ -37,9 +37,26 @@ impl ClusterSnapshot {
             skew_ms,
             scale,
             namesrv: Some(name_servers.to_owned()),
+            grpc: self.brokers.first().and_then(|broker| {
+                let (host, _) = broker.address.rsplit_once(':')?;
+                Some(format!("{host}:{}", broker.figure("grpcServerPort")?))
+            }),
             cluster: Some(name_servers.to_owned()),
         };
-        ClusterState { server, broker: self.broker_state(), brokers: self.registered.clone() }
+        let named =
+            |broker: &RegisteredBroker| RegisteredBroker { member: self.raft_name(broker), ..broker.clone() };
+        let brokers = self.registered.iter().map(named).collect();
+        ClusterState { server, broker: self.broker_state(), brokers, local_brokers: Vec::new() }
+    }
+
+    /// Returns a broker's name in its Raft group. The leader registers with ID 0, and the follower `nK` with ID K + 1.
+    fn raft_name(&self, broker: &RegisteredBroker) -> Option<String> {
+        let master = self.brokers.iter().find(|master| *master.name == *broker.name)?;
+        let leader = master.runtime.get("raftSelfId")?;
+        Some(match broker.id? {
+            0 => leader.clone(),
+            id => format!("{}{}", leader.get(..1)?, id - 1),
+        })
     }
 
     fn broker_state(&self) -> Option<BrokerState> {
