@@ -63,7 +63,7 @@ pub struct Selection {
   rmq-lite tail orders --last 100 --tag new
   rmq-lite tail orders -f --json | jq .body")]
 pub struct TailArgs {
-    /// Topics to read [default: all except system topics, including retry and dead-letter topics]
+    /// Topics to read [default: all user, retry and dead-letter topics]
     pub topics: Vec<String>,
     /// Keep printing new messages until Ctrl-C
     #[arg(long, short)]
