@@ -52,7 +52,7 @@ async fn mistakes_in_messages() {
         (json(r#"{"topic": “T”}"#), "straight double quotes"),
         (json(r#"{"topic": "C:\dir"}"#), "write a backslash as"),
         (json(r#"{"topic": "T", "body": "?", "body_encoding": "base64"}"#), "omit `body_encoding`"),
-        (json(r#"{"topic": "T", "body": "x", "properties": {"TAGS": "a"}}"#), "use `tag`"),
+        (json(r#"{"topic": "T", "body": "x", "properties": {"TAGS": "a"}}"#), "use the field `tag`"),
         (json(r#"{"topic": "T", "body": "x", "queue_id": 4}"#), "has 4 queues"),
         (json(r#"{"mesages": [{}]}"#), "did you mean `messages`?"),
     ] {
