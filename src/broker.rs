@@ -187,6 +187,7 @@ pub struct Broker {
     writing_files: Mutex<()>,
     /// Held while dead letters are sent again, so that none is sent twice.
     resending: Mutex<()>,
+    resent_letters: retry::resent::ResentCache,
     /// Held for reading while a message is copied to another topic, and for writing while all messages are forgotten.
     copying: RwLock<()>,
     /// Sends the log to slaves; a slave may have slaves of its own.
@@ -274,6 +275,7 @@ impl Broker {
             saving: Saving::new(options.member),
             writing_files: Mutex::default(),
             resending: Mutex::default(),
+            resent_letters: retry::resent::ResentCache::default(),
             copying: RwLock::default(),
             address: ArcSwap::from_pointee(options.address),
             config_file: options.config_file,

@@ -44,6 +44,7 @@ export const admin = {
   'dead-letters-not-found': '消费者组“{group}”没有死信',
   'dead-letter-topic-unregistered': '消费者组“{group}”没有死信：NameServer 中没有主题“{topic}”{suggestion}',
   'dead-letter-filter-empty': 'like 未含任何条件；省略它即重新发送全部未处理的死信',
+  'dead-letter-ids-with-filter': '`offset_ids` 不能与 `like` 或 `max` 同时使用',
   'too-many-dead-letters-match': '符合条件的死信太多；请增加条件，或用 `max` 分批重新发送',
   'dead-letter-offset-not-saved': '重启后这些死信可能仍算作未处理：{cause}',
   'dead-letter-not-sent': '死信 {queue_offset} 无法发送到“{topic}”：{cause}',

@@ -271,7 +271,7 @@ export const broker = {
   'slave-not-modifiable': '不能在从节点上修改主题或消费者组，请在主节点上操作。',
 
   // Dead letters, pending messages and events
-  'resend-not-flushed-still-open': '死信已重新发送，但未落盘，仍为未处理：{cause}',
+  'resend-not-flushed-still-open': '死信已重新发送，但未落盘，可能仍算作未处理：{cause}',
   'resend-not-flushed': '死信已重新发送，但未落盘：{cause}',
   'dead-letter-without-origin': '“{dlq}”的死信 {queue_offset} 没有来源主题；可用 rmq-lite dlq resend --to 指定',
   'dead-letter-origin-forbidden': '死信 {queue_offset} 来自主题“{origin}”，该主题禁止写入',

@@ -4,10 +4,12 @@
 
 pub(crate) mod body;
 mod copies;
+mod dead_letters;
 pub mod feed;
 mod log_order;
 pub(crate) mod matches;
 pub(super) mod pending;
+pub(crate) mod preview;
 pub(super) mod query;
 pub mod search;
 pub(crate) mod state;

@@ -10,6 +10,7 @@
 //! configuration gets its retries where it reads them, and the request need not name the origin's topic.
 
 pub(crate) mod dead_letter;
+pub(crate) mod resent;
 
 use std::sync::Arc;
 

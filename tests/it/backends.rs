@@ -218,9 +218,17 @@ async fn reads_agree() {
             backends.read(&format!("{path}/{}", row[key].as_str().unwrap().replace('%', "%25"))).await;
         }
     }
-    for query in
-        ["max=50", "max=7", "tag=odd", "key=key3", "key=ID4", "body_contains=body%201", "sql=n%20%3D%20'3'"]
-    {
+    for query in [
+        "max=50",
+        "max=7",
+        "search=BODY%201",
+        "search=ey3",
+        "tag=odd",
+        "key=key3",
+        "key=ID4",
+        "body_contains=body%201",
+        "sql=n%20%3D%20'3'",
+    ] {
         let page = backends.read(&format!("topics/orders/messages?newest=true&{query}")).await;
         assert_ne!(page["messages"], json!([]), "{query}");
     }
@@ -267,6 +275,31 @@ async fn changes_of_topics_and_groups_agree() {
     assert_eq!(figures(&deleted), json!([1, 2, 0, 0, 1, 3]));
     assert_eq!(backends.read("groups?contains=pulling").await, json!([]));
     assert_eq!(backends.apply("DELETE", "topics/events~", Value::Null).await["messages"], 5);
+    backends.rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn resends_of_single_dead_letters_agree() {
+    let backends = Backends::start().await;
+    crate::dlq::make_letters(&backends.rig, "T", "g", &["one", "two", "three"]).await;
+    let list = "topics/%25DLQ%25g/messages?newest=true";
+    let letters = http(&backends.local, "GET", list, &Value::Null).await.1["messages"].clone();
+    for (address, at, open) in [(&backends.local, 0, 2), (&backends.remote, 1, 1)] {
+        let resend = async |id: &Value| {
+            http(address, "POST", "dead-letters/g/resend", &json!({"offset_ids": [id]})).await
+        };
+        assert_eq!(
+            resend(&letters[at]["offset_id"]).await.1,
+            json!({"group": "g", "resent": 1, "open": open})
+        );
+        assert_eq!(resend(&json!("0".repeat(32))).await.0, 404);
+    }
+    post_ok(&backends.rig, "await", json!({"topic": "T", "count": 5, "timeout": "20s"})).await;
+    for address in [&backends.local, &backends.remote] {
+        let page = http(address, "GET", list, &Value::Null).await.1;
+        let statuses = page["messages"].as_array().unwrap().iter().map(|it| &it["dead_letter"]["status"]);
+        assert_eq!(statuses.collect::<Vec<_>>(), ["resent", "resent", "open"], "{page}");
+    }
     backends.rig.server.stop().await;
 }
 

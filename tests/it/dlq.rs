@@ -200,7 +200,7 @@ async fn sent_again_over_http() {
     let (status, stuck) = resend("g", "{}").await;
     assert_eq!((status, &stuck["resent"], &stuck["open"]), (200, &0.into(), &1.into()));
     assert!(
-        stuck["problem"].as_str().unwrap().contains("letter 3 of %DLQ%g does not say where it came from")
+        stuck["problem"].as_str().unwrap().contains(r#"dead letter 3 in "%DLQ%g" has no original topic"#)
     );
     for (group, wish, status) in
         [("nobody", "{}", 404), ("g", r#"{"max":-1}"#, 400), ("g", r#"{"all":1}"#, 400)]
@@ -216,10 +216,19 @@ async fn refusals() {
     let rig = Rig::start().await;
     make_letters(&rig, "Orders", "g", &["one"]).await;
     for (words, said) in [
-        (&["show", "nobody"][..], "group nobody has no dead letters: nobody knows a topic %DLQ%nobody"),
-        (&["resend", "g", "--offset", "7"], "there is no letter 7; those of %DLQ%g go from 0 to before 1"),
+        (
+            &["show", "nobody"][..],
+            r#"group "nobody" has no dead letters: the NameServer has no topic "%DLQ%nobody""#,
+        ),
+        (
+            &["resend", "g", "--offset", "7"],
+            r#"dead letter 7 not found: "%DLQ%g" has min offset 0 and max offset 1"#,
+        ),
         (&["resend", "g", "--to", "SCHEDULE_TOPIC_XXXX"], "Sending message to topic[SCHEDULE_TOPIC_XXXX]"),
-        (&["resend", "g", "--broker", "other"], "no broker called other that has %DLQ%g is registered"),
+        (
+            &["resend", "g", "--broker", "other"],
+            r#"broker "other" is not registered, or does not have topic "%DLQ%g""#,
+        ),
     ] {
         let (well, text) = run(&rig, words).await;
         assert!(!well && text.contains(said), "{text}");

@@ -1,6 +1,8 @@
 //! The state of a message for each consumer group, as waits, lists and timelines report it.
 
 mod client_filters;
+mod dead_letters;
+mod inspection;
 mod receipts;
 mod verdicts;
 

@@ -159,7 +159,7 @@ async fn what_the_console_asks_for() {
     rig.server.stop().await;
 }
 
-/// Only those dead letters are sent again that are like what one says; they stay open, as all do behind the first open one.
+/// Only the dead letters that match a filter are resent, and are no longer open then.
 #[tokio::test]
 async fn some_dead_letters_go() {
     let rig = rig().await;
@@ -169,14 +169,14 @@ async fn some_dead_letters_go() {
     }
     let resend = "/api/v1/dead-letters/billing/resend";
     let (status, answer) = post(&rig.server, resend, r#"{"like":{"tag":"x"}}"#).await;
-    assert_eq!((status, &*answer), (200, r#"{"group":"billing","resent":2,"open":3}"#));
+    assert_eq!((status, &*answer), (200, r#"{"group":"billing","resent":2,"open":1}"#));
     let orders = json(&rig.server, "/api/v1/topics/orders/messages").await;
     let bodies =
         orders["messages"].as_array().unwrap().iter().map(|message| message["body"].as_str().unwrap());
     assert_eq!(bodies.collect::<BTreeSet<_>>(), BTreeSet::from(["first", "a", "c"]));
     assert_eq!(
         post(&rig.server, resend, r#"{"like":{"tag":"z"}}"#).await.1,
-        r#"{"group":"billing","resent":0,"open":3}"#
+        r#"{"group":"billing","resent":0,"open":1}"#
     );
     for wrong in [r#"{"like":{}}"#, r#"{"like":{"colour":"x"}}"#, r#"{"like":{"sql":"price >"}}"#] {
         assert_eq!(post(&rig.server, resend, wrong).await.0, 400, "{wrong}");
@@ -245,7 +245,7 @@ async fn the_clock_is_moved() {
     }
     assert_eq!(json(&rig.server, "/api/v1/clock").await["skew_ms"], 9_000_000);
     let (status, problem) = post(&rig.server, "/api/v1/clock", r#"{"advance_to_next":"check"}"#).await;
-    assert!(status == 409 && problem.contains("no undecided transaction"), "{problem}");
+    assert!(status == 409 && problem.contains("no half message"), "{problem}");
     let now_ms = json(&rig.server, "/api/v1/clock").await["now_ms"].as_i64().unwrap();
     let later = jiff::Timestamp::from_millisecond(now_ms + 86_400_000).unwrap();
     let (status, after) = post(&rig.server, "/api/v1/clock", &format!(r#"{{"to":"{later}"}}"#)).await;

@@ -142,6 +142,10 @@ pub trait View: Send + Sync {
     fn committed(&self, group: &str, topic: &str, queue: &QueueState) -> Option<i64>;
     /// Returns the lag as the broker counts it, with unacknowledged pops.
     fn counted_lag(&self, group: &str, topic: &str, queue: &QueueState) -> Option<CountedLag>;
+    /// Counts the dead letters after the first open one that are known to be resent.
+    fn resent_dead_letters(&self, _topic: &str, _queue: &QueueState) -> i64 {
+        0
+    }
     /// Returns the pending messages of each of these groups.
     fn pending(&self, groups: &[&str]) -> Vec<Option<PendingCounts>>;
     /// Returns how many messages of the topics that it reads were delivered to a group since the start.

@@ -10,8 +10,10 @@ use crate::model::{Message, MessagesQuery};
 use crate::problem::Problem;
 
 mod json_path;
+mod text;
 mod wanted;
 
+pub use text::TextSearch;
 pub use wanted::Wanted;
 
 /// The most messages of one response, and the default.
@@ -38,13 +40,19 @@ pub struct MessageFilter {
     wanted: Wanted,
     sql: Option<Filter>,
     tags: Option<String>,
+    text: Option<TextSearch>,
 }
 
 impl MessageFilter {
     /// Compiles conditions; `tags` is a tag expression such as `new || paid`.
     pub fn new(wanted: Wanted, tags: Option<String>) -> Result<Self, FilterError> {
         let sql = wanted.sql.as_deref().map(|sql| Filter::compile("SQL92", sql)).transpose()?;
-        Ok(Self { wanted, sql, tags })
+        Ok(Self { wanted, sql, tags, text: None })
+    }
+
+    /// Adds a free-text search.
+    pub(crate) fn with_text(self, text: Option<&str>) -> Self {
+        Self { text: TextSearch::new(text), ..self }
     }
 
     /// Matches the messages with this key or ID.
@@ -57,6 +65,7 @@ impl MessageFilter {
         let record = MessageRecord::decode(bytes).ok()?;
         let body = record.unpacked_body(UNPACKED_BODY_BYTES_MAX);
         let matches = self.wanted.difference(&record, &body).is_none()
+            && self.text.as_ref().is_none_or(|text| text.is_in_header(&record) || text.is_in(&body))
             && self.sql.as_ref().is_none_or(|sql| sql.matches_record(bytes));
         let message = matches.then(|| Message::new(&record, &body))?;
         self.tags.as_ref().is_none_or(|tags| asks_for(tags, message.tag.as_deref())).then_some(message)

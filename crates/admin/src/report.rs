@@ -274,7 +274,11 @@ pub(crate) fn dead_letters(view: &dyn View) -> Vec<DeadLetters> {
     view.topic_names().into_iter().filter_map(describe).collect()
 }
 
-/// Counts the open dead letters of a topic: those behind the offset of the tools' group.
+/// Counts the open dead letters of a topic: those after the offset of the tools' group that were not resent.
 pub(crate) fn open_dead_letters(view: &dyn View, topic: &str) -> Option<i64> {
-    view.queues(topic).iter().map(|queue| behind_commit(view, TOOLS_CONSUMER_GROUP, topic, queue)).sum()
+    let open = |queue: &QueueState| {
+        let after_mark = behind_commit(view, TOOLS_CONSUMER_GROUP, topic, queue)?;
+        Some((after_mark - view.resent_dead_letters(topic, queue)).max(0))
+    };
+    view.queues(topic).iter().map(open).sum()
 }

@@ -1,11 +1,18 @@
-//! The properties that a dead letter loses when it is resent.
+//! The properties that a dead letter loses and gains when it is resent.
 
-use crate::wire::message::{self, property_name};
+use crate::name::{self, DLQ_PREFIX};
+use crate::wire::message::{self, MessageRecord, PROPERTIES_BYTES_MAX, property_name};
+
+/// The property in which a resent copy names its dead letter: `<topic>:<queue ID>:<queue offset>`. Apache does not set it.
+pub const RESENT_FROM: &str = "DLQ_RESENT_FROM";
+/// Bytes that [`RESENT_FROM`] leaves for the properties that a broker adds.
+const RESERVED_BYTES: usize = 1_024;
 
 /// Properties that a message got on its way to the dead letters, or gets anew from the broker; they are not sent again.
 /// An orderly consumer writes its dead letters itself, with what its client had noted on the message
 /// (`ConsumeMessageOrderlyService.sendMessageBack`).
-const DELIVERY_PROPERTIES: [&str; 23] = [
+const DELIVERY_PROPERTIES: [&str; 24] = [
+    RESENT_FROM,
     property_name::DELAY,
     property_name::RETRY_TOPIC,
     property_name::ORIGIN_MESSAGE_ID,
@@ -40,4 +47,36 @@ pub fn properties_of_resent(properties: &str) -> String {
         }
     }
     kept
+}
+
+/// Returns the value of [`RESENT_FROM`] for the copies of a dead letter.
+pub fn resent_from(dlq: &str, queue_id: i32, queue_offset: i64) -> String {
+    format!("{dlq}:{queue_id}:{queue_offset}")
+}
+
+/// Returns [`RESENT_FROM`] of a resent copy; `None` for its retries, which inherit the property.
+pub fn resent_mark<'r>(record: &MessageRecord<'r>) -> Option<&'r str> {
+    record.property(RESENT_FROM).filter(|_| record.reconsume_times == 0)
+}
+
+/// Returns the properties of a dead letter's copy: [`properties_of_resent`], and [`RESENT_FROM`] if there is room for it.
+pub fn properties_of_copy(letter: &MessageRecord<'_>, properties: &str) -> String {
+    let mut kept = properties_of_resent(properties);
+    if kept.len() + RESERVED_BYTES <= PROPERTIES_BYTES_MAX {
+        let mark = resent_from(letter.topic, letter.queue_id, letter.queue_offset);
+        message::append_property(&mut kept, RESENT_FROM, &mark);
+    }
+    kept
+}
+
+/// Returns the topics that a dead letter is resent to unless another one is named: its original topic and its group's retry
+/// topics.
+pub fn resent_topics(dlq: &str, origin: Option<&str>) -> Vec<String> {
+    let group = dlq.strip_prefix(DLQ_PREFIX).unwrap_or(dlq);
+    let mut topics = vec![name::retry_topic(group)];
+    if let Some(origin) = origin {
+        topics.push(origin.to_owned());
+        topics.extend(name::retry_topics(name::normal_topic(origin, group), group));
+    }
+    topics
 }

@@ -205,6 +205,10 @@ impl View for BrokerView {
         Some(CountedLag { messages: lag.messages, first: lag.first })
     }
 
+    fn resent_dead_letters(&self, topic: &str, queue: &QueueState) -> i64 {
+        self.broker.count_resent(topic, queue.queue_id, 0)
+    }
+
     fn pending(&self, groups: &[&str]) -> Vec<Option<PendingCounts>> {
         let counts = |(Outstanding { messages, in_flight, retrying, delayed }, condition)| {
             Some(PendingCounts { messages, in_flight, retrying, delayed, condition })

@@ -224,7 +224,7 @@ fn who_failed(look: &Look<'_>, group: &str) -> Vec<String> {
 /// Groups with messages that they have given up.
 pub(super) fn dead_letters(look: &Look<'_>) -> Vec<Symptom> {
     let found = |group: &String| {
-        let count = look.broker.open_dead_letters(group);
+        let count = look.broker.unhandled_dead_letters(group);
         let operand = shell_operand(group);
         (count > 0).then(|| Symptom {
             subject: subject::group(group),

@@ -15,7 +15,7 @@ use serde::Serialize;
 use super::timeline::{HIDDEN, Step, is_of_traces, meant_for};
 use crate::broker::Broker;
 use crate::broker::event::{Event, NOBODY, Names, What};
-use crate::broker::name::{INNER_PRODUCERS, is_sending_forbidden};
+use crate::broker::name::{INNER_PRODUCERS, TOOLS_CONSUMER_GROUP, is_sending_forbidden};
 use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::message::{MessageRecord, sys_flag};
 use rmq_lite_text::{CodedText, coded};
@@ -75,7 +75,7 @@ impl Interest {
             let all = [&IN_THE_LOG[..], &IN_EVENTS[..]].concat().join(", ");
             return Err(coded!(
                 "event-kind-unknown",
-                "nothing is called \"{kind}\"; there are {known}",
+                "unknown event type \"{kind}\"; expected one of: {known}",
                 kind,
                 known = all
             ));
@@ -312,7 +312,9 @@ impl Feed {
             client: (names.client != NOBODY).then(|| names.client.to_string()),
             ..Step::default()
         };
-        if last < 0 || *names.group == *INNER_PRODUCERS || !self.interest.has(&step) {
+        // Looking at messages is reported only to a reader that asks for the tools' group.
+        let is_tool = *names.group == *TOOLS_CONSUMER_GROUP && self.interest.group.is_none();
+        if last < 0 || is_tool || *names.group == *INNER_PRODUCERS || !self.interest.has(&step) {
             return None;
         }
         if event.what == What::Committed && !self.is_new_commit(event, names) {

@@ -103,7 +103,7 @@ impl PendingPage {
     }
 }
 
-/// A message that no consumer can get yet.
+/// A message that cannot be consumed yet.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PendingMessage {
@@ -115,7 +115,7 @@ pub struct PendingMessage {
     pub keys: Option<String>,
     /// When it was stored, milliseconds since 1970.
     pub stored_ms: i64,
-    /// When it is due, in milliseconds since 1970: for delivery, or for its next transaction check or its discarding.
+    /// When it is due, in milliseconds since 1970: for delivery, for its next transaction check, or to be discarded.
     pub due_ms: i64,
 }
 
@@ -143,9 +143,9 @@ pub struct DelayedMessage {
     pub message: PendingMessage,
     /// Its delay level; null if it is scheduled for a time.
     pub level: Option<i32>,
-    /// The group that gets it again, if it is a retry.
+    /// The consumer group, if it is a retry.
     pub group: Option<String>,
-    /// How often that group has failed.
+    /// How many times that group has failed to consume it.
     pub times: i32,
     /// Whether a POP or gRPC consumer set the time, by changing the invisible duration.
     pub popped: bool,
@@ -178,11 +178,8 @@ impl Waiting {
             [
                 coded!("no-delayed-message", "no delayed message"),
                 coded!("no-retry", "no retry"),
-                coded!("no-half-message", "no undecided transaction"),
-                coded!(
-                    "no-pending-message",
-                    "neither a delayed message nor a retry nor an undecided transaction"
-                ),
+                coded!("no-half-message", "no half message"),
+                coded!("no-pending-message", "no delayed message, retry or half message"),
             ]
         });
         &TEXTS[self as usize]

@@ -23,6 +23,7 @@ use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::fields::shorten;
 use crate::wire::message::{MessageRecord, property_name};
+use rmq_lite_admin::filter::TextSearch;
 pub use rmq_lite_admin::filter::Wanted;
 
 /// Messages that are remembered although they are not wanted.
@@ -149,6 +150,7 @@ pub struct Search {
     wanted: Wanted,
     /// The compiled expression of `wanted`.
     sql: Option<Arc<Filter>>,
+    text: Option<TextSearch>,
     /// The state in which they are wanted, for this group or for any.
     state: MessageState,
     group: Option<String>,
@@ -196,6 +198,11 @@ impl Search {
         self.sql = Some(sql);
     }
 
+    /// Adds a free-text search to the conditions.
+    pub(crate) fn filter_by_text(&mut self, text: Option<&str>) {
+        self.text = TextSearch::new(text);
+    }
+
     /// Looks for at most so many messages: the oldest, or with `back` the newest of those that are there at the first look,
     /// which ends at the latest after [`LOOKED_BACK_MAX`].
     pub fn limit(&mut self, most: usize, back: Option<Before>) {
@@ -225,7 +232,7 @@ impl Search {
 
     /// Says whether a look unpacks bodies.
     pub(crate) fn needs_body(&self) -> bool {
-        self.wanted.needs_body()
+        self.wanted.needs_body() || self.text.is_some()
     }
 
     /// Returns how many messages could not be checked.
@@ -414,7 +421,7 @@ impl Search {
         let mut why = self.wanted.property_difference(record);
         if why.is_none() && self.sql.as_ref().is_some_and(|sql| !sql.matches_record(bytes)) {
             let sql = self.wanted.sql.as_deref().unwrap_or_default();
-            why = Some(format!("its properties do not fulfil {}", shorten(sql)));
+            why = Some(format!("its properties do not match {}", shorten(sql)));
         }
         if why.is_none() && self.wanted.needs_body() {
             let body = unpacker.unpack(record, BODY_BYTES_MAX);
@@ -430,9 +437,19 @@ impl Search {
                 Extent::Truncated => {
                     Some(format!("its body unpacks to more than {} MiB", BODY_BYTES_MAX >> 20))
                 }
-                Extent::Packed => Some("its body is compressed, and not readable as zlib".to_owned()),
+                Extent::Packed => Some("its body is compressed, but not with zlib".to_owned()),
             };
             self.unchecked += usize::from(why.is_some() && body.extent != Extent::Whole);
+        }
+        if why.is_none()
+            && let Some(text) = self.text.as_ref().filter(|text| !text.is_in_header(record))
+        {
+            let body = unpacker.unpack(record, BODY_BYTES_MAX);
+            *unpacked += body.bytes.len().saturating_sub(record.body.len());
+            if body.extent == Extent::Packed || !text.is_in(body.bytes) {
+                why = Some("it does not contain the search text".to_owned());
+                self.unchecked += usize::from(body.extent != Extent::Whole);
+            }
         }
         let Some(why) = why else { return true };
         self.others_count += 1;

@@ -7,6 +7,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
+use rmq_lite_admin::model::{ConsumptionState, DeadLetterState, DeadLetterStatus};
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::copies::{Copies, RetryCopy};
@@ -16,7 +17,8 @@ use crate::broker::name::{
     DLQ_PREFIX, RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC,
     is_system_group,
 };
-use crate::store::QueueOffset;
+use crate::broker::retry::resent::ResentFinder;
+use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::body::heartbeat::MessageModel;
 use crate::wire::fields::shorten;
 use crate::wire::message::{MessageRecord, property_name};
@@ -70,6 +72,20 @@ impl State {
         serializer.serialize_str(self.message_name())
     }
 
+    fn consumption_state(self) -> ConsumptionState {
+        match self {
+            Self::Filtered => ConsumptionState::Filtered,
+            Self::Consumed => ConsumptionState::Consumed,
+            Self::Unknown => ConsumptionState::Unknown,
+            Self::InFlight => ConsumptionState::InFlight,
+            Self::Pending => ConsumptionState::Pending,
+            Self::Skipped => ConsumptionState::Skipped,
+            Self::Retrying => ConsumptionState::Retrying,
+            Self::Dead => ConsumptionState::Dead,
+            Self::RolledBack => ConsumptionState::RolledBack,
+        }
+    }
+
     /// Returns the state for a group of which only the committed offset is known, as on a remote cluster.
     pub(crate) fn from_offsets(committed: Option<i64>, queue_offset: i64) -> Self {
         if committed.is_some_and(|next| next > queue_offset) { Self::Unknown } else { Self::Pending }
@@ -109,31 +125,33 @@ impl GroupState {
             (State::Filtered, ReadFilter::Tags(tags)) => {
                 let tag = record.property(property_name::TAGS);
                 let tag = tag.map_or_else(|| "no tag".to_owned(), |tag| format!("tag {:?}", shorten(tag)));
-                format!("group {group} subscribed to {:?}, but the message has {tag}", shorten(tags))
+                format!("group \"{group}\" subscribed to {:?}, but the message has {tag}", shorten(tags))
             }
             (State::Filtered, ReadFilter::Sql(sql, _)) => {
-                format!("the message does not match the filter {:?} of group {group}", shorten(sql))
+                format!("the message does not match the filter {:?} of group \"{group}\"", shorten(sql))
             }
             (State::Filtered, ReadFilter::Member(_, tags)) => format!(
-                "the consumers of group {group} have different subscriptions, and the message does not match all of \
+                "the consumers of group \"{group}\" have different subscriptions, and the message does not match all of \
                  them; the one that read its queue subscribed to {:?}",
                 shorten(tags)
             ),
             (State::Filtered, ReadFilter::DroppedByClient) => {
-                format!("the message does not match the filter of `rmq-lite consume` for group {group}")
+                format!("the message does not match the filter of `rmq-lite consume` for group \"{group}\"")
             }
             (State::Skipped, _) => {
-                format!("the offset of group {group} was reset past it, or the group started after it")
+                format!("the offset of group \"{group}\" was reset past it, or the group started after it")
             }
             (State::Unknown, _) if self.was_delivered => {
-                format!("group {group} received it, but broadcasting consumers do not report their progress")
+                format!(
+                    "group \"{group}\" received it, but broadcasting consumers do not report their progress"
+                )
             }
             (State::Unknown, _) => format!(
-                "the offset of group {group} is past it, but the server has no record of a delivery: \
+                "the offset of group \"{group}\" is past it, but the server has no record of a delivery: \
                  that history is from before a restart or restore, on another broker, or evicted"
             ),
-            (State::Retrying, _) => format!("group {group} failed to consume it and will retry"),
-            (State::Dead, _) => format!("group {group} failed to consume it, and has no retry left"),
+            (State::Retrying, _) => format!("group \"{group}\" failed to consume it and will retry"),
+            (State::Dead, _) => format!("group \"{group}\" failed to consume it, and has no retries left"),
             _ => return None,
         })
     }
@@ -149,12 +167,19 @@ pub(crate) struct MessageStates {
     /// The state for each consumer group that reads the topic, worst first; at most 100.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) groups: Option<Vec<GroupState>>,
+    /// Only for a record in a dead-letter queue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) dead_letter: Option<DeadLetterState>,
 }
 
 impl MessageStates {
     pub(crate) fn of_groups(mut groups: Vec<GroupState>) -> Self {
         groups.sort_by(|one, other| other.state.cmp(&one.state).then_with(|| one.group.cmp(&other.group)));
-        Self { state: groups.first().map_or(State::Pending, |worst| worst.state), groups: Some(groups) }
+        Self {
+            state: groups.first().map_or(State::Pending, |worst| worst.state),
+            groups: Some(groups),
+            dead_letter: None,
+        }
     }
 
     /// Drops the groups that a response has no room for.
@@ -225,6 +250,7 @@ pub(crate) struct StateReader<'a> {
     /// The only group to consider.
     group: Option<Arc<str>>,
     copies: Copies<'a>,
+    resent: ResentFinder<'a>,
     /// The groups of each topic.
     readers: HashMap<String, Arc<[Arc<str>]>>,
     presence: HashMap<Arc<str>, Presence>,
@@ -247,6 +273,7 @@ impl<'a> StateReader<'a> {
             broker,
             group: group.map(Arc::from),
             copies: Copies::new(broker, group),
+            resent: ResentFinder::new(broker, PhysicalOffset(0)),
             readers: HashMap::new(),
             presence: HashMap::new(),
             has_other_readers: broker.member().is_some()
@@ -257,7 +284,41 @@ impl<'a> StateReader<'a> {
 
     /// Returns the states of a stored message. Reads the store, and may wait for it.
     pub(crate) fn states(&mut self, record: &MessageRecord<'_>) -> MessageStates {
-        let without_groups = |state| MessageStates { state, groups: Some(Vec::new()) };
+        let dead_letter =
+            record.topic.strip_prefix(DLQ_PREFIX).map(|owner| self.of_dead_letter(record, owner));
+        MessageStates { dead_letter, ..self.group_states(record) }
+    }
+
+    fn of_dead_letter(&mut self, letter: &MessageRecord<'_>, owner: &str) -> DeadLetterState {
+        let (topic, queue_id, offset) = (letter.topic, letter.queue_id, letter.queue_offset);
+        let bytes = self.resent.copy_of(letter);
+        let copy = bytes.as_ref().and_then(|bytes| MessageRecord::decode(bytes).ok());
+        let is_open = offset >= self.broker.dead_letter_marks(topic, queue_id).first_open.0;
+        let mut state = DeadLetterState::new(copy.as_ref(), is_open);
+        if let Some(copy) = &copy {
+            let groups = self.group_states(copy).groups.unwrap_or_default();
+            state.resent_state =
+                groups.iter().find(|it| *it.group == *owner).map(|it| it.state.consumption_state());
+        } else if self.broker.is_known_as_resent(topic, queue_id, offset) {
+            // The copy is not in the index yet.
+            state.status = DeadLetterStatus::Resent;
+        }
+        let readers = self.readers(topic);
+        let consumer = readers.iter().find(|group| self.as_read(letter, group).0.state == State::Consumed);
+        DeadLetterState { consumed_by: consumer.map(ToString::to_string), ..state }
+    }
+
+    /// Says whether a group has consumed a dead letter from its queue, or has passed it without a record of how.
+    pub(super) fn is_taken_from_dlq(&mut self, letter: &MessageRecord<'_>) -> bool {
+        self.readers(letter.topic).iter().any(|group| {
+            let read = self.as_read(letter, group).0;
+            read.state == State::Consumed || read.state == State::Unknown && !read.was_delivered
+        })
+    }
+
+    /// Returns the states without [`MessageStates::dead_letter`].
+    pub(super) fn group_states(&mut self, record: &MessageRecord<'_>) -> MessageStates {
+        let without_groups = |state| MessageStates { state, groups: Some(Vec::new()), dead_letter: None };
         match record.topic {
             TRANS_HALF_TOPIC => return without_groups(self.of_half_message(record)),
             SCHEDULE_TOPIC | TIMER_TOPIC | TRANS_CHECK_MAX_TIME_TOPIC => {
@@ -329,13 +390,24 @@ impl<'a> StateReader<'a> {
 
     /// Returns the state of one record, without regard to its copies.
     fn of_record(&mut self, record: &MessageRecord<'_>, group: &Arc<str>) -> (GroupState, LedgerEntry) {
+        let (read, entry) = self.as_read(record, group);
+        if record.topic.strip_prefix(DLQ_PREFIX) == Some(&**group) {
+            return (
+                GroupState { filter: read.filter, ..GroupState::new(group.clone(), State::Dead) },
+                entry,
+            );
+        }
+        (read, entry)
+    }
+
+    /// Does the same, but takes a group's own dead-letter queue for a topic like any other.
+    fn as_read(&mut self, record: &MessageRecord<'_>, group: &Arc<str>) -> (GroupState, LedgerEntry) {
         let (topic, queue_id, offset) = (record.topic, record.queue_id, record.queue_offset);
         // Read before the ledger, which has every delivery that the offset has passed.
         let committed = self.broker.offsets.query(group, topic, queue_id);
         let entry = self.broker.events.entry(group, record);
         let admitted = entry.filter.admits(record);
         let mut state = match (entry.outcome, admitted) {
-            _ if topic.strip_prefix(DLQ_PREFIX) == Some(&**group) => State::Dead,
             _ if [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic) => State::Retrying,
             (_, None) => State::Unknown,
             (_, Some(false)) => State::Filtered,

@@ -17,7 +17,7 @@ use super::state::{MessageStates, StateReader};
 use crate::broker::event::{EventSnapshot, ReadOutcome, What};
 use crate::broker::name::{
     DLQ_PREFIX, RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, TRACE_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC,
-    TRANS_HALF_TOPIC,
+    TRANS_HALF_TOPIC, is_system_group,
 };
 use crate::broker::{Broker, transaction};
 use crate::store::{PhysicalOffset, QueueOffset};
@@ -181,7 +181,7 @@ impl Broker {
         id: String,
     ) -> Option<TimelineReport> {
         let (timeline, history, latest) = self.timeline_of(places, events, id)?;
-        let states = reader.states(&MessageRecord::decode(&latest).ok()?).shortened();
+        let states = reader.group_states(&MessageRecord::decode(&latest).ok()?).shortened();
         // For example a message that the former leader of a Raft group delivered.
         let is_unrecorded = history == History::Complete && states.lacks_history();
         let history = if is_unrecorded { History::NotRecorded } else { history };
@@ -302,7 +302,9 @@ impl Broker {
         events: &EventSnapshot,
         steps: &mut Vec<Step>,
     ) -> History {
-        let readers = self.events.readers(record.topic);
+        let mut readers = self.events.readers(record.topic);
+        // Tools read messages as a system group, which is no consumption.
+        readers.retain(|group| !is_system_group(group));
         let entries: BTreeMap<&str, _> =
             readers.iter().map(|group| (&**group, self.events.entry(group, record))).collect();
         let (offset, is_observed) = (record.queue_offset, self.events.has_observed(record.physical_offset));
@@ -446,7 +448,7 @@ pub(super) fn is_of_traces(topic: &str) -> bool {
 }
 
 /// Returns the text that bytes begin with, which may end amid a character; `None` when they are no text.
-fn beginning(bytes: &[u8]) -> Option<String> {
+pub(super) fn beginning(bytes: &[u8]) -> Option<String> {
     let text = match std::str::from_utf8(bytes) {
         Ok(text) => text,
         Err(cause) if cause.error_len().is_none() => {

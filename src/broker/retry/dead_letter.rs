@@ -2,7 +2,8 @@
 //!
 //! A dead letter stays in its topic until it expires. The *open* ones, which were neither resent nor set aside, begin
 //! at an offset that is kept like any group's progress (group `TOOLS_CONSUMER` on the dead letter topic). The console's
-//! API and `rmq-lite dlq`, which does the same over the wire, share it. Apache has no such request; its dashboard
+//! API and `rmq-lite dlq`, which does the same over the wire, share it. [`super::resent`] knows the later ones that were
+//! resent one by one. Apache has no such request; its dashboard
 //! resends one message at a time.
 
 use std::collections::BTreeMap;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::resent::ResentFinder;
 use crate::broker::Broker;
 use crate::broker::inner::InnerMessage;
 use crate::broker::name::{self, TOOLS_CONSUMER_GROUP, normal_topic, retry_topics};
@@ -19,10 +21,10 @@ use crate::remoting::CodedRefusal;
 use crate::store::{PhysicalOffset, QueueOffset, ReadLimits};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::response;
-use crate::wire::message::{MessageRecord, property_name, sys_flag};
+use crate::wire::message::{MessageRecord, parse_offset_message_id, property_name, sys_flag};
 use rmq_lite_admin::backend::Bounds;
 use rmq_lite_admin::errors::without_origin;
-use rmq_lite_protocol::dead_letter::properties_of_resent;
+use rmq_lite_protocol::dead_letter::properties_of_copy;
 use rmq_lite_text::{CodedText, coded};
 
 /// Most dead letters that are read at a time.
@@ -67,19 +69,32 @@ impl Broker {
         firsts.min().unwrap_or_else(|| self.store.max_physical_offset())
     }
 
-    /// Returns how many dead letters of a group were neither sent again nor set aside.
+    /// Returns how many dead letters of a group were neither resent nor purged.
     pub(crate) fn open_dead_letters(&self, group: &str) -> i64 {
-        self.topics.get(&name::dlq_topic(group)).map_or(0, |config| {
-            let marks =
-                queue_ids(&config).map(|queue_id| self.dead_letter_marks(&config.topic_name, queue_id));
-            marks.map(|marks| marks.end.0 - marks.first_open.0).sum()
-        })
+        let Some(config) = self.topics.get(&name::dlq_topic(group)) else { return 0 };
+        let open = |queue_id| {
+            let marks = self.dead_letter_marks(&config.topic_name, queue_id);
+            (marks.end.0 - marks.first_open.0 - self.count_resent(&config.topic_name, queue_id, 0)).max(0)
+        };
+        queue_ids(&config).map(open).sum()
+    }
+
+    /// Returns where the group's dead letter with an offset message ID is in the log.
+    pub(crate) fn dead_letter_named(&self, group: &str, id: &str) -> Option<PhysicalOffset> {
+        let (_, at) = parse_offset_message_id(id).ok()?;
+        let bytes = self.record_at(at)?;
+        let letter = MessageRecord::decode(&bytes).ok()?;
+        let offset = QueueOffset(letter.queue_offset);
+        let entry = self.store.queue_entries(&name::dlq_topic(group), letter.queue_id, offset, 1).pop()?;
+        (entry.physical_offset.0 == at && letter.offset_message_id().eq_ignore_ascii_case(id))
+            .then_some(entry.physical_offset)
     }
 
     /// Counts the open dead letters of a group by the topic that they came from; `None` for those that do not name it.
     pub(crate) fn origins_of_dead_letters(&self, group: &str) -> BTreeMap<Option<String>, usize> {
         let (topic, mut origins) = (name::dlq_topic(group), BTreeMap::new());
         let Some(config) = self.topics.get(&topic) else { return origins };
+        let mut finder = ResentFinder::new(self, self.first_open_letter(&topic));
         for queue_id in queue_ids(&config) {
             let DeadLetterMarks { first_open: QueueOffset(mark), end: QueueOffset(end) } =
                 self.dead_letter_marks(&topic, queue_id);
@@ -94,6 +109,9 @@ impl Broker {
             for entry in (mark..end).step_by(BATCH_MAX).flat_map(batch) {
                 let Ok(Some(bytes)) = self.store.read_record(entry.physical_offset) else { continue };
                 let Ok(record) = MessageRecord::decode(&bytes) else { continue };
+                if finder.is_resent(&record) {
+                    continue;
+                }
                 let origin = record.property(property_name::RETRY_TOPIC).map(str::to_owned);
                 *origins.entry(origin).or_default() += 1;
             }
@@ -111,10 +129,10 @@ impl Broker {
         for queue_id in queue_ids(&config) {
             let DeadLetterMarks { first_open: QueueOffset(mark), end: QueueOffset(end) } =
                 self.dead_letter_marks(&topic, queue_id);
+            count += (end - mark - self.count_resent(&topic, queue_id, 0)).max(0);
             self.offsets.commit(TOOLS_CONSUMER_GROUP, &topic, queue_id, QueueOffset(end));
-            count += end - mark;
         }
-        tracing::info!(group, count, "dead letters were set aside");
+        tracing::info!(group, count, "purged dead letters");
         Some(count)
     }
 
@@ -134,6 +152,13 @@ impl Broker {
         let _copying = self.copying();
         let _guard = self.resending.lock();
         let mut resent = Resent { count: 0, open: 0, stopped: None };
+        let mut finder = ResentFinder::new(self, self.first_open_letter(&topic));
+        let mut resend = |bytes: &Bytes, letter: &MessageRecord<'_>| {
+            if finder.is_resent(letter) {
+                return Ok(false);
+            }
+            self.resend_one(bytes, letter, group, retries.as_deref()).map(|()| true)
+        };
         for queue_id in queue_ids(&config) {
             let DeadLetterMarks { first_open: QueueOffset(mark), end: QueueOffset(end) } =
                 self.dead_letter_marks(&topic, queue_id);
@@ -141,7 +166,7 @@ impl Broker {
             while at < end && resent.count < max && resent.stopped.is_none() {
                 let before = at;
                 resent.stopped = self
-                    .resend_batch(&topic, queue_id, &mut at, end, max, &mut resent.count, retries.as_deref())
+                    .resend_batch(&topic, queue_id, &mut at, end, max, &mut resent.count, &mut resend)
                     .err();
                 if at == before {
                     break;
@@ -152,54 +177,73 @@ impl Broker {
                 if let Err(cause) = self.store.flush_all() {
                     let remark = coded!(
                         "resend-not-flushed-still-open",
-                        "the letters were sent again, but are not on the disk, and stay open: {cause}",
+                        "the dead letters were resent but not flushed to disk, so they may still count as open: {cause}",
                         cause = CodedText::from(cause)
                     );
                     resent.stopped = Some(CodedRefusal::new(response::SYSTEM_ERROR, remark));
-                    at = mark;
                 } else {
                     self.offsets.commit(TOOLS_CONSUMER_GROUP, &topic, queue_id, QueueOffset(at));
                 }
             }
-            resent.open += end - at;
         }
-        tracing::info!(group, count = resent.count, open = resent.open, "dead letters were sent again");
+        resent.open = self.open_dead_letters(group);
+        tracing::info!(group, count = resent.count, open = resent.open, "resent dead letters");
         self.saving.soon();
         Ok(Some(resent))
     }
 
-    /// Resends single dead letters of a group, which stay open, as [`Broker::resend_dead_letters`] does with all. Blocks.
+    /// Resends single dead letters of a group, as [`Broker::resend_dead_letters`] does with all. Those that were resent before
+    /// are skipped unless `repeats` is set. Blocks.
     pub(crate) fn resend_single_letters(
         &self,
         group: &str,
-        letters: impl Iterator<Item = PhysicalOffset>,
+        letters: &[PhysicalOffset],
         alone: bool,
+        repeats: bool,
     ) -> Result<Option<Resent>, CodedRefusal> {
-        if self.topics.get(&name::dlq_topic(group)).is_none() {
-            return Ok(None);
-        }
+        let topic = name::dlq_topic(group);
+        let Some(config) = self.topics.get(&topic) else { return Ok(None) };
         let retries = self.place_of_resent(group, alone)?;
         let _copying = self.copying();
-        let mut resent = Resent { count: 0, open: self.open_dead_letters(group), stopped: None };
+        let _guard = self.resending.lock();
+        let mut resent = Resent { count: 0, open: 0, stopped: None };
+        let mut finder = ResentFinder::new(self, self.first_open_letter(&topic));
         for letter in letters {
             // One that has expired meanwhile, or cannot be read, is passed over.
-            let Ok(Some(bytes)) = self.store.read_record(letter) else { continue };
+            let Ok(Some(bytes)) = self.store.read_record(*letter) else { continue };
             let Ok(record) = MessageRecord::decode(&bytes) else { continue };
+            if !repeats && finder.is_resent(&record) {
+                continue;
+            }
             if let Err(refusal) = self.resend_one(&bytes, &record, group, retries.as_deref()) {
                 resent.stopped = Some(refusal);
                 break;
             }
+            self.note_resent(&record);
             resent.count += 1;
         }
         if let Err(cause) = self.store.flush_all() {
             let remark = coded!(
                 "resend-not-flushed",
-                "the letters were sent again, but are not on the disk: {cause}",
+                "the dead letters were resent but not flushed to disk: {cause}",
                 cause = CodedText::from(cause)
             );
             resent.stopped = Some(CodedRefusal::new(response::SYSTEM_ERROR, remark));
+        } else {
+            // Tools that read only the offset then agree as far as possible.
+            for queue_id in queue_ids(&config) {
+                let QueueOffset(first) = self.dead_letter_marks(&topic, queue_id).first_open;
+                let mut next = first;
+                while self.is_known_as_resent(&topic, queue_id, next) {
+                    next += 1;
+                }
+                if next > first {
+                    self.offsets.commit(TOOLS_CONSUMER_GROUP, &topic, queue_id, QueueOffset(next));
+                }
+            }
         }
-        tracing::info!(group, count = resent.count, "single dead letters were sent again");
+        resent.open = self.open_dead_letters(group);
+        tracing::info!(group, count = resent.count, "resent selected dead letters");
         Ok(Some(resent))
     }
 
@@ -219,15 +263,17 @@ impl Broker {
         group: &str,
         retries: Option<&TopicConfig>,
     ) -> Result<(), CodedRefusal> {
-        let message = InnerMessage::of_record(bytes, record)
+        let mut message = InnerMessage::of_record(bytes, record)
             .map_err(|cause| CodedRefusal::new(response::SYSTEM_ERROR, CodedText::of_error(cause)))?;
+        let origin = message.property(property_name::RETRY_TOPIC).map(str::to_owned);
+        message.properties = properties_of_copy(record, &message.properties) + &self.keys().own_properties;
         match retries {
-            Some(retries) => self.resend_to_group(message, group, retries),
-            None => self.resend(message, record.queue_offset),
+            Some(retries) => self.resend_to_group(message, origin.as_deref(), group, retries),
+            None => self.resend(message, origin, record.queue_offset),
         }
     }
 
-    /// Resends what one read finds, and moves `at` past the last dead letter that was sent.
+    /// Resends what one read finds, and moves `at` past the last dead letter that was sent or skipped.
     #[allow(clippy::too_many_arguments, reason = "one loop in two functions")]
     fn resend_batch(
         &self,
@@ -237,23 +283,21 @@ impl Broker {
         end: i64,
         max: usize,
         count: &mut usize,
-        retries: Option<&TopicConfig>,
+        resend: &mut impl FnMut(&Bytes, &MessageRecord<'_>) -> Result<bool, CodedRefusal>,
     ) -> Result<(), CodedRefusal> {
-        let group = topic.strip_prefix(name::DLQ_PREFIX).unwrap_or(topic);
         let limits = ReadLimits::messages(BATCH_MAX.min(max - *count));
         let found = self.store.read(topic, queue_id, QueueOffset(*at), &limits, &|_| true, None);
         for bytes in &found.records {
             for record in MessageRecord::decode_all(bytes) {
                 let Ok(record) = record else {
-                    tracing::error!(topic, queue_id, from = *at, "a dead letter cannot be read; passed over");
+                    tracing::error!(topic, queue_id, from = *at, "skipped a dead letter that cannot be read");
                     continue;
                 };
                 if record.queue_offset >= end || *count == max {
                     return Ok(());
                 }
-                self.resend_one(bytes, &record, group, retries)?;
+                *count += usize::from(resend(bytes, &record)?);
                 *at = record.queue_offset + 1;
-                *count += 1;
             }
         }
         // Also past dead letters that are damaged or gone.
@@ -261,15 +305,20 @@ impl Broker {
         Ok(())
     }
 
-    fn resend(&self, mut message: InnerMessage, queue_offset: i64) -> Result<(), CodedRefusal> {
-        let Some(origin) = message.property(property_name::RETRY_TOPIC).map(str::to_owned) else {
+    fn resend(
+        &self,
+        message: InnerMessage,
+        origin: Option<String>,
+        queue_offset: i64,
+    ) -> Result<(), CodedRefusal> {
+        let Some(origin) = origin else {
             let remark = without_origin(&message.topic, queue_offset);
             return Err(CodedRefusal::new(response::MESSAGE_ILLEGAL, remark));
         };
         if name::is_sending_forbidden(&origin) {
             let remark = coded!(
                 "dead-letter-origin-forbidden",
-                "letter {queue_offset} came from topic[{origin}], to which nobody may send",
+                "dead letter {queue_offset} came from system topic \"{origin}\", which does not accept messages",
                 queue_offset,
                 origin
             );
@@ -278,7 +327,6 @@ impl Broker {
         let known = self.topics.get(&origin).or_else(|| self.topics.create_in_send("TBW102", &origin, 4));
         let config = known.ok_or_else(|| topic_not_exist(&origin))?;
         self.topics.confirm(&origin);
-        message.properties = properties_of_resent(&message.properties) + &self.keys().own_properties;
         self.put_anew(message, &config)
     }
 
@@ -287,10 +335,10 @@ impl Broker {
     fn resend_to_group(
         &self,
         mut message: InnerMessage,
+        origin: Option<&str>,
         group: &str,
         retries: &TopicConfig,
     ) -> Result<(), CodedRefusal> {
-        let origin = message.property(property_name::RETRY_TOPIC);
         let origin = origin.map(|origin| normal_topic(origin, group).to_owned());
         let popped = origin.as_deref().filter(|_| !self.reads_its_retry_topic(group)).and_then(|origin| {
             let [first_form, second_form] = retry_topics(origin, group);
@@ -299,7 +347,6 @@ impl Broker {
             self.topics.get(&topic)
         });
         let retries = popped.as_deref().unwrap_or(retries);
-        message.properties = properties_of_resent(&message.properties) + &self.keys().own_properties;
         if let Some(origin) = origin {
             // Clients show the message to the application under this topic.
             message.set_property(property_name::RETRY_TOPIC, &origin);
@@ -329,8 +376,8 @@ impl Broker {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::wire::message;
+    use rmq_lite_protocol::dead_letter::properties_of_resent;
 
     /// A dead letter of an orderly consumer is resent with the properties that its producer set.
     #[test]

@@ -1,11 +1,11 @@
-//! Resends dead letters from this process's store: all open ones, or those that match a filter.
+//! Resends dead letters from this process's store: all open ones, those that match a filter, or those that are named.
 
 use std::sync::Arc;
 
 use axum::http::StatusCode;
 use rmq_lite_admin::Problem;
 use rmq_lite_admin::backend::ResendProgress;
-use rmq_lite_admin::errors::dead_letters_not_found;
+use rmq_lite_admin::errors::{dead_letters_not_found, message_not_found};
 use rmq_lite_admin::model::{DeadLetterFilter, ResendRequest};
 use rmq_lite_text::coded;
 
@@ -20,21 +20,45 @@ pub(super) async fn resend(
     group: &str,
     request: ResendRequest,
 ) -> Result<ResendProgress, Problem> {
-    let ResendRequest { max, only_to_group, like } = request;
-    let (matches, next) = match like {
-        Some(filter) => Some(find_open(broker.clone(), group, filter, max).await?),
-        None => None,
+    let ResendRequest { max, only_to_group, like, offset_ids } = request;
+    let repeats = offset_ids.is_some();
+    let (matches, next) = match (offset_ids, like) {
+        (Some(ids), _) => Some((find_named(broker.clone(), group, ids).await?, None)),
+        (None, Some(filter)) => Some(find_open(broker.clone(), group, filter, max).await?),
+        (None, None) => None,
     }
     .unzip();
     let (name, max) = (group.to_owned(), max.unwrap_or(usize::MAX));
     let resent = read(move || match matches {
-        Some(matches) => broker.resend_single_letters(&name, matches.into_iter().take(max), only_to_group),
+        Some(matches) => {
+            broker.resend_single_letters(&name, &matches[..matches.len().min(max)], only_to_group, repeats)
+        }
         None => broker.resend_dead_letters(&name, max, only_to_group),
     });
     let resent = resent.await?.map_err(|refusal| Problem::new(StatusCode::CONFLICT, refusal.remark))?;
     let resent = resent.ok_or_else(|| dead_letters_not_found(group))?;
     let problem = resent.stopped.map(|refusal| refusal.remark);
     Ok(ResendProgress { resent: resent.count, open: resent.open, next: next.flatten(), problem })
+}
+
+/// Finds the dead letters with these offset message IDs, each once; fails if one is missing.
+async fn find_named(
+    broker: Arc<Broker>,
+    group: &str,
+    ids: Vec<String>,
+) -> Result<Vec<PhysicalOffset>, Problem> {
+    let group = group.to_owned();
+    let found = read(move || {
+        let mut letters = Vec::new();
+        for id in &ids {
+            let letter = broker.dead_letter_named(&group, id).ok_or_else(|| message_not_found(id))?;
+            if !letters.contains(&letter) {
+                letters.push(letter);
+            }
+        }
+        Ok::<_, Problem>(letters)
+    });
+    found.await?
 }
 
 /// Finds the open dead letters that match, the oldest first; with `max` also the cursor of further ones.
@@ -44,7 +68,7 @@ async fn find_open(
     filter: DeadLetterFilter,
     max: Option<usize>,
 ) -> Result<(Vec<PhysicalOffset>, Option<String>), Problem> {
-    let DeadLetterFilter { tag, key, body_contains, json, sql, after } = filter;
+    let DeadLetterFilter { search: text, tag, key, body_contains, json, sql, after } = filter;
     let topic = name::dlq_topic(group);
     // The cursor keeps the end of the first request, so that a message which fails again meanwhile is not resent twice.
     let (since, end) = if let Some(after) = after {
@@ -56,6 +80,7 @@ async fn find_open(
     };
     let wanted = Wanted { topic, tag, key, body_contains, json, sql, ..Wanted::default() };
     let mut search = Watch::begin(broker.clone(), wanted, MessageState::Stored, None, since)?.search;
+    search.filter_by_text(text.as_deref());
     search.limit(max.unwrap_or(usize::MAX), None);
     let (matches, newer) = read(move || {
         search.look(&broker);
@@ -70,7 +95,7 @@ async fn find_open(
     if newer.is_some() && max.is_none() {
         let text = coded!(
             "too-many-dead-letters-match",
-            "too many dead letters match; add conditions, or resend `max` at a time"
+            "too many dead letters match; add conditions, or set `max` to resend them in batches"
         );
         return Err(Problem::bad_request(text));
     }

@@ -22,7 +22,8 @@ use super::extract::InQuery;
 use super::resource::Either;
 use super::{Resource, Shared, running_broker};
 use crate::broker::Broker;
-use crate::broker::message::feed::{Feed, Happening, Interest, Position};
+use crate::broker::message::feed::{Feed, Interest, Position};
+use crate::broker::message::preview::EventWithPreview;
 use crate::raft::Status;
 use crate::web::{Which, read, unavailable};
 use rmq_lite_admin::Problem;
@@ -46,7 +47,7 @@ pub(super) fn resource() -> Resource {
             listen,
         )
         .header("Last-Event-ID", "Resumes after the event with this ID. Browsers send it when they reconnect.")
-        .returns::<Either<Happening, Either<Gap, Changed>>>("text/event-stream")
+        .returns::<Either<EventWithPreview, Either<Gap, Changed>>>("text/event-stream")
         .wrap(|route| route.route_layer(Extension(slots)))
 }
 
@@ -63,6 +64,9 @@ struct EventsQuery {
     /// `true` sends at most 100 events a second, and a `gap` event in place of the rest.
     #[serde(default)]
     sample: bool,
+    /// `true` adds a `preview` of the keys, the tag and the body to the events of messages.
+    #[serde(default)]
+    preview: bool,
     /// `true` sends only `changed` events, and allows no other parameter. The first event is sent immediately, with the
     /// `news` of the last minute. The stream continues while the broker is stopped.
     #[serde(default)]
@@ -84,6 +88,7 @@ struct Listener {
     /// Resolves when another broker of the process leads their group, so that the client must come again.
     replaced: BoxFuture<'static, ()>,
     wants_samples: bool,
+    wants_previews: bool,
     /// How long events gather before they are read.
     pause: Duration,
     /// What is sent next.
@@ -100,7 +105,7 @@ async fn listen(
     Extension(writes): Extension<Writes>,
 ) -> Result<Response, Problem> {
     if query.changes {
-        if query.sample || query.topic.or(query.group).or(query.what).is_some() {
+        if query.sample || query.preview || query.topic.or(query.group).or(query.what).is_some() {
             return Err(Problem::bad_request(coded!(
                 "event-filter-with-changes",
                 "`changes` cannot be combined with `topic`, `group`, `what` or `sample`"
@@ -126,6 +131,7 @@ async fn listen(
             broker,
             feed,
             wants_samples: query.sample,
+            wants_previews: query.preview,
             pause: PAUSES.0,
             ready: VecDeque::from([first]),
             _slot: slot,
@@ -206,6 +212,7 @@ impl Listener {
             self.ready.push_back(gap(Event::default(), Some(news.missed)));
         }
         let events = news.happened.into_iter();
+        let events = events.map(|(at, event)| (at, self.broker.with_preview(event, self.wants_previews)));
         self.ready.extend(events.map(|(at, event)| Event::default().id(at.to_string()).json_data(event)));
         if has_gap {
             self.ready.push_back(gap(Event::default().id(self.feed.position().to_string()), None));

@@ -60,7 +60,7 @@ async fn page(State(state): Shared, InQuery(query): InQuery<MessagesQuery>) -> R
     if query.wait.is_some() {
         return Err(Problem::bad_request(coded!(
             "page-does-not-wait",
-            "a page does not wait; /topics/…/messages and /events do"
+            "/messages does not support `wait`; use /topics/…/messages or /events"
         )));
     }
     messages(&state, query, true).await
@@ -91,6 +91,7 @@ async fn messages(state: &AppState, query: MessagesQuery, is_page: bool) -> Resu
     } else {
         Watch::begin(broker.clone(), wanted, MessageState::Stored, None, since)?.search
     };
+    search.filter_by_text(query.search.as_deref());
     search.limit(max, is_back.then_some(Before { offset: before }));
     search.between(from_ms, until_ms);
     let mut wait = Wait::new(broker.clone(), Matches::limited(search, max));

@@ -39,7 +39,7 @@ impl TimelineQuery {
         if self.key.trim().is_empty() {
             return Err(Problem::bad_request(coded!(
                 "timeline-key-empty",
-                "the key is empty; say which message, by a key or an id: ?key=…"
+                "`key` is empty; specify a message key or ID: ?key=…"
             )));
         }
         Ok(())

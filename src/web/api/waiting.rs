@@ -27,7 +27,7 @@ pub(super) fn resource() -> Resource {
         .on(
             Method::POST,
             "/transactions/{id}",
-            "Commits or rolls back a half message instead of its producer, or triggers its transaction check",
+            "Commits or rolls back a half message on behalf of its producer, or triggers its transaction check",
             decide,
         )
         .on(
@@ -110,13 +110,13 @@ async fn decide(
         if !exists {
             return Err(Problem::not_found(coded!(
                 "half-message-not-found",
-                "{topic} has no undecided transaction {id}",
+                "half message \"{id}\" not found in topic \"{topic}\"",
                 topic,
                 id
             )));
         }
         if *decision != Decision::Ask {
-            tracing::info!(topic, id, ?decision, "a transaction was decided by hand");
+            tracing::info!(topic, id, ?decision, "ended a transaction through the HTTP API");
         }
         Ok(Json(request))
     });
@@ -153,7 +153,7 @@ struct DelayDecision {
     /// For a retry: its consumer group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     group: Option<String>,
-    /// Delivers the message now, or never.
+    /// Delivers the message now, or cancels it.
     end: End,
 }
 
@@ -170,12 +170,12 @@ async fn end_wait(
             let target = group.as_ref().unwrap_or(topic);
             return Err(Problem::not_found(coded!(
                 "delayed-message-not-found",
-                "no message {id} waits for {target}",
+                "delayed message \"{id}\" not found for \"{target}\"",
                 id,
                 target
             )));
         }
-        tracing::info!(topic, id, ?end, "the wait of a message was ended by hand");
+        tracing::info!(topic, id, ?end, "delivered or canceled a delayed message through the HTTP API");
         Ok(Json(request))
     });
     let ended = ended.await?.0?;
@@ -197,14 +197,17 @@ async fn list<T: Send + 'static>(
     if max > LIST_MAX {
         return Err(Problem::bad_request(coded!(
             "pending-max-out-of-range",
-            "max is {max}, and at most {limit} messages are listed",
+            "`max` is {max}; the limit is {limit}",
             max,
             limit = LIST_MAX
         )));
     }
     let page = PendingPage::new(max, query.topic, query.after.as_deref());
     let page = page.ok_or_else(|| {
-        Problem::bad_request(coded!("invalid-pending-cursor", "after is not the `next` of an answer"))
+        Problem::bad_request(coded!(
+            "invalid-pending-cursor",
+            "invalid `after`; use the `next` value of an earlier response"
+        ))
     })?;
     let deadline = Deadline::after(&state.clock, span("wait", query.wait.as_deref(), Duration::ZERO)?);
     let broker = running_broker(state)?;

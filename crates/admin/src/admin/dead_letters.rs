@@ -5,11 +5,14 @@ use rmq_lite_text::coded;
 
 use super::Admin;
 use crate::backend::{Access, OriginCounts, ResendProgress};
-use crate::errors::dead_letters_not_found;
+use crate::errors::{check_count, dead_letters_not_found};
 use crate::list::{List, ListQuery};
 use crate::model::{DeadLetterFilter, DeadLetterOrigins, DeadLetters, Origin, Purged, ResendRequest, Resent};
 use crate::problem::Problem;
 use crate::report;
+
+/// The most offset message IDs of one request.
+const OFFSET_IDS_MAX: usize = 1_000;
 
 impl Admin {
     /// Lists dead-letter queues.
@@ -39,6 +42,7 @@ impl Admin {
     /// Resends a group's open dead letters.
     pub async fn resend(&self, group: &str, request: ResendRequest) -> Result<Resent, Problem> {
         if let Some(DeadLetterFilter {
+            search: None,
             tag: None,
             key: None,
             body_contains: None,
@@ -49,9 +53,18 @@ impl Admin {
         {
             let text = coded!(
                 "dead-letter-filter-empty",
-                "`like` has no condition; leave it out to resend all open dead letters"
+                "`like` has no condition; omit it to resend all open dead letters"
             );
             return Err(Problem::bad_request(text));
+        }
+        if let Some(ids) = &request.offset_ids {
+            if request.like.is_some() || request.max.is_some() {
+                return Err(Problem::bad_request(coded!(
+                    "dead-letter-ids-with-filter",
+                    "`offset_ids` cannot be combined with `like` or `max`"
+                )));
+            }
+            check_count("offset_ids", ids.len() as i128, OFFSET_IDS_MAX)?;
         }
         self.require_dead_letters(Access::Fresh, group).await?;
         let ResendProgress { resent, open, next, problem } = self.backend.resend(group, request).await?;

@@ -24,7 +24,7 @@ pub fn parse_messages(body: &[u8]) -> Result<Vec<NewMessage>, Problem> {
     if nodes.len() > MESSAGES_MAX {
         let text = coded!(
             "too-many-messages",
-            "{count} messages in one request, at most {max} are taken",
+            "the request has {count} messages; the limit is {max}",
             count = nodes.len(),
             max = MESSAGES_MAX
         );

@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 pub struct DeadLetters {
     pub topic: String,
     pub group: String,
-    /// Null while `rmq-lite console` does not know it.
+    /// Null until `rmq-lite console` has fetched it.
     pub messages: Option<i64>,
-    /// Dead letters that were neither resent nor purged.
+    /// Dead letters that were neither resent nor purged. `rmq-lite console` counts all from the first open one on.
     pub open: Option<i64>,
     pub last_stored_ms: Option<i64>,
 }
@@ -52,9 +52,11 @@ pub struct ResendRequest {
     /// Resends them to their group's retry topic instead of to their original topics.
     #[serde(default)]
     pub only_to_group: bool,
-    /// Only dead letters that match; they stay open, because only the offset of the first open one is stored. Not in
-    /// `rmq-lite console`.
+    /// Only the open dead letters that match. Not in `rmq-lite console`.
     pub like: Option<DeadLetterFilter>,
+    /// Only the dead letters with these offset message IDs, whether they are open or not; at most 1,000. Not with `like` or
+    /// `max`.
+    pub offset_ids: Option<Vec<String>>,
 }
 
 /// Conditions that a dead letter must all meet.
@@ -62,6 +64,8 @@ pub struct ResendRequest {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DeadLetterFilter {
+    /// The message ID, or text in the keys, the tag or the body; the case of ASCII letters is ignored.
+    pub search: Option<String>,
     pub tag: Option<String>,
     /// A key, or the message ID.
     pub key: Option<String>,

@@ -15,17 +15,19 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MessagesQuery {
-    /// The topic, unless the path names it; by default all topics to which producers send.
+    /// The topic, unless the path names it. Default: all topics except system, retry and dead-letter topics.
     pub topic: Option<String>,
+    /// Its message ID, or text in its keys, tag or body; the case of ASCII letters is ignored.
+    pub search: Option<String>,
     pub tag: Option<String>,
-    /// One of its keys, or the ID that its producer gave it.
+    /// One of its keys, or its message ID.
     pub key: Option<String>,
     pub body_contains: Option<String>,
-    /// A path in its JSON body, such as `order.lines[0].sku`; after `=` the value there.
+    /// A path in its JSON body, such as `order.lines[0].sku`; optionally followed by `=` and a value.
     pub json: Option<String>,
     /// An SQL92 expression over its properties, such as `price > 10`.
     pub sql: Option<String>,
-    /// The `cursor` of an earlier response: older messages do not count.
+    /// The `cursor` of an earlier response: returns only messages after it.
     pub since: Option<String>,
     /// The most messages to return; 100 by default.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 1000)))]
@@ -49,7 +51,7 @@ pub struct MessagesQuery {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Messages {
-    /// Each with its present `state` and `groups`; at most 64 MiB of them, and then `newer` or `older` leads to the rest.
+    /// Each with its current `state` and `groups`; at most 64 MiB of them, and then `newer` or `older` leads to the rest.
     pub messages: Vec<Message>,
     #[serde(flatten)]
     pub cursors: MessageCursors,
@@ -76,7 +78,7 @@ pub struct MessageCursors {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Message {
-    /// The ID that its producer gave it; the offset message ID when it has none.
+    /// The message ID; the offset message ID if it has none.
     pub id: String,
     /// The offset message ID, by which mqadmin finds it.
     pub offset_id: String,
@@ -97,12 +99,15 @@ pub struct Message {
     /// Present and true if `body` is only the beginning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body_truncated: Option<bool>,
-    /// How often its consumption has failed.
+    /// How many times its consumption has failed.
     pub reconsume_times: i32,
     pub state: MessageState,
     /// The state for each consumer group that reads the topic, the worst first, at most 100.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Vec<GroupState>>,
+    /// Only in a list of the messages of a dead-letter queue; from `rmq-lite console` only for the newest 100 of a page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dead_letter: Option<DeadLetterState>,
     /// Only from `rmq-lite console`, when several brokers have the topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broker_name: Option<String>,
@@ -133,6 +138,7 @@ impl Message {
             reconsume_times: record.reconsume_times,
             state: MessageState::Stored,
             groups: None,
+            dead_letter: None,
             broker_name: None,
             physical_offset: record.physical_offset,
         }
@@ -191,7 +197,7 @@ pub struct GroupState {
     pub state: ConsumptionState,
 }
 
-/// How far a group has come with a message.
+/// The consumption state of a message for one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -205,6 +211,50 @@ pub enum ConsumptionState {
     Unknown,
     Consumed,
     Filtered,
+}
+
+/// What has happened to a dead letter.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct DeadLetterState {
+    pub status: DeadLetterStatus,
+    /// The topic of its latest resent copy; null if none was found.
+    pub resent_to: Option<String>,
+    /// The store time of that copy, milliseconds since 1970.
+    pub resent_ms: Option<i64>,
+    /// The state of that copy for the dead letter's group; null from `rmq-lite console`.
+    pub resent_state: Option<ConsumptionState>,
+    /// A group that is known to have consumed it from the dead-letter queue; null from `rmq-lite console`.
+    pub consumed_by: Option<String>,
+}
+
+impl DeadLetterState {
+    /// Describes a dead letter that has this resent copy or none; `is_open` says whether it is the first open one or later.
+    pub fn new(copy: Option<&MessageRecord<'_>>, is_open: bool) -> Self {
+        let status = match (copy, is_open) {
+            (Some(_), _) => DeadLetterStatus::Resent,
+            (None, true) => DeadLetterStatus::Open,
+            (None, false) => DeadLetterStatus::Closed,
+        };
+        Self {
+            status,
+            resent_to: copy.map(|copy| copy.topic.to_owned()),
+            resent_ms: copy.map(|copy| copy.store_timestamp),
+            resent_state: None,
+            consumed_by: None,
+        }
+    }
+}
+
+/// A dead letter is `open` until it is `resent` to its original topic or its group, or `closed`: purged, or resent without a copy
+/// that the server can find.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum DeadLetterStatus {
+    Open,
+    Resent,
+    Closed,
 }
 
 /// A message with its timeline.
@@ -233,7 +283,7 @@ pub enum History {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Timeline {
-    /// The ID that its producer gave it; the offset message ID when it has none.
+    /// The message ID; the offset message ID if it has none.
     pub id: String,
     /// The topic that it was sent to.
     pub topic: String,
@@ -277,7 +327,7 @@ pub struct Step {
     pub client: Option<String>,
     /// When the next step is due, milliseconds since 1970.
     pub due_ms: Option<i64>,
-    /// How often its consumption had failed by then, or how many transaction checks there were.
+    /// How many times its consumption had failed by then, or how many transaction checks there were.
     pub times: Option<i32>,
 }
 
@@ -301,14 +351,14 @@ pub struct MessageDocument {
     /// The time at which it is delivered.
     #[cfg_attr(feature = "schema", schemars(extend("format" = "date-time")))]
     pub deliver_at: Option<String>,
-    /// Messages with the same one go to the same queue.
+    /// Messages with the same sharding key go to the same queue.
     pub sharding_key: Option<String>,
     /// Another name for `sharding_key`.
     pub message_group: Option<String>,
     /// The queue; the server selects one by default.
     #[cfg_attr(feature = "schema", schemars(range(min = 0)))]
     pub queue_id: Option<i32>,
-    /// Sends it in a transaction, which is committed or rolled back at once, or left open.
+    /// Sends it in a transaction, which is committed or rolled back at once, or left pending.
     #[cfg_attr(feature = "schema", schemars(extend("enum" = ["commit", "rollback", "pending", null])))]
     pub transaction: Option<String>,
 }
@@ -317,7 +367,7 @@ pub struct MessageDocument {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SentMessage {
-    /// The key by which `/await` and `/timeline` find it.
+    /// The message ID, by which `/await` and `/timeline` find it.
     pub id: String,
     pub topic: String,
     /// Its offset in its queue; for a delayed or half message, in the topic where it waits.
@@ -331,7 +381,7 @@ pub struct SentMessages {
     pub messages: Vec<SentMessage>,
 }
 
-/// Further members of the problem when messages cannot be sent.
+/// Additional fields of the error when messages cannot be sent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PartlySent {

@@ -10,19 +10,22 @@ use axum::http::StatusCode;
 use bytes::Bytes;
 use rmq_lite_client::message::NEW_TOPIC_QUEUES;
 use rmq_lite_client::{Cluster, Queue, error_text};
-use rmq_lite_protocol::dead_letter::properties_of_resent;
+use rmq_lite_protocol::dead_letter::properties_of_copy;
 use rmq_lite_protocol::name::{self, AUTO_CREATE_TOPIC, DLQ_PREFIX, RETRY_PREFIX};
 use rmq_lite_protocol::wire::code::request;
 use rmq_lite_protocol::wire::command::Request;
+use rmq_lite_protocol::wire::header::pull::ViewMessageRequestHeader;
 use rmq_lite_protocol::wire::header::send::SendMessageRequestHeader;
-use rmq_lite_protocol::wire::message::{MessageRecord, append_property, property_name, sys_flag};
+use rmq_lite_protocol::wire::message::{
+    MessageRecord, append_property, parse_offset_message_id, property_name, sys_flag,
+};
 use rmq_lite_text::suggest::did_you_mean;
 use rmq_lite_text::{CodedText, coded};
 use serde::Serialize;
 
 use super::{RemoteBackend, retry_topic};
 use crate::backend::{Bounds, OriginCounts, ResendProgress};
-use crate::errors::without_origin;
+use crate::errors::{message_not_found, without_origin};
 use crate::model::ResendRequest;
 use crate::problem::Problem;
 
@@ -101,7 +104,7 @@ impl<'a> DeadLetterQueue<'a> {
                 did_you_mean(group, known.iter().filter_map(|topic| topic.strip_prefix(DLQ_PREFIX)));
             bail!(coded!(
                 "dead-letter-topic-unregistered",
-                "group {group} has no dead letters: nobody knows a topic {topic}{suggestion}",
+                "group \"{group}\" has no dead letters: the NameServer has no topic \"{topic}\"{suggestion}",
                 group,
                 topic,
                 suggestion
@@ -130,8 +133,12 @@ impl<'a> DeadLetterQueue<'a> {
         }
         match broker {
             _ if !partitions.is_empty() => Ok(Self { cluster, group: group.to_owned(), partitions, warn }),
-            Some(broker) => bail!("no broker called {broker} that has {topic} is registered"),
-            None => bail!(coded!("topic-without-broker", "no broker that has {topic} is registered", topic)),
+            Some(broker) => {
+                bail!("broker \"{broker}\" is not registered, or does not have topic \"{topic}\"")
+            }
+            None => {
+                bail!(coded!("topic-without-broker", "no registered broker has topic \"{topic}\"", topic))
+            }
         }
     }
 
@@ -185,7 +192,7 @@ impl<'a> DeadLetterQueue<'a> {
             if !retry_topic::is_read(self.cluster, group, &retries).await? {
                 return Ok(Some(coded!(
                     "retry-topic-not-read",
-                    "group \"{group}\" does not read {topic} (POP and gRPC consumers never do), so nothing was resent; \
+                    "group \"{group}\" does not read \"{topic}\" (POP and gRPC consumers never do), so nothing was resent; \
                      resend to the original topic, or use the console of the rmq-lite server itself",
                     group,
                     topic
@@ -240,13 +247,66 @@ impl<'a> DeadLetterQueue<'a> {
         self.partitions.len()
     }
 
-    /// Resends the dead letter at an offset of the first queue, and leaves it open.
+    /// Resends the dead letter at an offset of the first queue. The offset of the first open one does not move.
     pub async fn resend_one(&self, offset: i64, to: Option<&str>) -> anyhow::Result<()> {
-        let Partition { queue, bounds: Bounds { min, max }, .. } = &self.partitions[0];
+        self.resend_at(&self.partitions[0], offset, to).await
+    }
+
+    /// Returns the index of the queue and the queue offset of the dead letter with an offset message ID.
+    async fn find(&self, id: &str) -> anyhow::Result<Option<(usize, i64)>> {
+        let Ok((_, offset)) = parse_offset_message_id(id) else { return Ok(None) };
+        // The address in an ID need not be the one under which its broker is registered.
+        for (index, Partition { queue, .. }) in self.partitions.iter().enumerate() {
+            let header = ViewMessageRequestHeader { topic: None, offset };
+            let request = Request::new(request::VIEW_MESSAGE_BY_ID, &header);
+            let response = self.cluster.call(&queue.address, request).await?;
+            if let Ok(record) = MessageRecord::decode(&response.body)
+                && (record.topic, record.queue_id) == (&*queue.topic, queue.queue_id)
+                && record.offset_message_id().eq_ignore_ascii_case(id)
+            {
+                return Ok(Some((index, record.queue_offset)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Resends results of [`Self::find`], and closes those that no open dead letter precedes.
+    async fn resend_found(
+        &self,
+        letters: &[(usize, i64)],
+        to: Option<&str>,
+        resent: &mut usize,
+    ) -> anyhow::Result<()> {
+        let mut result = Ok(());
+        for (index, offset) in letters {
+            result = self.resend_at(&self.partitions[*index], *offset, to).await;
+            if result.is_err() {
+                break;
+            }
+            *resent += 1;
+        }
+        for (index, partition) in self.partitions.iter().enumerate() {
+            let mut next = partition.first_open;
+            while letters[..*resent].contains(&(index, next)) {
+                next += 1;
+            }
+            if next > partition.first_open {
+                self.cluster.set_mark(&partition.queue, next).await?;
+            }
+        }
+        result
+    }
+
+    async fn resend_at(&self, partition: &Partition, offset: i64, to: Option<&str>) -> anyhow::Result<()> {
+        let Partition { queue, bounds: Bounds { min, max }, .. } = partition;
         let pulled = self.cluster.pull(queue, offset).await?;
         let record = MessageRecord::decode_all(&pulled.records).next().transpose()?;
-        let missing =
-            || format!("there is no letter {offset}; those of {} go from {min} to before {max}", queue.topic);
+        let missing = || {
+            format!(
+                "dead letter {offset} not found: \"{}\" has min offset {min} and max offset {max}",
+                queue.topic
+            )
+        };
         let record = record.filter(|record| record.queue_offset == offset).with_context(missing)?;
         self.send(queue, &pulled.records, &record, to).await
     }
@@ -273,7 +333,7 @@ impl<'a> DeadLetterQueue<'a> {
     fn decode<'r>(&self, records: &'r Bytes, queue: &Queue) -> Vec<MessageRecord<'r>> {
         let report = |cause| {
             (self.warn)(&format!(
-                "a dead letter of {}, queue {}, is damaged: {cause}",
+                "skipped a corrupt dead letter in \"{}\", queue {}: {cause}",
                 queue.topic, queue.queue_id
             ));
         };
@@ -289,7 +349,7 @@ impl<'a> DeadLetterQueue<'a> {
     ) -> anyhow::Result<()> {
         let (origin, queue_offset) = (record.property(property_name::RETRY_TOPIC), record.queue_offset);
         let topic = to.or(origin).ok_or_else(|| without_origin(&queue.topic, queue_offset))?;
-        let mut properties = properties_of_resent(record.properties_str()?);
+        let mut properties = properties_of_copy(record, record.properties_str()?);
         if let Some((group, origin)) = topic.strip_prefix(RETRY_PREFIX).zip(origin) {
             // Clients show the message to the application under this topic.
             append_property(&mut properties, property_name::RETRY_TOPIC, name::normal_topic(origin, group));
@@ -319,7 +379,7 @@ impl<'a> DeadLetterQueue<'a> {
             let cause = error_text(&cause);
             coded!(
                 "dead-letter-not-sent",
-                "letter {queue_offset} cannot be sent to {topic}: {cause}",
+                "cannot resend dead letter {queue_offset} to \"{topic}\": {cause}",
                 queue_offset,
                 topic,
                 cause
@@ -348,7 +408,7 @@ impl RemoteBackend {
         if request.like.is_some() {
             return Err(Problem::bad_request(coded!(
                 "remote-resend-filter",
-                "a console of a cluster cannot filter dead letters; leave out `like`"
+                "`rmq-lite console` cannot filter dead letters; omit `like`"
             )));
         }
         let queue = self.dead_letter_queue(group).await?;
@@ -357,11 +417,19 @@ impl RemoteBackend {
             return Err(Problem::new(StatusCode::CONFLICT, reason));
         }
         let (range, mut resent) = (DeadLetterRange { all: false, max: request.max.unwrap_or(usize::MAX) }, 0);
-        let problem = queue
-            .resend(range, to.as_deref(), &mut resent, |_| ())
-            .await
-            .err()
-            .map(|cause| error_text(&cause));
+        let result = if let Some(ids) = &request.offset_ids {
+            let mut letters = Vec::new();
+            for id in ids {
+                let letter = queue.find(id).await?.ok_or_else(|| message_not_found(id))?;
+                if !letters.contains(&letter) {
+                    letters.push(letter);
+                }
+            }
+            queue.resend_found(&letters, to.as_deref(), &mut resent).await
+        } else {
+            queue.resend(range, to.as_deref(), &mut resent, |_| ()).await
+        };
+        let problem = result.err().map(|cause| error_text(&cause));
         Ok(ResendProgress {
             resent,
             open: self.dead_letter_queue(group).await?.count(false),

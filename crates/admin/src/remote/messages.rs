@@ -11,13 +11,14 @@ use futures_util::future::try_join_all;
 use futures_util::stream::{self, StreamExt as _};
 use parking_lot::Mutex;
 use rmq_lite_client::{Cluster, Queue};
+use rmq_lite_protocol::dead_letter::{resent_from, resent_mark, resent_topics};
 use rmq_lite_protocol::name::{
     DLQ_PREFIX, TOOLS_CONSUMER_GROUP, dlq_topic, is_system_group, is_system_topic,
 };
 use rmq_lite_protocol::wire::code::{request, response};
 use rmq_lite_protocol::wire::command::Request;
 use rmq_lite_protocol::wire::header::pull::{QueryMessageRequestHeader, ViewMessageRequestHeader};
-use rmq_lite_protocol::wire::message::{MessageRecord, parse_offset_message_id};
+use rmq_lite_protocol::wire::message::{MessageRecord, parse_offset_message_id, property_name};
 use rmq_lite_system::clock::Clock;
 use rmq_lite_text::coded;
 
@@ -27,8 +28,8 @@ use crate::backend::{Access, QueueState, View as _};
 use crate::errors::{invalid_cursor, invalid_sql, message_not_found, time_ms};
 use crate::filter::MessageFilter;
 use crate::model::{
-    BodyEncoding, ConsumptionState, GroupState, History, Message, MessageCursors, MessageState,
-    MessageWithTimeline, Messages, MessagesQuery, Step, Timeline,
+    BodyEncoding, ConsumptionState, DeadLetterState, GroupState, History, Message, MessageCursors,
+    MessageState, MessageWithTimeline, Messages, MessagesQuery, Step, Timeline,
 };
 use crate::problem::Problem;
 use crate::report::require_topic;
@@ -42,6 +43,8 @@ const BATCH: i64 = 16;
 const SAME_KEY_MAX: usize = 64;
 /// The most groups that are listed for one message.
 const GROUPS_MAX: usize = 100;
+/// The most dead letters of a page whose resent copies are looked up; each costs a request or two.
+const DEAD_LETTER_STATES_MAX: usize = 100;
 
 /// The topics of messages that were seen, by ID: brokers find an ID only together with its topic.
 #[derive(Default)]
@@ -75,11 +78,12 @@ impl RemoteBackend {
         if !is_backwards || query.since.is_some() || query.from.is_some() || query.wait.is_some() {
             let text = coded!(
                 "remote-newest-only",
-                "a console of a cluster lists only the newest messages: give newest=true, without since, from or wait"
+                "`rmq-lite console` can only list messages newest first; set `newest=true` and omit `since`, `from` and `wait`"
             );
             return Err(Problem::bad_request(text));
         }
         let filter = MessageFilter::new(query.conditions(), None).map_err(invalid_sql)?;
+        let filter = filter.with_text(query.search.as_deref());
         let until_ms = query.until.as_deref().map(|until| time_ms("until", until)).transpose()?;
         let before = query.before.as_deref().map(parse_cursor).transpose()?;
         self.snapshots.watch(topic);
@@ -113,6 +117,11 @@ impl RemoteBackend {
             let readers = try_join_all(snapshot.queues(topic).into_iter().map(open)).await?;
             scan_backwards(&self.cluster, readers, &filter, max).await?
         };
+        if topic.starts_with(DLQ_PREFIX) {
+            for message in messages.iter_mut().take(DEAD_LETTER_STATES_MAX) {
+                message.dead_letter = Some(self.dead_letter_state(&snapshot, topic, message).await?);
+            }
+        }
         messages.reverse();
         for message in &mut messages {
             self.add_states(&snapshot, message, &[]);
@@ -190,6 +199,30 @@ impl RemoteBackend {
         };
         message.groups = Some(groups);
         message.broker_name = queue.and_then(|queue| queue.broker_name());
+    }
+
+    async fn dead_letter_state(
+        &self,
+        snapshot: &ClusterSnapshot,
+        dlq: &str,
+        letter: &Message,
+    ) -> anyhow::Result<DeadLetterState> {
+        let broker = snapshot.broker_storing(&letter.offset_id);
+        let queue = snapshot.queues(dlq).into_iter().find(|queue| {
+            queue.queue_id == letter.queue_id && broker.is_none_or(|broker| broker.name == queue.broker)
+        });
+        let first_open = queue.and_then(|queue| snapshot.committed(TOOLS_CONSUMER_GROUP, dlq, &queue));
+        let origin = letter.properties.get(property_name::RETRY_TOPIC).map(String::as_str);
+        let mut records = Vec::new();
+        for topic in resent_topics(dlq, origin) {
+            records.extend(self.query_index(snapshot, &topic, &letter.id).await?);
+        }
+        let mark = resent_from(dlq, letter.queue_id, letter.queue_offset);
+        let copies = records.iter().filter_map(|bytes| MessageRecord::decode(bytes).ok());
+        let copy = copies
+            .filter(|copy| resent_mark(copy) == Some(&mark) && copy.physical_offset > letter.physical_offset)
+            .max_by_key(|copy| copy.physical_offset);
+        Ok(DeadLetterState::new(copy.as_ref(), Some(letter.queue_offset) >= first_open))
     }
 
     async fn groups_with_open_dead_letter(

@@ -129,7 +129,7 @@ async fn only_what_is_asked_for() {
     assert_eq!(told[2], ["stored K1", "stored K2", "offset passed K1", "offset passed K2"]);
     assert!(told[3].is_empty());
     let refusal = Interest::new(None, None, Some("stored,eaten")).unwrap_err();
-    assert!(refusal.starts_with("nothing is called \"eaten\"; there are stored, "), "{refusal}");
+    assert!(refusal.starts_with("unknown event type \"eaten\"; expected one of: stored, "), "{refusal}");
 }
 
 /// Whoever comes back goes on behind the last thing that it was told, and learns how many events it was too late for.
