@@ -77,7 +77,7 @@ async function scrolling() {
   const middle = new Date((await stored(true) + await stored(false)) / 2).toISOString();
   for (const [name, query] of [['newest', ''], ['middle', `until=${middle}`], ['oldest', 'order=oldest']]) {
     const page = await open({hash: `#/topics/long?${query}`});
-    await press(page, /^(Look further back|Later ones)$/);
+    await press(page, /^Load (older|newer) messages$/);
     const {frames, answers, rows} = await page.evaluate(async () => {
       const answers = () => performance.getEntriesByType('resource').filter(({name}) => /(before|since)=/.test(name)).map(({duration}) => duration);
       const frames = [];

@@ -12,7 +12,7 @@ import {LabPage} from './lab.js';
 import {LessonLink, LessonPage} from './lessons.js';
 import {LettersPage} from './letters.js';
 import {LiveContext, useLive} from './live.js';
-import {MessagePage, MessagesPage} from './messages.js';
+import {MessagesPage} from './messages.js';
 import {Dialog, html} from './parts.js';
 import {FindPage, isUnused, ListPage, Outside, OverviewPage} from './overview.js';
 import {currentRoute, to, useRoute} from './route.js';
@@ -144,7 +144,7 @@ function Page({route: {page, name, query}, live, overview}) {
   if (page === 'groups' && name) return html`<${GroupPage} key=${name} name=${name} live=${live} />`;
   if (page === 'letters' && name) return html`<${LettersPage} key=${name} group=${name} query=${query} live=${live} />`;
   if (['topics', 'groups', 'letters'].includes(page)) return html`<${ListPage} key=${page} page=${page} query=${query} live=${live} />`;
-  if (page === 'messages') return name ? html`<${MessagePage} key=${name} id=${name} query=${query} live=${live} />` : html`<${MessagesPage} query=${query} live=${live} />`;
+  if (page === 'messages') return html`<${MessagesPage} id=${name} query=${query} live=${live} />`;
   if (page === 'find' && name.trim()) return html`<${FindPage} text=${name.trim()} live=${live} />`;
   if (overview.server.cluster && OF_A_SERVER.includes(page)) return html`<${Outside} />`;
   if (page === 'live') return html`<${TailPage} key=${query.get('topic')} topic=${query.get('topic') ?? ''} live=${live} />`;
@@ -187,6 +187,8 @@ function Header({live: {error, now}, overview, page, onConnect}) {
 const Help = ({onClose}) => html`<${Dialog} title=${say`Keyboard shortcuts`} onClose=${onClose}><table><tbody>
     <tr><td><kbd>/</kbd></td><td>${say`Search topics, groups and messages`}</td></tr>
     ${places().map(([page, letter, name]) => html`<tr key=${page}><td><kbd>g</kbd> <kbd>${letter}</kbd></td><td>${name}</td></tr>`)}
+    <tr><td><kbd>j</kbd> <kbd>k</kbd></td><td>${say`Open the next or previous message`}</td></tr>
+    <tr><td><kbd>p</kbd></td><td>${say`Pause or resume the list of messages`}</td></tr>
     <tr><td><kbd>Esc</kbd></td><td>${say`Close a dialog, or clear the search`}</td></tr>
     <tr><td><kbd>?</kbd></td><td>${say`Show this list`}</td></tr></tbody></table>
   <p class="choices"><button type="button" class="plain" onClick=${onClose}>${say`Close`}</button></p><//>`;

@@ -15,7 +15,7 @@ const [OPEN_DEPTH, OPEN_PARTS] = [2, 50];
 /** @param {{message: Message}} props */
 export function Body({message}) {
   const {value, error} = useFresh(() => examine(message), message.body);
-  if (!value || !message.body) return html`<${Nothing} error=${error}>${value && say`It has none.`}<//>`;
+  if (!value || !message.body) return html`<${Nothing} error=${error}>${value && say`The body is empty.`}<//>`;
   return html`<div class="inside"><${Tabs} id="view" label=${say`View`} texts=${value.views} /><p class="quiet">${value.facts.join(', ')}</p></div>`;
 }
 
@@ -27,8 +27,8 @@ async function examine({body, body_encoding}) {
   const [encoding, text] = decode(unpacked ?? raw, isCut);
   const json = parse(text);
   return {
-    views: [json && ['JSON', html`<${Json} name="" value=${json} depth=${0} />`], text && [unpacked ? say`Unpacked` : say`Text`, text], [say`Bytes`, hex(raw)]].filter(Boolean),
-    facts: [bytes(raw.length), unpacked && 'gzip', encoding, isCut && say`only the beginning is unpacked`].filter(Boolean),
+    views: [json && ['JSON', html`<${Json} name="" value=${json} depth=${0} />`], text && [unpacked ? say`Decompressed` : say`Text`, text], [say`Hex`, hex(raw)]].filter(Boolean),
+    facts: [bytes(raw.length), unpacked && 'gzip', encoding, isCut && say`only the first 4 MiB are decompressed`].filter(Boolean),
   };
 }
 

@@ -68,6 +68,8 @@ export const frame = {
   'Search by name, key or ID': '按名称、Key 或 ID 搜索',
   'Search topics, groups and messages': '搜索主题、消费者组和消息',
   'Show system, retry and dead-letter topics': '显示系统、重试和死信主题',
+  'Open the next or previous message': '打开下一条或上一条消息',
+  'Pause or resume the list of messages': '暂停或继续消息列表',
   'Show this list': '显示此列表',
   'Start': '启动',
   'Start {0}': '启动 {0}',

@@ -2,8 +2,7 @@
 
 import * as api from './api.js';
 import {useFresh} from './live.js';
-import {html, Nothing, Panel, typed} from './parts.js';
-import {to} from './route.js';
+import {html, Narrow, Nothing, Panel} from './parts.js';
 import {say} from './words.js';
 
 /** @import {Message} from './api-types.js' */
@@ -27,21 +26,19 @@ function parts({topic, tag, keys, properties, body}) {
   return all;
 }
 
-/** @param {{message: Message, other: string}} props `other` is the id of the one to compare with, if there is one */
-export function Compare({message, other}) {
+/** @param {{message: Message, other: string, onOther: (id: string) => void}} props `other` is the ID of the message to compare with, or empty */
+export function Compare({message, other, onOther}) {
   const {value, error} = useFresh(async () => (other ? api.message(other) : null), other, other);
-  const choose = (/** @type {Event} */ event) => { location.hash = to('messages', message.id, {with: typed(event).trim()}); };
   return html`<${Panel} id="compare" title=${say`Compare`}>
-    <form class="filter" onSubmit=${(/** @type {Event} */ event) => event.preventDefault()}><label><span>${say`With the message of this id`}</span>
-      <input defaultValue=${other} onChange=${choose} autocomplete="off" spellcheck=${false} /></label></form>
+    <div class="filter"><${Narrow} label=${say`ID of the other message`} value=${other} onText=${onOther} /></div>
     ${other && (value ? html`<${Differences} one=${parts(message)} other=${parts(value)} />` : html`<${Nothing} error=${error} />`)}<//>`;
 }
 
 /** @param {{one: Map<string, string>, other: Map<string, string>}} props */
 function Differences({one, other}) {
   const names = [...new Set([...one.keys(), ...other.keys()])].filter((name) => one.get(name) !== other.get(name));
-  if (names.length === 0) return html`<${Nothing}>${say`They are alike.`}<//>`;
+  if (names.length === 0) return html`<${Nothing}>${say`No differences.`}<//>`;
   const cell = (/** @type {string | undefined} */ text) => html`<td>${text === undefined ? html`<span class="quiet">${say`missing`}</span>` : html`<code>${text}</code>`}</td>`;
-  return html`<table><thead><tr><th scope="col">${say`What is different`}</th><th scope="col">${say`This one`}</th><th scope="col">${say`The other`}</th></tr></thead>
+  return html`<table><thead><tr><th scope="col">${say`Field`}</th><th scope="col">${say`This message`}</th><th scope="col">${say`Other message`}</th></tr></thead>
     <tbody>${names.map((name) => html`<tr key=${name}><th scope="row">${name}</th>${cell(one.get(name))}${cell(other.get(name))}</tr>`)}</tbody></table>`;
 }

@@ -22,40 +22,50 @@ import {say} from './words.js';
  * @param {R[]} latest
  * @param {(row: R) => string} keyOf
  * @param {unknown} [scope] identifies the filter and order that `latest` was loaded with; when it changes, the list starts over
- * @param {boolean} [isPaused] freezes the list as the pointer does
+ * @param {boolean} [isPaused] freezes the list as the pointer does, even while it is empty
  * @returns {Steady<R>}
  */
 export function useSteady(latest, keyOf, scope = '', isPaused = false) {
   const [, setRenders] = useState(0);
-  const refresh = () => setRenders((renders) => renders + 1);
-  const state = useRef({rows: /** @type {R[]} */ ([]), scope, box: /** @type {Element | null} */ (null), isFrozen: false}).current;
-  // A dialog that was opened from a row takes the pointer and the focus away from the list.
-  state.isFrozen = isInUse(state.box) || (state.isFrozen && document.querySelector('dialog') !== null);
+  const state = useRef({rows: /** @type {R[]} */ ([]), scope, isReleased: true}).current;
+  const {isFrozen, props} = useFrozen();
 
   const byKey = new Map(latest.map((row) => [keyOf(row), row]));
-  if (state.scope !== scope || state.rows.length === 0) state.rows = latest;
-  else if (state.isFrozen || isPaused) state.rows = state.rows.map((row) => byKey.get(keyOf(row)) ?? row);
+  if (state.isReleased || state.scope !== scope || (state.rows.length === 0 && !isPaused)) state.rows = latest;
+  else if (isFrozen || isPaused) state.rows = state.rows.map((row) => byKey.get(keyOf(row)) ?? row);
   else state.rows = merge(state.rows.map(keyOf), byKey);
   state.scope = scope;
+  state.isReleased = false;
 
   const shown = new Set(state.rows.map(keyOf));
   const kept = [...byKey.keys()].filter((key) => shown.has(key));
-  const enter = (/** @type {Event} */ event) => {
-    state.box = /** @type {Element} */ (event.currentTarget);
-    state.isFrozen = true;
-  };
   return {
     rows: state.rows,
     added: byKey.size - kept.length,
     moved: [...shown].filter((key) => byKey.has(key)).some((key, at) => key !== kept[at]),
     isGone: (row) => !byKey.has(keyOf(row)),
     release: () => {
-      state.rows = [];
-      refresh();
+      state.isReleased = true;
+      setRenders((renders) => renders + 1);
     },
-    // During `focusout` nothing has the focus, even if it only moves to the next row.
-    props: {onpointerover: enter, onfocusin: enter, onpointerleave: refresh, onfocusout: () => requestAnimationFrame(refresh)},
+    props,
   };
+}
+
+/** Says whether the pointer or the focus is within the element that has `props`. Lists that move each other pass this to `useSteady` as `isPaused`. */
+export function useFrozen() {
+  const [, setRenders] = useState(0);
+  const refresh = () => setRenders((renders) => renders + 1);
+  const state = useRef({box: /** @type {Element | null} */ (null), isFrozen: false}).current;
+  // A dialog that was opened from a row takes the pointer and the focus away from the list.
+  state.isFrozen = isInUse(state.box) || (state.isFrozen && document.querySelector('dialog') !== null);
+  const enter = (/** @type {Event} */ event) => {
+    state.box = /** @type {Element} */ (event.currentTarget);
+    if (!state.isFrozen) refresh();
+    state.isFrozen = true;
+  };
+  // During `focusout` nothing has the focus, even if it only moves to the next row.
+  return {isFrozen: state.isFrozen, props: {onpointerover: enter, onfocusin: enter, onpointerleave: refresh, onfocusout: () => requestAnimationFrame(refresh)}};
 }
 
 /** A sort button keeps the focus after a click, which is no reason to freeze the rows. @param {Element | null} box */

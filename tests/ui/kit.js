@@ -166,7 +166,7 @@ export async function until(what, attempt) {
 /** Waits until everything is there that a page has asked for. */
 async function settled(page) {
   await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(resolve)));
-  await page.locator('main .panel').first().waitFor();
+  await page.locator('main .panel:visible').first().waitFor();
   await page.locator('.nothing').getByText('…', {exact: true}).first().waitFor({state: 'detached'});
 }
 
