@@ -182,6 +182,12 @@ export const endWait = ({id, topic, group}, end) => change('POST', `delayed/${pa
 /** Moves the clock, or changes how fast it runs. @param {ClockRequest} wish @returns {Promise<Clock>} */
 export const moveClock = (wish) => change('POST', 'clock', wish);
 
+/** @returns {Promise<import('./api-types.js').LessonList>} */
+export const lessons = () => read('lessons');
+
+/** Starts, navigates or stops a lesson. @param {import('./api-types.js').LessonControl} control */
+export const controlLesson = (control) => change('POST', 'lesson/control', control);
+
 /** @returns {Promise<FaultList>} */
 export const faults = () => read('faults');
 

@@ -42,15 +42,15 @@ export function Lanes({messages, topic, overview, now}) {
   const spread = [...places].filter(([, queues]) => queues.size > 1);
   return html`<div class="inside">
     ${spread.length > 0 && html`<p class="banner warn" role="status">${spread.length === 1
-      ? say`${spread[0][0]} is in ${spread[0][1].size} queues, so its messages have no order.`
-      : say`${spread[0][0]} and ${spread.length - 1} others are in several queues, so their messages have no order.`}</p>`}
+      ? say`Key "${spread[0][0]}" is in ${spread[0][1].size} queues, so its messages are not ordered.`
+      : say`Key "${spread[0][0]}" and ${spread.length - 1} more are each in several queues, so their messages are not ordered.`}</p>`}
     ${spread.length > 1 && html`<ul>${spread.map(([key, queues]) => html`<li key=${key}>${say`${key}: queues ${[...queues].join(', ')}`}</li>`)}</ul>`}
     ${[...lanes].toSorted(([one], [other]) => one.localeCompare(other, undefined, {numeric: true})).map(([queue, lane]) => {
       const held = (locks.value ?? []).filter((lock) => lock.queue_id === lane[0].queue_id);
       return html`<div class="lane" key=${queue}><h3>${say`Queue ${queue}`}</h3>
         ${held.map(({waiting, ...lock}) => html`<p key=${lock.group} class="under"><a href=${to('groups', lock.group)}>${lock.group}</a>${
           ' · '}${heldBy(lock, now)}${
-          waiting && html` · <a href=${to('messages', waiting.id)}>${say`the next one waits for ${span(now - waiting.stored_ms)}`}</a>`}</p>`)}
+          waiting && html` · <a href=${to('messages', waiting.id)}>${say`next message pending for ${span(now - waiting.stored_ms)}`}</a>`}</p>`)}
         <ol>${lane.map((message) => html`<li key=${message.offset_id}><a class=${`chip ${message.state}`} style=${{'--hue': hue(orderedBy(message))}}
           href=${to('messages', message.id)}>${(orderedBy(message) || message.body || message.id).slice(0, LABEL)}${
             message.tag && html` <span>${message.tag}</span>`}</a></li>`)}</ol></div>`;

@@ -241,6 +241,7 @@ async fn every_operation_matches_the_openapi_document() {
         ("POST /seed", json!({"topic": "T", "body": "m"})),
         ("POST /reset", json!({})),
         ("POST /idle", json!({})),
+        ("POST /lesson/control", json!({"action": "stop"})),
     ] {
         checker.call(operation, body).await;
     }
