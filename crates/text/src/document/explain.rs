@@ -86,11 +86,16 @@ pub fn explain_without_line(error: &str) -> (CodedText, Option<usize>) {
 ///
 /// `serde` does not name it in a flattened struct or a tagged enum. Looks into the objects that the object contains, too.
 pub fn wrong_field<T: DeserializeOwned>(node: &Node) -> Option<&Field> {
+    field_causing(node, |json| serde_json::from_str::<T>(json).err())
+}
+
+/// The part of [`wrong_field`] that is compiled only once.
+fn field_causing(node: &Node, parse_error: fn(&str) -> Option<serde_json::Error>) -> Option<&Field> {
     fn fields(node: &Node) -> &[Field] {
         if let Content::Object(fields) = &node.content { fields } else { &[] }
     }
     let error_of = |json: &str| {
-        let error = serde_json::from_str::<T>(json).err()?.to_string();
+        let error = parse_error(json)?.to_string();
         Some(error.rsplit_once(" at line ").map_or(&*error, |(error, _)| error).to_owned())
     };
     let json = Some(node.to_json()).filter(|json| json.len() <= TRIED_BYTES_MAX)?;

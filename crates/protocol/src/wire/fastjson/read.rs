@@ -6,11 +6,13 @@
 //!
 //! Time is linear in the text's length. Only an object that is a map key is read twice, because whether its value is
 //! null must be known first. Such keys inside such keys would double the time at each level, so they are refused.
+//!
+//! Generic functions are compiled once for every type that is read, so they leave all they can to non-generic ones.
 
 use std::borrow::Cow;
 use std::marker::PhantomData;
 
-use serde::de::{self, Deserializer, IgnoredAny, Visitor};
+use serde::de::{self, Deserializer, Expected, IgnoredAny, Unexpected, Visitor};
 
 use self::scalar::Scalar;
 use super::{DEPTH_MAX, Error};
@@ -205,12 +207,8 @@ impl<'t> Reader<'t> {
         unit.ok_or_else(|| Error::new(format_args!("expected {digits} hex digits in an escape")))
     }
 
-    /// Reads the members between two brackets.
-    fn inside<T>(
-        &mut self,
-        close: u8,
-        read: impl FnOnce(&mut Members<'_, 't>) -> Result<T, Error>,
-    ) -> Result<T, Error> {
+    /// Steps over an opening bracket. [`Members::finish`] must follow the last member.
+    fn open(&mut self, close: u8) -> Result<Members<'_, 't>, Error> {
         if self.depth == DEPTH_MAX {
             return Err(Error::new(format_args!("nested more than {DEPTH_MAX} levels deep")));
         }
@@ -220,13 +218,28 @@ impl<'t> Reader<'t> {
             .ok_or_else(|| Error::new("too many objects for the size of the input"))?;
         self.step(1);
         self.depth += 1;
-        let mut members = Members { reader: self, close, begun: false, ended: false };
-        let value = read(&mut members)?;
-        if !members.ended && members.more()? {
-            return Err(Error::new("more elements than expected"));
+        Ok(Members { reader: self, close, begun: false, ended: false })
+    }
+
+    fn object<'de, V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
+        let mut members = self.open(b'}')?;
+        let value = visitor.visit_map(&mut members)?;
+        members.finish().map(|()| value)
+    }
+
+    fn array<'de, V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
+        let mut members = self.open(b']')?;
+        let value = visitor.visit_seq(&mut members)?;
+        members.finish().map(|()| value)
+    }
+
+    /// Reads a scalar where an object or array would be of the wrong type.
+    fn scalar_for(&mut self, expected: &dyn Expected) -> Result<Scalar<'t>, Error> {
+        match self.peek() {
+            Some(b'{') => Err(de::Error::invalid_type(Unexpected::Map, expected)),
+            Some(b'[') => Err(de::Error::invalid_type(Unexpected::Seq, expected)),
+            _ => self.scalar(),
         }
-        self.depth -= 1;
-        Ok(value)
     }
 }
 
@@ -243,7 +256,41 @@ struct Members<'r, 't> {
     ended: bool,
 }
 
-impl Members<'_, '_> {
+/// A key whose colon has been read.
+enum Key<'t> {
+    Scalar(Scalar<'t>),
+    /// An object, which starts at this position.
+    Object(usize),
+}
+
+impl<'t> Members<'_, 't> {
+    /// Checks that all members were read.
+    fn finish(&mut self) -> Result<(), Error> {
+        if !self.ended && self.more()? {
+            return Err(Error::new("more elements than expected"));
+        }
+        self.reader.depth -= 1;
+        Ok(())
+    }
+
+    /// Returns the next key whose value is not null.
+    fn key(&mut self) -> Result<Option<Key<'t>>, Error> {
+        while self.more()? {
+            let start = self.reader.at;
+            let key = if self.reader.peek() == Some(b'{') {
+                self.reader.object_key(PhantomData::<IgnoredAny>)?;
+                Key::Object(start)
+            } else {
+                Key::Scalar(self.reader.key()?)
+            };
+            self.reader.expect(b':')?;
+            if !self.null() {
+                return Ok(Some(key));
+            }
+        }
+        Ok(None)
+    }
+
     /// Skips commas and says whether a member follows; if none does, skips the closing bracket.
     fn more(&mut self) -> Result<bool, Error> {
         let mut separated = !self.begun;
@@ -279,30 +326,17 @@ impl Members<'_, '_> {
 impl<'de> de::MapAccess<'de> for Members<'_, '_> {
     type Error = Error;
 
-    /// Returns the next key whose value is not null, and skips its colon.
     fn next_key_seed<K: de::DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
-        while self.more()? {
-            let start = self.reader.at;
-            let scalar = if self.reader.peek() == Some(b'{') {
-                self.reader.object_key(PhantomData::<IgnoredAny>)?;
-                None
-            } else {
-                Some(self.reader.key()?)
-            };
-            self.reader.expect(b':')?;
-            if self.null() {
-                continue;
+        match self.key()? {
+            None => Ok(None),
+            Some(Key::Scalar(scalar)) => seed.deserialize(scalar).map(Some),
+            Some(Key::Object(start)) => {
+                let value = std::mem::replace(&mut self.reader.at, start);
+                let key = self.reader.object_key(seed)?;
+                self.reader.at = value;
+                Ok(Some(key))
             }
-            let value = self.reader.at;
-            if let Some(scalar) = scalar {
-                return seed.deserialize(scalar).map(Some);
-            }
-            self.reader.at = start;
-            let key = self.reader.object_key(seed)?;
-            self.reader.at = value;
-            return Ok(Some(key));
         }
-        Ok(None)
     }
 
     fn next_value_seed<V: de::DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
@@ -321,10 +355,7 @@ impl<'de> de::SeqAccess<'de> for Members<'_, '_> {
 macro_rules! scalars {
     ($($method:ident)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-            match self.peek() {
-                Some(b'{' | b'[') => self.deserialize_any(visitor),
-                _ => self.scalar()?.$method(visitor),
-            }
+            self.scalar_for(&visitor)?.$method(visitor)
         }
     )*};
 }
@@ -335,14 +366,16 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
     scalars!(
         deserialize_bool deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128
         deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128 deserialize_f32
-        deserialize_f64 deserialize_char deserialize_str deserialize_string deserialize_bytes
-        deserialize_byte_buf deserialize_unit deserialize_identifier
+        deserialize_f64 deserialize_char deserialize_str deserialize_string deserialize_unit
+        deserialize_identifier
     );
+
+    serde::forward_to_deserialize_any!(bytes byte_buf ignored_any);
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.peek() {
-            Some(b'{') => self.inside(b'}', |members| visitor.visit_map(members)),
-            Some(b'[') => self.inside(b']', |members| visitor.visit_seq(members)),
+            Some(b'{') => self.object(visitor),
+            Some(b'[') => self.array(visitor),
             _ => self.scalar()?.deserialize_any(visitor),
         }
     }
@@ -376,7 +409,8 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.peek() {
             Some(b'{') => Err(self.unexpected("an array")),
-            _ => self.deserialize_any(visitor),
+            Some(b'[') => self.array(visitor),
+            _ => Err(self.scalar()?.wrong_type(&visitor)),
         }
     }
 
@@ -395,7 +429,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.peek() {
-            Some(b'{') => self.deserialize_any(visitor),
+            Some(b'{') => self.object(visitor),
             Some(b'[') => Err(self.unexpected("an object")),
             _ => self.scalar()?.deserialize_map(visitor),
         }
@@ -417,9 +451,5 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         self.scalar()?.deserialize_enum(name, variants, visitor)
-    }
-
-    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.deserialize_any(visitor)
     }
 }

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use serde::de::{self, Deserializer, Unexpected, Visitor};
+use serde::de::{self, Deserializer, Expected, Unexpected, Visitor};
 
 use super::Reader;
 use crate::wire::fastjson::Error;
@@ -29,41 +29,78 @@ impl Scalar<'_> {
         }
     }
 
-    /// Reads a whole number, from a number or a text; an empty text is 0 and `1.0` is 1, as in fastjson.
-    fn integer<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let text = match &self {
-            Self::Null => return visitor.visit_unit(),
-            Self::Bool(value) => return visitor.visit_i64(i64::from(*value)),
+    pub(super) fn wrong_type(&self, expected: &dyn Expected) -> Error {
+        de::Error::invalid_type(self.unexpected(), expected)
+    }
+
+    /// Converts a number or a text to a whole number; an empty text is 0 and `1.0` is 1, as in fastjson.
+    fn to_integer(&self, expected: &dyn Expected) -> Result<Integer, Error> {
+        let text = match self {
+            Self::Null => return Err(self.wrong_type(expected)),
+            Self::Bool(value) => return Ok(Integer::Signed(i64::from(*value))),
             Self::Number(text) => text,
             Self::Text(text) => text.trim(),
         };
-        if text.is_empty() {
-            return visitor.visit_i64(0);
-        }
-        if let Ok(number) = text.parse() {
-            return visitor.visit_i64(number);
-        }
-        if let Ok(number) = text.parse() {
-            return visitor.visit_u64(number);
+        if let Some(integer) = Integer::parse(if text.is_empty() { "0" } else { text }) {
+            return Ok(integer);
         }
         match text.parse::<f64>() {
             // Below 2^53 a whole double is exactly the number that was written.
             Ok(number) if number.fract() == 0.0 && number.abs() < 9_007_199_254_740_992.0 => {
-                visitor.visit_i64(number as i64)
+                Ok(Integer::Signed(number as i64))
             }
-            _ => Err(de::Error::invalid_value(self.unexpected(), &visitor)),
+            _ => Err(de::Error::invalid_value(self.unexpected(), expected)),
         }
     }
 
-    fn double<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let text = match &self {
-            Self::Null | Self::Bool(_) => return Err(de::Error::invalid_type(self.unexpected(), &visitor)),
+    fn to_double(&self, expected: &dyn Expected) -> Result<f64, Error> {
+        let text = match self {
+            Self::Null | Self::Bool(_) => return Err(self.wrong_type(expected)),
             Self::Number(text) => text,
             Self::Text(text) => text.trim(),
         };
         match if text.is_empty() { Ok(0.0) } else { text.parse::<f64>() } {
-            Ok(number) if number.is_finite() => visitor.visit_f64(number),
-            _ => Err(de::Error::invalid_value(self.unexpected(), &visitor)),
+            Ok(number) if number.is_finite() => Ok(number),
+            _ => Err(de::Error::invalid_value(self.unexpected(), expected)),
+        }
+    }
+
+    /// Returns a reader of the JSON inside a string, which must start with `bracket`.
+    fn nested(&self, bracket: u8, expected: &dyn Expected) -> Result<Reader<'_>, Error> {
+        if let Self::Text(text) = self {
+            let mut reader = Reader::new(text);
+            if reader.peek() == Some(bracket) {
+                return Ok(reader);
+            }
+        }
+        Err(self.wrong_type(expected))
+    }
+
+    fn integer<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.to_integer(&visitor)?.visit(visitor)
+    }
+
+    fn double<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let number = self.to_double(&visitor)?;
+        visitor.visit_f64(number)
+    }
+}
+
+enum Integer {
+    Signed(i64),
+    /// Above `i64::MAX`.
+    Unsigned(u64),
+}
+
+impl Integer {
+    fn parse(text: &str) -> Option<Self> {
+        text.parse().map(Self::Signed).or_else(|_| text.parse().map(Self::Unsigned)).ok()
+    }
+
+    fn visit<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self {
+            Self::Signed(number) => visitor.visit_i64(number),
+            Self::Unsigned(number) => visitor.visit_u64(number),
         }
     }
 }
@@ -88,17 +125,14 @@ impl<'de> Deserializer<'de> for Scalar<'_> {
     all_as!(deserialize_any:
         deserialize_bytes deserialize_byte_buf deserialize_unit deserialize_ignored_any
     );
-    all_as!(deserialize_map: deserialize_seq);
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self {
             Self::Null => visitor.visit_unit(),
             Self::Bool(value) => visitor.visit_bool(value),
-            Self::Number(text) if text.contains(['.', 'e', 'E']) => self.double(visitor),
-            Self::Number(text) => match (text.parse(), text.parse()) {
-                (Ok(number), _) => visitor.visit_i64(number),
-                (_, Ok(number)) => visitor.visit_u64(number),
-                _ => self.double(visitor),
+            Self::Number(text) => match Integer::parse(text) {
+                Some(integer) => integer.visit(visitor),
+                None => self.double(visitor),
             },
             Self::Text(text) => visitor.visit_str(&text),
         }
@@ -156,7 +190,7 @@ impl<'de> Deserializer<'de> for Scalar<'_> {
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
-        self.deserialize_map(visitor)
+        self.deserialize_seq(visitor)
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
@@ -165,19 +199,20 @@ impl<'de> Deserializer<'de> for Scalar<'_> {
         _: usize,
         visitor: V,
     ) -> Result<V::Value, Error> {
-        self.deserialize_map(visitor)
+        self.deserialize_seq(visitor)
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let mut reader = self.nested(b'[', &visitor)?;
+        let value = reader.array(visitor)?;
+        reader.end().map(|()| value)
     }
 
     /// Reads the JSON inside a string, as [`super::to_string_standard`] writes an object that is a map key.
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        if let Self::Text(text) = &self {
-            let mut reader = Reader::new(text);
-            if matches!(reader.peek(), Some(b'{' | b'[')) {
-                let value = (&mut reader).deserialize_any(visitor)?;
-                return reader.end().map(|()| value);
-            }
-        }
-        Err(de::Error::invalid_type(self.unexpected(), &visitor))
+        let mut reader = self.nested(b'{', &visitor)?;
+        let value = reader.object(visitor)?;
+        reader.end().map(|()| value)
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
