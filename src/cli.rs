@@ -11,6 +11,7 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use rmq_lite_commands::{self as commands, Pending, brokers, client, group, message, offset, topic};
 use rmq_lite_terminal::{OutputClosed, ServerFlags, print_line, screen as terminal};
 
 use crate::config::{Settings, SettingsError};
@@ -18,27 +19,20 @@ use crate::runner::evidence::Evidence;
 use crate::{descriptors, escape};
 
 mod address;
-mod admin;
 pub mod args;
 pub mod bench;
-mod brokers;
-mod client;
+mod broker;
 mod clock;
 mod console;
 pub mod demo;
 mod discover;
-mod dlq;
 mod doctor;
 mod examples;
-mod group;
 mod help;
 mod instance;
 mod log;
-mod message;
 pub mod mqadmin;
 mod mqproxy;
-mod names;
-mod offset;
 mod ports;
 pub mod raft;
 pub mod read;
@@ -49,9 +43,7 @@ pub mod send;
 mod shell;
 mod start;
 pub mod store;
-mod table;
 mod target;
-mod topic;
 
 use args::{
     BrokerArgs, ClockArgs, DlqArgs, InstanceArgs, NamesrvArgs, ReadyArgs, RecordArgs, ReplayArgs,
@@ -93,7 +85,7 @@ pub enum Command {
     /// Start only a NameServer
     Namesrv(NamesrvArgs),
     /// Start only a broker, or list, show and configure running brokers
-    Broker(Box<brokers::BrokerWords>),
+    Broker(Box<broker::BrokerWords>),
     /// Check whether a server is ready (exit code 0) or not (1)
     Ready(ReadyArgs),
     /// Show a server's addresses and state
@@ -295,7 +287,7 @@ pub fn main() -> ExitCode {
             },
             Command::Namesrv(args) => name_server(&args),
             Command::Broker(words) => match words.wish {
-                Some(wish) => against(target, brokers::broker(wish, target)),
+                Some(wish) => against(target, commands::broker(wish, target)),
                 None => broker(&words.start),
             },
             Command::Run(args) => run_around(*args),
@@ -303,18 +295,18 @@ pub fn main() -> ExitCode {
             Command::Status(args) => against(target, instance::status(args, target)),
             Command::Stop(_) => against(target, instance::stop(target)),
             Command::Console(args) => against(target, console::console(args, target)),
-            Command::Topic(args) => against(target, topic::topic(args, target)),
-            Command::Group(args) => against(target, group::group(args, target)),
-            Command::Offset(args) => against(target, offset::offset(args, target)),
-            Command::Message(args) => against(target, message::message(args, target)),
-            Command::Client(args) => against(target, client::client(args, target)),
-            Command::Cluster(args) => against(target, brokers::cluster(args, target)),
+            Command::Topic(args) => against(target, commands::topic(args, target)),
+            Command::Group(args) => against(target, commands::group(args, target)),
+            Command::Offset(args) => against(target, commands::offset(args, target)),
+            Command::Message(args) => against(target, commands::message(args, target)),
+            Command::Client(args) => against(target, commands::client(args, target)),
+            Command::Cluster(args) => against(target, commands::cluster(args, target)),
             Command::Completions(args) => client_runtime(async { shell::completions(args) }),
             Command::Man(args) => client_runtime(async { shell::man(args) }),
-            Command::Send(args) => against(target, send::send(args, target)),
-            Command::Tail(args) => against(target, read::tail(args, target)),
-            Command::Consume(args) => against(target, read::consume(args, target)),
-            Command::Dlq(args) => against(target, dlq::dlq(args, target)),
+            Command::Send(args) => against(target, commands::send(args, target)),
+            Command::Tail(args) => against(target, commands::tail(args, target)),
+            Command::Consume(args) => against(target, commands::consume(args, target)),
+            Command::Dlq(args) => against(target, commands::dlq(args, target)),
             Command::Clock(args) => against(target, clock::clock(args, target)),
             Command::Doctor(args) => against(target, doctor::doctor(args, target)),
             Command::Record(args) => against(target, record::record(args, target)),
@@ -419,6 +411,8 @@ fn client_runtime(body: impl Future<Output = anyhow::Result<ExitCode>>) -> ExitC
 }
 
 fn block_on<T>(body: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    // As a trait object, so that the runtime is compiled once for all commands.
+    let body: Pending<'_, T> = Box::pin(body);
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(body)
 }
 

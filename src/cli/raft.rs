@@ -4,16 +4,16 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
+use rmq_lite_client::Cluster;
+use rmq_lite_commands::admin::AdminArgs;
+use rmq_lite_commands::table::{Cell, Column, table};
 use serde_json::json;
 
-use super::admin::AdminArgs;
-use super::table::{Cell, Column, table};
 use super::target::Target;
 use crate::broker::dledger::requests::{STEER_GROUP, SteerGroupRequestHeader};
 use crate::config::dledger::PeerAddress;
 use crate::raft::{GroupStatus, MemberStatus, Role, Status};
 use crate::wire::command::Request;
-use rmq_lite_client::Cluster;
 
 /// Flags of `raft`.
 #[derive(Clone, Debug, Args)]

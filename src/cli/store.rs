@@ -51,7 +51,7 @@ pub struct StorePlace {
     #[arg(long, value_name = "NAME", env = "RMQ_LITE_NAME")]
     pub name: Option<String>,
     /// Set a store configuration key, such as maxIndexNum=1000000; can be repeated. File sizes are detected automatically
-    #[arg(long, value_name = "KEY=VALUE", value_parser = super::args::key_value)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = rmq_lite_commands::key_value)]
     pub set: Vec<(String, String)>,
 }
 

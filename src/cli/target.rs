@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, anyhow, bail};
 use rmq_lite_client::http;
+use rmq_lite_commands::Pending;
 use rmq_lite_terminal::{OutputClosed, ServerFlags};
 
 use super::ports::{self, Diagnosis, Port};
@@ -206,6 +207,16 @@ impl Target {
         let is_named =
             self.by_flags()?.is_some() || matches!(self.select(FOR_SERVERS)?, Selection::Directory(_));
         Ok(variable(name).filter(|_| !is_named))
+    }
+}
+
+impl rmq_lite_commands::Target for Target {
+    fn name_servers(&self) -> Pending<'_, String> {
+        Box::pin(Self::name_servers(self))
+    }
+
+    fn web_beside(&self, name_servers: &str) -> Option<String> {
+        Self::web_beside(self, name_servers)
     }
 }
 

@@ -66,7 +66,16 @@ fn each_thing_has_its_place() {
         ("SystemTime::now", &["system/clock"]),
         (
             "Instant::now",
-            &["system/clock", "root/cli", "root/runner", "terminal", "mqadmin", "bench", "lessons"],
+            &[
+                "system/clock",
+                "root/cli",
+                "root/runner",
+                "terminal",
+                "commands",
+                "mqadmin",
+                "bench",
+                "lessons",
+            ],
         ),
         ("tokio::spawn", &["system/lifecycle"]),
         ("task::spawn_blocking", &["system/lifecycle"]),

@@ -33,7 +33,7 @@ fn verdict(report: &Report) -> String {
         return "clean: no problems found".to_owned();
     }
     let lost: i64 = report.bad_ranges.iter().map(|range| range.to - range.from).sum();
-    let mut text = format!("found {}", crate::cli::table::counted(report.damages, "problem"));
+    let mut text = format!("found {}", rmq_lite_commands::table::counted(report.damages, "problem"));
     if lost > 0 {
         let _ = write!(text, "; {lost} bytes of the commit log hold no readable message");
     } else {

@@ -1,8 +1,7 @@
 //! Checks the topic and group names that a command would create, and says what is wrong with one.
 
 use anyhow::bail;
-
-use crate::broker::name::{
+use rmq_lite_protocol::name::{
     DLQ_PREFIX, GROUP_BYTES_MAX, RETRY_PREFIX, RETRY_TOPIC_BYTES_MAX, TOPIC_BYTES_MAX, validate_group,
     validate_topic,
 };
@@ -29,5 +28,9 @@ fn check(kind: &str, name: &str, validate: fn(&str) -> Result<(), String>, max: 
         None if name.is_empty() => "it is empty".to_owned(),
         None => format!("it has {} characters; use at most {max}", name.len()),
     };
-    bail!("invalid {kind} name \"{}\": {}", crate::escape::line(name), crate::escape::line(&reason))
+    bail!(
+        "invalid {kind} name \"{}\": {}",
+        rmq_lite_text::escape::line(name),
+        rmq_lite_text::escape::line(&reason)
+    )
 }

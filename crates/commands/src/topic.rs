@@ -7,9 +7,9 @@ use clap::{Args, Subcommand};
 use rmq_lite_admin::list::ListQuery;
 use rmq_lite_admin::model::{TopicDetail, TopicKind, TopicRequest};
 
+use super::Target;
 use super::admin::{AdminArgs, Session, confirm};
 use super::table::{Cell, counted, fields, table};
-use super::target::Target;
 
 /// Flags of `topic`.
 #[derive(Clone, Debug, Args)]
@@ -86,7 +86,7 @@ pub struct TopicFlags {
 }
 
 /// `rmq-lite topic …`
-pub(super) async fn topic(args: TopicArgs, target: &Target) -> anyhow::Result<ExitCode> {
+pub(super) async fn topic(args: TopicArgs, target: &dyn Target) -> anyhow::Result<ExitCode> {
     args.admin.run(target, async |session| run(session, args.command).await).await
 }
 

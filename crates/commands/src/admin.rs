@@ -12,12 +12,12 @@ use rmq_lite_admin::remote::RemoteBackend;
 use rmq_lite_admin::remote::reader::QueuePosition;
 use rmq_lite_admin::{Admin, Problem};
 use rmq_lite_client::http;
+use rmq_lite_system::clock::{Clock, parse_span};
+use rmq_lite_terminal::NameServerOf;
+use rmq_lite_terminal::print_line;
 use serde::{Deserialize, Serialize};
 
-use super::args::NameServerOf;
-use super::print_line;
-use super::target::Target;
-use crate::clock::{Clock, parse_span};
+use super::Target;
 
 /// Selects the cluster and the output format.
 #[derive(Clone, Debug, Args)]
@@ -46,7 +46,7 @@ impl AdminArgs {
     /// Runs a command against the selected cluster.
     pub(super) async fn run(
         &self,
-        target: &Target,
+        target: &dyn Target,
         command: impl AsyncFnOnce(&Session) -> anyhow::Result<()>,
     ) -> anyhow::Result<ExitCode> {
         let name_servers = target.name_servers().await?;

@@ -11,12 +11,12 @@ use flate2::read::GzDecoder;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rmq_lite_admin::model::{BodyEncoding, History, Message, MessageWithTimeline, Messages, MessagesQuery};
 use rmq_lite_client::http;
+use rmq_lite_text::escape;
 use serde_json::Value;
 
+use super::Target;
 use super::admin::{AdminArgs, Session, warn};
 use super::table::{Cell, fields, one_line, table};
-use super::target::Target;
-use crate::escape;
 
 /// Characters of a body that a row has.
 const PREVIEW_CHARS: usize = 60;
@@ -87,7 +87,7 @@ pub struct ListArgs {
 }
 
 /// `rmq-lite message …`
-pub(super) async fn message(args: MessageArgs, target: &Target) -> anyhow::Result<ExitCode> {
+pub(super) async fn message(args: MessageArgs, target: &dyn Target) -> anyhow::Result<ExitCode> {
     let command = async |session: &Session| match args.command {
         MessageCommand::List(flags) => list(session, session.web.as_deref(), flags).await,
         MessageCommand::Show { id } => show(session, session.web.as_deref(), &id).await,

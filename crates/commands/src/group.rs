@@ -9,10 +9,9 @@ use rmq_lite_admin::list::ListQuery;
 use rmq_lite_admin::model::{Group, GroupDetail, GroupSettings};
 use serde::Serialize;
 
+use super::Target;
 use super::admin::{AdminArgs, Session, confirm};
-use super::table::{Cell, Column, fields, table};
-use super::target::Target;
-use crate::broker::outstanding::messages;
+use super::table::{Cell, Column, counted, fields, table};
 
 /// Stands for a figure that the cluster cannot report.
 const UNKNOWN: &str = "unknown";
@@ -98,7 +97,7 @@ struct GroupWithSettings {
 }
 
 /// `rmq-lite group …`
-pub(super) async fn group(args: GroupArgs, target: &Target) -> anyhow::Result<ExitCode> {
+pub(super) async fn group(args: GroupArgs, target: &dyn Target) -> anyhow::Result<ExitCode> {
     args.admin.run(target, async |session| run(session, args.command).await).await
 }
 
@@ -154,7 +153,7 @@ fn describe_pending(group: &Group) -> String {
     let parts = parts.filter_map(|(count, state)| {
         count.filter(|count| *count > 0).map(|count| format!(", {count} {state}"))
     });
-    format!("it has not consumed {}{}", messages(pending), parts.collect::<String>())
+    format!("it has not consumed {}{}", counted(pending, "message"), parts.collect::<String>())
 }
 
 fn figure(value: Option<i64>) -> Cell {

@@ -3,19 +3,19 @@
 use comfy_table::presets::NOTHING;
 use comfy_table::{CellAlignment, Table};
 use console::measure_text_width;
-
-use super::terminal;
-use crate::escape;
+use rmq_lite_terminal::screen as terminal;
+use rmq_lite_text::escape;
 
 /// A heading, and the function that reads its cell from a row.
-pub(super) type Column<R> = (&'static str, fn(&R) -> Cell);
+pub type Column<R> = (&'static str, fn(&R) -> Cell);
 
 /// A value in a table.
-pub(super) enum Cell {
+pub enum Cell {
     /// Shown as a dash; a column or a field without any value is left out.
     Missing,
     /// Aligned to the right.
     Number(String),
+    /// Aligned to the left.
     Text(String),
 }
 
@@ -29,7 +29,7 @@ impl Cell {
     }
 
     /// Shows an enum value by its name in JSON.
-    pub(super) fn name_of(value: impl serde::Serialize) -> Self {
+    pub fn name_of(value: impl serde::Serialize) -> Self {
         serde_json::json!(value).as_str().into()
     }
 
@@ -83,13 +83,13 @@ pub(super) fn one_line(text: &str, chars_max: usize) -> String {
 }
 
 /// Returns a number with a noun whose plural ends in "s".
-pub(super) fn counted(count: impl std::fmt::Display, noun: &str) -> String {
+pub fn counted(count: impl std::fmt::Display, noun: &str) -> String {
     let count = count.to_string();
     format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
 }
 
 /// Formats rows as a table, or as one paragraph each if the terminal is too narrow; returns `if_empty` without rows.
-pub(super) fn table<R>(rows: &[R], columns: &[Column<R>], if_empty: &str) -> String {
+pub fn table<R>(rows: &[R], columns: &[Column<R>], if_empty: &str) -> String {
     if rows.is_empty() {
         return format!("{if_empty}\n");
     }

@@ -1,12 +1,11 @@
-//! Reads the standard input of `send`: lines, or messages in any format of [`crate::document`].
+//! Reads the standard input of `send`: lines, or messages in any format of [`rmq_lite_text::document`].
 
 use std::io::{BufRead as _, Read as _};
 
 use anyhow::ensure;
-
-use crate::document;
-use crate::lifecycle::spawn_blocking;
 use rmq_lite_client::message::NewMessage;
+use rmq_lite_system::lifecycle::spawn_blocking;
+use rmq_lite_text::document;
 
 /// Most bytes that are held at once: one line, or a whole JSON array or YAML file.
 const HELD_BYTES_MAX: usize = 64 << 20;

@@ -9,9 +9,9 @@ use rmq_lite_admin::model::{AssignedQueue, ClientRole, Membership};
 use rmq_lite_text::suggest::did_you_mean;
 use serde::Serialize;
 
+use super::Target;
 use super::admin::{AdminArgs, Session};
 use super::table::{Cell, table};
-use super::target::Target;
 
 /// Flags of `client`.
 #[derive(Clone, Debug, Args)]
@@ -56,7 +56,7 @@ struct ClientDetail<'a> {
 }
 
 /// `rmq-lite client …`
-pub(super) async fn client(args: ClientArgs, target: &Target) -> anyhow::Result<ExitCode> {
+pub(super) async fn client(args: ClientArgs, target: &dyn Target) -> anyhow::Result<ExitCode> {
     args.admin.run(target, async |session| run(session, args.command).await).await
 }
 

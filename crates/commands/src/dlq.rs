@@ -8,15 +8,18 @@ use std::process::ExitCode;
 use anyhow::{Context as _, bail};
 use rmq_lite_admin::remote::dead_letters::{self, DeadLetterCount, DeadLetterQueue, DeadLetterRange};
 use rmq_lite_client::{Cluster, Queue};
+use rmq_lite_protocol::wire::message::{self, MessageRecord, property_name, upper_hex};
+use rmq_lite_terminal::print_line;
+use rmq_lite_terminal::screen::Progress;
 use serde::Serialize;
 
+pub use self::args::DlqArgs;
+use self::args::{DlqCommand, LettersArgs, PurgeArgs, ResendArgs};
+use super::Target;
 use super::admin::{confirm, warn};
-use super::args::{DlqArgs, DlqCommand, LettersArgs, PurgeArgs, ResendArgs};
-use super::print_line;
 use super::table::{Cell, counted, table};
-use super::target::Target;
-use super::terminal::Progress;
-use crate::wire::message::{self, MessageRecord, property_name, upper_hex};
+
+pub mod args;
 
 /// Largest body that is shown or exported, after decompression.
 const BODY_BYTES_MAX: usize = 64 << 20;
@@ -24,7 +27,7 @@ const BODY_BYTES_MAX: usize = 64 << 20;
 const PREVIEW_CHARS: usize = 60;
 
 /// `rmq-lite dlq …`.
-pub(super) async fn dlq(args: DlqArgs, target: &Target) -> anyhow::Result<ExitCode> {
+pub(super) async fn dlq(args: DlqArgs, target: &dyn Target) -> anyhow::Result<ExitCode> {
     let cluster = Cluster::behind(&target.name_servers().await?);
     match args.wish {
         DlqCommand::List { json } => list(&cluster, json).await?,

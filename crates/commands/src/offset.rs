@@ -9,9 +9,9 @@ use rmq_lite_admin::model::{MovedOffset, MovedOffsets, ResetOffsetsRequest};
 use rmq_lite_admin::remote::reader::QueuePosition;
 use serde::Serialize;
 
+use super::Target;
 use super::admin::{AdminArgs, Session, confirm, parse_position};
 use super::table::{counted, table};
-use super::target::Target;
 
 /// Flags of `offset`.
 #[derive(Clone, Debug, Args)]
@@ -80,7 +80,7 @@ struct TopicLag {
 }
 
 /// `rmq-lite offset …`
-pub(super) async fn offset(args: OffsetArgs, target: &Target) -> anyhow::Result<ExitCode> {
+pub(super) async fn offset(args: OffsetArgs, target: &dyn Target) -> anyhow::Result<ExitCode> {
     let command = async |session: &Session| match &args.command {
         OffsetCommand::List => list(session).await,
         OffsetCommand::Show { group, topic } => show(session, group, topic.as_deref()).await,

@@ -10,10 +10,10 @@ use rmq_lite_admin::remote::brokers;
 use rmq_lite_text::suggest::did_you_mean;
 use serde::Serialize;
 
+use super::Target;
 use super::admin::{AdminArgs, Session, warn};
-use super::args::{BrokerArgs, key_value};
+use super::key_value;
 use super::table::table;
-use super::target::Target;
 
 /// Flags of `cluster`.
 #[derive(Clone, Debug, Args)]
@@ -39,27 +39,6 @@ pub enum ClusterCommand {
         /// Cluster name
         cluster: String,
     },
-}
-
-/// Flags of `broker`: those with which one is started, or a question about those that run.
-#[derive(Clone, Debug, Args)]
-#[command(
-    args_conflicts_with_subcommands = true,
-    after_help = "Examples:
-  rmq-lite broker -c conf/2m-2s-sync/broker-a.properties
-  rmq-lite broker -n 'ns1:9876;ns2:9876' --set brokerName=broker-c --set brokerIP1=192.168.0.7
-  rmq-lite broker list
-  rmq-lite broker show broker-a
-  rmq-lite broker show broker-a --config
-  rmq-lite broker set broker-a deleteWhen=05"
-)]
-pub struct BrokerWords {
-    /// The broker to start.
-    #[command(flatten)]
-    pub start: BrokerArgs,
-    /// What to do instead.
-    #[command(subcommand)]
-    pub wish: Option<BrokerCommand>,
 }
 
 /// What can be done with brokers that run.
@@ -104,7 +83,7 @@ struct ClusterSize<'a> {
 }
 
 /// `rmq-lite cluster …`
-pub(super) async fn cluster(args: ClusterArgs, target: &Target) -> anyhow::Result<ExitCode> {
+pub(super) async fn cluster(args: ClusterArgs, target: &dyn Target) -> anyhow::Result<ExitCode> {
     args.admin.run(target, async |session| run_cluster(session, args.command).await).await
 }
 
@@ -137,7 +116,7 @@ async fn run_cluster(session: &Session, command: ClusterCommand) -> anyhow::Resu
 }
 
 /// `rmq-lite broker list|show|set`
-pub(super) async fn broker(command: BrokerCommand, target: &Target) -> anyhow::Result<ExitCode> {
+pub(super) async fn broker(command: BrokerCommand, target: &dyn Target) -> anyhow::Result<ExitCode> {
     let (BrokerCommand::List { admin }
     | BrokerCommand::Show { admin, .. }
     | BrokerCommand::Set { admin, .. }) = &command;
