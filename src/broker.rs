@@ -17,6 +17,7 @@ use arc_swap::{ArcSwap, Guard};
 use parking_lot::{Mutex, RwLock};
 
 use crate::clock::Clock;
+use crate::collect::CollectTree as _;
 use crate::config::NextStart;
 use crate::config::keys::{self, BrokerKeys};
 use crate::faults::Faults;
@@ -656,7 +657,7 @@ impl Broker {
 fn unsaved<const N: usize>(saved: [(&'static str, Result<bool, persist::PersistError>); N]) -> Unsaved {
     let failed =
         |(file, saved): (_, Result<_, persist::PersistError>)| Some((file, saved.err()?.to_string()));
-    saved.into_iter().filter_map(failed).collect()
+    saved.into_iter().filter_map(failed).collect_tree()
 }
 
 impl Service for Broker {

@@ -33,6 +33,7 @@ pub use state::{RowChange, Rows};
 pub use status::{GroupStatus, MemberStatus, PeerStatus, Role, Status};
 
 use crate::clock::Clock;
+use crate::collect::CollectTree as _;
 use crate::config::dledger::{GroupKeys, MEMBERS_MAX, PeerAddress};
 use crate::faults::Faults;
 use crate::lifecycle::Lifecycle;
@@ -352,6 +353,6 @@ impl RaftOptions {
 
     fn first_members(&self) -> BTreeMap<u64, state::Peer> {
         let voter = |PeerAddress { id, name, address }| (id, state::Peer { name, address, is_voter: true });
-        self.group.peers.iter().cloned().map(voter).collect()
+        self.group.peers.iter().cloned().map(voter).collect_tree()
     }
 }

@@ -10,6 +10,7 @@ use rmq_lite_text::CodedText;
 
 use super::name::{BENCHMARK_TOPIC, INNER_PRODUCERS};
 use super::{Broker, OFFSETS_FILE};
+use crate::collect::CollectTree as _;
 use crate::store::QueueOffset;
 use crate::wire::body::group::SubscriptionGroupConfig;
 
@@ -48,8 +49,8 @@ impl Broker {
             accepts_messages: store.is_writeable() && !self.is_stopping(),
             refusal: refusal.clone().map(Into::into),
             refusal_text: refusal,
-            producers: producers.collect::<BTreeSet<_>>().len(),
-            consumers: groups.flat_map(|group| group.members.into_keys()).collect::<BTreeSet<_>>().len(),
+            producers: producers.collect_tree::<BTreeSet<_>>().len(),
+            consumers: groups.flat_map(|group| group.members.into_keys()).collect_tree::<BTreeSet<_>>().len(),
             held_pulls: Some(self.held_pulls()),
             messages_in: Some(messages_in),
             messages_out: Some(messages_out),

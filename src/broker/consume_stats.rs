@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use super::client::connections::VERSION_WITH_RESET;
 use super::{Broker, OFFSETS_FILE};
+use crate::collect::CollectTree as _;
 use crate::remoting::{Answer, Call, Outcome, Refusal};
 use crate::store::{Boundary, QueueOffset};
 use crate::wire::body::group::GroupList;
@@ -46,7 +47,7 @@ pub(super) fn get_consume_stats(broker: &Arc<Broker>, call: Call<GetConsumeStats
         .map(str::trim)
         .filter(|topic| !topic.is_empty())
         .take(TOPICS_MAX)
-        .collect();
+        .collect_tree();
     let topics = if !named.is_empty() {
         named.into_iter().map(str::to_owned).collect()
     } else if let Some(topic) = topic.filter(|topic| !topic.trim().is_empty()) {
@@ -122,7 +123,7 @@ impl Broker {
             };
             (MessageQueue::new(topic, broker_name.as_str(), queue_id), progress)
         };
-        (0..queues).map(of_queue).collect()
+        (0..queues).map(of_queue).collect_tree()
     }
 }
 
@@ -166,7 +167,7 @@ pub(super) fn query_topic_consume_by_who(
 ) -> Answer {
     let topic = &call.header.topic;
     let online = broker.consumers.groups_of_topic(topic).into_iter();
-    let body = GroupList { group_list: online.chain(broker.offsets.groups_of_topic(topic)).collect() };
+    let body = GroupList { group_list: online.chain(broker.offsets.groups_of_topic(topic)).collect_tree() };
     Ok(Reply::success().body(fastjson::to_string(&body)))
 }
 
@@ -177,7 +178,7 @@ pub(super) fn query_topics_by_consumer(
 ) -> Answer {
     let body = TopicList {
         broker_addr: Some(broker.address().registered()),
-        topic_list: broker.offsets.topics_of_group(&call.header.group).into_iter().collect(),
+        topic_list: broker.offsets.topics_of_group(&call.header.group).into_iter().collect_tree(),
     };
     Ok(Reply::success().body(fastjson::to_string(&body)))
 }
@@ -190,7 +191,7 @@ pub(super) fn query_correction_offset(
     call: Call<QueryCorrectionOffsetHeader>,
 ) -> Answer {
     let QueryCorrectionOffsetHeader { filter_groups, compare_group, topic } = call.header;
-    let left_out: BTreeSet<&str> = filter_groups.as_deref().unwrap_or_default().split(',').collect();
+    let left_out: BTreeSet<&str> = filter_groups.as_deref().unwrap_or_default().split(',').collect_tree();
     let mut correction_offsets: BTreeMap<i32, i64> = BTreeMap::new();
     for group in broker.offsets.groups_of_topic(&topic) {
         if left_out.contains(&*group) {
@@ -298,7 +299,7 @@ fn reset_here(broker: &Broker, header: &ResetOffsetRequestHeader) -> Result<Offs
     broker.reset_offsets(group, topic, &offsets);
     let broker_name = broker.name();
     let named = |(queue_id, offset)| (MessageQueue::new(topic, broker_name.as_str(), queue_id), offset);
-    Ok(offsets.into_iter().map(named).collect())
+    Ok(offsets.into_iter().map(named).collect_tree())
 }
 
 impl Broker {

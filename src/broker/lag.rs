@@ -16,6 +16,7 @@ use super::client::ConsumerGroup;
 pub use super::pop::revive::{InvisibleMessages, Out};
 #[doc(hidden)] // the first release exported it here
 pub use super::topic::queue_ids;
+use crate::collect::CollectTree as _;
 use crate::store::QueueOffset;
 use crate::wire::body::heartbeat::MessageModel;
 use crate::wire::body::topic::TopicConfig;
@@ -99,7 +100,7 @@ pub(super) fn filters_of(group: &ConsumerGroup) -> BTreeMap<String, String> {
         .subscriptions
         .iter()
         .map(|(topic, subscription)| (topic.clone(), subscription.data.sub_string.clone()))
-        .collect()
+        .collect_tree()
 }
 
 impl Broker {
@@ -121,7 +122,7 @@ impl Broker {
     /// Returns every group that is configured or online.
     pub fn group_names(&self) -> BTreeSet<String> {
         let configured = self.groups.all().into_iter().map(|config| config.group_name.clone());
-        configured.chain(self.consumers.names()).collect()
+        configured.chain(self.consumers.names()).collect_tree()
     }
 
     /// Returns the existing topics that an online group subscribes to, or in which an offline one has committed

@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use self::commit::CommitRequestHeader;
 use super::persist::{self, PersistError};
 use super::{Broker, OFFSETS_FILE, name};
+use crate::collect::CollectTree as _;
 use crate::remoting::{Answer, Call, Outcome, Refusal};
 use crate::store::{Boundary, MessageStore, QueueOffset};
 use crate::wire::body::offset::ConsumerOffsetSerializeWrapper;
@@ -316,7 +317,7 @@ impl ConsumerOffsets {
                     let read = [&progress.committed, &progress.begun, &progress.pulled];
                     let read = read.into_iter().flat_map(|offsets| offsets.keys().copied());
                     let at: BTreeMap<_, _> =
-                        read.map(|queue_id| (queue_id, begin(topic, queue_id).0)).collect();
+                        read.map(|queue_id| (queue_id, begin(topic, queue_id).0)).collect_tree();
                     *progress =
                         GroupProgress { committed: at.clone(), pulled: at, ..GroupProgress::default() };
                 }
@@ -340,7 +341,7 @@ impl ConsumerOffsets {
             let topics = topics.iter().filter(|(_, progress)| !progress.committed.is_empty());
             topics.map(move |(topic, progress)| (format!("{topic}@{group}"), progress.committed.clone()))
         });
-        ConsumerOffsetSerializeWrapper { offset_table: rows.collect(), ..Default::default() }
+        ConsumerOffsetSerializeWrapper { offset_table: rows.collect_tree(), ..Default::default() }
     }
 
     /// Writes the file if it lacks a change; says whether it did. Also fails while consumed messages are not on the

@@ -15,6 +15,7 @@ use super::Broker;
 use super::lag::{InvisibleMessages, queue_lag};
 use super::name::{self, RETRY_PREFIX, SCHEDULE_TOPIC, retry_topics};
 use super::topic::queue_ids;
+use crate::collect::CollectTree as _;
 use crate::store::{MessageStore, QueueEntry, QueueOffset};
 use crate::wire::body::heartbeat::ConsumeType;
 use crate::wire::body::topic::TopicConfig;
@@ -126,9 +127,9 @@ impl Broker {
         let progress = self.offsets.of_group(group);
         let online = self.consumers.group(group).filter(|online| !online.subscriptions.is_empty());
         let mut topics: BTreeSet<String> = match &online {
-            Some(online) => online.subscriptions.keys().cloned().collect(),
+            Some(online) => online.subscriptions.keys().cloned().collect_tree(),
             // A kill can lose the group's first offsets, but not its check points.
-            None => progress.keys().cloned().chain(popped.topics_of(group).map(str::to_owned)).collect(),
+            None => progress.keys().cloned().chain(popped.topics_of(group).map(str::to_owned)).collect_tree(),
         };
         let retries: Vec<String> = topics.iter().flat_map(|topic| retry_topics(topic, group)).collect();
         topics.extend(retries);
@@ -190,7 +191,7 @@ impl DelayedRetries {
         let mut known = self.known.lock();
         // `waiting` leaves out levels in which nothing waits; an empty range clears them here.
         let mut ranges: BTreeMap<i32, _> =
-            known.levels.keys().map(|level| (*level, i64::MAX..i64::MAX)).collect();
+            known.levels.keys().map(|level| (*level, i64::MAX..i64::MAX)).collect_tree();
         let skipped = broker.schedule.snapshot().skipped_table;
         let waiting = broker.schedule.waiting(&broker.store).into_iter();
         ranges.extend(waiting.map(|backlog| (backlog.level, backlog.offsets())));

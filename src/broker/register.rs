@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::Broker;
+use crate::collect::CollectTree as _;
 use crate::faults::{Event, FaultPoint};
 use crate::lifecycle::Lifecycle;
 use crate::remoting::client::Client;
@@ -267,7 +268,7 @@ async fn register(
     let body = RegisterBrokerBody {
         topic_config_serialize_wrapper: TopicConfigAndMappingSerializeWrapper {
             data_version,
-            topic_config_table: table.collect(),
+            topic_config_table: table.collect_tree(),
             ..Default::default()
         },
         ..Default::default()

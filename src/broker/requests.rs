@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use self::backlog::{Backlog, Entry};
 use super::Broker;
+use crate::collect::CollectTree as _;
 use crate::remoting::routes::Lane;
 use crate::remoting::{Answer, Peer};
 use crate::wire::code::{SENDS, request, response};
@@ -95,8 +96,9 @@ impl RecordedRequest {
 
     /// Returns the lane in which the broker serves a remoting request; `None` if it does not serve it.
     pub(crate) fn lane(&self) -> Option<Lane> {
-        static LANES: LazyLock<BTreeMap<i32, Lane>> =
-            LazyLock::new(|| super::routes::routes().calls().map(|(code, lane, _)| (code, lane)).collect());
+        static LANES: LazyLock<BTreeMap<i32, Lane>> = LazyLock::new(|| {
+            super::routes::routes().calls().map(|(code, lane, _)| (code, lane)).collect_tree()
+        });
         LANES.get(&self.code()?).copied()
     }
 }
@@ -224,7 +226,7 @@ impl Broker {
             request: name,
             number: command.opaque,
             oneway: command.is_oneway(),
-            fields: fields.collect(),
+            fields: fields.collect_tree(),
             body: STANDARD.encode(&command.body),
         }));
     }

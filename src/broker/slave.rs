@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::{Broker, persist};
+use crate::collect::CollectTree as _;
 use crate::ha::slave::{Replica, dial};
 use crate::lifecycle::Lifecycle;
 use crate::remoting::client::Client;
@@ -291,7 +292,7 @@ async fn take_offsets(
     if for_master.is_empty() {
         return Ok(());
     }
-    let groups: BTreeSet<&str> = for_master.iter().map(|(_, group, ..)| group.as_str()).collect();
+    let groups: BTreeSet<&str> = for_master.iter().map(|(_, group, ..)| group.as_str()).collect_tree();
     for group in groups {
         let header = GetSubscriptionGroupConfigRequestHeader { group: group.into() };
         call(client, Request::new(request::GET_SUBSCRIPTIONGROUP_CONFIG, &header)).await?;

@@ -19,6 +19,7 @@ use self::history::{History, NAMES};
 pub use self::latency::PutLatency;
 use self::latency::PutTimes;
 use super::name;
+use crate::collect::CollectTree as _;
 
 mod history;
 mod latency;
@@ -529,7 +530,7 @@ impl Stats {
 
     /// Returns the figures of every topic; for metrics and the console.
     pub fn topics(&self) -> BTreeMap<Arc<str>, Arc<TopicStats>> {
-        self.topics.pin().iter().map(|(topic, stats)| (topic.clone(), stats.clone())).collect()
+        self.topics.pin().iter().map(|(topic, stats)| (topic.clone(), stats.clone())).collect_tree()
     }
 
     /// Copies the counters whose last copy is old enough; must be called at least every ten seconds.

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use super::refusal::{needed, not_saved, topic_not_exist};
 use super::{Broker, OFFSETS_FILE, TOPICS_FILE, name};
+use crate::collect::CollectTree as _;
 use crate::remoting::{Answer, Call, CodedOutcome, CodedRefusal, Refusal};
 use crate::store::QueueOffset;
 use crate::wire::body::mapping::TopicConfigAndQueueMapping;
@@ -352,7 +353,7 @@ pub(super) fn get_topic_stats_info(
             };
             (MessageQueue::new(topic, broker_name.as_str(), queue_id), offset)
         })
-        .collect();
+        .collect_tree();
     let topic_put_tps = broker.stats.topic_put_tps(topic, broker.clock.now_ms());
     Ok(Reply::success().body(fastjson::to_string(&TopicStatsTable { offset_table, topic_put_tps })))
 }
@@ -362,7 +363,7 @@ pub(super) fn get_system_topic_list_from_broker(broker: &Arc<Broker>, _: Call<No
     let own = broker.topics.all().into_iter().map(|config| config.topic_name.clone());
     let own = own.filter(|topic| broker.topics.is_system(topic));
     let everywhere = name::SYSTEM_TOPICS.map(str::to_owned);
-    let body = TopicList { broker_addr: None, topic_list: own.chain(everywhere).collect() };
+    let body = TopicList { broker_addr: None, topic_list: own.chain(everywhere).collect_tree() };
     Ok(Reply::success().body(fastjson::to_string(&body)))
 }
 

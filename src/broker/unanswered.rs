@@ -16,6 +16,7 @@ use super::Broker;
 use super::lag::InvisibleMessages;
 use super::name::RETRY_PREFIX;
 use super::topic::queue_ids;
+use crate::collect::CollectTree as _;
 
 /// How long consumers may make no progress before they are no longer waited for.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
@@ -121,7 +122,7 @@ impl Answers {
                 self.silent_checks = checks;
                 return false;
             }
-            for topic in open.iter().map(|open| &*open.place.topic).collect::<BTreeSet<_>>() {
+            for topic in open.iter().map(|open| &*open.place.topic).collect_tree::<BTreeSet<_>>() {
                 broker.hold.wake_topic(topic);
             }
             tokio::time::sleep(pause).await;

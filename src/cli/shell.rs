@@ -14,6 +14,7 @@ use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate, Shell}
 
 use super::target::Target;
 use crate::broker::name::{is_system_group, is_system_topic, validate_group, validate_kept_topic};
+use crate::collect::CollectTree as _;
 use rmq_lite_client::Cluster;
 use rmq_lite_terminal::{ServerFlags, print_unescaped_line};
 
@@ -128,7 +129,7 @@ fn candidates(
 }
 
 async fn topics(cluster: &Cluster) -> anyhow::Result<BTreeSet<String>> {
-    Ok(cluster.topics().await?.into_iter().filter(|topic| !is_system_topic(topic)).collect())
+    Ok(cluster.topics().await?.into_iter().filter(|topic| !is_system_topic(topic)).collect_tree())
 }
 
 async fn groups(cluster: &Cluster) -> anyhow::Result<BTreeSet<String>> {

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use crate::broker::name::SCHEDULE_TOPIC;
+use crate::collect::CollectTree as _;
 use crate::store::offline::{
     CheckpointFields, DeletedTopics, DirFile, IndexReader, Listing, LogPiece, LogReader, QueueReader,
     QueueTable, entry_of, index_hashes_of, index_sizes, list, list_index,
@@ -107,7 +108,7 @@ pub(crate) fn check(options: &StoreOptions, listener: super::Listener<'_>) -> Re
     check.offsets()?;
     check.timers()?;
     let figures = &mut check.report.figures;
-    figures.topics = check.tallies.keys().map(|(topic, _)| topic).collect::<BTreeSet<_>>().len();
+    figures.topics = check.tallies.keys().map(|(topic, _)| topic).collect_tree::<BTreeSet<_>>().len();
     Ok(check.report)
 }
 

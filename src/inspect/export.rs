@@ -31,6 +31,7 @@ use crate::broker::name::is_system_topic;
 use crate::broker::offset::REVIVE_GROUP;
 use crate::broker::persist;
 use crate::broker::snapshot::{PopLedger, REVIVE_TOPIC_PREFIX, Unacknowledged, destination};
+use crate::collect::CollectTree as _;
 use crate::store::StoreOptions;
 use crate::store::offline::{DeletedTopics, LogPiece, LogReader, QueueTable, entry_of, list};
 use crate::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupWrapper};
@@ -181,7 +182,7 @@ pub(crate) fn export(
     let root = options.root.display().to_string();
     put_line(out, &Line::Begin { version: VERSION, exported_ms: now_ms, root })?;
     let topics: TopicConfigSerializeWrapper = persist::load(&config.join("topics.json"))?.unwrap_or_default();
-    let known: BTreeSet<_> = topics.topic_config_table.keys().cloned().collect();
+    let known: BTreeSet<_> = topics.topic_config_table.keys().cloned().collect_tree();
     for (name, config) in topics.topic_config_table {
         if is_wanted(&name) {
             put_line(out, &Line::Topic { config })?;

@@ -5,6 +5,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use crate::collect::CollectTree as _;
 use crate::remoting::{Answer, Call, Peer, Refusal};
 use crate::wire::body::route::{BrokerData, TopicRouteData};
 use crate::wire::body::topic::TopicList;
@@ -52,7 +53,7 @@ pub(super) fn get_routeinfo_by_topic(
         route.filter_server_table = std::mem::take(&mut route.filter_server_table)
             .into_iter()
             .map(|(addr, servers)| (namesrv.reachable(&addr, &call.peer).unwrap_or(addr), servers))
-            .collect();
+            .collect_tree();
     }
     // Strict JSON for every client: Go and old Java clients read it as well as fastjson's own dialect, which Apache
     // sends to clients before 4.9.4.
@@ -104,7 +105,7 @@ pub(super) fn get_broker_cluster_info(namesrv: &Arc<NameServer>, call: Call<NoHe
 }
 
 fn topic_list(topics: Vec<String>, broker_addr: Option<String>) -> Answer {
-    let list = TopicList { topic_list: topics.into_iter().collect(), broker_addr };
+    let list = TopicList { topic_list: topics.into_iter().collect_tree(), broker_addr };
     Ok(Reply::success().body(fastjson::to_string(&list)))
 }
 

@@ -15,6 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+use crate::collect::CollectTree as _;
 use crate::wire::body::data_version::DataVersion;
 use crate::wire::body::mapping::TopicQueueMappingInfo;
 use crate::wire::body::route::{BrokerData, ClusterInfo, QueueData, TopicRouteData};
@@ -604,14 +605,14 @@ impl RouteTable {
         route.topic_queue_mapping_by_broker = self
             .mappings
             .get(topic)
-            .map(|mappings| mappings.iter().map(|it| (it.bname.clone(), it.clone())).collect());
+            .map(|mappings| mappings.iter().map(|it| (it.bname.clone(), it.clone())).collect_tree());
         Some(route)
     }
 
     /// Returns every broker name with its addresses, and every cluster with its broker names.
     pub fn cluster_info(&self) -> ClusterInfo {
         let brokers = self.brokers.iter().map(|(name, broker)| (name.to_string(), broker.clone()));
-        ClusterInfo { broker_addr_table: brokers.collect(), cluster_addr_table: self.clusters.clone() }
+        ClusterInfo { broker_addr_table: brokers.collect_tree(), cluster_addr_table: self.clusters.clone() }
     }
 
     /// Returns the addresses of one broker name.
@@ -656,7 +657,7 @@ impl RouteTable {
             .clusters
             .iter()
             .flat_map(|(cluster, brokers)| std::iter::once(cluster).chain(brokers))
-            .collect();
+            .collect_tree();
         let addr = self.brokers.values().find_map(|broker| broker.broker_addrs.values().next()).cloned();
         (names.into_iter().cloned().collect(), addr)
     }

@@ -26,6 +26,7 @@ use super::log::DiskWork;
 use super::node::flush_stalled;
 use super::node::{Job, Node, Output};
 use super::{Command, Context, Error, MEMBERS_MAX, Role, Status};
+use crate::collect::CollectTree as _;
 use crate::lifecycle::{blocking, spawn_blocking};
 use crate::store;
 use rmq_lite_text::{CodedText, coded};
@@ -243,7 +244,7 @@ impl<H: Host> Driver<'_, H> {
                 let next = self.host.accept().map(Event::Accepted);
                 self.connecting.push(tokio::time::sleep(pause).then(|()| next).boxed());
                 if self.links.iter().filter(|link| link.dialed.is_none()).count() >= ACCEPTED_MAX {
-                    let members: BTreeSet<u64> = self.node.others().map(|(id, _)| id).collect();
+                    let members: BTreeSet<u64> = self.node.others().map(|(id, _)| id).collect_tree();
                     self.close(|link| link.dialed.or(link.id()).is_none_or(|id| !members.contains(&id)));
                 }
                 (connection.ok(), None)

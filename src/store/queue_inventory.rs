@@ -21,6 +21,7 @@ use super::dispatch::entry_of;
 use super::progress::RecoveryProgress;
 use super::queues::Queues;
 use super::{Error, MessageStore, StoreOptions};
+use crate::collect::CollectTree as _;
 
 const FORMAT: &str = "rmq-lite queues 1";
 
@@ -109,7 +110,7 @@ pub(crate) fn missing(options: &StoreOptions, checkpoint: &Checkpoint) -> BTreeS
         !dir.join(file_name(first)).exists() || last != first && !dir.join(file_name(last)).exists()
     };
     let gone = inventory.into_iter().filter(|(name, files)| is_gone(name, *files));
-    gone.map(|(name, _)| name).collect()
+    gone.map(|(name, _)| name).collect_tree()
 }
 
 /// Deletes what is left of queues that are to be built again; call it before they are loaded. If this start does not

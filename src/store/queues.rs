@@ -16,6 +16,7 @@ use super::Error;
 use super::QueueEntry;
 use super::consume_queue::{Appended, ConsumeQueue, QueueSpace};
 use super::disk::{FileSystem, list_dirs, list_topics, make_dirs, topic_dir};
+use crate::collect::CollectTree as _;
 use crate::descriptors;
 
 /// Longest topic, in bytes, that can be a directory's name.
@@ -311,7 +312,8 @@ impl Queues {
     pub(crate) fn clear(&self, away: &Path, goes: &dyn Fn(&str) -> bool) -> Result<(), Error> {
         self.load_all()?;
         let table = self.table.pin();
-        let topics: BTreeSet<_> = table.keys().map(|key| &*key.topic).filter(|topic| goes(topic)).collect();
+        let topics: BTreeSet<_> =
+            table.keys().map(|key| &*key.topic).filter(|topic| goes(topic)).collect_tree();
         if !topics.is_empty() {
             make_dirs(away).map_err(Error::io("create", away))?;
         }
@@ -353,7 +355,7 @@ impl Queues {
 
     /// Deletes every queue, loaded or not.
     pub(crate) fn delete_all(&self) -> Result<(), Error> {
-        let mut topics: BTreeSet<_> = self.unloaded().iter().cloned().collect();
+        let mut topics: BTreeSet<_> = self.unloaded().iter().cloned().collect_tree();
         self.for_each(|queue| _ = topics.insert(Arc::clone(&queue.topic)));
         topics.iter().try_for_each(|topic| self.delete_topic(topic))
     }

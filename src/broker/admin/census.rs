@@ -10,6 +10,7 @@ use serde::Serialize;
 use crate::broker::event::What;
 use crate::broker::topic::queue_ids;
 use crate::broker::{Broker, name};
+use crate::collect::CollectTree as _;
 use crate::store::QueueOffset;
 
 /// The most news of one event.
@@ -56,7 +57,7 @@ impl Broker {
     /// Returns a value that changes with the heartbeats and locks of clients.
     pub(crate) fn clients_version(&self) -> impl Hash + use<> {
         let producers = self.producers.all().into_iter().flat_map(|(_, members)| members);
-        let mut times: BTreeSet<i64> = producers.map(|member| member.last_update_ms).collect();
+        let mut times: BTreeSet<i64> = producers.map(|member| member.last_update_ms).collect_tree();
         for group in self.consumers.names() {
             self.consumers.with_group(&group, |online| {
                 times.extend(online.members.values().map(|member| member.last_update_ms));

@@ -15,6 +15,7 @@ use crate::broker::lag::{InvisibleMessages, filters_of};
 use crate::broker::name::INNER_PRODUCERS;
 use crate::broker::outstanding::Outstanding;
 use crate::broker::topic::queue_ids;
+use crate::collect::CollectTree as _;
 use crate::remoting::Protocol;
 use crate::store::QueueOffset;
 use crate::wire::body::topic::TopicConfig;
@@ -182,7 +183,7 @@ impl View for BrokerView {
             .groups_of_topic(topic)
             .into_iter()
             .chain(self.broker.consumers.groups_of_topic(topic))
-            .collect()
+            .collect_tree()
     }
 
     fn committed_topics(&self, group: &str) -> Vec<String> {

@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::member::Member;
 use crate::broker::Broker;
 use crate::broker::refusal::needed;
+use crate::collect::CollectTree as _;
 use crate::remoting::peer::CallError;
 use crate::remoting::{Answer, Call, Outcome, Refusal};
 use crate::remoting::{CodedOutcome, CodedRefusal};
@@ -61,7 +62,7 @@ pub(crate) fn get_consumer_connection_list(
             .subscriptions
             .into_iter()
             .map(|(topic, found)| (topic, found.data))
-            .collect(),
+            .collect_tree(),
     };
     Ok(Reply::success().body(fastjson::to_string(&body)))
 }
@@ -101,7 +102,7 @@ pub(crate) fn get_all_producer_info(broker: &Arc<Broker>, _: Call<NoHeader>) -> 
         version: member.version,
     };
     let groups = broker.producers.all().into_iter();
-    let data = groups.map(|(group, members)| (group, members.into_iter().map(info).collect())).collect();
+    let data = groups.map(|(group, members)| (group, members.into_iter().map(info).collect())).collect_tree();
     Ok(Reply::success().body(fastjson::to_string(&ProducerTableInfo { data })))
 }
 
@@ -253,7 +254,7 @@ pub(crate) fn invoke_broker_to_get_consumer_status(
     Outcome::later(async move {
         let told = futures_util::future::join_all(asked).await;
         let body = GetConsumerStatusBody {
-            consumer_table: told.into_iter().flatten().collect(),
+            consumer_table: told.into_iter().flatten().collect_tree(),
             ..GetConsumerStatusBody::default()
         };
         Ok(Reply::success().body(fastjson::to_string(&body)))

@@ -8,6 +8,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use crate::broker::filter::is_tag;
 use crate::broker::name::RETRY_PREFIX;
+use crate::collect::CollectTree as _;
 use crate::wire::body::heartbeat::{ConsumerData, MessageModel, SubscriptionData};
 use crate::wire::fields::shorten;
 
@@ -30,7 +31,7 @@ impl SubscriptionSummary {
     pub(super) fn of(data: &ConsumerData) -> Option<Self> {
         // Whether a member reads the group's retries depends on the kind of the client.
         let own = data.subscription_data_set.iter().filter(|it| !it.topic.starts_with(RETRY_PREFIX));
-        let own: BTreeSet<(&str, String)> = own.map(|it| (&*it.topic, expression(it))).collect();
+        let own: BTreeSet<(&str, String)> = own.map(|it| (&*it.topic, expression(it))).collect_tree();
         if own.is_empty() {
             return None;
         }
@@ -57,7 +58,7 @@ fn expression(data: &SubscriptionData) -> String {
     if !is_tag(&data.expression_type) {
         return text.to_owned();
     }
-    let tags: BTreeSet<&str> = text.split("||").map(str::trim).filter(|tag| !tag.is_empty()).collect();
+    let tags: BTreeSet<&str> = text.split("||").map(str::trim).filter(|tag| !tag.is_empty()).collect_tree();
     if tags.is_empty() { "*".to_owned() } else { tags.into_iter().collect::<Vec<_>>().join(" || ") }
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::broker::filter::is_tag;
+use crate::collect::CollectTree as _;
 use crate::wire::body::heartbeat::SubscriptionData;
 
 /// Tag expressions by topic, without those that select all messages.
@@ -21,7 +22,7 @@ impl MemberTags {
         let filtered = subscriptions
             .iter()
             .filter(|it| is_tag(&it.expression_type) && !matches!(it.sub_string.trim(), "" | "*"));
-        let own: ByTopic = filtered.map(|it| (it.topic.clone(), it.sub_string.clone())).collect();
+        let own: ByTopic = filtered.map(|it| (it.topic.clone(), it.sub_string.clone())).collect_tree();
         let shared = self.0.values().next().filter(|first| ***first == own).cloned();
         self.0.insert(peer, shared.unwrap_or_else(|| Arc::new(own)));
     }

@@ -35,6 +35,7 @@ use crate::broker::name::{TIMER_TOPIC, TRANS_HALF_TOPIC};
 use crate::broker::refusal::illegal;
 use crate::broker::{Broker, fit};
 use crate::clock::Alarm;
+use crate::collect::CollectTree as _;
 use crate::config::keys::BrokerKeys;
 use crate::os::FileExt as _;
 use crate::remoting::{CodedRefusal, Refusal};
@@ -370,7 +371,7 @@ fn metrics_of(state: &State) -> String {
     let metric = |(topic, (count, time_stamp)): (&String, &(i64, i64))| {
         (topic.clone(), Metric { count: *count, time_stamp: *time_stamp })
     };
-    let timing_count = state.waiting.counts().iter().map(metric).collect();
+    let timing_count = state.waiting.counts().iter().map(metric).collect_tree();
     fastjson::to_string(&Metrics { data_version: state.version, timing_count })
 }
 

@@ -11,6 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::broker::{Broker, name};
+use crate::collect::CollectTree as _;
 use crate::raft::{RowChange, Rows, Tables};
 use crate::store::timer::TimerProgress;
 use crate::store::{PhysicalOffset, QueueOffset};
@@ -196,7 +197,7 @@ fn read<T: DeserializeOwned>(rows: &Rows, table: &str) -> BTreeMap<String, T> {
         });
         Some((name.to_owned(), value.ok()?))
     };
-    of_table(rows, table).filter_map(row).collect()
+    of_table(rows, table).filter_map(row).collect_tree()
 }
 
 /// Returns the rows of a table that are new or changed since `before`; `None` if a row was removed.

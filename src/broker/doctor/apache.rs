@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::{Look, Symptom, subject};
 use crate::broker::filter::is_tag;
+use crate::collect::CollectTree as _;
 use crate::escape::shell_word;
 use crate::remoting::Protocol;
 use crate::wire::message::{MessageRecord, property_name};
@@ -53,8 +54,10 @@ pub(super) fn topic_needs_type(look: &Look<'_>) -> Vec<Symptom> {
         let topic = &config.topic_name;
         // The producer group of a gRPC client is its topic.
         let members = look.broker.producers.members(topic).into_iter();
-        let senders: BTreeSet<_> =
-            members.filter(|it| it.peer.protocol() == Protocol::Grpc).map(|it| it.peer.address()).collect();
+        let senders: BTreeSet<_> = members
+            .filter(|it| it.peer.protocol() == Protocol::Grpc)
+            .map(|it| it.peer.address())
+            .collect_tree();
         if senders.is_empty() {
             continue;
         }

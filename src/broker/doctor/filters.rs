@@ -10,6 +10,7 @@ use crate::broker::client::Subscription;
 use crate::broker::filter::Filter;
 use crate::broker::filter::tag::TagFilter;
 use crate::broker::outstanding::messages;
+use crate::collect::CollectTree as _;
 use crate::store::QueueEntry;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::fields::shorten;
@@ -136,7 +137,7 @@ impl Look<'_> {
                 .then(|| self.record(entry))??;
             MessageRecord::decode(&bytes).ok()?.property(property_name::TAGS).map(str::to_owned)
         };
-        entries.iter().filter_map(of_code).take(RECORDS_MAX).collect()
+        entries.iter().filter_map(of_code).take(RECORDS_MAX).collect_tree()
     }
 
     /// Returns the names of the properties of these messages.

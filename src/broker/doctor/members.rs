@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::{Look, Symptom, listed, subject};
 use crate::broker::client::{ConsumerGroup, Member};
+use crate::collect::CollectTree as _;
 use crate::escape::shell_operand;
 use crate::remoting::Protocol;
 use crate::wire::body::heartbeat::{ConsumeType, MessageModel};
@@ -128,7 +129,8 @@ pub(super) fn idle_consumers(look: &Look<'_>) -> Vec<Symptom> {
         return Vec::new();
     }
     look.in_groups(|name, group| {
-        let consumers: BTreeSet<&str> = group.members.values().map(|member| &*member.client_id).collect();
+        let consumers: BTreeSet<&str> =
+            group.members.values().map(|member| &*member.client_id).collect_tree();
         let (topic, queues) = most_queues(look, name, group)?;
         let idle = consumers.len().checked_sub(queues).filter(|idle| *idle > 0)?;
         let idle = match idle {

@@ -9,6 +9,7 @@ use crate::broker::event::What;
 use crate::broker::message::timeline::meant_for;
 use crate::broker::name::{RETRY_PREFIX, dlq_topic};
 use crate::broker::outstanding::messages;
+use crate::collect::CollectTree as _;
 use crate::escape::{shell_operand, shell_word};
 use crate::store::QueueOffset;
 use crate::wire::body::heartbeat::{ConsumeFromWhere, ConsumeType, MessageModel};
@@ -86,7 +87,7 @@ fn miss(committed: i64, begin: i64, end: i64) -> Option<Miss> {
 pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Symptom> {
     let mut all = Vec::new();
     for group in &look.groups {
-        let progress: BTreeMap<_, _> = look.broker.offsets.of_group(group).into_iter().collect();
+        let progress: BTreeMap<_, _> = look.broker.offsets.of_group(group).into_iter().collect_tree();
         for (topic, progress) in
             progress.into_iter().filter(|(topic, _)| look.broker.topics.get(topic).is_some())
         {
@@ -217,7 +218,7 @@ fn who_failed(look: &Look<'_>, group: &str) -> Vec<String> {
     let failed = events
         .all()
         .filter(|(event, names)| matches!(event.what, What::Failed { .. }) && *names.group == *group);
-    let clients: BTreeSet<String> = failed.map(|(_, names)| names.client.to_string()).collect();
+    let clients: BTreeSet<String> = failed.map(|(_, names)| names.client.to_string()).collect_tree();
     clients.into_iter().take(CLIENTS_MAX).collect()
 }
 

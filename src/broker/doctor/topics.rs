@@ -8,6 +8,7 @@ use super::limits::{Skipped, WorkBudget};
 use super::{Look, Symptom, meant, subject};
 use crate::broker::outstanding::messages;
 use crate::broker::topic::queue_ids;
+use crate::collect::CollectTree as _;
 use crate::wire::message::MessageRecord;
 use rmq_lite_text::coded;
 
@@ -83,7 +84,7 @@ impl Look<'_> {
                 .into_iter()
                 .map(|delayed| delayed.message.topic)
                 .chain(half.messages.into_iter().map(|half| half.message.topic))
-                .collect();
+                .collect_tree();
             empty.retain(|it| !waiting.contains(&it.topic));
         }
         let (unread, budget) = (self.unread().map(|it| &*it.topic).collect::<Vec<_>>(), WorkBudget::new());

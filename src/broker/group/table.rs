@@ -18,6 +18,7 @@ use crate::broker::name::changed::ChangedNames;
 use crate::broker::persist::{self, PersistError};
 use crate::broker::topic::QUEUES_MAX;
 use crate::clock::Clock;
+use crate::collect::CollectTree as _;
 use crate::wire::body::data_version::DataVersion;
 use crate::wire::body::group::{SimpleSubscriptionData, SubscriptionGroupConfig, SubscriptionGroupWrapper};
 use crate::wire::fields::shown;
@@ -233,7 +234,7 @@ impl SubscriptionGroupTable {
         SubscriptionGroupWrapper {
             data_version: state.version,
             forbidden_table: state.forbidden.clone(),
-            subscription_group_table: table.collect(),
+            subscription_group_table: table.collect_tree(),
         }
     }
 

@@ -18,6 +18,7 @@ use crate::broker::name::{
     is_system_group,
 };
 use crate::broker::retry::resent::ResentFinder;
+use crate::collect::CollectTree as _;
 use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::body::heartbeat::MessageModel;
 use crate::wire::fields::shorten;
@@ -460,7 +461,8 @@ impl<'a> StateReader<'a> {
             let online = broker.consumers.groups_of_topic(topic).into_iter();
             let named = online.chain(broker.offsets.groups_of_topic(topic)).map(Arc::from);
             let owner = topic.strip_prefix(DLQ_PREFIX).map(Arc::from);
-            let all: BTreeSet<Arc<str>> = named.chain(broker.events.readers(topic)).chain(owner).collect();
+            let all: BTreeSet<Arc<str>> =
+                named.chain(broker.events.readers(topic)).chain(owner).collect_tree();
             all.into_iter().filter(|group| !is_system_group(group)).collect()
         };
         self.readers.insert(topic.to_owned(), readers.clone());

@@ -20,6 +20,7 @@ use crate::broker::name::{
     TRANS_HALF_TOPIC, is_system_group,
 };
 use crate::broker::{Broker, transaction};
+use crate::collect::CollectTree as _;
 use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::message::{self, MessageRecord, property_name};
 
@@ -128,7 +129,7 @@ impl Broker {
     /// Does the same, with the states of each message.
     pub(crate) fn timeline_reports(&self, topic: Option<&str>, key: &str) -> Vec<TimelineReport> {
         let (places, named) = self.places_and_id(topic, key);
-        let mut ids: BTreeSet<String> = named.into_iter().collect();
+        let mut ids: BTreeSet<String> = named.into_iter().collect_tree();
         let mut truncated = false;
         for place in &places {
             let records = self.store.query_message(place, key, RECORDS_MAX, 0, i64::MAX).records;
@@ -213,7 +214,7 @@ impl Broker {
             let of_a_group = name.starts_with(RETRY_PREFIX) || name.starts_with(DLQ_PREFIX);
             topic.map_or_else(|| !is_of_traces(name), |topic| topic == name || of_a_group)
         });
-        let places: BTreeSet<_> = known.chain(HIDDEN.map(str::to_owned)).collect();
+        let places: BTreeSet<_> = known.chain(HIDDEN.map(str::to_owned)).collect_tree();
         places.into_iter().collect()
     }
 
@@ -306,7 +307,7 @@ impl Broker {
         // Tools read messages as a system group, which is no consumption.
         readers.retain(|group| !is_system_group(group));
         let entries: BTreeMap<&str, _> =
-            readers.iter().map(|group| (&**group, self.events.entry(group, record))).collect();
+            readers.iter().map(|group| (&**group, self.events.entry(group, record))).collect_tree();
         let (offset, is_observed) = (record.queue_offset, self.events.has_observed(record.physical_offset));
         let mut seen = BTreeSet::new();
         let mut add = |at_ms, what, group: &str, client: Option<SocketAddr>| {

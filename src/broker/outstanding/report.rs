@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rmq_lite_protocol::extension::progress::{ALL_GROUPS, GroupProgress, ProgressReport};
 
 use crate::broker::Broker;
+use crate::collect::CollectTree as _;
 use crate::remoting::Protocol;
 use crate::wire::body::heartbeat::ConsumeType;
 
@@ -21,13 +22,13 @@ impl Broker {
         let popped = self.popped();
         let lags = |group: &str| {
             let read = self.topics_read_by(group).into_iter().map(|read| read.config.topic_name.clone());
-            let topics: BTreeSet<String> = read.chain(self.offsets.topics_of_group(group)).collect();
+            let topics: BTreeSet<String> = read.chain(self.offsets.topics_of_group(group)).collect_tree();
             let of_topic = |topic: String| {
                 let queues = self.queue_lags(&popped, group, &*self.topics.get(&topic)?).into_iter();
                 let lags = queues.map(|(queue_id, lag)| (queue_id, lag.messages)).filter(|(_, lag)| *lag > 0);
-                Some((topic, lags.collect()))
+                Some((topic, lags.collect_tree()))
             };
-            topics.into_iter().filter_map(of_topic).collect()
+            topics.into_iter().filter_map(of_topic).collect_tree()
         };
         let figures = self.outstanding(&names).into_iter().zip(self.group_conditions(&names));
         let groups = names.iter().zip(figures).map(|(name, (left, condition))| {
@@ -48,13 +49,13 @@ impl Broker {
         let report = ProgressReport {
             skew_ms: self.clock.skew_ms(),
             scale: self.clock.rate(),
-            groups: groups.collect(),
+            groups: groups.collect_tree(),
             messages_in: self
                 .stats
                 .topics()
                 .iter()
                 .map(|(topic, stats)| (topic.to_string(), stats.stored().0))
-                .collect(),
+                .collect_tree(),
         };
         report.put_into(table);
     }

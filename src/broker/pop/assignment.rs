@@ -17,6 +17,7 @@ use crate::broker::persist::{self, PersistError};
 use crate::broker::refusal::{client_body, needed};
 use crate::broker::topic::perm;
 use crate::broker::{Broker, GROUPS_FILE, REQUEST_MODES_FILE};
+use crate::collect::CollectTree as _;
 use crate::config::keys;
 use crate::remoting::{Answer, Call, Outcome, Protocol, Refusal};
 use crate::wire::body::heartbeat::MessageModel;
@@ -201,7 +202,7 @@ impl Broker {
     pub(crate) fn queues_of_grpc_members(&self, group: &str, topic: &TopicConfig) -> Option<Vec<i32>> {
         let protocols: BTreeMap<String, Protocol> = self.consumers.with_group(group, |group| {
             let members = group.members.values().map(|it| (it.client_id.clone(), it.peer.protocol()));
-            group.has_remoting_members().then(|| members.collect())
+            group.has_remoting_members().then(|| members.collect_tree())
         })??;
         // Members that pop own no queue.
         if self.is_set_to_pop(&topic.topic_name, group) {
@@ -256,10 +257,10 @@ fn assign(
         return None;
     }
     if asked.message_model == MessageModel::Broadcasting || !broker.keys().server_load_balancer_enable {
-        return Some(queues.into_iter().collect());
+        return Some(queues.into_iter().collect_tree());
     }
     let group = broker.consumers.group(&asked.consumer_group)?;
-    let clients: BTreeSet<String> = group.members.into_values().map(|member| member.client_id).collect();
+    let clients: BTreeSet<String> = group.members.into_values().map(|member| member.client_id).collect_tree();
     let clients: Vec<String> = clients.into_iter().collect();
     let strategy = strategy(&asked.strategy_name)?;
     let Some(at) = clients.iter().position(|client| *client == asked.client_id) else {
@@ -267,17 +268,17 @@ fn assign(
     };
     let own = |at: usize| strategy(at, clients.len(), queues.len()).into_iter().map(|at| queues[at].clone());
     if mode.mode == MessageRequestMode::Pull {
-        return Some(own(at).collect());
+        return Some(own(at).collect_tree());
     }
     let share = usize::try_from(mode.pop_share_queue_num).unwrap_or_default();
     if share == 0 || share + 1 >= clients.len() {
         let any = |queue: &MessageQueue| MessageQueue { queue_id: -1, ..queue.clone() };
-        return Some(queues.iter().map(any).collect());
+        return Some(queues.iter().map(any).collect_tree());
     }
     if clients.len() > queues.len() {
-        return Some(queues.get(at % queues.len().max(1)).cloned().into_iter().collect());
+        return Some(queues.get(at % queues.len().max(1)).cloned().into_iter().collect_tree());
     }
-    Some((at..=at + share).flat_map(|at| own(at % clients.len())).collect())
+    Some((at..=at + share).flat_map(|at| own(at % clients.len())).collect_tree())
 }
 
 /// Returns the numbers of the queues that member `at` of so many gets of so many.

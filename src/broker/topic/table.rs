@@ -22,6 +22,7 @@ use crate::broker::name::changed::ChangedNames;
 use crate::broker::persist::{self, PersistError};
 use crate::broker::stats::TopicStats;
 use crate::clock::Clock;
+use crate::collect::CollectTree as _;
 use crate::store::QueueSlot;
 use crate::wire::body::data_version::DataVersion;
 use crate::wire::body::topic::{TopicConfig, TopicConfigSerializeWrapper, perm};
@@ -300,7 +301,7 @@ impl TopicTable {
         let state = self.state.lock();
         let all = self.all_locked(&state);
         let table = all.iter().map(|config| (config.topic_name.clone(), TopicConfig::clone(config)));
-        TopicConfigSerializeWrapper { data_version: state.version, topic_config_table: table.collect() }
+        TopicConfigSerializeWrapper { data_version: state.version, topic_config_table: table.collect_tree() }
     }
 
     /// Returns the topics that have changed since the last call, `None` for each deleted one; `None` if any may have changed.

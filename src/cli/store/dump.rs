@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::text::time;
 use super::{StorePlace, hold};
+use crate::collect::CollectTree as _;
 use crate::escape;
 use crate::store::offline::{IndexReader, LogPiece, LogReader, QueueTable, index_sizes, list, list_index};
 use crate::store::{Error, StoreOptions};
@@ -166,7 +167,7 @@ fn print_message(record: &MessageRecord<'_>, args: &DumpArgs, out: &mut impl Wri
             sys_flag: record.sys_flag,
             reconsume_times: record.reconsume_times,
             prepared_transaction_offset: record.prepared_transaction_offset,
-            properties: message::properties(properties).collect(),
+            properties: message::properties(properties).collect_tree(),
             body_bytes: record.body.len(),
             body: body.filter(|_| args.body).map(str::to_owned),
             body_hex: (args.body && body.is_none()).then(|| upper_hex(record.body)),

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::Check;
 use crate::broker::name::SCHEDULE_TOPIC;
+use crate::collect::CollectTree as _;
 use crate::store::Error;
 use crate::store::offline::list;
 use crate::store::timer::TimerCheckpoint;
@@ -51,7 +52,7 @@ impl Check<'_> {
         if path.exists() || with_suffix(&path, ".bak").exists() {
             let read = read_json::<TopicConfigSerializeWrapper>(&path);
             match read.or_else(|_| read_json::<TopicConfigSerializeWrapper>(&with_suffix(&path, ".bak"))) {
-                Ok(topics) => self.topics = Some(topics.topic_config_table.into_keys().collect()),
+                Ok(topics) => self.topics = Some(topics.topic_config_table.into_keys().collect_tree()),
                 Err(problem) => {
                     self.report.differs(
                         &path,

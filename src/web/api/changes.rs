@@ -22,6 +22,7 @@ use super::replication;
 use crate::broker::Broker;
 use crate::broker::admin::census::{Census, News};
 use crate::broker::doctor::PATIENCE;
+use crate::collect::CollectTree as _;
 use crate::web::{AppState, guard, read};
 
 /// How often versions are compared.
@@ -164,7 +165,7 @@ impl Watcher {
         fingerprint((
             self.writes.0.load(Ordering::Relaxed),
             (clock.rate().to_bits(), clock.travelled_ms()),
-            registered.map(|broker| (broker.broker_addr, broker.broker_id)).collect::<BTreeSet<_>>(),
+            registered.map(|broker| (broker.broker_addr, broker.broker_id)).collect_tree::<BTreeSet<_>>(),
             replication::progress(&self.state),
         ))
     }

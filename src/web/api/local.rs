@@ -20,6 +20,7 @@ use super::{broker_to_change, dead_letters, inside, running_broker};
 use crate::broker::client::connections::{consume_message_directly, get_consumer_running_info};
 use crate::broker::message::feed::{Feed, Interest, Position};
 use crate::broker::{Broker, group, send, topic, transaction};
+use crate::collect::CollectTree as _;
 use crate::remoting::{Call, CodedOutcome};
 use crate::web::{AppState, health, read};
 use crate::wire::body::running::{ConsumeMessageDirectlyResult, ConsumerRunningInfo};
@@ -199,7 +200,7 @@ impl Backend for LocalBackend {
         offsets: &'a [(QueueState, i64)],
     ) -> Reply<'a, ()> {
         let (group, topic) = (group.to_owned(), topic.to_owned());
-        let offsets = offsets.iter().map(|(queue, offset)| (queue.queue_id, *offset)).collect();
+        let offsets = offsets.iter().map(|(queue, offset)| (queue.queue_id, *offset)).collect_tree();
         Box::pin(async move {
             self.blocking(move |broker| broker.reset_offsets(&group, &topic, &offsets)).await?;
             self.flush_offsets(|cause| {

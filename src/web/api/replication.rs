@@ -17,6 +17,7 @@ use super::conditions::{Deadline, span};
 use super::extract::{InQuery, JsonBody};
 use super::{JsonResult, Resource, Shared};
 use crate::broker::Broker;
+use crate::collect::CollectTree as _;
 use crate::ha::throttle::LAG_MS_MAX;
 use crate::raft::{GroupStatus, Role};
 use crate::web::{AppState, Which, health};
@@ -240,7 +241,7 @@ fn replication_state(state: &AppState) -> Replication {
         Some((member.status().id, member.trouble()?))
     };
     Replication {
-        trouble_texts: (0..views.len()).filter_map(trouble_of).collect(),
+        trouble_texts: (0..views.len()).filter_map(trouble_of).collect_tree(),
         version: raft.as_ref().map(|group| crc32fast::hash(format!("{group:?}").as_bytes())),
         raft,
         master: broker_state(state, Which::Master, master_state),

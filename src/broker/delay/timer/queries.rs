@@ -8,6 +8,7 @@ use super::{State, Timers, read_new};
 use crate::broker::Broker;
 use crate::broker::delay::DuePosition;
 use crate::broker::name::{TIMER_TOPIC, is_system_topic};
+use crate::collect::CollectTree as _;
 use crate::store::QueueOffset;
 use crate::wire::message::{MessageRecord, property_name};
 
@@ -32,8 +33,9 @@ impl Timers {
     pub(crate) fn by_topic(&self, broker: &Broker) -> BTreeMap<String, usize> {
         let state = self.up_to_date(broker);
         let counts = state.waiting.counts().iter().filter(|(topic, _)| !is_system_topic(topic));
-        let mut counts: BTreeMap<String, usize> =
-            counts.map(|(topic, (count, _))| (topic.clone(), usize::try_from(*count).unwrap_or(0))).collect();
+        let mut counts: BTreeMap<String, usize> = counts
+            .map(|(topic, (count, _))| (topic.clone(), usize::try_from(*count).unwrap_or(0)))
+            .collect_tree();
         for offset in state.waiting.maybe_unwanted() {
             if let Some(entry) = broker.store.queue_entries(TIMER_TOPIC, 0, QueueOffset(offset), 1).pop()
                 && let Ok(Some(bytes)) = broker.store.read_record(entry.physical_offset)

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap, HashSet};
 
 use crate::broker::name::is_system_topic;
+use crate::collect::CollectTree as _;
 use crate::store::timer::TimerProgress;
 use crate::wire::message::MessageRecord;
 use crate::wire::message::property_name::{
@@ -218,7 +219,7 @@ impl Waiting {
         if self.cancelled.is_empty() && self.put_again.is_empty() {
             return Vec::new();
         }
-        let slots: BTreeSet<i64> = self.cancelled.iter().map(|(_, slot)| *slot).collect();
+        let slots: BTreeSet<i64> = self.cancelled.iter().map(|(_, slot)| *slot).collect_tree();
         let is_suspect = |timer: &Timer| {
             let earliest_slot = timer.due_ms.saturating_sub(self.slot_ms + APACHE_SLOT_MS);
             self.put_again.contains(&timer.offset)
