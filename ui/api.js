@@ -158,9 +158,8 @@ export const doctor = () => read('doctor');
 /** Tells where the open dead letters of a group came from. @param {string} group @returns {Promise<DeadLetterOrigins>} */
 export const letters = (group) => read(`dead-letters/${part(group)}`);
 
-/** Sends the open dead letters of a group again, or only those like this, which stay open. @param {string} group
- * @param {boolean} alone to nobody else @param {Record<string, string>} [like] @param {number} [max] @returns {Promise<Resent>} */
-export const resend = (group, alone, like, max) => change('POST', `dead-letters/${part(group)}/resend`, {only_to_group: alone, like, max});
+/** Resends dead letters of a group. @param {string} group @param {import('./api-types.js').ResendRequest} request @returns {Promise<Resent>} */
+export const resend = (group, request) => change('POST', `dead-letters/${part(group)}/resend`, request);
 
 /** Sets the open dead letters of a group aside. @param {string} group */
 export const purge = (group) => change('POST', `dead-letters/${part(group)}/purge`, {});

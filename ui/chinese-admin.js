@@ -65,7 +65,7 @@ export const admin = {
   'cluster-rejected': '{address} 返回 {code}：{remark}',
   'cluster-response-invalid': '无法解析 {address} 对请求 {code} 的响应：{cause}',
   'name-server-not-named': '未指定 NameServer',
-  'name-server-unreachable': '没有 NameServer 响应；请用 -n 指定：{cause}',
+  'name-server-unreachable': '无法连接任何 NameServer：{cause}',
   'name-server-rejected': 'NameServer 返回 {code}：{remark}',
   'name-server-response-invalid': '无法解析 NameServer 的响应：{cause}',
   'master-not-running': '{name} 的主节点未运行，从节点只读；请先启动主节点',

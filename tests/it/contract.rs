@@ -167,6 +167,7 @@ async fn every_operation_matches_the_openapi_document() {
     let mut streams = Vec::new();
     for (target, media_type, count) in [
         ("/events", "text/event-stream", 3),
+        ("/events?preview=true", "text/event-stream", 3),
         ("/events?changes=true", "text/event-stream", 1),
         ("/lesson", "text/event-stream", 1),
         ("/requests", "application/jsonl", 6),

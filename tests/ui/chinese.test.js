@@ -43,8 +43,8 @@ test('sentences within sentences are translated; values and unknown codes are no
   });
   const atLine = (cause) => coded('error-at-line', {line: 1, cause});
   for (const [sentence, expected] of [
-    [coded('unfinished-messages', {group: 'g', pending}), 'g 当前没有消费者，尚未处理完 6 条消息，0 条已投递给消费者'],
-    [coded('queue-of-topic', {topic: '$& {queue_id} no-retry', queue_id: 1}), '$& {queue_id} no-retry 的队列 1'],
+    [coded('unfinished-messages', {group: 'g', pending}), '消费者组“g”没有在线的消费者；待处理：6 条消息，0 条已投递给消费者'],
+    [coded('queue-of-topic', {topic: '$& {queue_id} no-retry', queue_id: 1}), '主题“$& {queue_id} no-retry”的队列 1'],
     [atLine(coded('of-a-later-release')), '第 1 行：English'],
     [coded('constructor'), 'English'],
     [{detail: 'from a proxy'}, 'from a proxy'],
@@ -62,10 +62,10 @@ test('the language that is chosen on the page counts for findings and refusals',
     await member.subscribe({billing: topic}, `${topic}@1`);
   }
   const page = await open();
-  await page.getByText('the members of billing do not subscribe to the same').waitFor();
+  await page.getByText('the consumers in group "billing" have different subscriptions').waitFor();
   await press(page, '中文');
-  await page.getByText('billing 各成员的订阅不一致：orders@1 订阅 orders 和 parcels@1 订阅 parcels').waitFor();
-  await page.getByText('请让同组成员订阅相同的主题').waitFor();
+  await page.getByText('消费者组“billing”的订阅关系不一致：“orders@1”订阅 orders 和 “parcels@1”订阅 parcels').waitFor();
+  await page.getByText('请让同组消费者订阅相同的主题').waitFor();
   for (const [hash, refusal] of [['#/groups/nobody', '消费者组“nobody”不存在'], ['#/messages?sql=(a>1', 'SQL92：表达式无效。括号未闭合：第 5 个字符，位于末尾']]) {
     await visit(page, hash);
     await page.getByText(refusal, {exact: true}).waitFor();
@@ -85,8 +85,8 @@ test('the language that is chosen on the page counts for findings and refusals',
   const cluster = await open({origin: await outside(t), language: 'zh-CN', hash: '#/topics/ordes'});
   await cluster.getByText('主题“ordes”不存在；是否想输入“orders”？').waitFor();
   await press(cluster, 'English');
-  await cluster.getByText('topic "ordes" does not exist; did you mean orders?').waitFor();
+  await cluster.getByText('topic "ordes" does not exist; did you mean "orders"?').waitFor();
   assert.deepEqual(complaints, []);
   await stop();
-  await order('{}', '服务器没有应答');
+  await order('{}', '服务没有响应');
 });

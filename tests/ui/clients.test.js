@@ -36,23 +36,31 @@ async function reader(group, topic, how = 'consume') {
   await java(`${how} ${group} ${topic} ${ports.broker}`);
 }
 
+/** Moves the pointer and the focus away, because lists freeze under them. */
+async function leave() {
+  await page.mouse.move(0, 0);
+  await page.evaluate(() => document.activeElement.blur());
+}
+
 /** Presses a button, fills in the dialog that it opens, and confirms. */
 async function answer(opener, confirm, fill = () => {}, within = page) {
   await press(within, opener);
   const dialog = page.getByRole('dialog');
   await fill(dialog);
   await press(dialog, confirm);
-  if (confirm === 'Send' || opener === 'Send those looked for') {
-    await dialog.getByText(/^Sent: |were sent again/).waitFor();
+  if (confirm === 'Send') {
+    await dialog.getByText(/^Sent message/).waitFor();
     await press(dialog, 'Close');
   }
   await dialog.waitFor({state: 'detached'});
+  await leave();
 }
 
 /** Presses a button, and waits until the server has done it. */
 async function order(name, within = page) {
   const [done] = await Promise.all([page.waitForResponse((response) => response.request().method() !== 'GET'), press(within, name)]);
   assert.equal(done.status(), 200, name);
+  await leave();
 }
 
 const idOf = async (key) => (await told(`timeline?key=${key}`))[0].id;
@@ -76,20 +84,20 @@ after(async () => {
 });
 
 test('a topic is made, changed, emptied, written to and deleted', async () => {
-  await answer('New topic', 'Make it', async (dialog) => {
+  await answer('Create topic', 'Create', async (dialog) => {
     await dialog.getByLabel('Name').fill('parts');
     await dialog.getByLabel('Queues').fill('1');
   });
   await java('queues parts', /^1$/);
   await java('send parts emptied');
-  await answer('Empty', 'Empty');
+  await answer('Empty topic', 'Empty topic');
   await answer('Send a message', 'Send', (dialog) => dialog.getByLabel('Body').fill('typed'));
   await java('consume stock parts');
   await gets('stock', 'typed');
   await java('stop stock');
   await answer('Settings', 'Save', (dialog) => dialog.getByLabel('Queues').fill('3'));
   await java('queues parts', /^3$/);
-  await answer('Delete', 'Delete');
+  await answer('Delete topic', 'Delete topic');
   await java('queues parts', /No topic route info/);
 });
 
@@ -99,25 +107,28 @@ test('a member tells of itself, consumes what it is given, goes back, and is dis
   await gets('billing', 'a', 'b');
   await visit(page, '#/groups/billing');
   await page.getByText(/^java .*, remoting, 127/).waitFor();
-  await panel(page, 'clients').getByText('last read orders, queue 0').waitFor();
+  await panel(page, 'clients').getByText('last read: orders queue 0').waitFor();
   await answer(/@billing/, 'Close', async (dialog) => {
-    await dialog.getByText(/^orders, queue 0/).waitFor();
-    await dialog.getByText('Its threads').click();
+    await dialog.getByText(/^orders queue 0/).waitFor();
+    await dialog.getByText('Thread stacks').click();
     await dialog.getByText('ConsumeMessageThread').waitFor();
-    await dialog.getByLabel('Have it consume').fill(await idOf('a'));
-    await order('Consume it');
+    await dialog.getByLabel('ID of a message').fill(await idOf('a'));
+    await order('Deliver');
   });
   await gets('billing', 'a');
   await until('the consumer has committed', async () => (await told('groups/billing')).lag === 0);
-  await answer('Reset offsets', 'Go on there', async (dialog) => {
-    await dialog.getByLabel('At an offset').check();
-    await dialog.getByLabel('Offset', {exact: true}).fill('1');
-    await dialog.getByText('1 message comes again.').waitFor();
+  await answer('Reset offsets', 'Reset offsets', async (dialog) => {
+    await dialog.getByLabel('Offset', {exact: true}).check();
+    await dialog.getByLabel('Offset of the next').fill('1');
+    await dialog.getByText('1 message will be redelivered.').waitFor();
   });
   await gets('billing', 'b');
   await until('it has committed again', async () => (await told('groups/billing')).lag === 0);
   const {clients: [{address}]} = await told('groups/billing');
-  await answer(/@billing/, 'Disconnect it');
+  await answer(/@billing/, 'Disconnect', (dialog) => press(dialog, 'Disconnect'));
+  // The row of a consumer that has gone stays while it has the pointer or the focus.
+  await page.reload();
+  await panel(page, 'clients').waitFor();
   await page.getByText(address).waitFor({state: 'detached'});
   await java('stop billing');
 });
@@ -125,19 +136,19 @@ test('a member tells of itself, consumes what it is given, goes back, and is dis
 test('a group that is offline skips, takes that back, is copied and deleted', async () => {
   await change('POST', 'groups/billing/offsets', {topic: 'orders', to: 'end'});
   await java('send orders c');
-  const skip = () => answer('Reset offsets', 'Go on there', async (dialog) => {
-    await dialog.getByLabel('After the last message').check();
-    await dialog.getByText('1 message is skipped.').waitFor();
+  const skip = () => answer('Reset offsets', 'Reset offsets', async (dialog) => {
+    await dialog.getByLabel('Latest').check();
+    await dialog.getByText('1 message will be skipped.').waitFor();
   });
   await skip();
   await order('Undo');
   for (const name of ['audit', 'archive']) {
-    await answer('Copy', 'Make it', (dialog) => dialog.getByLabel('Name').fill(name));
+    await answer('Clone group', 'Create', (dialog) => dialog.getByLabel('Name').fill(name));
     await page.getByRole('heading', {name, exact: true}).waitFor();
   }
   await skip();
   await visit(page, '#/groups/billing');
-  await answer('Delete', 'Delete');
+  await answer('Delete group', 'Delete group');
   await java('send orders d');
   for (const [group, bodies] of Object.entries({audit: 'cd', archive: 'd', billing: 'abcd'})) {
     await java(`consume ${group} orders`);
@@ -154,18 +165,18 @@ test('dead letters say why, and are set aside, sent again, chosen and edited', a
     await page.getByText(tally).waitFor();
   };
   await die('1 open of 1', 'dead-1');
-  await page.getByText('Why').click();
+  await page.locator('.listed .opens').click();
   await page.locator('.steps tr', {hasText: 'delivered'}).getByText((await told('groups/printers')).clients[0].address).waitFor();
-  await answer('Set aside', 'Set aside');
+  await answer('Purge', 'Purge');
   await die('1 open of 2', 'dead-2');
-  await answer('Send again', 'Send to invoices');
+  await answer('Resend all', 'Resend to topic "invoices"');
   await gets('printers', 'dead-2');
   await die('2 open of 4', 'dead-3', 'dead-4');
   await visit(page, '#/letters/printers?key=dead-4');
-  await answer('Send those looked for', 'Send to printers only');
+  await answer('Resend matching', 'Resend to group "printers" only');
   await gets('printers', 'dead-4');
-  await page.locator('.when a').click();
-  await answer('Send it again', 'Send', (dialog) => dialog.getByLabel('Body').fill('mended'));
+  await page.locator('.listed .opens').click();
+  await answer('Send a copy', 'Send', (dialog) => dialog.getByLabel('Body').fill('mended'));
   await gets('printers', 'mended');
 });
 
@@ -179,12 +190,12 @@ test('transactions are rolled back, committed, and asked about', async () => {
   });
   await visit(page, '#/waiting');
   await answer('Roll back', 'Roll back', undefined, row(page, 'halves', 'dropped'));
-  for (const key of ['kept', 'by-hand']) await order('Commit', row(page, 'halves', key));
-  await order('Ask now', row(page, 'halves', 'asked'));
+  for (const key of ['kept', 'by-hand']) await answer('Commit', 'Commit', undefined, row(page, 'halves', key));
+  await order('Check now', row(page, 'halves', 'asked'));
   await gets('ledger', 'kept', 'by-hand', 'asked');
   await visit(page, `#/messages/${await idOf('asked')}`);
   assert.deepEqual((await page.locator('.sequence span').allTextContents()).slice(0, 8),
-    ['half', 'begins', 'checked', 'done', 'committed', 'noted', 'stored', 'delivered']);
+    ['half message', 'run', 'transaction check', 'succeeded', 'committed', 'recorded', 'stored', 'delivered']);
 });
 
 test('delayed messages and retries come now, never, or when the clock is moved', async () => {
@@ -196,26 +207,26 @@ test('delayed messages and retries come now, never, or when the clock is moved',
     await change('POST', 'messages', {topic: 'payments', body: `timer-${end}`, keys: [`timer-${end}`], delay: '2h'});
   }
   for (const kind of ['retry', 'level', 'timer']) {
-    await answer('Cancel', 'Never deliver it', undefined, row(page, 'delayed', `${kind}-never`));
-    await order('Deliver now', row(page, 'delayed', `${kind}-now`));
+    await answer('Cancel', 'Cancel delivery', undefined, row(page, 'delayed', `${kind}-never`));
+    await answer('Deliver now', 'Deliver now', undefined, row(page, 'delayed', `${kind}-now`));
     await gets('ledger', `${kind}-now`);
   }
   assert.equal((await told('groups/ledger')).delayed, 0);
   for (const [body, level] of [['ten', 14], ['twenty', 15], ['thirty', 16], ['last', 18]]) await java(`send payments ${body} ${level}`);
-  await order('Go there', row(page, 'delayed', 'ten'));
+  await answer('Advance clock', 'Advance the clock', undefined, row(page, 'delayed', 'ten'));
   await gets('ledger', 'ten');
   await visit(page, '#/lab');
-  await page.getByText(/^Due next: twenty for payments/).waitFor();
-  await order('To the next delayed message');
+  await page.getByText(/^Next due in .*: twenty in topic "payments"/).waitFor();
+  await order('Advance to next delayed message');
   await gets('ledger', 'twenty');
-  await page.getByLabel('Let pass').fill('3h');
-  await order('Go');
+  await page.getByLabel('Advance by').fill('3h');
+  await order('Advance');
   await gets('ledger', 'thirty', 'last');
-  await order('Stand still');
+  await order('Freeze clock');
   await java('send payments minute 5');
-  await order('60 times as fast');
+  await order('60× speed');
   await gets('ledger', 'minute');
-  await order('Run as usual');
+  await order('Normal speed');
   assert.equal((await told('topics/%25RETRY%25ledger')).messages, 1, 'only retry-now came back');
 });
 
@@ -225,15 +236,15 @@ test('retries of a POP consumer come now, never, or at their time', async () => 
   for (const body of ['retry-cancelled', 'retry-early', 'retry-due']) {
     await java(`send routes ${body}`);
     await gets('couriers', body);
-    await row(page, 'delayed', body).getByText('retry 1 of couriers').waitFor();
+    await row(page, 'delayed', body).getByText('retry 1 for couriers').waitFor();
   }
   const stranger = {topic: 'routes', group: 'ledger', end: 'cancel'};
   await assert.rejects(change('POST', `delayed/${await idOf('retry-due')}`, stranger), {actual: 404});
-  await answer('Cancel', 'Never deliver it', undefined, row(page, 'delayed', 'retry-cancelled'));
-  await order('Deliver now', row(page, 'delayed', 'retry-early'));
+  await answer('Cancel', 'Cancel delivery', undefined, row(page, 'delayed', 'retry-cancelled'));
+  await answer('Deliver now', 'Deliver now', undefined, row(page, 'delayed', 'retry-early'));
   await gets('couriers', 'retry-early');
   await until('only one is left', async () => (await told('groups/couriers')).outstanding === 1);
-  await order('Go there', row(page, 'delayed', 'retry-due'));
+  await answer('Advance clock', 'Advance the clock', undefined, row(page, 'delayed', 'retry-due'));
   await gets('couriers', 'retry-due');
   assert.equal((await told('topics/%25RETRY%25couriers_routes')).messages, 2);
   await java('stop couriers');
@@ -241,12 +252,12 @@ test('retries of a POP consumer come now, never, or at their time', async () => 
 
 test('a fault strikes until it is removed', async () => {
   await visit(page, '#/lab');
-  await page.getByLabel('A new one').fill('{"name": "no", "at": {"request": "SEND_MESSAGE"}, "then": {"code": "MESSAGE_ILLEGAL"}}');
-  await order('Add fault');
+  await page.getByLabel('New fault').fill('{"name": "no", "at": {"request": "SEND_MESSAGE"}, "then": {"code": "MESSAGE_ILLEGAL"}}');
+  await order('Inject fault');
   await java('send payments refused', /CODE: 13/);
   await page.reload();
   await panel(page, 'faults').getByRole('cell', {name: '1', exact: true}).waitFor();
-  await order('Remove no');
+  await order('Remove fault "no"');
   await java('send payments taken');
   await gets('ledger', 'taken');
 });
@@ -256,8 +267,8 @@ test('an ordered queue shows who has its lock, and what holds it up', async () =
   for (const body of ['stuck', 'behind']) await java(`send parcels ${body}`);
   await gets('delivery', 'stuck');
   await visit(page, '#/topics/parcels?view=lanes');
-  await page.locator('.lane').getByText(/in order, by .*@delivery.* until \d/).waitFor();
-  await page.getByRole('link', {name: 'the next one waits'}).click();
+  await page.locator('.lane').getByText(/locked by .*@delivery.* until \d/).waitFor();
+  await page.getByRole('link', {name: 'next message pending'}).click();
   await panel(page, 'body').getByText('stuck').waitFor();
 });
 
@@ -276,13 +287,13 @@ test('every page is fit for everybody, in both languages and both lights, on a d
     assert.equal(await shown.locator('html').getAttribute('lang'), look.language === 'zh-CN' ? 'zh-CN' : 'en');
     for (const [name, path] of Object.entries(pages)) {
       await visit(shown, `#/${path}`);
-      if (name === 'letters') await shown.locator('.preview summary').first().click().then(() => shown.locator('.steps').waitFor());
+      if (name === 'letters') await shown.locator('.listed .opens').first().click().then(() => shown.locator('.steps').waitFor());
       if (name === 'clients') await shown.locator('[aria-pressed]').click();
       if (name === 'live') await shown.getByText(/listening|监听中/).waitFor();
       if (name === 'live' || name === 'clients') {
         const isListed = () => shown.locator('.listed').waitFor({timeout: 1000}).then(() => true, () => false);
         await until('a send is listed', () => java('send invoices x').then(isListed));
-        await shown.locator('[aria-pressed]').click();
+        await shown.locator('[aria-pressed], .pause').click();
       }
       faults.push(...await inspect(shown, `${look.scheme}-${look.width}-${name}`));
       if (name === 'topic' || name === 'group') {
@@ -301,7 +312,7 @@ test('replication is held back, and slave and master are stopped and started', a
   await panel(page, 'brokers').getByText('slave 1').waitFor();
   await visit(page, '#/lab');
   for (const [harm, outcome, remedy] of [
-    ['Hold replication back', /FLUSH_SLAVE_TIMEOUT/, 'Let replication go on'],
+    ['Pause replication', /FLUSH_SLAVE_TIMEOUT/, 'Resume replication'],
     ['Stop the slave', /SLAVE_NOT_AVAILABLE|FLUSH_SLAVE_TIMEOUT/, 'Start the slave'],
     ['Stop the master', /^failed/, 'Start the master'],
   ]) {

@@ -204,10 +204,10 @@ test('queues are lanes, and what is in two of them has no order', async () => {
   const lanes = panel(page, 'messages').locator('.lane');
   await lanes.getByRole('link').nth(2).waitFor();
   assert.deepEqual([await lanes.count(), await lanes.getByRole('link').allInnerTexts()], [1, ['order-1 made', 'order-1 paid', 'order-1 sent']]);
-  assert.equal(await page.getByText('have no order').count(), 0);
+  assert.equal(await page.getByText('are not ordered').count(), 0);
   // As a producer does that sends round robin.
   for (let at = 0; at < 4; at += 1) await change('POST', 'messages', {topic: 'steps', body: `${at}`, keys: ['order-2'], queue_id: at});
-  await page.getByText(/^order-2 is in \d queues, so its messages have no order\.$/).waitFor();
+  await page.getByText(/^Key "order-2" is in \d queues, so its messages are not ordered\.$/).waitFor();
   for (let at = 0; at < 4; at += 1) await change('POST', 'messages', {topic: 'steps', body: `${at}`, keys: ['order-3'], queue_id: at, properties: {city: 'Ulm'}});
   for (const key of ['order-2', 'order-3']) await page.getByText(new RegExp(`^${key}: queues \\d, \\d`)).waitFor();
   await shoot(page, 'lanes');

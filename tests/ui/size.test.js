@@ -16,7 +16,9 @@ test('an idle page asks for nothing, and learns what another administrator chang
   page.on('request', (request) => {
     requests += 1;
     unanswered.add(request);
-  }).on('requestfinished', (request) => unanswered.delete(request));
+  }).on('requestfinished', (request) => unanswered.delete(request))
+    // The mocked clock makes requests time out.
+    .on('requestfailed', (request) => unanswered.delete(request));
   await page.goto(ports.web);
   await page.getByText('No topics yet.').waitFor();
   await run(BIN, ['topic', 'create', 'theirs', '-n', ports.namesrv]);
@@ -51,25 +53,26 @@ test('2,000 topics and 500 groups are scrolled, searched and kept fresh', async 
     await page.locator('footer').scrollIntoViewIfNeeded();
     await row(page, list, last).waitFor();
     assert.equal(await panel(page, list).locator('tbody tr:not(.room)').count(), 150);
-    await page.getByLabel('Only with').fill(last);
+    await page.getByLabel('Filter by name').fill(last);
     await page.getByText(`1 of ${total}`).waitFor();
   }
   await visit(page, '#/messages?body=needle');
   await change('POST', 'messages', {topic: 'load-01234', body: 'a needle'});
-  await row(page, 'messages', 'load-01234').waitFor();
+  await panel(page, 'messages').getByText('load-01234').waitFor();
   await page.getByLabel('Topic', {exact: true}).fill('load-0199');
   await page.locator('option[value="load-01999"]').waitFor({state: 'attached'});
   assert.equal(await page.locator('option').count(), 10);
   await page.getByLabel('Topic', {exact: true}).fill('load-01999');
   await page.keyboard.press('Enter');
-  await page.getByText('None.', {exact: true}).waitFor();
-  await page.getByLabel('Find topics').fill('load-01998');
+  await page.getByText('No messages match.', {exact: true}).waitFor();
+  await page.getByLabel('Search topics').fill('load-01998');
   await row(page, 'topics', 'load-01998').waitFor();
   await row(page, 'groups', 'group-00499').waitFor();
 
   await visit(page, '#/topics');
   await press(page, 'In/s');
-  const busiest = panel(page, 'topics').locator('tbody tr').first().filter({hasText: 'load-01500'}).locator('td:nth-child(3) span:not(.quiet)');
+  await page.mouse.move(0, 0);
+  const busiest = panel(page, 'topics').locator('tbody tr').first().filter({hasText: 'load-01500'}).locator('td:nth-child(6) span:not(.quiet)');
   await until('the busiest topic is the first', () => change('POST', 'messages', {topic: 'load-01500', body: 'x'}).then(() => busiest.count()));
   // The whole lists have 665 KB.
   assert.deepEqual((await Promise.all(answers)).filter(([, bytes]) => bytes > 100_000), []);
@@ -77,7 +80,7 @@ test('2,000 topics and 500 groups are scrolled, searched and kept fresh', async 
 
   await visit(page, '#/live');
   await page.getByText('listening').waitFor();
-  await until('the page skips a flood', () => send('load-00007', 5000).then(() => page.getByText('More has happened than is shown here.').count()));
+  await until('the page skips a flood', () => send('load-00007', 5000).then(() => page.getByText('some events were skipped').count()));
   await row(page, 'tail', 'load-00007').first().waitFor();
   assert.deepEqual(complaints, []);
   members.close();
@@ -88,7 +91,7 @@ test('a list of messages has 150 rows however far one scrolls, and the way back 
   await change('PUT', 'topics/deep', {queues: 1});
   await send('deep', 600);
   const page = await open({hash: '#/topics/deep'});
-  await press(page, 'Look further back');
+  await press(page, 'Load older messages');
   /** Scrolls to an end of the list; returns how many messages came into view, and the most rows that there were. */
   const scroll = (step, last) => page.evaluate(async ([step, last, limitMs]) => {
     const seen = new Set();
@@ -97,7 +100,7 @@ test('a list of messages has 150 rows however far one scrolls, and the way back 
       const rows = [...document.querySelectorAll('.listed tbody tr')];
       most = Math.max(most, rows.length);
       const inView = rows.filter((one) => one.getBoundingClientRect().bottom > 0 && one.getBoundingClientRect().top < innerHeight);
-      for (const one of inView) seen.add(Number(one.lastChild.textContent.split(' at ')[1]));
+      for (const one of inView) seen.add(Number(one.querySelector('.offset').textContent));
       if (!document.querySelector('.more:disabled')) scrollBy(0, step);
     }
     return {seen: seen.size, most};

@@ -134,7 +134,7 @@ pub struct Happening {
     pub step: Step,
     /// The message ID; null if it is unknown or the event is not about a message.
     pub id: Option<String>,
-    /// The topic that the message was sent to, if it may be delayed or retried in another one.
+    /// The topic that the message was sent to, if a delay or retry topic may be holding it.
     pub meant_for: Option<String>,
     /// How many messages were delivered at once.
     pub messages: Option<u32>,

@@ -30,7 +30,7 @@ const HALVES_AT_ONCE: usize = 256;
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "{T}Page"))]
 pub struct Pending<T> {
-    /// How many there are in all topics.
+    /// The total number in all topics.
     pub total: usize,
     /// The messages of this page, in the order in which they are due.
     pub messages: Vec<T>,

@@ -86,7 +86,7 @@ impl MessageState {
 pub struct FoundMessage {
     /// The message ID; the offset message ID if it has none.
     pub id: String,
-    /// The offset message ID, by which mqadmin finds it.
+    /// The offset message ID, as used by mqadmin.
     pub offset_id: String,
     /// The topic that it was sent to.
     pub topic: String,
@@ -98,7 +98,7 @@ pub struct FoundMessage {
     pub born_ms: i64,
     /// The store time, in milliseconds since 1970.
     pub stored_ms: i64,
-    /// Its tag.
+    /// The message tag.
     pub tag: Option<String>,
     /// Its keys.
     pub keys: Vec<String>,
@@ -108,7 +108,7 @@ pub struct FoundMessage {
     pub body: String,
     /// `base64` if the body is not text.
     pub body_encoding: &'static str,
-    /// Present and true if `body` is only the beginning.
+    /// Present and true if `body` is truncated.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     body_truncated: bool,
     /// How many times its consumption has failed.

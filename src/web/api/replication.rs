@@ -74,7 +74,7 @@ pub(crate) struct BrokerState<T> {
 pub(crate) struct MasterState {
     /// Its `brokerRole`.
     pub(crate) role: String,
-    /// The end of its commit log, in bytes.
+    /// The max offset of its commit log, in bytes.
     pub(crate) log_ends: i64,
     /// Whether replication is paused.
     pub(crate) paused: bool,
@@ -107,7 +107,7 @@ pub(crate) struct SlaveOfMaster {
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Slave"))]
 pub(crate) struct SlaveState {
-    /// The end of its commit log, in bytes.
+    /// The max offset of its commit log, in bytes.
     pub(crate) log_ends: i64,
     /// The replication address of the master that it follows.
     pub(crate) master: Option<String>,

@@ -18,7 +18,6 @@ use rmq_lite_admin::Problem;
 pub(crate) use schemars::JsonSchema as Described;
 
 use super::extract::{InPath, InQuery, JsonBody};
-use crate::collect::CollectTree as _;
 
 /// The media type of most bodies.
 pub(crate) const JSON: &str = "application/json";
@@ -159,7 +158,7 @@ impl<S: Clone + Send + Sync + 'static> Resource<S> {
 
     #[cfg(test)]
     pub(crate) fn into_operations(self) -> Vec<Operation> {
-        self.operations.into_iter().map(|(operation, _)| operation).collect_tree()
+        self.operations.into_iter().map(|(operation, _)| operation).collect()
     }
 
     fn last(&mut self) -> &mut Operation {

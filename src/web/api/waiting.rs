@@ -48,7 +48,7 @@ pub(super) fn resource() -> Resource {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct PendingQuery {
-    /// The most messages to return. Default: 100.
+    /// The maximum number of messages to return. Default: 100.
     #[cfg_attr(test, schemars(range(max = 1_000)))]
     max: Option<usize>,
     /// Only messages for this topic.

@@ -24,9 +24,9 @@ pub struct DeadLetters {
 pub struct DeadLetterOrigins {
     pub group: String,
     pub open: Option<i64>,
-    /// Of all open dead letters, except `unread` ones.
+    /// The original topics of all open dead letters, except those counted in `unread`.
     pub origins: Vec<Origin>,
-    /// Only from `rmq-lite console`, which reads at most 10,000 dead letters: how many more are open.
+    /// The number of open dead letters that were not read. Only in `rmq-lite console`, which reads at most 10,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unread: Option<i64>,
 }
@@ -35,10 +35,10 @@ pub struct DeadLetterOrigins {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Origin {
-    /// Null for dead letters that do not name it; they can be resent only to their own group.
+    /// Null for dead letters without an original topic, which can be resent only to their own group.
     pub topic: Option<String>,
     pub letters: usize,
-    /// Every group that reads the topic, and so receives resent dead letters once more.
+    /// The groups that consume the topic. Each of them receives resent dead letters again.
     pub groups: BTreeSet<String>,
 }
 
@@ -47,7 +47,7 @@ pub struct Origin {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ResendRequest {
-    /// The most to resend; all open ones by default.
+    /// The maximum number to resend. Default: all open dead letters.
     pub max: Option<usize>,
     /// Resends them to their group's retry topic instead of to their original topics.
     #[serde(default)]
@@ -59,7 +59,7 @@ pub struct ResendRequest {
     pub offset_ids: Option<Vec<String>>,
 }
 
-/// Conditions that a dead letter must all meet.
+/// Conditions that a dead letter must meet; all of them apply.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

@@ -20,16 +20,16 @@ pub struct MessagesQuery {
     /// Its message ID, or text in its keys, tag or body; the case of ASCII letters is ignored.
     pub search: Option<String>,
     pub tag: Option<String>,
-    /// One of its keys, or its message ID.
+    /// A message key, or the message ID.
     pub key: Option<String>,
     pub body_contains: Option<String>,
     /// A path in its JSON body, such as `order.lines[0].sku`; optionally followed by `=` and a value.
     pub json: Option<String>,
-    /// An SQL92 expression over its properties, such as `price > 10`.
+    /// An SQL92 filter on the message properties, such as `price > 10`.
     pub sql: Option<String>,
     /// The `cursor` of an earlier response: returns only messages after it.
     pub since: Option<String>,
-    /// The most messages to return; 100 by default.
+    /// The maximum number of messages to return. Default: 100.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 1000)))]
     pub max: Option<usize>,
     /// Whether to return the newest and not the oldest when there are more than `max`; true by default with `before` or `until`.
@@ -42,8 +42,8 @@ pub struct MessagesQuery {
     /// Only messages that were stored before this time.
     #[cfg_attr(feature = "schema", schemars(extend("format" = "date-time")))]
     pub until: Option<String>,
-    /// How long to wait for the first message if there is none, in real time, such as 500ms or 10s; not at all by default. Only
-    /// with the topic in the path.
+    /// How long to wait for the first message if there is none, in real time, such as `500ms` or `10s`. Default: no wait.
+    /// Requires the topic in the path.
     pub wait: Option<String>,
 }
 
@@ -80,7 +80,7 @@ pub struct MessageCursors {
 pub struct Message {
     /// The message ID; the offset message ID if it has none.
     pub id: String,
-    /// The offset message ID, by which mqadmin finds it.
+    /// The offset message ID, as used by mqadmin.
     pub offset_id: String,
     /// The topic that it was sent to.
     pub topic: String,
@@ -93,10 +93,10 @@ pub struct Message {
     pub tag: Option<String>,
     pub keys: Vec<String>,
     pub properties: BTreeMap<String, String>,
-    /// Inflated if it was compressed.
+    /// The body, decompressed if necessary.
     pub body: String,
     pub body_encoding: BodyEncoding,
-    /// Present and true if `body` is only the beginning.
+    /// Present and true if `body` is truncated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body_truncated: Option<bool>,
     /// How many times its consumption has failed.
@@ -108,7 +108,7 @@ pub struct Message {
     /// Only in a list of the messages of a dead-letter queue; from `rmq-lite console` only for the newest 100 of a page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_letter: Option<DeadLetterState>,
-    /// Only from `rmq-lite console`, when several brokers have the topic.
+    /// Only in `rmq-lite console`, when several brokers have the topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broker_name: Option<String>,
     /// Where its record begins in the commit log.
@@ -163,7 +163,7 @@ pub fn keys_of<'a>(record: &MessageRecord<'a>) -> impl Iterator<Item = &'a str> 
     record.property(property_name::KEYS).unwrap_or_default().split_whitespace()
 }
 
-/// How a body is written: as it is if it is UTF-8, otherwise in base64.
+/// The encoding of a body: plain text if it is valid UTF-8, otherwise base64.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -263,7 +263,7 @@ pub enum DeadLetterStatus {
 pub struct MessageWithTimeline {
     #[serde(flatten)]
     pub message: Message,
-    /// What happened, in order.
+    /// The events, oldest first.
     pub timeline: Vec<Step>,
     pub history: History,
 }
@@ -290,11 +290,11 @@ pub struct Timeline {
     pub tag: Option<String>,
     /// Its keys, separated by spaces.
     pub keys: Option<String>,
-    /// The beginning of its body; null when that is not text.
+    /// The start of the body; null if it is not text.
     pub body: Option<String>,
     /// The length of its body as it is stored.
     pub body_bytes: usize,
-    /// What happened, in order.
+    /// The events, oldest first.
     pub steps: Vec<Step>,
     pub state: MessageState,
     /// The state for each consumer group that reads the topic, the worst first, at most 100.
@@ -317,13 +317,13 @@ pub struct Step {
     /// `stopping` is the broker.
     #[cfg_attr(feature = "schema", schemars(extend("enum" = ["sent", "half", "checked", "committed", "rolled back", "given up", "delayed", "stored", "delivered", "filtered", "skipped", "consumed", "offset passed", "failed", "retry", "dead", "consumer joined", "consumer left", "producer joined", "producer left", "stopping"])))]
     pub what: String,
-    /// The topic that the step is about.
+    /// The topic of the event.
     pub topic: String,
     pub queue_id: i32,
     pub queue_offset: i64,
-    /// The group that the step is about.
+    /// The group of the event.
     pub group: Option<String>,
-    /// The client that took part, `host:port`.
+    /// The address of the client involved, as `host:port`.
     pub client: Option<String>,
     /// When the next step is due, milliseconds since 1970.
     pub due_ms: Option<i64>,
@@ -339,7 +339,7 @@ pub struct MessageDocument {
     pub topic: String,
     /// An object or a list is sent as compact JSON.
     pub body: serde_json::Value,
-    /// How `body` is written; `text` by default.
+    /// The encoding of `body`. Default: `text`.
     pub body_encoding: Option<BodyEncoding>,
     pub tag: Option<String>,
     pub keys: Option<Vec<String>>,
@@ -370,7 +370,7 @@ pub struct SentMessage {
     /// The message ID, by which `/await` and `/timeline` find it.
     pub id: String,
     pub topic: String,
-    /// Its offset in its queue; for a delayed or half message, in the topic where it waits.
+    /// The queue offset. For a delayed or half message, this is the offset in the system topic that holds it.
     pub queue_offset: Option<i64>,
 }
 
@@ -385,7 +385,7 @@ pub struct SentMessages {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PartlySent {
-    /// The line of an invalid message; nothing was sent then.
+    /// The line of an invalid message. In that case nothing was sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<usize>,
     /// The messages that were sent before one was rejected; also with other statuses.

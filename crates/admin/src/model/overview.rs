@@ -162,7 +162,7 @@ pub struct BrokerState {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "Store"))]
 pub struct StoreState {
-    /// Empty from `rmq-lite console`.
+    /// Empty in `rmq-lite console`.
     pub path: String,
     pub log_bytes: Option<i64>,
     pub flush_behind_bytes: Option<i64>,
@@ -181,7 +181,7 @@ pub struct RegisteredBroker {
     /// 0 is the master; null when another address has taken over the ID.
     pub id: Option<i64>,
     pub address: String,
-    /// Time since its last heartbeat; null from `rmq-lite console`.
+    /// Time since the last heartbeat; null in `rmq-lite console`.
     pub silent_ms: Option<i64>,
     /// Its name in its Raft group, such as `n0`, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
