@@ -101,7 +101,7 @@ export function Brokers({overview}) {
     report(say`Resumed replication.`);
   });
   const action = (/** @type {LocalBroker} */ {name, state, control_name: id}) => (state === 'down' && id ? html`<${StartBroker} name=${name} id=${id} />`
-    : (state === 'paused' || state === 'delayed') && html`<button type="button" class="plain" disabled=${busy} onClick=${resume}>${say`Resume`}</button>`);
+    : (state === 'paused' || state === 'delayed') && html`<button type="button" class="plain" disabled=${busy} onClick=${resume}>${say`Resume replication`}</button>`);
   return html`<${Panel} id="brokers" title=${say`Brokers`} tally=${rows.length}>
     ${rows.length === 0 ? html`<${Nothing}>${say`No brokers are registered with this NameServer.`}<//>` : html`<div ...${props}><${NewRows} count=${added} onClick=${release} />
       <table class="brokers"><thead><tr><th scope="col">${say`Name`}</th><th scope="col">${say`Role`}</th><th scope="col">${say`State`}</th>

@@ -84,5 +84,5 @@ function Frames({now}) {
         <td>${frame.request}<span class="under"><code>${header(frame)}</code></span></td>
         <td class="when" title=${frame.answer?.remark}>${frame.answer && html`${frame.answer.code}<span class="under">${say`${frame.answer.took_ms.toFixed(1)} ms`}</span>`}</td>
         <td class="when wide">${frame.client}</td></tr>`)}</tbody></table>
-      <button type="button" class="more" onClick=${() => save('requests.jsonl', shown.map(({row: _, ...frame}) => frame).reverse())}>${say`Export as JSON lines`}</button></div>`}<//>`;
+      <button type="button" class="more" onClick=${() => save('requests.jsonl', shown.map(({row: _, ...frame}) => frame).reverse())}>${say`Export JSON Lines`}</button></div>`}<//>`;
 }

@@ -1,6 +1,7 @@
 // Dialogs that a link can open, so that a finding leads straight to its fix: `#/groups/billing?open=reset&topic=orders`.
 
 import {useState} from 'preact/hooks';
+import {shownHash} from './route.js';
 
 /** @typedef {Record<string, string> & {open?: string}} OpenDialog `open` names the dialog; the other fields are its initial values */
 
@@ -11,7 +12,7 @@ import {useState} from 'preact/hooks';
  */
 export function useDialog(linkable) {
   const [clicked, setClicked] = useState(/** @type {OpenDialog | null} */ (null));
-  const hash = location.hash;
+  const hash = shownHash();
   const [path, query] = hash.split('?');
   const linked = Object.fromEntries(new URLSearchParams(query));
   const isLinked = linkable.includes(linked.open);

@@ -129,5 +129,6 @@ function ReplicationFix({finding: {remedy_text: {code, params: {name}}}, isGone,
       onFixed();
     })}>${label}</button><${Problem} problem=${problem} />`;
   if (code === 'remedy-resume-replication') return button(say`Resume replication`, {paused: false, lag_ms: 0}, say`Resumed replication.`);
-  return code === 'remedy-start-broker' ? button(say`Start "${name}"`, {start: name}, say`Started "${name}".`) : null;
+  const label = name === 'master' ? say`Start the master` : name === 'slave' ? say`Start the slave` : say`Start "${name}"`;
+  return code === 'remedy-start-broker' ? button(label, {start: name}, say`Started broker "${name}".`) : null;
 }

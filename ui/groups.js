@@ -35,7 +35,7 @@ export function Groups({filter, live: {overview, rates}}) {
       cell: (group) => html`<${Lag} value=${group.outstanding ?? group.lag} /><span class="under" title=${pendingParts(group).join(', ')}>${pendingParts(group).at(-1)}</span>`},
   ];
   return html`<${List} id="groups" title=${say`Consumer groups`} load=${api.groups} name=${(/** @type {Group} */ group) => group.name} columns=${columns}
-    sort="outstanding" filter=${filter} overview=${overview} noMatch=${say`No group matches.`}
+    sort="outstanding" filter=${filter} overview=${overview} noMatch=${say`No groups match.`}
     empty=${html`<${NothingYet} overview=${overview} command="consume my-topic --group my-group">${say`No consumer groups yet.`}<//>`} />`;
 }
 
@@ -166,11 +166,12 @@ function Progress({group, locks, now}) {
       <td class="number">${queueName(queue)}</td><td class="number">${brief(queue.committed)}</td>
       <td class="number wide">${brief(queue.max_offset)}</td><td class="number"><${Lag} value=${queue.lag} /></td></tr>`;
   };
+  const retriesLast = group.topics.toSorted((one, other) => Number(isRetry(one.topic)) - Number(isRetry(other.topic)));
   return html`<table class="progress">
     <thead><tr><th scope="col">${say`Topic`}</th><th scope="col" class="number">${say`Queue`}</th>
       <th scope="col" class="number" title=${say`Committed offset`}>${say`Committed`}</th><th scope="col" class="number wide">${say`Max offset`}</th>
       <th scope="col" class="number" title=${say`Messages past the committed offset, as Apache's tools count them`}>${say`Lag`}</th></tr></thead>
-    <tbody>${group.topics.map((topic) => html`<tr key=${topic.topic} class="sum">
+    <tbody>${retriesLast.map((topic) => html`<tr key=${topic.topic} class="sum">
       <td colspan="2"><a href=${to('topics', topic.topic)}>${isRetry(topic.topic) ? say`Retries` : topic.topic}</a>
         ${topic.subscription && topic.subscription !== '*' && html` <code>${topic.subscription}</code>`}</td>
       <td></td><td class="wide"></td><td class="number"><${Lag} value=${topic.lag} /></td></tr>

@@ -5,7 +5,7 @@ import * as api from './api.js';
 import {hue} from './lanes.js';
 import {useFresh} from './live.js';
 import {Copy, html, Nothing, Panel, Problem, useAction} from './parts.js';
-import {to, useRoute} from './route.js';
+import {to} from './route.js';
 import {language, say, showIn} from './words.js';
 
 /** @import {LessonAction, LessonInfo, Slide, SlidePart} from './api-types.js' */
@@ -76,10 +76,6 @@ const progress = ({steps, step_count: count}) => say`Step ${steps.length} of ${M
 
 /** The link from other pages back to the running lesson; nothing while none is running. */
 export function LessonLink() {
-  return useRoute().page === 'lessons' ? null : html`<${LinkIfRunning} />`;
-}
-
-function LinkIfRunning() {
   const {value} = useFresh(api.lessons, useVisible());
   return value?.running ? html`<${RunningLink} />` : null;
 }

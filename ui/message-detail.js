@@ -61,14 +61,16 @@ function Parts({message, overview, now}) {
     <${Panel} id="code" title=${say`Code to send this message`}><${Tabs} id="same" label=${say`Client`} texts=${snippets(message, overview)} /><//>`;
 }
 
+/** Quotes an argument for the shell. */
+const quoted = (/** @type {string} */ words) => `'${words.replaceAll("'", "'\\''")}'`;
+const lines = (/** @type {(string | null | false)[]} */ ...all) => all.filter(Boolean).join('\n');
+
 /** Returns code that sends the same message, by client. @param {Message} message @param {Overview | null} overview @returns {[string, string][]} */
 function snippets(message, overview) {
   const {topic, tag, keys, body, body_encoding} = message;
   const own = ownProperties(message);
   const pairs = own.map((pair) => pair.map((part) => JSON.stringify(part)).join(', '));
   const [name, text, label] = [topic, body, tag].map((part) => JSON.stringify(part ?? ''));
-  const quoted = (/** @type {string} */ words) => `'${words.replaceAll("'", "'\\''")}'`;
-  const lines = (/** @type {(string | null | false)[]} */ ...all) => all.filter(Boolean).join('\n');
   const request = JSON.stringify({topic, body, body_encoding, tag: tag ?? undefined, keys, properties: Object.fromEntries(own)});
   /** @type {[string, string]} */
   const curl = ['curl', `curl ${location.origin}/api/v1/messages -H 'Content-Type: application/json' -d ${quoted(request)}`];

@@ -81,7 +81,7 @@ function Lists({live, part, only}) {
   if (only === 'letters') return lists.letters;
   return html`${only ? lists[only] : html`<div class="panels"><${Hold}>${lists.topics}<//><div class="column"><${Hold}>${lists.groups}<//>${lists.letters}</div></div>`}
     <label class="toggle below"><input type="checkbox" checked=${system} onChange=${() => setSystem(!system)} />
-      <span>${say`Show system, retry and dead-letter topics`}</span></label>`;
+      <span>${only === 'groups' ? say`Show system groups` : say`Show system, retry and dead-letter topics`}</span></label>`;
 }
 
 /** Everything that has a name or a key like this. @param {{text: string, live: Live}} props */
@@ -90,9 +90,9 @@ export function FindPage({text, live}) {
   return html`<${Hold}><div class="block"><${Panel} id="found" title=${html`${say`Messages with the ID or key`} <code>${text}</code>`}>
     ${!value || value.length === 0 ? html`<${Nothing} error=${error}>${value && say`No stored message has this ID or key.`}<//>`
       : value.map(({id, topic, tag, body, body_bytes, steps, groups, history}) => html`<div class="inside" key=${id}>
-        <p>${topic} <a href=${to('messages', id)}>${id}</a>${tag && html` <${Badge}>${tag}<//>`}
+        <p>${say`${html`<a href=${to('messages', id)}>${id}</a>`} in topic ${html`<a href=${to('topics', topic)}>${topic}</a>`}`}${tag && html` <${Badge} tone="info">${tag}<//>`}
           <span class="under">${body === null ? say`binary, ${bytes(body_bytes)}` : body === '' ? say`empty body` : html`<code class="body">${body}</code>`}</span></p>
-        <${GroupStates} groups=${groups} /><${Steps} steps=${steps} history=${history} now=${live.now} /></div>`)}
+        <${GroupStates} groups=${groups} steps=${steps} now=${live.now} /><${Steps} steps=${steps} history=${history} now=${live.now} /></div>`)}
     ${value?.[0]?.truncated && html`<p class="states quiet">${say`More messages have this key. The Messages page lists all of them.`}</p>`}<//></div><//>
     <${Lists} live=${live} part=${text} />`;
 }
@@ -103,14 +103,14 @@ function Glance({live: {rates}, overview}) {
   if (!broker) return null;
   const {store} = broker;
   const groups = blocked > 0 ? (blocked === 1 ? say`1 group blocked` : say`${count(blocked)} groups blocked`)
-    : waiting === 0 ? say`all groups caught up` : waiting === 1 ? say`in 1 group` : say`in ${count(waiting)} groups`;
+    : waiting === 0 ? say`all caught up` : waiting === 1 ? say`in 1 group` : say`in ${count(waiting)} groups`;
   return html`<div class="tiles">
     <${Tile} label=${say`In`} value=${`${rate(rates.in)}/s`} note=${say`${brief(broker.messages_in)} since start`} />
     <${Tile} label=${say`Out`} value=${`${rate(rates.out)}/s`} note=${say`${brief(broker.messages_out)} since start`} />
     <${Tile} label=${say`Messages`} value=${brief(stored)} note=${say`commit log ${bytes(store.log_bytes)}`} />
     <${Tile} label=${say`Pending`} value=${brief(outstanding)} tone=${blocked > 0 ? 'bad' : unhealthy > 0 && outstanding > 0 ? 'warn' : ''}
       note=${failed > 0 ? say`${groups}, ${brief(failed)} retrying` : groups} />
-    <${Tile} label=${say`Clients`} value=${count(broker.producers + broker.consumers)}
+    <${Tile} broad label=${say`Clients`} value=${count(broker.producers + broker.consumers)}
       note=${say`${count(broker.producers)} producing, ${count(broker.consumers)} consuming`} />
     <${Replication} overview=${overview} />
     <${Tile} label=${say`Free disk space`} value=${bytes(store.disk_free_bytes)} note=${say`of ${bytes(store.disk_total_bytes)}`} />

@@ -43,8 +43,8 @@ export function Folded({label, open = false, children}) {
   return html`<details open=${isOpen} onToggle=${toggle}><summary>${label}</summary>${isOpen && children}</details>`;
 }
 
-/** @param {{label: string, value: any, note?: any, tone?: string}} props */
-export const Tile = ({label, value, note, tone = ''}) => html`<div class=${`tile ${tone}`}>
+/** @param {{label: string, value: any, note?: any, tone?: string, broad?: boolean}} props `broad` makes room for a long note */
+export const Tile = ({label, value, note, tone = '', broad = false}) => html`<div class=${`tile ${tone} ${broad ? 'broad' : ''}`}>
   <div class="tile-label">${label}</div>
   <div class="tile-value">${value}</div>
   <div class="tile-note">${note}</div>
@@ -210,11 +210,11 @@ export function useDraft(value, onText) {
   return {ref, submit};
 }
 
-/** A field that filters a list. @param {{label: string, value: string, onText: (text: string) => void, atOnce?: boolean}} props
+/** A field that filters a list. @param {{label: string, value: string, onText: (text: string) => void, atOnce?: boolean, placeholder?: string}} props
  * `atOnce`: on each keystroke, not only on Enter or blur */
-export function Narrow({label, value, onText, atOnce}) {
+export function Narrow({label, value, onText, atOnce, placeholder}) {
   const {ref, submit} = useDraft(value, onText);
-  return html`<label><span>${label}</span><input ref=${ref} autocomplete="off" spellcheck=${false} ...${{[atOnce ? 'onInput' : 'onChange']: submit}} /></label>`;
+  return html`<label><span>${label}</span><input ref=${ref} placeholder=${placeholder} autocomplete="off" spellcheck=${false} ...${{[atOnce ? 'onInput' : 'onChange']: submit}} /></label>`;
 }
 
 /** Text of an input event. @param {Event} event */

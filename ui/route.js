@@ -24,11 +24,17 @@ export function to(page, name = '', query = {}) {
 /** Returns the route of the URL as it is now. */
 export const currentRoute = () => parse(location.hash);
 
-/** @returns {Route} */
+let shown = location.hash;
+
+/** Returns the URL's hash as of the last navigation that was handled. `location.hash` changes earlier, and a live update may render in between. */
+export const shownHash = () => shown;
+
+/** Only the root component uses this: a second listener would close the dialog that the new URL has just opened. @returns {Route} */
 export function useRoute() {
   const [route, setRoute] = useState(currentRoute);
   useLayoutEffect(() => {
     const change = () => {
+      shown = location.hash;
       setRoute(currentRoute());
       // A dialog belongs to the page on which it was opened.
       document.querySelector('dialog')?.close();

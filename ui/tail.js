@@ -58,7 +58,8 @@ export function TailPage({topic, live: {overview, now}}) {
   const state = !isConnected ? say`not connected` : isPaused ? say`paused` : say`listening`;
   return html`<${Panel} id="tail" title=${say`Live events`} tally=${html`${state}${hasGap && html` · <span>${say`some events were skipped`}</span>`}`}
     tools=${html`<button type="button" class=${`plain pause ${isPaused ? 'main-choice' : ''}`} onClick=${() => setPaused(!isPaused)}>${isPaused ? say`Resume` : say`Pause`}</button>`}>
-    <div class="filter"><${Narrow} label=${say`Topic`} value=${topic} onText=${(/** @type {string} */ other) => { location.hash = to('live', '', {topic: other}); }} />
+    <div class="filter"><${Narrow} label=${say`Topic`} placeholder=${say`All topics`} value=${topic}
+        onText=${(/** @type {string} */ other) => { location.hash = to('live', '', {topic: other}); }} />
       <${Narrow} atOnce label=${say`Filter events`} value=${filter} onText=${setFilter} /></div>
     <div class="rows" ...${props}><${NewRows} count=${added} isAtLeast=${added === matching.length && lines.length === LINES_MAX} onClick=${release} />
     ${rows.length === 0 && !topic && !filter ? html`<${NothingYet} overview=${overview} command="send my-topic hello">${say`No events yet.`}<//>`

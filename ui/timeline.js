@@ -105,7 +105,7 @@ function Scale({steps}) {
  * follows from the decision. @returns {Record<string, [from: number, to: number, label?: string][]>} */
 const arrows = () => ({
   half: [[1, 2], [1, 0, say`run`]], checked: [[2, 1]], committed: [[0, 1, say`succeeded`], [1, 2], [2, 3, say`recorded`]],
-  'rolled back': [[0, 1, say`failed`], [1, 2], [2, 3, say`noted`]], stored: [[2, 4]], delivered: [[4, 5]], consumed: [[5, 4]],
+  'rolled back': [[0, 1, say`failed`], [1, 2], [2, 3, say`recorded`]], stored: [[2, 4]], delivered: [[4, 5]], consumed: [[5, 4]],
   'offset passed': [[5, 4]], failed: [[5, 4]], retry: [[4, 5]],
 });
 

@@ -41,7 +41,7 @@ export function Topics({filter, live: {overview, rates, now}}) {
   ];
   // The dialog is outside the list, which is drawn anew when it becomes empty or fails.
   return html`<${List} id="topics" title=${say`Topics`} load=${api.topics} name=${(/** @type {Topic} */ topic) => topic.name} columns=${columns} sort="name"
-      filter=${filter} overview=${overview} noMatch=${say`No topic matches.`}
+      filter=${filter} overview=${overview} noMatch=${say`No topics match.`}
       empty=${html`<${NothingYet} overview=${overview} command="send my-topic hello">${say`No topics yet.`}<//>`}
       tools=${html`<button type="button" class="plain" onClick=${() => setCreating(true)}>${say`Create topic`}</button>`} />
     ${isCreating && html`<${Settings} onClose=${() => setCreating(false)} />`}`;

@@ -26,7 +26,7 @@ export function WaitingPage({query, live: {overview, now}}) {
   // Both lists freeze together, because a change of the upper one moves the lower one.
   const frozen = useFrozen();
   const props = {query, confirm, isFrozen: frozen.isFrozen, overview, now};
-  return html`<div class="filter"><${Narrow} label=${say`Topic`} value=${query.get('topic') ?? ''}
+  return html`<div class="filter"><${Narrow} label=${say`Topic`} placeholder=${say`All topics`} value=${query.get('topic') ?? ''}
       onText=${(/** @type {string} */ topic) => { location.hash = to('waiting', '', {topic}); }} /></div>
     ${confirmation && html`<${Sure} ...${confirmation} onClose=${() => confirm(null)}><p>${confirmation.text}</p><//>`}
     <div class="column" ...${frozen.props}><${HalfMessages} ...${props} /><${DelayedMessages} ...${props} /></div>`;
@@ -34,6 +34,9 @@ export function WaitingPage({query, live: {overview, now}}) {
 
 /** @param {HalfMessage | DelayedMessage} message */
 const nameOf = ({keys, id}) => keys || id;
+
+/** The server's total ignores the topic filter. @param {{total: number} | null} page @param {string} topic */
+const tally = (page, topic) => page && (topic ? say`${count(page.total)} in all topics` : count(page.total));
 
 /** @param {ListProps} props */
 function HalfMessages({query, confirm, isFrozen, overview, now}) {
@@ -67,7 +70,7 @@ function HalfMessages({query, confirm, isFrozen, overview, now}) {
       <td class="actions">${button(say`Check now`, isOver || half.parked, () => check(half))}
         ${button(say`Commit`, isOver, () => commit(half))}${button(say`Roll back`, isOver, () => rollBack(half), 'danger')}</td></tr>`;
   };
-  return html`<${Panel} id="halves" title=${say`Half messages`} tally=${page.value && count(page.value.total)}><${Problem} problem=${problem} />
+  return html`<${Panel} id="halves" title=${say`Half messages`} tally=${tally(page.value, part.topic)}><${Problem} problem=${problem} />
     <${Rows} steady=${steady} page=${page} isFiltered=${!!(part.topic || part.after)} heads=${[say`Producer group`]} row=${row} overview=${overview} flag="--transaction pending"
       none=${say`No half messages are waiting for a commit or rollback.`} /><${Pages} query=${query} name="halves" next=${page.value?.next} /><//>`;
 }
@@ -106,7 +109,7 @@ function DelayedMessages({query, confirm, isFrozen, overview, now}) {
       <td class="actions">${button(say`Advance clock`, isOver, () => advance(one))}
         ${button(say`Deliver now`, isFixed, () => deliver(one))}${button(say`Cancel`, isFixed, () => cancel(one), 'danger')}</td></tr>`;
   };
-  return html`<${Panel} id="delayed" title=${say`Delayed messages and retries`} tally=${page.value && count(page.value.total)}>
+  return html`<${Panel} id="delayed" title=${say`Delayed messages and retries`} tally=${tally(page.value, part.topic)}>
     <${Rows} steady=${steady} page=${page} isFiltered=${!!(part.topic || part.after)} heads=${[say`Reason`, say`Due`]} row=${row} overview=${overview} flag="--delay 10m"
       none=${say`No delayed messages or retries.`} /><${Pages} query=${query} name="delayed" next=${page.value?.next} /><//>`;
 }

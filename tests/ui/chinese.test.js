@@ -75,7 +75,7 @@ test('the language that is chosen on the page counts for findings and refusals',
   await visit(page, '#/lab');
   const order = async (fault, refusal) => {
     await panel(page, 'faults').locator('textarea').fill(fault);
-    await press(page, '注入');
+    await press(page, '注入故障');
     await panel(page, 'faults').getByRole('alert').getByText(refusal).waitFor();
   };
   await order('{', '不是有效的 JSON');

@@ -83,7 +83,7 @@ after(async () => {
   await end();
 });
 
-test('a topic is made, changed, emptied, written to and deleted', async () => {
+test('a topic is created, changed, emptied, written to and deleted', async () => {
   await answer('Create topic', 'Create', async (dialog) => {
     await dialog.getByLabel('Name').fill('parts');
     await dialog.getByLabel('Queues').fill('1');
@@ -101,7 +101,7 @@ test('a topic is made, changed, emptied, written to and deleted', async () => {
   await java('queues parts', /No topic route info/);
 });
 
-test('a member tells of itself, consumes what it is given, goes back, and is disconnected', async () => {
+test('a consumer reports its state, gets a direct delivery, has its offsets reset, and is disconnected', async () => {
   await reader('billing', 'orders');
   for (const body of ['a', 'b']) await java(`send orders ${body}`);
   await gets('billing', 'a', 'b');
@@ -133,7 +133,7 @@ test('a member tells of itself, consumes what it is given, goes back, and is dis
   await java('stop billing');
 });
 
-test('a group that is offline skips, takes that back, is copied and deleted', async () => {
+test('an offline group skips messages, undoes that, and is cloned and deleted', async () => {
   await change('POST', 'groups/billing/offsets', {topic: 'orders', to: 'end'});
   await java('send orders c');
   const skip = () => answer('Reset offsets', 'Reset offsets', async (dialog) => {
@@ -156,7 +156,7 @@ test('a group that is offline skips, takes that back, is copied and deleted', as
   }
 });
 
-test('dead letters say why, and are set aside, sent again, chosen and edited', async () => {
+test('dead letters name their consumer, and are purged, resent, searched and edited', async () => {
   await reader('printers', 'invoices');
   await visit(page, '#/letters/printers');
   const die = async (tally, ...bodies) => {
@@ -180,7 +180,7 @@ test('dead letters say why, and are set aside, sent again, chosen and edited', a
   await gets('printers', 'mended');
 });
 
-test('transactions are rolled back, committed, and asked about', async () => {
+test('transactions are rolled back, committed, and checked', async () => {
   await reader('ledger', 'payments');
   for (const body of ['dropped', 'kept', 'asked']) await java(`half payments ${body}`);
   await visit(page, '#/topics/payments');
@@ -250,7 +250,7 @@ test('retries of a POP consumer come now, never, or at their time', async () => 
   await java('stop couriers');
 });
 
-test('a fault strikes until it is removed', async () => {
+test('a fault fires until it is removed', async () => {
   await visit(page, '#/lab');
   await page.getByLabel('New fault').fill('{"name": "no", "at": {"request": "SEND_MESSAGE"}, "then": {"code": "MESSAGE_ILLEGAL"}}');
   await order('Inject fault');
@@ -272,7 +272,7 @@ test('an ordered queue shows who has its lock, and what holds it up', async () =
   await panel(page, 'body').getByText('stuck').waitFor();
 });
 
-test('every page is fit for everybody, in both languages and both lights, on a desk and in the hand', async () => {
+test('every page is accessible and fits, in both languages, themes and widths', async () => {
   for (const command of ['half payments order-1041', 'send payments order-1042 18', 'send payments retry-1043']) await java(command);
   await change('POST', 'messages', {topic: 'orders', tag: 'paid', keys: ['order-7'], body: '{"order": {"id": 7, "lines": [{"sku": "tea"}]}, "city": "杭州"}'});
   await change('POST', 'faults', {name: 'slow', at: {request: 'GET_MIN_OFFSET'}, then: {delay: '1ms'}});
@@ -307,9 +307,9 @@ test('every page is fit for everybody, in both languages and both lights, on a d
   assert.deepEqual(faults, []);
 });
 
-test('replication is held back, and slave and master are stopped and started', async () => {
+test('replication is paused, and slave and master are stopped and started', async () => {
   await visit(page, '#/');
-  await panel(page, 'brokers').getByText('slave 1').waitFor();
+  await panel(page, 'brokers').locator('tr', {hasText: 'slave'}).getByText('running').waitFor();
   await visit(page, '#/lab');
   for (const [harm, outcome, remedy] of [
     ['Pause replication', /FLUSH_SLAVE_TIMEOUT/, 'Resume replication'],

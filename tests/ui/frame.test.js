@@ -14,6 +14,11 @@ after(end);
 
 const status = (page, tone, text) => page.locator(`header .status.${tone}`, {hasText: text});
 const findings = async () => (await told('doctor')).findings.filter(({severity}) => severity !== 'note').map(({id}) => id);
+const placeholders = (text) => [...text.matchAll(/\{\d\}/g)].map(String).toSorted();
+const luminance = (colour) => [0.2126, 0.7152, 0.0722].reduce((sum, weight, at) => {
+  const part = parseInt(colour.slice(1 + 2 * at, 3 + 2 * at), 16) / 255;
+  return sum + weight * (part <= 0.03928 ? part / 12.92 : ((part + 0.055) / 1.055) ** 2.4);
+}, 0);
 
 test('an empty server shows both addresses, and each client gets the one that it needs', async () => {
   const page = await open();
@@ -29,6 +34,8 @@ test('an empty server shows both addresses, and each client gets the one that it
     assert.deepEqual((await page.getByRole('tabpanel', {name}).innerText()).match(/127\.0\.0\.1:\d+/g), [address]);
     await page.keyboard.press('ArrowRight');
   }
+  await page.getByRole('tab', {name: 'Spring'}).click();
+  await page.getByRole('tabpanel', {name: 'Spring'}).getByText(`rocketmq.name-server=${ports.namesrv}`).waitFor();
   assert.equal(await page.locator('h1').count(), 1, 'the shell is gone');
   assert.equal(await page.getByText('SCHEDULE_TOPIC_XXXX').count(), 0, 'system topics are hidden');
   await page.getByLabel('Show system').check();
@@ -48,6 +55,11 @@ test('the shell is painted without any other file', async () => {
   await page.close();
 });
 
+test('texts are found after strings and comments that contain quotes', () => {
+  assert.deepEqual(said(`f("it's", '"', /'/);\nsay\`one \${"say\`no\`"}\` // say\`isn't\``), ['one {0}']);
+  assert.throws(() => said('say`open'), /does not end/);
+});
+
 test('every text has a Chinese translation, and every module is preloaded', async () => {
   const folder = new URL('../../ui/', import.meta.url);
   const {chinese} = await import(new URL('chinese.js', folder));
@@ -56,10 +68,12 @@ test('every text has a Chinese translation, and every module is preloaded', asyn
   const index = await readFile(new URL('index.html', folder), 'utf8');
   for (const name of modules) assert.ok(index.includes(`href="/${name}"`) || name === 'start.js', `${name} is not preloaded`);
   const texts = await Promise.all(modules.map(async (name) => said(await readFile(new URL(name, folder), 'utf8'))));
-  assert.deepEqual([...new Set(texts.flat())].sort(), Object.keys(chinese).sort());
+  assert.deepEqual([...new Set(texts.flat())].toSorted(), Object.keys(chinese).toSorted());
+  // Two meanings need two English texts, because one catalog would override the other.
+  const catalogs = await Promise.all(['frame', 'lessons', 'messages', 'topics'].map(async (name) => (await import(new URL(`chinese-${name}.js`, folder)))[name]));
+  assert.deepEqual(catalogs.flatMap(Object.entries).filter(([english, other]) => chinese[english] !== other), []);
   for (const [english, other] of Object.entries(chinese)) {
-    const values = (text) => [...text.matchAll(/\{\d\}/g)].map(String).sort();
-    assert.deepEqual(values(other), values(english), english);
+    assert.deepEqual(placeholders(other), placeholders(english), english);
   }
 });
 
@@ -67,15 +81,11 @@ test('every text has enough contrast in both themes', async () => {
   const css = await readFile(new URL('../../ui/style.css', import.meta.url), 'utf8');
   const colours = Object.fromEntries([...css.matchAll(/--([a-z-]+): light-dark\((#\w{6}), (#\w{6})\)/g)]
     .map(([, name, ...both]) => [name, both]));
-  const luminance = (colour) => [0.2126, 0.7152, 0.0722].reduce((sum, weight, at) => {
-    const part = parseInt(colour.slice(1 + 2 * at, 3 + 2 * at), 16) / 255;
-    return sum + weight * (part <= 0.03928 ? part / 12.92 : ((part + 0.055) / 1.055) ** 2.4);
-  }, 0);
   const plain = ['text', 'soft', 'faint', 'link'].flatMap((name) => ['ground', 'sheet', 'raised'].map((ground) => [name, ground]));
   const badges = ['good', 'warn', 'bad', 'info'].map((name) => [name, `${name}-ground`]);
   for (const [name, ground] of [...plain, ...badges]) {
     for (const at of [0, 1]) {
-      const [low, high] = [luminance(colours[name][at]), luminance(colours[ground][at])].sort((a, b) => a - b);
+      const [low, high] = [luminance(colours[name][at]), luminance(colours[ground][at])].toSorted((a, b) => a - b);
       const contrast = (high + 0.05) / (low + 0.05);
       assert.ok(contrast >= 4.5, `${name} on ${ground} has a contrast of ${contrast.toFixed(2)} ${at ? 'by night' : 'by day'}`);
     }
@@ -104,6 +114,8 @@ test('messages appear without a reload, and one search finds everything', async 
   await row(page, 'topics', 'orders').getByText('1,200', {exact: true}).waitFor();
   await row(page, 'topics', 'invoices').getByText('300', {exact: true}).waitFor();
   assert.equal(await page.getByText('No messages have been sent yet').count(), 0);
+  await page.getByText(/^Doctor: \d notes?$/).click();
+  await page.getByText('that no consumer group has read yet').first().waitFor();
   await page.keyboard.press('/');
   await page.keyboard.type('ord');
   await row(page, 'topics', 'invoices').waitFor({state: 'detached'});
@@ -115,6 +127,18 @@ test('messages appear without a reload, and one search finds everything', async 
   await send('BenchmarkTest', 20);
   await page.locator('.tile', {hasText: 'In'}).getByText('1,520 since start').waitFor();
   await page.locator('.tile', {hasText: 'Messages'}).getByText('1,520', {exact: true}).waitFor();
+
+  await press(panel(page, 'topics'), 'Messages');
+  await panel(page, 'topics').locator('table[aria-busy="false"] tbody tr').first().getByText('orders').waitFor();
+  await row(page, 'topics', 'orders').getByRole('link').press('Enter');
+  await panel(page, 'queues').locator('tbody tr').first().waitFor();
+  const counts = await panel(page, 'queues').locator('tbody td:nth-child(4)').allInnerTexts();
+  assert.equal(counts.reduce((sum, text) => sum + Number(text.replaceAll(',', '')), 0), 1200);
+  const listed = panel(page, 'messages').locator('tbody tr');
+  await listed.first().waitFor();
+  assert.equal(await listed.count(), 50);
+  await press(page, 'Load older messages');
+  await listed.nth(99).waitFor();
   await page.close();
 });
 
@@ -122,15 +146,16 @@ test('the search box keeps every keystroke under traffic', async (t) => {
   traffic(t, {topic: 'orders'});
   const page = await open();
   const box = page.getByLabel('Search topics');
-  // Forces the race: the page renders between a keystroke and its navigation.
-  await page.evaluate(() => {
+  // Forces the race: the page renders between a keystroke and its navigation. The listener has to precede the console's own.
+  await page.addInitScript(() => {
     addEventListener('hashchange', (event) => {
       if (!event.isTrusted) return;
       event.stopImmediatePropagation();
       document.dispatchEvent(new Event('changed'));
       setTimeout(() => dispatchEvent(new HashChangeEvent('hashchange')), 60);
-    }, {capture: true});
+    });
   });
+  await page.reload();
   for (const delay of [0, 15, 40]) {
     await box.pressSequentially('order-1053', {delay});
     await panel(page, 'found').locator('h2').getByText('order-1053', {exact: true}).waitFor();
@@ -146,6 +171,8 @@ test('the search box keeps every keystroke under traffic', async (t) => {
 test('the Overview does not move under the pointer when topics, activity and findings appear', async (t) => {
   const page = await open();
   const target = row(page, 'topics', 'orders');
+  await panel(page, 'history').locator('canvas').nth(1).waitFor();
+  await page.getByText(/^Doctor: \d notes?$/).waitFor();
   await target.hover();
   const before = await target.boundingBox();
   traffic(t, {topics: ['a-1', 'a-2', 'a-3']});
@@ -169,7 +196,7 @@ test('paused replication, a stopped slave and a stopped master are not green', a
   await status(page, 'warn', 'replication paused').waitFor();
   await page.locator('.tile.warn', {hasText: 'Replication'}).getByText('paused', {exact: true}).waitFor();
   assert.deepEqual(await findings(), ['replication-paused']);
-  await press(brokers, 'Resume');
+  await press(brokers, 'Resume replication');
   await page.getByRole('status').getByText('Resumed replication.').waitFor();
 
   await change('POST', 'replication', {stop: 'slave'});
@@ -232,7 +259,8 @@ test('the history is there when a page opens, has a gap for the stopped master, 
   assert.equal((await told('history?topic=none')).code, 'topic-not-found');
   assert.equal((await told('history?topic=orders&group=billing')).status, 400);
   await visit(page, '#/');
-  await panel(page, 'history').locator('.legend .backlog').getByText(/^1,\d{3}$/).waitFor();
+  await page.locator('.tile.warn', {hasText: 'Pending'}).getByText('in 1 group').waitFor();
+  await panel(page, 'history').locator('.legend .backlog').getByText(/^\d,\d{3}$/).waitFor();
   await panel(page, 'history').locator('canvas').nth(1).waitFor();
   assert.deepEqual(await inspect(page, 'history'), []);
   await page.close();
@@ -252,6 +280,8 @@ test('keys lead to the pages, Esc closes dialogs, and the header keeps the theme
     await page.keyboard.press('Escape');
     await page.locator('dialog').waitFor({state: 'detached'});
   }
+  await page.keyboard.type('?');
+  await press(page.getByRole('dialog'), 'Close');
   await press(header, 'Switch to the dark theme');
   await press(header, '中文');
   await page.locator('html[data-theme="dark"][lang="zh-CN"]').waitFor();
@@ -266,7 +296,8 @@ test('files are served compressed', async () => {
   const plain = await fetch(`${ports.web}/app.js`, {headers: {'Accept-Encoding': 'gzip;q=0'}});
   assert.deepEqual([response, plain].map(({headers}) => headers.get('Content-Encoding')), ['gzip', null]);
   assert.equal(await response.text(), await plain.text());
-  assert.ok((await weight()).packed <= 230_000);
+  const {packed} = await weight();
+  assert.ok(packed <= 200_000, `the files have ${packed} bytes compressed`);
 });
 
 test('user-supplied text is only ever text', async () => {
@@ -302,6 +333,8 @@ test('recent activity starts before the page is opened, and a tab that comes bac
   await hide(false);
   await news('meanwhile').waitFor();
   assert.equal(await news('earlier').count(), 1);
+  await change('DELETE', 'topics/meanwhile');
+  await panel(page, 'recent').getByText('Topic meanwhile was deleted.').waitFor();
   await shoot(page, 'last-minute');
   await page.close();
 });

@@ -67,7 +67,7 @@ test('the page shows each step as the terminal does', async (t) => {
   await page.close();
 });
 
-test('drawings, code and bytes are fit for everybody', async (t) => {
+test('drawings, code and bytes are accessible and fit', async (t) => {
   for (const [at, look] of LOOKS.entries()) {
     const name = at % 3 ? 'transaction' : 'ordered';
     const {origin, hash} = linkIn(await lesson(t, name, '--fast', '--explain', '--lang', look.language.slice(0, 2)).told());

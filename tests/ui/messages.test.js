@@ -74,9 +74,10 @@ test('the search field keeps every keystroke under traffic, and finds keys, tags
   const page = await show(t, '#/messages');
   const search = page.getByLabel('Search messages');
   assert.equal(await page.getByLabel('SQL92 filter').count(), 0, 'the filters are folded away');
-  // The longer pause lets the search run between two keystrokes.
-  await search.pressSequentially('order', {delay: 210});
-  await search.pressSequentially('-1053', {delay: 5});
+  // The search runs between two keystrokes.
+  await search.pressSequentially('order');
+  await page.waitForURL(/q=order$/);
+  await page.keyboard.type('-1053');
   await page.waitForURL(/q=order-1053$/);
   await flow.more(3);
   assert.equal(await search.inputValue(), 'order-1053');
@@ -87,7 +88,7 @@ test('the search field keeps every keystroke under traffic, and finds keys, tags
   }
   assert.deepEqual((await rows(page).locator('td').allInnerTexts()).slice(1, 5), ['shop', 'REFUND', 'order-1053', 'green tea']);
   await press(page, 'Filters');
-  await page.getByLabel('Exact tag').pressSequentially('created', {delay: 20});
+  await page.getByLabel('Exact tag').pressSequentially('created');
   await flow.more(3);
   await page.keyboard.press('Enter');
   await page.getByText('No messages match.').waitFor();
@@ -169,16 +170,65 @@ test('the detail starts with one line per group, and looking at a message leaves
   assert.deepEqual(await panel(page, 'way').locator('.badge').allInnerTexts(), ['sent', 'stored', 'dead letter', 'delivered', 'offset committed']);
   assert.equal(await page.getByText('TOOLS_CONSUMER').count(), 0);
   // The URL changes its form with the first keystroke.
-  await page.getByLabel('Search messages').pressSequentially('pa', {delay: 300});
+  await page.getByLabel('Search messages').pressSequentially('pa');
+  await page.waitForURL(/q=pa\b/);
   await page.keyboard.type('rcel-7');
   await page.waitForURL(/q=parcel-7/);
   await rowOf(page, 'parcel-7').waitFor();
 });
 
-test('a message is sent as an edited copy, compared, and shown as code', async (t) => {
-  const id = await post({topic: 'parts', body: '{"part": 7}', tag: 'new', properties: {city: 'Ulm'}});
-  const page = await show(t, `#/messages/${id}`);
+test('a message is found by its key, and its timeline grows as it is consumed', async (t) => {
+  const desk = await connected(t);
+  const sendWith = (queueId, properties) => desk.call(10, {
+    producerGroup: 'desk', topic: 'crates', defaultTopic: 'TBW102', defaultTopicQueueNums: '4', queueId, sysFlag: '0',
+    bornTimestamp: String(Date.now()), flag: '0', properties, reconsumeTimes: '0', unitMode: 'false', batch: 'false',
+  }, 'hello');
+  const page = await show(t, '#/');
+  const search = page.getByLabel('Search topics');
+  const steps = rows(page, 'found');
+  await search.fill('crate-7');
+  await page.getByText('No stored message has this ID or key.').waitFor();
+  await sendWith('2', 'KEYS\u0001crate-7\u0002');
+  await steps.nth(1).locator('.place').getByText('crates, queue 2, offset 0').waitFor();
+  await panel(page, 'found').getByText('hello').waitFor();
+  await desk.subscribe({carriers: 'crates'});
+  await desk.call(15, {consumerGroup: 'carriers', topic: 'crates', queueId: '2', commitOffset: '1'});
+  await steps.nth(2).getByText('carriers').waitFor();
+  assert.deepEqual(await steps.locator('.badge').allInnerTexts(), ['sent', 'stored', 'offset committed']);
+
+  await sendWith('1', 'KEYS\u0001crate-8\u0002DELAY\u000118\u0002');
+  await search.fill('crate-8');
+  await steps.nth(1).getByText(/due .*, in (1 h 59|2 h 0) min/).waitFor();
+});
+
+test('queues are shown as lanes, with a warning for a key that is in several', async (t) => {
+  await change('POST', 'messages', ['created', 'paid', 'sent'].map((tag) => ({topic: 'lanes', body: tag, keys: ['order-1'], tag, sharding_key: 'order-1'})));
+  const page = await show(t, '#/topics/lanes');
+  await rows(page).nth(2).waitFor();
+  await page.getByRole('link', {name: 'By queue'}).click();
+  const lanes = panel(page, 'messages').locator('.lane');
+  await lanes.getByRole('link').nth(2).waitFor();
+  assert.deepEqual([await lanes.count(), await lanes.getByRole('link').allInnerTexts()], [1, ['order-1 created', 'order-1 paid', 'order-1 sent']]);
+  assert.equal(await page.getByText('are not ordered').count(), 0);
+  await leave(page);
+  const roundRobin = (key) => change('POST', 'messages', [0, 1, 2, 3].map((queue_id) => ({topic: 'lanes', body: `${key} in ${queue_id}`, keys: [key], queue_id})));
+  await roundRobin('order-2');
+  await page.getByText('Key "order-2" is in 4 queues, so its messages are not ordered.').waitFor();
+  await roundRobin('order-3');
+  for (const key of ['order-2', 'order-3']) await page.getByText(new RegExp(`^${key}: queues \\d, \\d`)).waitFor();
+  await lanes.getByRole('link', {name: 'order-3'}).first().click();
+  await panel(page, 'body').getByText('order-3 in 0').waitFor();
+});
+
+test('a message is sent, sent again as an edited copy, compared, and shown as code', async (t) => {
+  await change('PUT', 'topics/parts', {queues: 1});
+  const page = await show(t, '#/topics/parts');
+  await press(page, 'Send a message');
+  for (const [field, text] of Object.entries({Body: '{"part": 7}', Tag: 'new', Properties: 'city=Ulm'})) await page.getByRole('dialog').getByLabel(field).fill(text);
+  await press(page, 'Send');
+  await page.getByRole('status').getByRole('link').click();
   await panel(page, 'body').getByText('"part": 7').waitFor();
+  await detail(page).getByText('Ulm', {exact: true}).waitFor();
   await page.getByRole('tab', {name: 'Hex'}).click();
   await panel(page, 'body').getByText('7b 22 70 61 72 74').waitFor();
   assert.deepEqual((await page.getByRole('tabpanel', {name: 'Java'}).innerText()).match(/putUser.*/g), ['putUserProperty("city", "Ulm");']);
@@ -193,7 +243,11 @@ test('a message is sent as an edited copy, compared, and shown as code', async (
   await page.keyboard.press('Tab');
   await rows(page, 'compare').nth(1).waitFor();
   assert.deepEqual(await rows(page, 'compare').allInnerTexts(), ['$.part\t7\tmissing', 'Body, line 1\tmissing\tagain']);
-  await visit(page, '#/messages?json=part%3D7');
+  await panel(page, 'facts').getByRole('link', {name: 'parts'}).click();
+  await panel(page, 'queues').waitFor();
+  await press(page, 'Filters');
+  await page.getByLabel('JSON path').fill('part=7');
+  await press(page, 'Apply');
   await until('only the JSON body matches', async () => `${await rows(page).locator('.text').allInnerTexts()}` === '{"part": 7}');
 });
 
@@ -250,6 +304,23 @@ test('dead letters are resent by row and by checkbox, and shown as resent', asyn
   await page.getByText('0 open of 5').waitFor();
 });
 
+test('"Resend all" names who would get the dead letters, and Cancel sends nothing, also on a phone', async (t) => {
+  const desk = await connected(t);
+  await desk.subscribe({clerks: 'forms'});
+  await kill(desk, 'typists', 'forms', 'form-1');
+  const page = await show(t, '#/letters/typists', {width: 390});
+  const title = 'Resend 1 dead letter of group "typists"?';
+  const dialog = page.getByRole('dialog', {name: title});
+  await press(page, 'Resend all');
+  await dialog.getByText('1 dead letter came from topic "forms". Resending to that topic delivers to all of its groups: clerks.').waitFor();
+  await press(dialog, 'Cancel');
+  await dialog.waitFor({state: 'detached'});
+  await press(page, 'Resend all');
+  await confirm(page, title, 'Resend to group "typists" only', 'Resent 1 dead letter to group "typists" only.');
+  await page.getByText('0 open of 1').waitFor();
+  assert.equal((await told('groups/typists')).retrying, 1);
+});
+
 test('a console of a remote cluster searches messages and resends single dead letters', async (t) => {
   const desk = await connected(t);
   for (const key of ['far-1', 'far-2']) await kill(desk, 'remote', 'far', key);
@@ -295,14 +366,16 @@ test('Live shows keys and bodies, and freezes under the pointer', async (t) => {
   await page.getByText('listening').waitFor();
   await post({topic: 'ticks', keys: ['large'], body: 'x'.repeat(5000)});
   assert.equal(await row(page, 'tail', 'large').locator('code').innerText(), 'x'.repeat(256));
+  await rows(page, 'tail').first().getByText('stored').waitFor();
   traffic(t, {topic: 'ticks'});
-  await row(page, 'tail', 'order-0').getByText('{"order":0}').waitFor();
+  await rows(page, 'tail').first().getByText(/^\{"order":\d+\}$/).waitFor();
   await rows(page, 'tail').first().hover();
   const frozen = await keys(page, 'tail');
   await newRows(page).waitFor();
   assert.deepEqual(await keys(page, 'tail'), frozen);
   await rows(page, 'tail').first().locator('.text').click();
   await detail(page).getByRole('heading', {name: frozen[0], exact: true}).waitFor();
+  await panel(page, 'body').getByText(`"order": ${frozen[0].slice('order-'.length)}`).waitFor();
 });
 
 test('a stream that breaks resumes where it was', async (t) => {
@@ -335,7 +408,9 @@ test('a stream that breaks resumes where it was', async (t) => {
 });
 
 test('half messages keep their order, so a click ends the transaction that it was aimed at', async (t) => {
-  const page = await show(t, '#/waiting?topic=payments');
+  const page = await show(t, '#/waiting');
+  await page.getByText('No half messages are waiting for a commit or rollback.').waitFor();
+  await visit(page, '#/waiting?topic=payments');
   for (const key of ['pay-1', 'pay-2', 'pay-3']) await post({topic: 'payments', body: key, keys: [key], transaction: 'pending'});
   const half = (key) => row(page, 'halves', key);
   const listed = () => rows(page, 'halves').getByRole('link').allInnerTexts();
@@ -365,7 +440,7 @@ test('half messages keep their order, so a click ends the transaction that it wa
   await press(half('pay-1'), 'Roll back');
   await confirm(page, 'Roll back half message "pay-1"?', 'Roll back', 'Rolled back half message "pay-1".');
   await leave(page);
-  await half('pay-1').waitFor({state: 'detached'});
+  for (const key of ['pay-1', 'pay-2']) await half(key).waitFor({state: 'detached'});
   await page.unrouteAll({behavior: 'wait'});
   await visit(page, `#/messages/${(await told('timeline?key=pay-2'))[0].id}`);
   await page.locator('.sequence').waitFor();
@@ -376,6 +451,7 @@ test('delayed messages stay in place under the pointer, and are delivered or can
   for (const key of ['late-1', 'late-2', 'late-3']) await post({topic: 'reminders', body: key, keys: [key], delay: '3h'});
   const page = await show(t, '#/waiting?topic=reminders');
   const late = (key) => row(page, 'delayed', key);
+  await panel(page, 'halves').getByText('No messages match.').waitFor();
   await late('late-1').hover();
   const place = await late('late-1').boundingBox();
   const flow = traffic(t, {topic: 'reminders', message: (n) => (n % 2 ? {delay: '2h'} : {transaction: 'pending'})});
@@ -389,6 +465,10 @@ test('delayed messages stay in place under the pointer, and are delivered or can
   await press(late('late-3'), 'Advance clock');
   await press(page.getByRole('dialog', {name: 'Advance the clock until "late-3" is due?'}), 'Advance the clock');
   await until('the last one is delivered', async () => `${(await bodies('reminders')).filter((body) => body.startsWith('late'))}` === 'late-1,late-3');
+  await leave(page);
+  for (const key of ['late-1', 'late-2', 'late-3']) await late(key).waitFor({state: 'detached'});
+  await page.getByRole('link', {name: /^clock [23] h \d+ min ahead$/}).click();
+  await panel(page, 'clock').waitFor();
 });
 
 test('delayed messages have pages', async (t) => {
@@ -397,6 +477,7 @@ test('delayed messages have pages', async (t) => {
   await page.getByRole('link', {name: 'Next page'}).click();
   await row(page, 'delayed', 'later-100').waitFor();
   assert.equal(await rows(page, 'delayed').count(), 1);
+  await panel(page, 'delayed').getByText(/^\d{3} in all topics$/).waitFor();
 });
 
 test('what users wrote is only ever text, and the pages fit in both languages and widths', async (t) => {

@@ -1,5 +1,8 @@
 // Finds the texts that the console's modules say, as their keys in chinese.js.
 
+/** A comment, or a string in either kind of quotes. */
+const SKIPPED = /\/\/.*|\/\*[^]*?\*\/|'(?:\\.|[^'\\\n])*'|"(?:\\.|[^"\\\n])*"/y;
+
 /** @param {string} source of a module @returns {string[]} */
 export function said(source) {
   const keys = [];
@@ -7,6 +10,7 @@ export function said(source) {
   const template = (at) => {
     let [key, values] = ['', 0];
     while (source[at] !== '`') {
+      if (at >= source.length) throw new Error(`a template literal does not end: ${key.slice(0, 40)}`);
       if (source[at] === '$' && source[at + 1] === '{') {
         key += `{${values}}`;
         values += 1;
@@ -25,13 +29,10 @@ export function said(source) {
       if (source[at] === '{') depth += 1;
       if (source[at] === '}' && depth === 0) return at + 1;
       if (source[at] === '}') depth -= 1;
-      if (source[at] === '/' && source[at + 1] === '/') at = source.indexOf('\n', at);
-      if (source[at] === '/' && source[at + 1] === '*') at = source.indexOf('*/', at) + 1;
-      if (source[at] === "'") {
-        at += 1;
-        while (source[at] !== "'") at += source[at] === '\\' ? 2 : 1;
-      }
-      if (source[at] === '`') {
+      SKIPPED.lastIndex = at;
+      if (SKIPPED.test(source)) {
+        at = SKIPPED.lastIndex - 1;
+      } else if (source[at] === '`') {
         const isSaid = source.slice(at - 3, at) === 'say';
         const [key, end] = template(at + 1);
         if (isSaid) keys.push(key);

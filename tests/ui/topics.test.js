@@ -32,6 +32,10 @@ async function fill(topic, messages, settings = {}) {
 
 const commit = (member, consumerGroup, topic, offset, queueId = '0') => member.call(15, {consumerGroup, topic, queueId, commitOffset: `${offset}`});
 
+const popOrderly = (member, consumerGroup, topic, fields = {}) => member.call(200050, {
+  consumerGroup, topic, queueId: '0', maxMsgNums: '1', invisibleTime: '600000', pollTime: '0', bornTime: '0', initMode: '0', order: 'true', ...fields,
+});
+
 test('a topic is created, changed, emptied and deleted, and its forms keep their input under traffic', async (t) => {
   await fill('taken', 0);
   traffic(t);
@@ -66,11 +70,17 @@ test('a topic is created, changed, emptied and deleted, and its forms keep their
   await press(dialog, 'Empty topic');
   await toast(page, 'Deleted 2 messages from topic "parts".');
   assert.deepEqual((await told('topics/parts/messages')).messages, []);
+  await panel(page, 'messages').getByText('No messages.').waitFor();
   await press(page, 'Settings');
   await dialog.getByLabel('Producers can write').uncheck();
   await press(dialog, 'Save');
   await page.getByText('read-only').waitFor();
+  await press(page, 'Settings');
+  await dialog.getByLabel('Producers can write').check();
+  await press(dialog, 'Save');
+  await page.getByText('read-only').waitFor({state: 'detached'});
   await remove.click();
+  await dialog.getByText('0 messages will be deleted.').waitFor();
   await press(page.getByRole('dialog', {name: 'Delete topic "parts"?'}), 'Delete topic');
   await toast(page, 'Deleted topic "parts".');
   await row(page, 'topics', 'taken').waitFor();
@@ -94,20 +104,33 @@ test('the list of topics shows type, groups, lag and the last message, also for 
     assert.deepEqual((await cells('unused')).filter((_, at) => [1, 3, 6].includes(at)), ['none', '–', 'none']);
     await visit(page, '#/topics/shipments');
     const figure = (group, text) => row(page, 'readers', group).getByText(text, {exact: true});
-    await figure('slow', /^(lagging|stalled)$/).waitFor();
+    await figure('slow', /^(lagging|stalled|blocked)$/).waitFor();
     assert.notEqual(await style(figure('fast', '1'), 'backgroundColor'), await style(figure('slow', '200'), 'backgroundColor'));
     await page.close();
   }
 });
 
+test("an orderly POP shows as its topic's rate, as a lock, and as its consumer's queue", async (t) => {
+  await fill('rounds', 1);
+  const member = await consumer(t, {runners: 'rounds'});
+  const page = await open({hash: '#/topics/rounds?view=lanes'});
+  await until('messages go out', async () => {
+    // The same attempt gets its message again.
+    await popOrderly(member, 'runners', 'rounds', {attemptId: 'a'});
+    return panel(page, 'queues').getByText(/\/s in, [\d.,]*[1-9][\d.,]*\/s out/).isVisible();
+  });
+  await page.locator('.lane').getByText(/locked by desk@1 until \d/).waitFor();
+  await visit(page, '#/groups/runners');
+  for (const text of [/locked by desk@1 until \d/, 'POP (shares queues)', 'last read: rounds queue 0']) await page.getByText(text).waitFor();
+  await page.close();
+});
+
 test('a blocked group is not green on any page, and its finding leads to the fix', async (t) => {
   await fill('turns', 2);
   const member = await consumer(t, {takers: 'turns'});
-  await member.call(200050, {
-    consumerGroup: 'takers', topic: 'turns', queueId: '0', maxMsgNums: '1', invisibleTime: '600000', pollTime: '0', bornTime: '0', initMode: '0', order: 'true',
-  });
+  await popOrderly(member, 'takers', 'turns');
   const page = await open({hash: '#/groups/takers'});
-  for (const text of [/desk@1 .*\d/, 'POP (shares queues)', 'last read: turns queue 0', 'oldest pending']) await page.getByText(text).first().waitFor();
+  await page.getByText('oldest pending').first().waitFor();
   await panel(page, 'history').waitFor();
   // The server needs a minute to call a group blocked, which its unit tests cover.
   await page.route(/\/api\/v1\/(groups|topics\/turns$)/, async (route) => {
@@ -124,8 +147,14 @@ test('a blocked group is not green on any page, and its finding leads to the fix
   await panel(page, 'doctor').getByText('has been blocked at offset 0').waitFor();
   assert.deepEqual(await inspect(page, 'blocked'), []);
   assert.match(await page.getByRole('link', {name: 'View the message'}).getAttribute('href'), /^#\/messages\/\w+$/);
-  await page.getByRole('link', {name: 'Skip the message'}).click();
   const dialog = page.getByRole('dialog', {name: 'Reset offsets'});
+  await page.getByRole('link', {name: 'Skip the message'}).click();
+  await press(dialog, 'Cancel');
+  await dialog.waitFor({state: 'detached'});
+  // Forces a race: the page renders between the click and its navigation.
+  await page.getByRole('link', {name: 'Skip the message'}).evaluate(({href}) => history.pushState(null, '', href));
+  await Promise.all([page.waitForResponse(/api\/v1\/groups\/takers$/), page.evaluate(() => document.dispatchEvent(new Event('changed')))]);
+  await page.evaluate(() => dispatchEvent(new HashChangeEvent('hashchange')));
   await dialog.getByText('1 message will be skipped.').waitFor();
   await page.unrouteAll({behavior: 'ignoreErrors'});
   await press(dialog, 'Reset offsets');
@@ -147,6 +176,7 @@ test('a group shows what is pending; its offsets are reset and restored under tr
   await billing.getByText('40', {exact: true}).waitFor();
   await billing.getByText('7 in DLQ').waitFor();
   assert.equal(await billing.locator('.dot.good').count(), 0);
+  await row(page, 'dead', 'billing').locator('.lag').getByText('7', {exact: true}).waitFor();
   const finding = panel(page, 'doctor').locator('tr', {hasText: 'group "billing" has 7 messages in its dead-letter queue'});
   assert.equal(await finding.getByRole('link', {name: 'Review and resend'}).getAttribute('href'), '#/letters/billing');
   await shoot(page, 'groups');
@@ -176,6 +206,10 @@ test('a group shows what is pending; its offsets are reset and restored under tr
   await press(dialog, 'Disconnect');
   await press(page.getByRole('dialog', {name: 'Disconnect consumer "till@1"?'}), 'Disconnect');
   await page.locator('.health', {hasText: 'no consumer'}).waitFor();
+  await page.setViewportSize({width: 420, height: 800});
+  await page.getByRole('link', {name: 'Overview'}).click();
+  await billing.getByText('no consumer').waitFor();
+  await billing.getByRole('link', {name: 'billing'}).click();
   await press(page, 'Delete group');
   await press(page.getByRole('dialog', {name: 'Delete group "billing"?'}), 'Delete group');
   await toast(page, 'Deleted group "billing".');
@@ -186,10 +220,11 @@ test('a group shows what is pending; its offsets are reset and restored under tr
 test('groups keep their places under the pointer while their lags change', async (t) => {
   await fill('steady-busy', 0);
   await fill('steady-quiet', 2);
-  await consumer(t, {'steady-a': 'steady-quiet', 'steady-b': 'steady-busy'});
+  await consumer(t, {'steady-z': 'steady-quiet', 'steady-b': 'steady-busy'});
   const page = await open({hash: '#/groups?with=steady'});
-  const first = row(page, 'groups', 'steady-a');
+  const first = row(page, 'groups', 'steady-z');
   await first.hover();
+  assert.deepEqual(await panel(page, 'groups').getByRole('link').allInnerTexts(), ['steady-z', 'steady-b'], 'the most pending first');
   const box = await first.boundingBox();
   traffic(t, {topic: 'steady-busy'});
   await consumer(t, {'steady-0': 'steady-busy'}, 'late@1');
@@ -217,6 +252,7 @@ test('clients and their requests hold still under the pointer', async (t) => {
   await panel(page, 'connected').locator('tr', {hasText: 'counter@1'}).getByRole('link', {name: 'counter'}).waitFor();
   await press(page, 'Record');
   const requests = panel(page, 'frames');
+  await requests.getByText('No requests yet.').waitFor();
   const request = () => member.call(30, {topic: 'taken', queueId: '0'});
   await until('a request is listed', () => request().then(() => requests.getByText('GET_MAX_OFFSET').count()));
   await requests.getByText('topic=taken').first().waitFor();
@@ -228,7 +264,7 @@ test('clients and their requests hold still under the pointer', async (t) => {
   await requests.getByRole('button', {name: /^\d+\+? new$/}).waitFor();
   assert.deepEqual([await requests.locator('tbody tr').count(), (await requests.boundingBox()).y], [rows, top]);
   await press(page, 'Pause');
-  const [download] = await Promise.all([page.waitForEvent('download'), press(page, 'Export as JSON lines')]);
+  const [download] = await Promise.all([page.waitForEvent('download'), press(page, 'Export JSON Lines')]);
   assert.match(await readFile(await download.path(), 'utf8'), /"request":"GET_MAX_OFFSET"/);
   await page.close();
 });
