@@ -1,5 +1,5 @@
 #!/bin/bash
-# Tests of the console: types of its modules, and its behaviour in a browser against a real server.
+# Tests of the console: types and lints of its modules, and its behaviour in a browser against a real server.
 #   RMQ_LITE_BIN=target/debug/rmq-lite tests/ui/run.sh
 # Needs Node 20 or newer with npm, and Chromium (CHROMIUM=/path/to/it when it has another name); for the Java clients Maven and a
 # JDK; for the token `unshare` and `ip`.
@@ -33,7 +33,10 @@ if ! cmp -s package-lock.json node_modules/.installed-lock 2> /dev/null; then
     fi
 fi
 
-[ "${1:-}" = --bench ] || { npx --no-install tsc -p . && echo "types: ok" || failed="$failed types"; }
+if [ "${1:-}" != --bench ]; then
+    npx --no-install tsc -p . && echo "types: ok" || failed="$failed types"
+    (cd ../.. && tests/ui/node_modules/.bin/oxlint --deny-warnings -c tests/ui/.oxlintrc.json ui tests/ui) || failed="$failed lints"
+fi
 
 bin=${RMQ_LITE_BIN:-}
 [ -n "$bin" ] || bin=$(ls -t "$here"/../../target/{release,debug}/rmq-lite 2> /dev/null | head -1)
