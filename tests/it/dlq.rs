@@ -98,6 +98,20 @@ async fn sent_again() {
     rig.server.stop().await;
 }
 
+#[tokio::test]
+async fn a_dead_letter_resent_out_of_order_is_not_resent_with_the_rest() {
+    let rig = Rig::start().await;
+    make_letters(&rig, "Orders", "g", &["one", "two", "three"]).await;
+    assert_eq!(json(&rig, &["resend", "g", "--offset", "1", "--json"]).await["resent"], 1);
+    let open = json(&rig, &["show", "g", "--json"]).await;
+    let offsets: Vec<_> = open.as_array().unwrap().iter().map(|letter| &letter["queue_offset"]).collect();
+    assert_eq!(offsets, [0, 2]);
+    assert_eq!(json(&rig, &["resend", "g", "--json"]).await["resent"], 2);
+    assert_eq!(bodies(&rig, "Orders").await, ["one", "one", "three", "three", "two", "two"]);
+    assert_eq!(json(&rig, &["list", "--json"]).await[0]["open"], 0);
+    rig.server.stop().await;
+}
+
 /// A group whose letters cannot be counted is listed with the reason, and the others as always.
 #[tokio::test]
 async fn letters_of_brokers_that_are_away() {

@@ -184,7 +184,7 @@ async fn show(cluster: &Cluster, args: &LettersArgs) -> anyhow::Result<()> {
             ("dead-lettered", |row| Cell::time(row.store_timestamp)),
             ("id", |row| row.msg_id.as_str().into()),
             ("topic", |row| row.origin_topic.as_ref().into()),
-            ("retries", |row| row.reconsume_times.into()),
+            ("reconsume times", |row| row.reconsume_times.into()),
             ("body", |row| Cell::from(&preview(row))),
         ],
         if_empty,

@@ -1,7 +1,8 @@
 //! Reads, resends and purges the dead letters of a cluster. No consumer needs to be online.
 //!
 //! A dead letter stays in its topic until it expires. Those from a certain offset on are *open*; the broker stores that offset
-//! as the progress of the group `TOOLS_CONSUMER`. Resending and purging move it forward.
+//! as the progress of the group `TOOLS_CONSUMER`. Resending and purging move it forward. A later dead letter that was resent by itself is recognized
+//! by its copy, which takes an index query each; so counts include it, and only reading and resending skip it.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +11,11 @@ use axum::http::StatusCode;
 use bytes::Bytes;
 use rmq_lite_client::message::NEW_TOPIC_QUEUES;
 use rmq_lite_client::{Cluster, Queue, error_text};
-use rmq_lite_protocol::dead_letter::properties_of_copy;
+use rmq_lite_protocol::dead_letter::{properties_of_copy, resent_from, resent_mark, resent_topics};
 use rmq_lite_protocol::name::{self, AUTO_CREATE_TOPIC, DLQ_PREFIX, RETRY_PREFIX};
-use rmq_lite_protocol::wire::code::request;
+use rmq_lite_protocol::wire::code::{request, response};
 use rmq_lite_protocol::wire::command::Request;
-use rmq_lite_protocol::wire::header::pull::ViewMessageRequestHeader;
+use rmq_lite_protocol::wire::header::pull::{QueryMessageRequestHeader, ViewMessageRequestHeader};
 use rmq_lite_protocol::wire::header::send::SendMessageRequestHeader;
 use rmq_lite_protocol::wire::message::{
     MessageRecord, append_property, parse_offset_message_id, property_name, sys_flag,
@@ -31,6 +32,8 @@ use crate::problem::Problem;
 
 /// The most dead letters that are read to find their original topics.
 const ORIGINS_READ_MAX: usize = 10_000;
+/// The most records with a dead letter's ID that are read from one topic.
+const SAME_ID_MAX: i32 = 64;
 
 /// The size of a dead-letter queue, or the reason why it is unknown.
 #[derive(Debug, Serialize)]
@@ -151,6 +154,15 @@ impl<'a> DeadLetterQueue<'a> {
     pub async fn for_each(
         &self,
         range: DeadLetterRange,
+        each: impl FnMut(&Queue, &MessageRecord<'_>) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        self.read(range, !range.all, each).await
+    }
+
+    async fn read(
+        &self,
+        range: DeadLetterRange,
+        skips_resent: bool,
         mut each: impl FnMut(&Queue, &MessageRecord<'_>) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         let mut left = range.max;
@@ -158,9 +170,11 @@ impl<'a> DeadLetterQueue<'a> {
             let mut at = partition.first(range.all);
             while at < partition.bounds.max && left > 0 {
                 let pulled = self.cluster.pull(&partition.queue, at).await?;
-                for record in self.decode(&pulled.records, &partition.queue).into_iter().take(left) {
-                    each(&partition.queue, &record)?;
-                    left -= 1;
+                for record in self.decode(&pulled.records, &partition.queue) {
+                    if left > 0 && !(skips_resent && self.is_resent(&partition.queue, &record).await?) {
+                        each(&partition.queue, &record)?;
+                        left -= 1;
+                    }
                 }
                 if pulled.next_offset <= at {
                     break;
@@ -171,9 +185,36 @@ impl<'a> DeadLetterQueue<'a> {
         Ok(())
     }
 
+    /// Says whether the broker's index has a resent copy of a dead letter.
+    async fn is_resent(&self, queue: &Queue, letter: &MessageRecord<'_>) -> anyhow::Result<bool> {
+        let Some(id) = letter.property(property_name::UNIQ_KEY) else { return Ok(false) };
+        let mark = resent_from(letter.topic, letter.queue_id, letter.queue_offset);
+        for topic in resent_topics(letter.topic, letter.property(property_name::RETRY_TOPIC)) {
+            let header = QueryMessageRequestHeader {
+                topic: topic.into(),
+                key: id.into(),
+                max_num: SAME_ID_MAX,
+                begin_timestamp: 0,
+                end_timestamp: i64::MAX,
+                unique_key_query: false,
+            };
+            let found =
+                self.cluster.call(&queue.address, Request::new(request::QUERY_MESSAGE, &header)).await?;
+            let is_copy = |copy: MessageRecord<'_>| {
+                resent_mark(&copy) == Some(&mark) && copy.physical_offset > letter.physical_offset
+            };
+            if found.code == response::SUCCESS
+                && MessageRecord::decode_all(&found.body).flatten().any(is_copy)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     pub(super) async fn count_origins(&self) -> anyhow::Result<OriginCounts> {
         let mut counts = BTreeMap::new();
-        self.for_each(DeadLetterRange { all: false, max: ORIGINS_READ_MAX }, |_, record| {
+        self.read(DeadLetterRange { all: false, max: ORIGINS_READ_MAX }, false, |_, record| {
             *counts.entry(record.property(property_name::RETRY_TOPIC).map(str::to_owned)).or_default() += 1;
             Ok(())
         })
@@ -218,6 +259,9 @@ impl<'a> DeadLetterQueue<'a> {
                 let (mut result, mut next) = (Ok(()), pulled.next_offset);
                 for record in self.decode(&pulled.records, queue) {
                     let is_in_range = *resent < range.max && record.queue_offset < partition.bounds.max;
+                    if is_in_range && !range.all && self.is_resent(queue, &record).await.unwrap_or(false) {
+                        continue;
+                    }
                     if is_in_range {
                         result = self.send(queue, &pulled.records, &record, to).await;
                     }
