@@ -350,7 +350,7 @@ async fn refused_registrations() {
     let long = "n".repeat(1025);
     for (field, value, body, problem) in [
         ("bodyCrc32", "1", good.clone(), "crc32 not match"),
-        ("bodyCrc32", "x", good.clone(), "bodyCrc32 must be a 32-bit integer"),
+        ("bodyCrc32", "x", good.clone(), "bodyCrc32 must be a 32-bit number"),
         ("brokerId", "", good.clone(), "brokerId is missing"),
         ("brokerId", "-1", good.clone(), "brokerId must not be negative"),
         ("heartbeatTimeoutMillis", "0", good.clone(), "heartbeatTimeoutMillis must be positive"),
@@ -459,7 +459,7 @@ async fn what_brokers_ask() {
     assert_eq!((answer.code, rig.namesrv.topics().len()), (0, 3));
     let unknown = single.replace("broker-a", "nobody");
     let answer = ask(&broker, code::REGISTER_TOPIC_IN_NAMESRV, &[("topic", "W")], unknown).await;
-    assert_eq!((answer.code, remark(&answer)), (1, "broker nobody is not registered"));
+    assert_eq!((answer.code, remark(&answer)), (1, r#"broker "nobody" is not registered"#));
     assert_eq!(ask(&broker, code::DELETE_TOPIC_IN_NAMESRV, &[("topic", "V")], "").await.code, 0);
     assert_eq!(rig.namesrv.topics(), ["T", "U"]);
     assert_eq!(ask(&broker, code::UNREGISTER_BROKER, &BROKER, "").await.code, 0);

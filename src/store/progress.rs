@@ -140,7 +140,7 @@ mod tests {
         let line = progress.line(2_000_000_000, began_ns + 2_000_000_000);
         assert_eq!(line.to_string(), "checking messages: 25%, 1000 of 4000 MB of the commit log at 500 MB/s");
         assert!(
-            progress.line(9_000_000_000, began_ns + 1).to_string().starts_with("checking messages: 100 %")
+            progress.line(9_000_000_000, began_ns + 1).to_string().starts_with("checking messages: 100%")
         );
         progress.tell(2, began_ns + PAUSE_NS - 1);
         assert_eq!(progress.told_ns, began_ns, "not yet");

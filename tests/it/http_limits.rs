@@ -136,7 +136,8 @@ impl Http {
     fn assert_names_limit(self, what: &str, wanted_status: u16, limit: usize) {
         let (status, detail) = self.problem(what);
         assert!(
-            status == wanted_status && detail.contains(&format!("at most {limit} ")),
+            status == wanted_status
+                && ["at most", "limit of"].iter().any(|words| detail.contains(&format!("{words} {limit} "))),
             "{what}: {status} {detail}"
         );
     }

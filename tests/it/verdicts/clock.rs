@@ -30,7 +30,9 @@ async fn terminal_names_the_group_that_an_advance_waits_for() {
     web::commit(&rig, "slow", "T", 0, 0).await;
     let hurried = shell(&rig.server, "rmq-lite clock advance 1h --no-wait").await;
     assert_eq!(String::from_utf8(hurried.stderr).unwrap(), "");
-    assert!(String::from_utf8(hurried.stdout).unwrap().contains("2 messages of T by slow"));
+    assert!(
+        String::from_utf8(hurried.stdout).unwrap().contains(r#"group "slow" for 2 messages of topic "T""#)
+    );
 
     // The consumer catches up only after the terminal has named it.
     let line = "rmq-lite clock advance 1h 2>&1 | { read -r first; echo \"$first\"; \
