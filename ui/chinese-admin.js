@@ -68,7 +68,7 @@ export const admin = {
   'name-server-unreachable': '无法连接任何 NameServer：{cause}',
   'name-server-rejected': 'NameServer 返回 {code}：{remark}',
   'name-server-response-invalid': '无法解析 NameServer 的响应：{cause}',
-  'master-not-running': '{name} 的主节点未运行，从节点只读；请先启动主节点',
+  'master-not-running': '{name} 的主节点未运行，其他节点只读；请先启动主节点，或 Raft 组的多数成员',
   'no-master-running': '没有运行中的主节点；请先启动主节点',
 };
 

@@ -38,7 +38,7 @@ impl Broker {
         let producers = self.producers.all().into_iter().filter(|(group, _)| group != INNER_PRODUCERS);
         let producers = producers.flat_map(|(_, members)| members).map(|member| member.peer.id());
         let groups = self.consumers.names().into_iter().filter_map(|group| self.consumers.group(&group));
-        let (store, refusal) = (&self.store, self.store.refusal());
+        let (store, refusal) = (&self.store, self.store.refusal().or_else(|| self.unready_reason()));
         let (log_space, _) = store.disk_space();
         BrokerState {
             cluster: self.cluster(),
@@ -46,7 +46,7 @@ impl Broker {
             id: self.id(),
             address: self.address().registered(),
             started_ms: Some(self.stats.boot_ms()),
-            accepts_messages: store.is_writeable() && !self.is_stopping(),
+            accepts_messages: store.is_writeable() && self.unready_reason().is_none(),
             refusal: refusal.clone().map(Into::into),
             refusal_text: refusal,
             producers: producers.collect_tree::<BTreeSet<_>>().len(),

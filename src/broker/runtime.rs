@@ -74,6 +74,7 @@ impl Broker {
         put(table, "brokerVersionDesc", VERSION_NAME);
         put(table, "brokerVersion", VERSION);
         put(table, "bootTimestamp", self.stats.boot_ms());
+        put(table, "clockSkewMs", self.clock().skew_ms());
         put(table, "runtime", run_time(now_ms - self.stats.boot_ms()));
         put(table, "startAcceptSendRequestTimeStamp", self.keys().start_accept_send_request_time_stamp);
         let rates = self.stats.rates(now_ms);

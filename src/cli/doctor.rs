@@ -54,6 +54,9 @@ pub(super) async fn doctor(args: InstanceArgs, target: &Target) -> anyhow::Resul
         print_line("no problems found")?;
     } else {
         print_line(findings.iter().copied().map(text).collect::<String>().trim_end())?;
+        if let Some(option) = target.option() {
+            print_line(format!("\nTo run a suggested command against this server, add {option}"))?;
+        }
     }
     let has_error = findings.iter().any(|finding| finding.severity == Severity::Error);
     Ok(if has_error { ExitCode::FAILURE } else { ExitCode::SUCCESS })

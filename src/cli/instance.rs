@@ -39,7 +39,7 @@ pub(super) async fn ready(args: ReadyArgs, target: &Target) -> anyhow::Result<Ex
                 for server in servers {
                     match (&server.endpoints.namesrv, &server.endpoints.broker) {
                         _ if args.json && server.file.is_some() => {
-                            println!("{}", serde_json::to_string(&server.endpoints)?)
+                            println!("{}", serde_json::to_string(&server.endpoints)?);
                         }
                         _ if args.json => println!("{}", to_json(&server)?),
                         (Some(address), _) => println!("ready: NameServer {address}"),
@@ -119,6 +119,11 @@ fn text(endpoints: &Endpoints, is_local: bool, runtime: &KVTable) -> String {
     let parts = figure("runtime").trim_matches(['[', ']', ' ']).split(", ");
     let running: Vec<_> =
         parts.skip_while(|part| part.starts_with("0 ") && !part.ends_with("seconds")).collect();
+    let singular =
+        |part: &&str| if part.starts_with("1 ") { part.trim_end_matches('s') } else { part }.to_owned();
+    let running: Vec<_> = running.iter().map(singular).collect();
+    let by_clock =
+        if number("clockSkewMs").is_some_and(|ms| ms > 0.0) { " by the advanced clock" } else { "" };
     let rounded = |rate: &str| rate.parse::<f64>().map_or("-".to_owned(), |rate| format!("{rate:.1}"));
     let rates: Vec<String> = figure("putTps").split(' ').map(rounded).collect();
     let [ten_seconds, minute, ten_minutes] = rates.try_into().unwrap_or(["-"; 3].map(str::to_owned));
@@ -129,6 +134,9 @@ fn text(endpoints: &Endpoints, is_local: bool, runtime: &KVTable) -> String {
         "0" if endpoints.slave.is_some() => "down or not connected".to_owned(),
         "0" => "none".to_owned(),
         slaves if figure("haPaused") == "true" => format!("paused, {slaves} connected, {lag}"),
+        slaves if number("haLagMs").is_some_and(|ms| ms > 0.0) => {
+            format!("delayed by {} ms, {slaves} connected, {lag}", figure("haLagMs"))
+        }
         slaves => format!("{} of {slaves} in sync, {lag}", figure("haInSyncSlaveNums")),
     };
     let lines = [
@@ -140,7 +148,9 @@ fn text(endpoints: &Endpoints, is_local: bool, runtime: &KVTable) -> String {
         ("console", endpoints.web.clone().unwrap_or("-".to_owned())),
         ("data", local(endpoints.data_dir.display().to_string())),
         ("process", local(endpoints.pid.to_string())),
-        ("uptime", running.join(", ")),
+    ];
+    let of_broker = [
+        ("uptime", running.join(", ") + by_clock),
         (
             "messages",
             format!(
@@ -155,7 +165,13 @@ fn text(endpoints: &Endpoints, is_local: bool, runtime: &KVTable) -> String {
         runtime.table.get("raftSummary").map_or(("slaves", slaves), |group| ("Raft group", group.clone())),
         ("disk used", known(used)),
     ];
-    lines.map(|(name, value)| format!("{name:<11}{value}\n")).concat()
+    let of_broker = of_broker.into_iter().filter(|_| !runtime.table.is_empty());
+    lines
+        .into_iter()
+        .chain(of_broker)
+        .map(|(name, value)| format!("{name:<11}{value}\n"))
+        .collect::<Vec<_>>()
+        .concat()
 }
 
 /// `rmq-lite env`: lines for a shell's `eval`.
@@ -173,7 +189,7 @@ pub(super) async fn env(args: InstanceArgs, target: &Target) -> anyhow::Result<E
 
 /// `rmq-lite stop`: asks a server to end and waits until it has.
 pub(super) async fn stop(target: &Target) -> anyhow::Result<ExitCode> {
-    let not_local = "that server was not started on this machine with a name of its own; stop it where it runs, or select it with --data-dir";
+    let not_local = "cannot find that server's process on this machine; stop it where it runs, or select it with --data-dir";
     let (server, clock) = (target.find(|server| server.file.context(not_local)).await?, Clock::new());
     let pid = server.endpoints.pid;
     crate::os::terminate(pid).with_context(|| format!("cannot signal process {pid}"))?;
@@ -277,9 +293,15 @@ mod tests {
         ] {
             assert!(told.lines().any(|told| told == line), "{line}\n{told}");
         }
-        let told = text(&endpoints, true, &KVTable::default());
-        for line in ["messages   - today; -/s over 10 s, -/s over 1 min, -/s over 10 min", "disk used  -"] {
-            assert!(told.lines().any(|told| told == line), "of a broker that is stopped: {line}\n{told}");
+        for (key, value) in [("haSlaveNums", "1"), ("haLagMs", "500"), ("clockSkewMs", "1000")] {
+            runtime.table.insert(key.to_owned(), value.to_owned());
         }
+        let told = text(&endpoints, true, &runtime);
+        assert!(
+            told.contains("delayed by 500 ms") && told.contains("48 seconds by the advanced clock"),
+            "{told}"
+        );
+        let told = text(&endpoints, true, &KVTable::default());
+        assert_eq!(told.lines().last(), Some("process    7"), "a stopped broker has no figures");
     }
 }

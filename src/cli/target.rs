@@ -87,6 +87,14 @@ impl Target {
         Ok(name_servers)
     }
 
+    /// Returns the flag that selected the server, quoted for a shell.
+    pub(super) fn option(&self) -> Option<String> {
+        let ServerFlags { namesrv, web, name, data_dir } = &self.flags;
+        let data_dir = data_dir.as_ref().map(|directory| directory.display().to_string());
+        let flags = [("--namesrv", namesrv), ("--web", web), ("--data-dir", &data_dir), ("--name", name)];
+        flags.into_iter().find_map(|(flag, value)| Some(crate::escape::shell_option(flag, value.as_ref()?)))
+    }
+
     /// Returns the URL of the HTTP API.
     pub(super) async fn web(&self) -> anyhow::Result<String> {
         if let Selection::Web(url) = self.select(FOR_SERVERS)? {

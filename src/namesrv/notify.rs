@@ -44,7 +44,7 @@ pub(super) fn min_broker_id_changed(change: MinBrokerChange, clock: &Clock, life
                     client.oneway(request);
                 }
                 Err(cause) => {
-                    tracing::warn!(addr, %cause, "cannot notify a broker of its group's minimum broker ID")
+                    tracing::warn!(addr, %cause, "cannot notify a broker of its group's minimum broker ID");
                 }
             }
         });

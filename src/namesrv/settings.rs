@@ -86,7 +86,7 @@ impl Change {
             change.names.push(name);
             match known.effect {
                 Effect::None(reason) => {
-                    change.notes.push(format!("{name} has no effect in rmq-lite: {reason}"))
+                    change.notes.push(format!("{name} has no effect in rmq-lite: {reason}"));
                 }
                 Effect::Works if !applied.live => {
                     change.notes.push(format!("takes effect after a restart: {name}"));

@@ -413,11 +413,14 @@ impl Node {
         let members = state.members.iter().map(|(id, peer)| {
             let matched =
                 raft.prs().get(*id).filter(|_| self.leading.is_some()).map(|progress| progress.matched);
+            let reachable = matched.map(|_| *id == raft.id || self.hears(*id));
+            // A new leader starts at 0 for every member, and learns nothing of one that is down.
+            let matched = matched.filter(|matched| *matched > 0 || reachable == Some(true));
             PeerStatus {
                 id: peer.name.clone(),
                 address: self.context.options.address_of(*id).unwrap_or(&peer.address).to_owned(),
                 votes: peer.is_voter,
-                reachable: matched.map(|_| *id == raft.id || self.hears(*id)),
+                reachable,
                 lag_entries: matched.map(|matched| log.last().1.saturating_sub(matched)),
                 lag_bytes: matched.map(|matched| log.log_end() - log.log_end_at(matched).unwrap_or(0)),
             }

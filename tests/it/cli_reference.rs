@@ -128,7 +128,7 @@ fn flag_row(arg: &Arg) -> String {
         let value = arg
             .get_value_names()
             .map_or_else(|| arg.get_id().as_str().to_uppercase(), |names| names[0].to_string());
-        usage = format!("{usage} {value}").trim().to_owned();
+        format!("{usage} {value}").trim().clone_into(&mut usage);
         let values: Vec<_> =
             arg.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect();
         if !values.is_empty() && !arg.is_hide_possible_values_set() && !value.contains('|') {

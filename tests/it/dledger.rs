@@ -188,6 +188,27 @@ async fn the_next_leader_goes_on() {
     }
 }
 
+/// A new leader does not know the lag of a member that is down, and a member without a quorum accepts no messages.
+#[tokio::test(flavor = "multi_thread")]
+async fn members_that_are_down_are_reported_truthfully() {
+    let dir = directory();
+    let server = start(dir.path(), Some(3), &[]).await;
+    send(&server, "T", "one", "").await;
+    caught_up(&server, 3).await;
+    run(&server, "replication stop leader").await;
+    let group = caught_up(&server, 2).await;
+    let down = group["members"].as_array().unwrap().iter().find(|member| member["reachable"] == false);
+    assert_eq!(down.unwrap()["lag_bytes"], Value::Null, "{group}");
+
+    run(&server, "replication stop leader").await;
+    until("the last member rejects messages", async || {
+        let broker = web::json(&server, "/api/v1/overview").await["broker"].take();
+        (broker["accepts_messages"] == false && broker["refusal"].is_string()).then_some(())
+    })
+    .await;
+    server.stop().await;
+}
+
 /// The leader is broker 0 and the others have their numbers; followers give messages and take none, nor does a leader alone.
 #[tokio::test(flavor = "multi_thread")]
 async fn roles() {

@@ -356,6 +356,11 @@ fn steered_by_commands() {
     run(&["replication", "lag", "50"]);
     run(&["replication", "resume"]);
     shown("commit log offset 0", &["replication", "status"]);
+    run(&["replication", "lag", "50"]);
+    shown("slaves     delayed by 50 ms", &["status"]);
+    let findings = run(&["doctor"]);
+    assert!(findings.contains("To run a suggested command against this server, add --"), "{findings}");
+    run(&["replication", "lag", "0"]);
     run(&["replication", "stop", "slave"]);
     shown("slave    down", &["replication"]);
     shown("slaves     down or not connected", &["status"]);

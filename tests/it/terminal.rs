@@ -343,7 +343,9 @@ async fn clients_and_brokers() {
     assert!(has(&text(&rig, &format!("broker set {name} deleteWhen=05")).await, &["deleteWhen", "05"]));
     assert_eq!(json(&rig, &format!("broker show {name} --config")).await["deleteWhen"], "05");
     for (words, said) in [
-        ("cluster show nowhere", "cluster \"nowhere\" does not exist"),
+        ("cluster show nowhere", "cluster \"nowhere\" does not exist; run `rmq-lite cluster list`"),
+        ("tail nowhere", "topic \"nowhere\" does not exist; run `rmq-lite topic list`"),
+        ("tail no.where", "invalid topic name \"no.where\""),
         (
             &*format!("broker show {name}x"),
             &*format!("broker \"{name}x\" not found; did you mean \"{name}\"?"),

@@ -64,7 +64,7 @@ fn only_user_facing_text_is_reported() {
         let (quote, mend) = ('"', lock.expect("in vain"));
         fn f<'a>(_: &'a str) { warn!("a recommended \"commend\", consumed In \
             vain"); }
-        r#"a "mishap""#;
+        r#"a "mishap" "#;
 #[cfg(test)]
 mod tests { "in vain" }"##;
     assert_eq!(

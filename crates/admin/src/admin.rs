@@ -98,7 +98,7 @@ impl Admin {
             match &mut list {
                 List::Rows(rows) => report::add_usage(view, &mut rows.iter_mut()),
                 List::Page(page) => {
-                    report::add_usage(view, &mut page.rows.iter_mut().map(|rated| &mut rated.row))
+                    report::add_usage(view, &mut page.rows.iter_mut().map(|rated| &mut rated.row));
                 }
             }
             Ok(list)

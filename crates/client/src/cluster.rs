@@ -218,10 +218,13 @@ impl Cluster {
         if let Some(unknown) =
             named.iter().map(AsRef::as_ref).find(|topic| known.iter().all(|known| known != topic))
         {
-            bail!(
-                "topic \"{unknown}\" does not exist{}",
-                did_you_mean(unknown, known.iter().map(String::as_str))
-            );
+            let suggestion = did_you_mean(unknown, known.iter().map(String::as_str)).to_string();
+            let next = if suggestion.is_empty() {
+                "; run `rmq-lite topic list` to see all topics"
+            } else {
+                &suggestion
+            };
+            bail!("topic \"{unknown}\" does not exist{next}");
         }
         Ok(known)
     }
@@ -232,7 +235,7 @@ impl Cluster {
             if broker.broker_addrs.iter().any(|(id, address)| *id != 0 && addresses.contains(address)) {
                 bail!(coded!(
                     "master-not-running",
-                    "the master of broker \"{name}\" is down, and its slave is read-only; start the master first",
+                    "the master of broker \"{name}\" is down, and its other brokers are read-only; start the master first, or a majority of a Raft group",
                     name
                 ));
             }

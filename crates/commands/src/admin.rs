@@ -15,6 +15,7 @@ use rmq_lite_client::http;
 use rmq_lite_system::clock::{Clock, parse_span};
 use rmq_lite_terminal::NameServerOf;
 use rmq_lite_terminal::print_line;
+use rmq_lite_text::CodedText;
 use serde::{Deserialize, Serialize};
 
 use super::Target;
@@ -79,12 +80,20 @@ impl Session {
 /// Names the command that lists topics or groups, when a name is unknown and no other one is similar.
 fn with_list_command(error: anyhow::Error) -> anyhow::Error {
     let text = error.downcast_ref().map(Problem::text).filter(|text| !text.as_str().ends_with('?'));
-    let noun = match text.map(rmq_lite_text::CodedText::code) {
+    let noun = match text.map(CodedText::code) {
         Some("topic-not-found") => "topic",
         Some("group-not-found") => "group",
         _ => return error,
     };
-    anyhow!("{error}; run `rmq-lite {noun} list` to see all {noun}s")
+    anyhow!("{error}{}", or_list_command(&CodedText::default(), noun))
+}
+
+/// Returns the suggestion of a similar name, or else the command that lists all names.
+pub(super) fn or_list_command(suggestion: &CodedText, noun: &str) -> String {
+    match suggestion.as_str() {
+        "" => format!("; run `rmq-lite {noun} list` to see all {noun}s"),
+        suggestion => suggestion.to_owned(),
+    }
 }
 
 /// Prints a warning.

@@ -11,7 +11,7 @@ use rmq_lite_text::suggest::did_you_mean;
 use serde::Serialize;
 
 use super::Target;
-use super::admin::{AdminArgs, Session, warn};
+use super::admin::{AdminArgs, Session, or_list_command, warn};
 use super::key_value;
 use super::table::table;
 
@@ -93,7 +93,7 @@ async fn run_cluster(session: &Session, command: ClusterCommand) -> anyhow::Resu
         let suggestion = did_you_mean(&cluster, registered.iter().map(|broker| &*broker.cluster));
         registered.retain(|broker| broker.cluster == cluster);
         if registered.is_empty() {
-            bail!("cluster \"{cluster}\" does not exist{suggestion}");
+            bail!("cluster \"{cluster}\" does not exist{}", or_list_command(&suggestion, "cluster"));
         }
         return list(session, registered).await;
     }

@@ -10,7 +10,7 @@ use rmq_lite_text::suggest::did_you_mean;
 use serde::Serialize;
 
 use super::Target;
-use super::admin::{AdminArgs, Session};
+use super::admin::{AdminArgs, Session, or_list_command};
 use super::table::{Cell, table};
 
 /// Flags of `client`.
@@ -72,7 +72,7 @@ async fn run(session: &Session, command: ClientCommand) -> anyhow::Result<()> {
     let suggestion = did_you_mean(&client, memberships.iter().map(|one| &*one.client.client_id));
     memberships.retain(|one| one.client.client_id == client);
     if memberships.is_empty() {
-        bail!("client \"{client}\" is not connected{suggestion}");
+        bail!("client \"{client}\" is not connected{}", or_list_command(&suggestion, "client"));
     }
     let mut details = Vec::new();
     for membership in &memberships {

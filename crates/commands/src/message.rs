@@ -99,6 +99,7 @@ async fn list(session: &Session, web: Option<&str>, flags: ListArgs) -> anyhow::
     let ListArgs { topic, topic_flag, key, tag, contains: body_contains, json_body: json, sql, max, before } =
         flags;
     let topic = topic.or(topic_flag).unwrap_or_default();
+    super::names::check_readable_topic(&topic)?;
     let query = MessagesQuery {
         tag,
         key,

@@ -3,13 +3,18 @@
 use anyhow::bail;
 use rmq_lite_protocol::name::{
     DLQ_PREFIX, GROUP_BYTES_MAX, RETRY_PREFIX, RETRY_TOPIC_BYTES_MAX, TOPIC_BYTES_MAX, validate_group,
-    validate_topic,
+    validate_kept_topic, validate_topic,
 };
 
 /// Fails with the reason if no topic can have this name.
 pub(super) fn check_topic(topic: &str) -> anyhow::Result<()> {
     let is_of_group = topic.starts_with(RETRY_PREFIX) || topic.starts_with(DLQ_PREFIX);
     check("topic", topic, validate_topic, if is_of_group { RETRY_TOPIC_BYTES_MAX } else { TOPIC_BYTES_MAX })
+}
+
+/// As [`check_topic`], but accepts the names that only a broker creates.
+pub(super) fn check_readable_topic(topic: &str) -> anyhow::Result<()> {
+    validate_kept_topic(topic).or_else(|_| check_topic(topic))
 }
 
 /// Fails with the reason if no consumer group can have this name.
@@ -23,7 +28,8 @@ fn check(kind: &str, name: &str, validate: fn(&str) -> Result<(), String>, max: 
     }
     let reason = match name.chars().find(|letter| validate(letter.encode_utf8(&mut [0; 4])).is_err()) {
         Some(letter) => format!(
-            "it contains illegal characters such as \"{letter}\"; use only a-z, A-Z, 0-9, \"_\", \"-\", \"%\" and \"|\""
+            "it contains illegal characters such as {:?}; use only a-z, A-Z, 0-9, \"_\", \"-\", \"%\" and \"|\"",
+            letter.to_string()
         ),
         None if name.is_empty() => "it is empty".to_owned(),
         None => format!("it has {} characters; use at most {max}", name.len()),

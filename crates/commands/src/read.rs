@@ -161,6 +161,7 @@ fn line(stored_in: &str, message: &Message, has_colour: bool) -> anyhow::Result<
 
 /// `rmq-lite tail [TOPIC]…`
 pub(super) async fn tail(args: TailArgs, target: &dyn Target) -> anyhow::Result<ExitCode> {
+    args.topics.iter().try_for_each(|topic| super::names::check_readable_topic(topic))?;
     let (filter, print) = (args.selection.filter()?, args.selection.printer());
     let cluster = Cluster::behind(&target.name_servers().await?);
     let of_users = |topics: Vec<String>| topics.into_iter().filter(|topic| !is_system_topic(topic)).collect();
@@ -195,6 +196,7 @@ pub(super) async fn tail(args: TailArgs, target: &dyn Target) -> anyhow::Result<
 /// `rmq-lite consume TOPIC --group GROUP`
 pub(super) async fn consume(args: ConsumeArgs, target: &dyn Target) -> anyhow::Result<ExitCode> {
     let ConsumeArgs { topic, group, selection, peek, nack, .. } = &args;
+    super::names::check_readable_topic(topic)?;
     super::names::check_group(group)?;
     let (filter, name_servers) = (selection.filter()?, target.name_servers().await?);
     let cluster = &Cluster::behind(&name_servers);

@@ -193,7 +193,7 @@ fn read<T: DeserializeOwned>(rows: &Rows, table: &str) -> BTreeMap<String, T> {
     let row = |(name, value): (&str, &String)| {
         let value = fastjson::from_slice(value.as_bytes());
         let value = value.inspect_err(|cause| {
-            tracing::error!(table, name, "skipped an unreadable row of replicated metadata: {cause}")
+            tracing::error!(table, name, "skipped an unreadable row of replicated metadata: {cause}");
         });
         Some((name.to_owned(), value.ok()?))
     };

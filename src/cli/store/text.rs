@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use rmq_lite_commands::table::counted;
+
 use crate::inspect::check::{Finding, Report, Severity};
 
 /// Prints the result of a check: the findings, then what was checked and the verdict.
@@ -15,15 +17,22 @@ pub(super) fn print_report(report: &Report) {
     }
     let figures = &report.figures;
     println!(
-        "  {} messages in {} topics, physical offsets {} to {} in {} files",
-        figures.messages, figures.topics, figures.log_begins, figures.log_ends, figures.log_files
+        "  {} in {}, physical offsets {} to {} in {}",
+        counted(figures.messages, "message"),
+        counted(figures.topics, "topic"),
+        figures.log_begins,
+        figures.log_ends,
+        counted(figures.log_files, "file")
     );
     if let (Some(oldest), Some(newest)) = (figures.oldest_ms, figures.newest_ms) {
         println!("  stored from {} to {}", time(oldest), time(newest));
     }
     println!(
-        "  {} consume queues with {} entries; {} index files with {} entries",
-        figures.queues, figures.queue_entries, figures.index_files, figures.index_entries
+        "  {} (entries: {}); {} (entries: {})",
+        counted(figures.queues, "consume queue"),
+        figures.queue_entries,
+        counted(figures.index_files, "index file"),
+        figures.index_entries
     );
     println!("{}", verdict(report));
 }
@@ -33,7 +42,7 @@ fn verdict(report: &Report) -> String {
         return "clean: no problems found".to_owned();
     }
     let lost: i64 = report.bad_ranges.iter().map(|range| range.to - range.from).sum();
-    let mut text = format!("found {}", rmq_lite_commands::table::counted(report.damages, "problem"));
+    let mut text = format!("found {}", counted(report.damages, "problem"));
     if lost > 0 {
         let _ = write!(text, "; {lost} bytes of the commit log hold no readable message");
     } else {

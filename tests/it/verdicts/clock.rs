@@ -42,7 +42,7 @@ async fn terminal_names_the_group_that_an_advance_waits_for() {
         printed.starts_with("waiting for group \"slow\" to consume topic \"T\" (2 left); --no-wait"),
         "{printed}"
     );
-    assert!(printed.contains("moved by 2h"), "{printed}");
+    assert!(printed.contains("advanced by 2h"), "{printed}");
     rig.server.stop().await;
 }
 

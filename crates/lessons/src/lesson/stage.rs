@@ -492,7 +492,9 @@ impl Stage {
         };
         let Mode::Keyboard(keys) = mode else { return click.await };
         let lines = [format!("  {}", terminal::page().painted(Tone::Plain, hint))];
-        keys.forget();
+        if keys.forget() {
+            return Some(Key::Quit);
+        }
         if !screen.flash(&lines) {
             screen.print(&lines);
         }

@@ -117,8 +117,10 @@ impl Keys {
     }
 
     /// Discards keys that were pressed before the prompt, such as an Enter after a `b`. Piped input is never discarded.
-    pub(super) fn forget(&mut self) {
-        while io::stdin().is_terminal() && self.pressed.try_recv().is_ok() {}
+    /// Returns whether one of them was `q`.
+    pub(super) fn forget(&mut self) -> bool {
+        let mut pressed = std::iter::from_fn(|| self.pressed.try_recv().ok());
+        io::stdin().is_terminal() && pressed.any(|key| key == Key::Quit)
     }
 
     /// Waits for a key; `None` at the end of the input.

@@ -67,7 +67,7 @@ class ExerciseGrpcTest extends ClientTest {
                 consumer.ack(payment);
             }
             MessageView duplicate = next(consumer);
-            exercise.awaitFault("not all is committed");
+            exercise.awaitFault("some offsets are not committed yet");
             consumer.ack(duplicate);
             exercise.awaitSolved();
         }
@@ -80,9 +80,9 @@ class ExerciseGrpcTest extends ClientTest {
             SimpleConsumer consumer = simple("shipping", "orders");
             consumer.ack(next(consumer));
             report(next(consumer), "shipped");
-            exercise.awaitFault("that are not paid");
+            exercise.awaitFault("also receives unpaid orders");
             consumer.close();
-            exercise.awaitFault("that are not paid");
+            exercise.awaitFault("also receives unpaid orders");
             exercise.reset();
             push("shipping", "orders", "PAID", order -> report(order, "shipped"));
             exercise.awaitSolved();

@@ -47,7 +47,7 @@ class WaitingTest extends ClientTest {
         String open = server.post("/api/v1/await", "{" + asked + json(", 'state': 'consumed', 'timeout': '300ms'}"), 408);
         assertTrue(open.contains("timed out after 300ms with 0 of 1 matching messages") && open.contains("is currently delivered"), open);
         String busy = server.post("/api/v1/idle", json("{'group': '" + group + "', 'timeout': '300ms'}"), 408);
-        assertTrue(busy.contains(group + "\" has not finished 1 message, 1 in flight"), busy);
+        assertTrue(busy.contains(group + "\\\" has not finished 1 message, 1 in flight"), busy);
         mayEnd.countDown();
         server.post("/api/v1/await", "{" + asked + json(", 'state': 'consumed'}"), 200);
         String idle = server.post("/api/v1/idle", json("{'group': '" + group + "'}"), 200);
@@ -90,7 +90,7 @@ class WaitingTest extends ClientTest {
         String vain = server.post("/api/v1/await", json("{'topic': '" + topic + "', 'tag': 'paid', 'timeout': '50ms'}"), 408);
         assertTrue(vain.contains("its tag is \\\"other\\\", not \\\"paid\\\""), vain);
         String absent = server.post("/api/v1/await", json("{'topic': 'nowhere', 'timeout': '50ms'}"), 408);
-        assertTrue(absent.contains("topic \"nowhere\" does not exist"), absent);
+        assertTrue(absent.contains("topic \\\"nowhere\\\" does not exist"), absent);
         String misspelt = server.post("/api/v1/await", json("{'topic': '" + topic + "', 'tga': 'paid'}"), 400);
         assertTrue(misspelt.contains("unknown field `tga`"), misspelt);
     }
@@ -124,7 +124,7 @@ class WaitingTest extends ClientTest {
             producer.send(message, (queues, it, at) -> queues.get((int) at), queue);
         }
         String lanes = server.post("/api/v1/expect", json("{'topic': '" + apart + "', 'settle': '50ms', 'order': {'by': 'key'}}"), 409);
-        assertTrue(lanes.contains("messages with \"a\" are in different queues, 0 and 1"), lanes);
+        assertTrue(lanes.contains("messages with \\\"a\\\" are in different queues, 0 and 1"), lanes);
     }
 
     /** Messages of every kind are sent over HTTP, and real consumers get them as from a producer. */
