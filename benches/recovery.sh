@@ -84,7 +84,7 @@ measure() {
         if [ "$cache" = cold ]; then drop_caches || return 0; fi
         start
         took="$took $took_ms"
-        checked=$(sed -n 's/.*checked_from=\([0-9]*\) log_ends=\([0-9]*\).*/\1 \2/p' "$WORK/err.log" | awk '{ printf "%.0f", $2 - $1 }')
+        checked=$(sed -n 's/.*checked_from=\([0-9]*\) max_offset=\([0-9]*\).*/\1 \2/p' "$WORK/err.log" | awk '{ printf "%.0f", $2 - $1 }')
         stop
     done
     echo "| $name | $cache |$took | $checked |"

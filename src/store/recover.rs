@@ -161,10 +161,10 @@ pub(crate) fn open(
     }
     tracing::info!(
         ?last_exit,
-        by_hint,
-        log_begins = log_min,
+        used_hint = by_hint,
+        min_offset = log_min,
         checked_from = from,
-        log_ends = walked.end,
+        max_offset = walked.end,
         dispatched = dispatcher.dispatched,
         "store recovered"
     );

@@ -52,7 +52,7 @@ impl MessageStore {
         match deleted {
             Ok(0) => {}
             Ok(files) => {
-                tracing::info!(files, log_begins = self.log.min(), "deleted old commit log files");
+                tracing::info!(files, min_offset = self.log.min(), "deleted old commit log files");
                 self.check_disk_space();
             }
             Err(error) => tracing::error!(%error, "cannot delete old files"),

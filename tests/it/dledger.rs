@@ -192,16 +192,18 @@ async fn the_next_leader_goes_on() {
 #[tokio::test(flavor = "multi_thread")]
 async fn members_that_are_down_are_reported_truthfully() {
     let dir = directory();
-    let server = start(dir.path(), Some(3), &[]).await;
+    let server = start(dir.path(), Some(5), &[]).await;
     send(&server, "T", "one", "").await;
-    caught_up(&server, 3).await;
+    let first = caught_up(&server, 5).await["leader"].take();
+    run(&server, &format!("replication stop {}", first.as_str().unwrap())).await;
+    caught_up(&server, 4).await;
     run(&server, "replication stop leader").await;
-    let group = caught_up(&server, 2).await;
-    let down = group["members"].as_array().unwrap().iter().find(|member| member["reachable"] == false);
+    let group = caught_up(&server, 3).await;
+    let down = group["members"].as_array().unwrap().iter().find(|member| member["id"] == first);
     assert_eq!(down.unwrap()["lag_bytes"], Value::Null, "{group}");
 
     run(&server, "replication stop leader").await;
-    until("the last member rejects messages", async || {
+    until("the remaining members reject messages", async || {
         let broker = web::json(&server, "/api/v1/overview").await["broker"].take();
         (broker["accepts_messages"] == false && broker["refusal"].is_string()).then_some(())
     })

@@ -358,8 +358,9 @@ fn steered_by_commands() {
     shown("commit log offset 0", &["replication", "status"]);
     run(&["replication", "lag", "50"]);
     shown("slaves     delayed by 50 ms", &["status"]);
-    let findings = run(&["doctor"]);
-    assert!(findings.contains("To run a suggested command against this server, add --"), "{findings}");
+    let endpoints: serde_json::Value = serde_json::from_str(&ready).unwrap();
+    let findings = run(&["doctor", "--web", endpoints["web"].as_str().unwrap()]);
+    assert!(findings.contains("To run a suggested command against this server, add --web"), "{findings}");
     run(&["replication", "lag", "0"]);
     run(&["replication", "stop", "slave"]);
     shown("slave    down", &["replication"]);

@@ -204,11 +204,11 @@ async fn change(
     if let Some(which) = stop {
         // In a Raft group, `master` and `leader` stand for a member.
         let member = state.brokers.running(which).and_then(|broker| Some(broker.member()?.status().id));
-        tracing::info!(which = %member.unwrap_or_else(|| which.to_string()), "stopping a broker on request");
+        tracing::info!(broker = %member.unwrap_or_else(|| which.to_string()), "stopping a broker on request");
         state.brokers.stop(which).await;
     }
     if let Some(which) = start {
-        tracing::info!(%which, "starting a broker on request");
+        tracing::info!(broker = %which, "starting a broker on request");
         state.control().start_broker(which).await.map_err(conflict)?;
     }
     if throttles {
