@@ -121,8 +121,9 @@ export const cloneGroup = (name, copy) => change('POST', `groups/${part(name)}/c
 /** @param {string} name */
 export const deleteGroup = (name) => change('DELETE', `groups/${part(name)}`);
 
-/** Asks a consumer about itself. @param {string} group @param {string} client @returns {Promise<RunningClient>} */
-export const running = (group, client) => ask(`groups/${part(group)}/clients/${part(client)}`, {signal: AbortSignal.timeout(WAIT_LIMIT_MS)});
+/** Asks a consumer about itself. @param {string} group @param {string} client @param {AbortSignal} signal @returns {Promise<RunningClient>} */
+export const running = (group, client, signal) =>
+  ask(`groups/${part(group)}/clients/${part(client)}`, {signal: AbortSignal.any([signal, AbortSignal.timeout(WAIT_LIMIT_MS)])});
 
 /** Closes the connection of a consumer. @param {string} group @param {string} client */
 export const disconnect = (group, client) => change('DELETE', `groups/${part(group)}/clients/${part(client)}`);

@@ -1,6 +1,6 @@
 // Consumer groups: their list, and the page of one with its health, progress, consumers and history.
 
-import {useState} from 'preact/hooks';
+import {useEffect, useState} from 'preact/hooks';
 import * as api from './api.js';
 import {History} from './chart.js';
 import {NothingYet} from './connect.js';
@@ -184,7 +184,9 @@ function Progress({group, locks, now}) {
  * @param {{group: string, client: string, isRemote: boolean, onClose: () => void}} props the clients of a remote cluster cannot be disconnected
  */
 function Consumer({group, client, isRemote, onClose}) {
-  const {value, error} = useFresh(() => api.running(group, client), client);
+  const [loading] = useState(() => new AbortController());
+  const {value, error} = useFresh(() => api.running(group, client, loading.signal), client);
+  useEffect(() => () => loading.abort(), []);
   const [id, setId] = useState('');
   const [outcome, setOutcome] = useState('');
   const [isConfirming, setConfirming] = useState(false);
@@ -197,9 +199,14 @@ function Consumer({group, client, isRemote, onClose}) {
       setOutcome(consumed ? say`Consumed in ${took_ms} ms.` : say`Not consumed: ${[result, remark].filter(Boolean).join(', ')}`);
     });
   };
+  const disconnect = () => {
+    // The browser would hold this request back until the one for the same URL has ended, which takes long for a consumer that hangs.
+    loading.abort();
+    return api.disconnect(group, client);
+  };
   if (isConfirming) {
     return html`<${Sure} title=${say`Disconnect consumer "${client}"?`} does=${say`Disconnect`} onClose=${onClose}
-      work=${() => api.disconnect(group, client)} done=${say`Disconnected consumer "${client}".`}>
+      work=${disconnect} done=${say`Disconnected consumer "${client}".`}>
       <p>${say`The broker closes the connection, as a network failure would. The client may reconnect by itself.`}</p><//>`;
   }
   return html`<${Dialog} title=${say`Consumer "${client}"`} onClose=${onClose}>

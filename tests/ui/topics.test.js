@@ -202,9 +202,12 @@ test('a group shows what is pending; its offsets are reset and restored under tr
   await panel(page, 'progress').getByText(/^40 pending/).waitFor();
 
   assert.ok(await page.getByRole('button', {name: 'Delete group'}).isDisabled());
+  // This consumer never reports its state. The request for it is aborted, so that it cannot delay the disconnect.
+  const aborted = page.waitForEvent('requestfailed', (request) => request.url().endsWith('/clients/till%401'));
   await press(page, 'till@1');
   await press(dialog, 'Disconnect');
   await press(page.getByRole('dialog', {name: 'Disconnect consumer "till@1"?'}), 'Disconnect');
+  await aborted;
   await page.locator('.health', {hasText: 'no consumer'}).waitFor();
   await page.setViewportSize({width: 420, height: 800});
   await page.getByRole('link', {name: 'Overview'}).click();
