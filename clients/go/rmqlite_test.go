@@ -78,7 +78,7 @@ func ExampleStartServer() {
 	if err := rmq.Call(ctx, "POST", "/await", wanted, &found); errors.As(err, &problem) {
 		fmt.Println(problem.Status, problem.Detail)
 	}
-	// Output: 408 timed out after 1ms with 0 of 1 matching messages; there is no topic orders
+	// Output: 408 timed out after 1ms with 0 of 1 matching messages; topic "orders" does not exist
 }
 
 // What is delivered after half an hour is awaited at once when the clock is moved.

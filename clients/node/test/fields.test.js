@@ -41,7 +41,7 @@ test('the warnings of a seed are emitted', async () => {
 });
 
 test('numbers are milliseconds', async () => {
-  await assert.rejects(rmq.awaitMessages('Orders', { timeout: 20 }), /within 20ms/);
+  await assert.rejects(rmq.awaitMessages('Orders', { timeout: 20 }), /after 20ms/);
   await rmq.send('Orders', 'later', { delay: 3_600_000 });
   assert.equal((await rmq.clock.advance(7_200_000, { wait: false })).deliveries, 1);
   assert.equal((await rmq.clock.reset()).skew_ms, 0);

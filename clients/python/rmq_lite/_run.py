@@ -72,7 +72,8 @@ def _ask(**request: str) -> tuple[socket.socket | None, dict[str, Any]]:
     try:
         connection = socket.create_connection((host, int(port)), timeout=None)
     except OSError as cause:
-        raise ConnectionError(f"cannot reach `rmq-lite run` at {address}; unset RMQ_LITE_RUN if it has exited") from cause
+        message = f"cannot reach `rmq-lite run` at {address}; unset RMQ_LITE_RUN if it has exited"
+        raise ConnectionError(message) from cause
     try:
         line = json.dumps({"token": token, **request}, ensure_ascii=False)
         connection.sendall(line.encode(errors="replace") + b"\n")

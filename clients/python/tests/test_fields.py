@@ -29,7 +29,7 @@ def test_seed_warnings_are_logged(rmq_lite: RmqLite, caplog: pytest.LogCaptureFi
 
 
 def test_numbers_are_seconds(rmq_lite: RmqLite) -> None:
-    with pytest.raises(Unmet, match="within 20ms"):
+    with pytest.raises(Unmet, match="after 20ms"):
         rmq_lite.await_("Orders", timeout=0.02)
     rmq_lite.send("Orders", "later", delay=3600)
     assert rmq_lite.clock.advance(7200, wait=False)["deliveries"] == 1

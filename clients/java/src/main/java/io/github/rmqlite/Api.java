@@ -99,7 +99,7 @@ final class Api {
             for (int i = 0; i < Math.min(all.size(), SHOWN_MAX); i++) {
                 JsonElement it = all.get(i);
                 Object shown = it.isJsonPrimitive() ? it.getAsString() : GSON.fromJson(it, StoredMessage.class);
-                text.append("\n  ").append(kind.replace('_', ' ')).append(": ").append(shown);
+                text.append("\n  ").append(kind.equals("on_their_way") ? "pending" : kind).append(": ").append(shown);
             }
         }
         return text.toString();

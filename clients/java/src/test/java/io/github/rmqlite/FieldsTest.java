@@ -57,7 +57,7 @@ class FieldsTest {
             assertEquals(Collections.singletonMap("wrong-tag", "filtered"), rmq.await(filtered).get(0).groups());
             MessageQuery consumed = topic("payments").consumedBy("wrong-tag").timeout(Duration.ofMillis(1));
             String failure = assertThrows(AssertionError.class, () -> rmq.await(consumed)).getMessage();
-            assertTrue(failure.matches("(?s).*within 1ms.*doctor .*PAID.*"), failure);
+            assertTrue(failure.matches("(?s).*after 1ms.*doctor .*PAID.*"), failure);
         } finally {
             billing.shutdown();
         }

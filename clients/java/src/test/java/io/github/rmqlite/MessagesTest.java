@@ -96,7 +96,7 @@ class MessagesTest {
             () -> rmq.within(Duration.ofMillis(100)).await(topic("parcels").key("7").consumedBy("slow")));
         mayEnd.countDown();
         String text = vain.getMessage();
-        assertTrue(text.contains(id + " is currently delivered\n  on their way: " + id + " (delivered, tag null, keys [7], "), text);
+        assertTrue(text.contains(id + " is currently delivered\n  pending: " + id + " (delivered, tag null, keys [7], "), text);
         assertTrue(text.contains("): a vase\n  timeline: "), text);
         String last = text.substring(text.lastIndexOf('\n'));
         assertTrue(last.matches("\n  timeline: \\S+ delivered, group slow, client 127\\.0\\.0\\.1:\\d+"), text);
