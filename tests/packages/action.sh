@@ -7,11 +7,12 @@ dist=$(cd "$1" && pwd)
 . "$(dirname "$0")/common.sh"
 cd "$work"
 releases=site/owner/rmq-lite/releases/download
-mkdir -p $releases tools checkout/{crates,src,ui,proto,tools,examples}
+mkdir -p $releases tools checkout/{crates,src,ui,proto,tools,examples,docs}
 ln -s "$dist" $releases/v1.0.0
 tamper "$dist" "rmq-lite-$("$root/packaging/host-target.sh").tar.gz" $releases/v1.0.1
 serve "$work/site"
 cp -R "$root"/{packaging,Cargo.toml,Cargo.lock,build.rs} checkout
+cp "$root/docs/doctor.md" checkout/docs
 cat > tools/cargo <<'END'
 #!/bin/bash
 echo "$*" >> "$RUNNER_TEMP/builds"

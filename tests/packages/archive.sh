@@ -16,7 +16,7 @@ done
 # With no arguments: from the script's directory to ~/.local.
 prefix="$work/my home/.local"
 expect 0 "Add $prefix/bin to PATH" env HOME="$work/my home" sh "$dist/install.sh"
-expect 0 'is in orders' env PATH="$prefix/bin:$PATH" rmq-lite run -- rmq-lite send orders hello
+expect 0 'to topic "orders"' env PATH="$prefix/bin:$PATH" rmq-lite run -- rmq-lite send orders hello
 cmp "$root/LICENSE" "$prefix/share/doc/rmq-lite/LICENSE"
 cmp "$root/NOTICE" "$prefix/share/doc/rmq-lite/NOTICE"
 grep -q '^\.TH' "$prefix/share/man/man1/rmq-lite-start.1"

@@ -12,7 +12,7 @@ install_from() {
     local began=$SECONDS
     cargo install --quiet --locked --debug --target-dir "$target_dir" --root "$work/$1" "${@:2}"
     [ "$(ls "$work/$1/bin")" = rmq-lite ] || fail "$1 installed: $(ls "$work/$1/bin")"
-    expect 0 'is in orders' env PATH="$work/$1/bin:$PATH" rmq-lite run -- rmq-lite send orders hello
+    expect 0 'to topic "orders"' env PATH="$work/$1/bin:$PATH" rmq-lite run -- rmq-lite send orders hello
     echo "cargo install from $1: ok ($((SECONDS - began)) s)"
 }
 
