@@ -260,7 +260,9 @@ pub(super) fn get_broker_ha_status(broker: &Arc<Broker>, _: Call<NoHeader>) -> A
     if let Some(status) = broker.member().map(|member| member.status()) {
         // Apache has no answer for a member of a group.
         for peer in status.members.into_iter().filter(|peer| peer.id != status.id) {
-            if let Some(diff) = peer.lag_bytes {
+            if peer.reachable.is_some() {
+                // The format has no "unknown", so a follower that never responded has acknowledged nothing.
+                let diff = peer.lag_bytes.unwrap_or(max);
                 let in_sync = peer.votes && peer.reachable == Some(true);
                 body.in_sync_slave_nums += i32::from(in_sync);
                 body.ha_connection_info.push(HAConnectionRuntimeInfo {

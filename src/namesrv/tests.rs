@@ -362,7 +362,7 @@ async fn refused_registrations() {
         ("brokerAddr", "h:0", good.clone(), "brokerAddr must be host:port"),
         ("x", "", b"garbage".to_vec(), "the request body is not a broker registration"),
         ("compressed", "true", good.clone(), "the request body is not a broker registration"),
-        ("x", "", bomb, "too large"),
+        ("x", "", bomb, "an entry is too long"),
         ("x", "", body(&["T"]).encode(false), "register broker failed"),
     ] {
         let mut fields: BTreeMap<_, _> = BROKER.into();
