@@ -198,9 +198,13 @@ async fn members_that_are_down_are_reported_truthfully() {
     run(&server, &format!("replication stop {}", first.as_str().unwrap())).await;
     caught_up(&server, 4).await;
     run(&server, "replication stop leader").await;
-    let group = caught_up(&server, 3).await;
-    let down = group["members"].as_array().unwrap().iter().find(|member| member["id"] == first);
-    assert_eq!(down.unwrap()["lag_bytes"], Value::Null, "{group}");
+    let down = until("the leader reports the first member as down", async || {
+        let group = caught_up(&server, 3).await;
+        let is_down = |member: &&Value| member["id"] == first && member["reachable"] == false;
+        group["members"].as_array()?.iter().find(is_down).cloned()
+    })
+    .await;
+    assert_eq!(down["lag_bytes"], Value::Null, "{down}");
 
     run(&server, "replication stop leader").await;
     until("the remaining members reject messages", async || {
