@@ -22,6 +22,7 @@ pub mod brokers;
 mod cache;
 pub mod dead_letters;
 mod groups;
+mod index;
 mod messages;
 pub mod reader;
 mod retry_topic;

@@ -1,8 +1,8 @@
 //! Reads, resends and purges the dead letters of a cluster. No consumer needs to be online.
 //!
 //! A dead letter stays in its topic until it expires. Those from a certain offset on are *open*; the broker stores that offset
-//! as the progress of the group `TOOLS_CONSUMER`. Resending and purging move it forward. A later dead letter that was resent by itself is recognized
-//! by its copy, which takes an index query each; so counts include it, and only reading and resending skip it.
+//! as the progress of the group `TOOLS_CONSUMER`. Resending and purging move it forward. A later dead letter that was resent by
+//! itself is recognized by its copy, which takes an index query; so counts include it, and only reading and resending skip it.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +13,9 @@ use rmq_lite_client::message::NEW_TOPIC_QUEUES;
 use rmq_lite_client::{Cluster, Queue, error_text};
 use rmq_lite_protocol::dead_letter::{properties_of_copy, resent_from, resent_mark, resent_topics};
 use rmq_lite_protocol::name::{self, AUTO_CREATE_TOPIC, DLQ_PREFIX, RETRY_PREFIX};
-use rmq_lite_protocol::wire::code::{request, response};
+use rmq_lite_protocol::wire::code::request;
 use rmq_lite_protocol::wire::command::Request;
-use rmq_lite_protocol::wire::header::pull::{QueryMessageRequestHeader, ViewMessageRequestHeader};
+use rmq_lite_protocol::wire::header::pull::ViewMessageRequestHeader;
 use rmq_lite_protocol::wire::header::send::SendMessageRequestHeader;
 use rmq_lite_protocol::wire::message::{
     MessageRecord, append_property, parse_offset_message_id, property_name, sys_flag,
@@ -24,7 +24,7 @@ use rmq_lite_text::suggest::did_you_mean;
 use rmq_lite_text::{CodedText, coded};
 use serde::Serialize;
 
-use super::{RemoteBackend, retry_topic};
+use super::{RemoteBackend, index, retry_topic};
 use crate::backend::{Bounds, OriginCounts, ResendProgress};
 use crate::errors::{message_not_found, without_origin};
 use crate::model::ResendRequest;
@@ -32,8 +32,6 @@ use crate::problem::Problem;
 
 /// The most dead letters that are read to find their original topics.
 const ORIGINS_READ_MAX: usize = 10_000;
-/// The most records with a dead letter's ID that are read from one topic.
-const SAME_ID_MAX: i32 = 64;
 
 /// The size of a dead-letter queue, or the reason why it is unknown.
 #[derive(Debug, Serialize)]
@@ -190,22 +188,11 @@ impl<'a> DeadLetterQueue<'a> {
         let Some(id) = letter.property(property_name::UNIQ_KEY) else { return Ok(false) };
         let mark = resent_from(letter.topic, letter.queue_id, letter.queue_offset);
         for topic in resent_topics(letter.topic, letter.property(property_name::RETRY_TOPIC)) {
-            let header = QueryMessageRequestHeader {
-                topic: topic.into(),
-                key: id.into(),
-                max_num: SAME_ID_MAX,
-                begin_timestamp: 0,
-                end_timestamp: i64::MAX,
-                unique_key_query: false,
-            };
-            let found =
-                self.cluster.call(&queue.address, Request::new(request::QUERY_MESSAGE, &header)).await?;
+            let records = index::query(self.cluster, &queue.address, &topic, id).await?;
             let is_copy = |copy: MessageRecord<'_>| {
                 resent_mark(&copy) == Some(&mark) && copy.physical_offset > letter.physical_offset
             };
-            if found.code == response::SUCCESS
-                && MessageRecord::decode_all(&found.body).flatten().any(is_copy)
-            {
+            if records.iter().filter_map(|bytes| MessageRecord::decode(bytes).ok()).any(is_copy) {
                 return Ok(true);
             }
         }

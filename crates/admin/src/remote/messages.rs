@@ -15,14 +15,15 @@ use rmq_lite_protocol::dead_letter::{resent_from, resent_mark, resent_topics};
 use rmq_lite_protocol::name::{
     DLQ_PREFIX, TOOLS_CONSUMER_GROUP, dlq_topic, is_system_group, is_system_topic,
 };
-use rmq_lite_protocol::wire::code::{request, response};
+use rmq_lite_protocol::wire::code::request;
 use rmq_lite_protocol::wire::command::Request;
-use rmq_lite_protocol::wire::header::pull::{QueryMessageRequestHeader, ViewMessageRequestHeader};
+use rmq_lite_protocol::wire::header::pull::ViewMessageRequestHeader;
 use rmq_lite_protocol::wire::message::{MessageRecord, parse_offset_message_id, property_name};
 use rmq_lite_system::clock::Clock;
 use rmq_lite_text::coded;
 
 use super::RemoteBackend;
+use super::index::{self, SAME_KEY_MAX};
 use super::snapshot::{BrokerSnapshot, CONCURRENT_MAX, ClusterSnapshot};
 use crate::backend::{Access, QueueState, View as _};
 use crate::errors::{invalid_cursor, invalid_sql, message_not_found, time_ms};
@@ -39,8 +40,6 @@ const SCANNED_MAX: usize = 5_000;
 const SCAN_LIMIT: Duration = Duration::from_secs(3);
 /// Messages that are read from a queue at a time.
 const BATCH: i64 = 16;
-/// The most messages with one key that are requested from a topic's index.
-const SAME_KEY_MAX: usize = 64;
 /// The most groups that are listed for one message.
 const GROUPS_MAX: usize = 100;
 /// The most dead letters of a page whose resent copies are looked up; each costs a request or two.
@@ -303,23 +302,9 @@ impl RemoteBackend {
         topic: &str,
         key: &str,
     ) -> anyhow::Result<Vec<Bytes>> {
-        let header = QueryMessageRequestHeader {
-            topic: topic.into(),
-            key: key.into(),
-            max_num: SAME_KEY_MAX as i32,
-            begin_timestamp: 0,
-            end_timestamp: i64::MAX,
-            unique_key_query: false,
-        };
         let mut records = Vec::new();
         for broker in snapshot.brokers_of(topic) {
-            let response =
-                self.cluster.call(&broker.address, Request::new(request::QUERY_MESSAGE, &header)).await?;
-            if response.code == response::SUCCESS {
-                let found =
-                    MessageRecord::decode_with_bytes(&response.body).filter(|(_, record)| record.is_ok());
-                records.extend(found.map(|(bytes, _)| response.body.slice_ref(bytes)));
-            }
+            records.extend(index::query(&self.cluster, &broker.address, topic, key).await?);
         }
         Ok(records)
     }
