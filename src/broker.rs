@@ -28,13 +28,14 @@ use crate::lifecycle::Lifecycle;
 use crate::namesrv::{FirstSight, Neighbour};
 use crate::raft::Member;
 use crate::remoting::treatment::Treatment;
-use crate::remoting::{Answer, Peer, Purpose, Service};
+use crate::remoting::{Answer, Peer, Purpose, Refusal, Service};
 pub use crate::store::persist;
 use crate::store::{self, MessageStore, PhysicalOffset, QueueOffset, StoreOptions};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::command::Command;
 use rmq_lite_text::suggest::edit_distance_within;
 
+pub(crate) mod access;
 pub(crate) mod admin;
 mod assertions;
 mod cleanup;
@@ -83,6 +84,7 @@ pub mod topic;
 pub(crate) mod transaction;
 pub mod unanswered;
 
+use access::{ACL_FILE, Access, SharedAccess};
 use client::order_lock::QueueLocks;
 use client::{Consumers, Producers};
 use delay::schedule::Schedule;
@@ -158,6 +160,7 @@ pub struct BrokerOptions {
 pub struct Broker {
     clock: Clock,
     faults: Faults,
+    access: Access,
     store: Arc<MessageStore>,
     topics: TopicTable,
     groups: SubscriptionGroupTable,
@@ -220,6 +223,20 @@ impl Broker {
         clock: Clock,
         faults: Faults,
     ) -> Result<Arc<Self>, persist::PersistError> {
+        let settings = crate::config::acl_settings(&options.keys, &[], Some(&options.config_file));
+        let access = SharedAccess::new(settings.map_err(access::unusable)?, &clock, false).for_broker();
+        Self::with_access(options, access, store, clock, faults)
+    }
+
+    /// Like [`Broker::new`], with the access control of a server.
+    pub(crate) fn with_access(
+        options: BrokerOptions,
+        access: Access,
+        store: Arc<MessageStore>,
+        clock: Clock,
+        faults: Faults,
+    ) -> Result<Arc<Self>, persist::PersistError> {
+        access.load(&options.config_dir)?;
         let keys = options.keys;
         let mut unique_key_prefix = [127, 0, 0, 1, 0, 0, 0, 0, 0, 0];
         unique_key_prefix[4..6].copy_from_slice(&(std::process::id() as u16).to_be_bytes());
@@ -294,6 +311,7 @@ impl Broker {
             unique_key_counter: AtomicU16::new(0),
             clock,
             faults,
+            access,
             store,
         };
         broker.detect_caseless_volume();
@@ -601,6 +619,7 @@ impl Broker {
         let _writing = self.writing_files.lock();
         let mut unsaved = unsaved([
             (GROUPS_FILE, self.groups.save()),
+            (ACL_FILE, self.access.save(&self.config_dir)),
             (OFFSETS_FILE, self.offsets.save(&self.config_dir.join(OFFSETS_FILE), &self.store)),
             // A slave delivers nothing itself, so it has no progress of its own to save.
             (DELAYS_FILE, if self.slave().is_some() { Ok(false) } else { self.schedule.save(&self.store) }),
@@ -626,7 +645,8 @@ impl Broker {
         let done =
             |saved: Result<bool, persist::PersistError>| saved.map(drop).map_err(|cause| cause.to_string());
         let is_master = self.slave().is_none();
-        let saves: [Save<'_>; 7] = [
+        let saves: [Save<'_>; 8] = [
+            &|| done(self.access.save(&self.config_dir)),
             &|| done(self.topics.save()),
             &|| done(self.groups.save()),
             &|| done(self.offsets.save(&self.config_dir.join(OFFSETS_FILE), &self.store)),
@@ -668,6 +688,11 @@ impl Service for Broker {
     #[inline]
     fn heard(&self, command: &Command, peer: &Peer) -> Option<u64> {
         self.note_request(command, peer)
+    }
+
+    #[inline]
+    fn admit(&self, command: &Command, peer: &Peer) -> Result<(), Refusal> {
+        if self.acl().is_active() { self.check_access(command, peer) } else { Ok(()) }
     }
 
     fn answered(&self, opaque: i32, heard_ns: u64, answer: &Answer, peer: &Peer) {

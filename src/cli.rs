@@ -39,6 +39,7 @@ pub mod read;
 mod record;
 mod replication;
 mod run;
+mod security_flags;
 pub mod send;
 mod shell;
 mod start;
@@ -149,6 +150,11 @@ pub fn command() -> clap::Command {
     help::grouped(with_common_flags(Cli::command())).mut_subcommands(|noun| {
         let noun = if noun.get_name() == "replay" { noun.arg(record::admin_flag()) } else { noun };
         let noun = if noun.get_name() == "doctor" { noun.arg(doctor::explain_flag()) } else { noun };
+        let noun = match noun.get_name() {
+            "start" | "run" | "broker" => security_flags::added(noun, false),
+            "namesrv" => security_flags::added(noun, true),
+            _ => noun,
+        };
         let noun = examples::added(noun);
         let examples = noun.get_after_help().map(ToString::to_string).unwrap_or_default();
         let name = noun.get_name().to_owned();
@@ -175,7 +181,15 @@ fn with_common_flags(command: clap::Command) -> clap::Command {
 
 fn own(words: Vec<OsString>) -> Result<(Invocation, ServerFlags), clap::Error> {
     let matches = command().try_get_matches_from(words)?;
+    security_flags::remember(&matches);
     Ok((Invocation::Own(Cli::from_arg_matches(&matches)?), ServerFlags::from_matches(&matches)))
+}
+
+/// Parses the arguments of one of Apache's launch scripts.
+fn script<A: Parser>(words: Vec<OsString>, is_name_server: bool) -> Result<A, clap::Error> {
+    let matches = security_flags::added(A::command(), is_name_server).try_get_matches_from(words)?;
+    security_flags::remember(&matches);
+    A::from_arg_matches(&matches)
 }
 
 fn mqadmin(words: Vec<OsString>) -> Result<(Invocation, ServerFlags), clap::Error> {
@@ -222,10 +236,10 @@ impl Invocation {
     fn parse(words: Vec<OsString>) -> Result<(Self, ServerFlags), clap::Error> {
         let name = words.first().map(PathBuf::from).and_then(|path| path.file_stem().map(ToOwned::to_owned));
         let script = match name.as_deref().and_then(std::ffi::OsStr::to_str) {
-            Some("mqnamesrv") => NamesrvArgs::try_parse_from(words).map(Self::Mqnamesrv),
+            Some("mqnamesrv") => script(words, true).map(Self::Mqnamesrv),
             Some("mqadmin") => return mqadmin(words),
-            Some("mqbroker") => BrokerArgs::try_parse_from(apache_words(words)).map(Self::Mqbroker),
-            Some("mqproxy") => BrokerArgs::try_parse_from(apache_words(words)).map(|args| {
+            Some("mqbroker") => script(apache_words(words), false).map(Self::Mqbroker),
+            Some("mqproxy") => script(apache_words(words), false).map(|args: BrokerArgs| {
                 // Apache's default is `cluster`.
                 let is_for_others =
                     args.proxy_mode.as_ref().is_none_or(|mode| !mode.eq_ignore_ascii_case("local"));

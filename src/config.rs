@@ -11,6 +11,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+mod access;
 mod advertise;
 mod beside;
 mod derived;
@@ -22,6 +23,7 @@ pub mod proxy_file;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use access::acl_settings;
 pub use advertise::Advertise;
 pub use error::SettingsError;
 use keys::{BrokerKeys, KeyError, Machine, NamesrvKeys, Origin, Timings};
@@ -110,7 +112,7 @@ pub struct Choices {
     pub namesrv_addr: Option<String>,
     /// RocketMQ keys and their values (`--set`), in the order given.
     pub set: Vec<(String, String)>,
-    /// Environment variables: those that begin with `RMQ_LITE_`, and NAMESRV_ADDR. Others are ignored.
+    /// Environment variables: those that begin with `RMQ_LITE_`, NAMESRV_ADDR and ROCKETMQ_HOME. Others are ignored.
     pub environment: Vec<(String, String)>,
 }
 
@@ -433,6 +435,14 @@ impl Keys {
     fn collect(&mut self, choices: &Choices, files: Files<'_>) -> Result<(), SettingsError> {
         if let Some(path) = &choices.config_file {
             self.apply_file(path, files)?;
+        }
+        if let Some(path) = &choices.proxy_config {
+            for (key, value, line) in proxy_file::access_keys(path)? {
+                // A proxy that switches its own check off does not switch off the broker's.
+                if !self.broker.is_explicit(key) || value == "true" {
+                    self.set(key, &value, Origin::File { path: path.clone(), line: line as u32 })?;
+                }
+            }
         }
         let variable = |name: &str| choices.environment.iter().find(|(variable, _)| variable == name);
         if let (Role::Broker, None, Some((name, list))) =

@@ -22,9 +22,10 @@ use crate::clock::Clock;
 use crate::config::NextStart;
 use crate::config::keys::NamesrvKeys;
 use crate::lifecycle::Lifecycle;
-use crate::remoting::{Peer, Purpose, Service};
+use crate::remoting::{Peer, Purpose, Refusal, Service};
 use crate::wire::body::route::TopicRouteData;
 use crate::wire::body::topic::TopicConfig;
+use crate::wire::command::Command;
 
 pub mod kv;
 mod notify;
@@ -62,6 +63,12 @@ pub trait Neighbour: Send + Sync {
 
     /// Hears of a client that came to the NameServer for what another port is for.
     fn mistaken_at_name_server(&self, _peer: &Peer, _wanted: Purpose) {}
+
+    /// Checks a request to the NameServer against the broker's access control.
+    #[doc(hidden)]
+    fn admit_at_name_server(&self, _: &Command, _: &Peer) -> Result<(), Refusal> {
+        Ok(())
+    }
 }
 
 /// A topic offered by a [`Neighbour`].
@@ -239,6 +246,10 @@ impl Service for NameServer {
             let changes = self.write(|table| table.disconnect(peer.id()));
             self.notify(changes);
         }
+    }
+
+    fn admit(&self, command: &Command, peer: &Peer) -> Result<(), Refusal> {
+        self.neighbour.as_ref().map_or(Ok(()), |neighbour| neighbour.admit_at_name_server(command, peer))
     }
 
     fn mistaken(&self, peer: &Peer, wanted: Purpose) {

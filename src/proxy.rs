@@ -21,6 +21,7 @@ use crate::broker::Broker;
 use crate::clock::Clock;
 use crate::lifecycle::Lifecycle;
 
+mod access;
 mod admission;
 mod caller;
 mod checks;
@@ -260,7 +261,8 @@ impl MessagingService for Arc<Proxy> {
         request: Request<tonic::Streaming<v2::TelemetryCommand>>,
     ) -> Result<Response<Self::TelemetryStream>, Status> {
         let caller = Caller::of(&request);
-        Ok(Response::new(telemetry::telemetry(self, caller, request.into_inner())))
+        let admitted = request.extensions().get::<Option<access::Admitted>>().cloned().flatten();
+        Ok(Response::new(telemetry::telemetry(self, caller, admitted, request.into_inner())))
     }
 
     async fn notify_client_termination(

@@ -17,6 +17,7 @@ use rmq_lite_text::{CodedText, coded};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 
+use crate::broker::access::SharedAccess;
 use crate::broker::{self, Broker};
 use crate::clock::Clock;
 use crate::config::{NextStart, Role, Settings};
@@ -45,6 +46,9 @@ use seed_file::SeedFile;
 const DRAIN_LIMIT: Duration = Duration::from_secs(3);
 /// Time that the first registration may take before the server counts as ready without it.
 const REGISTER_LIMIT: Duration = Duration::from_secs(3);
+
+/// Time between two looks at the ACL files.
+const ACL_FILE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Why a server did not start; the text is one line naming the thing and the remedy.
 #[derive(Debug, thiserror::Error)]
@@ -230,6 +234,11 @@ impl Server {
         let (front, back) = (Lifecycle::new(), Lifecycle::new());
         let seed = settings.seed.as_ref().map(|path| SeedFile::read(path, &settings, &clock)).transpose()?;
         let (seed_file, seed) = seed.unzip();
+        let acl = settings.acl().map_err(broker::access::unusable)?;
+        for warning in &acl.warnings {
+            tracing::warn!("{warning}");
+        }
+        let access = SharedAccess::new(acl, &clock, settings.role == Role::Everything);
         let sockets = Sockets::bind(&settings)?;
         let directory = make_directories(&settings)?;
         let own_directory = (settings.role == Role::Everything).then_some(&*settings.data_dir);
@@ -250,6 +259,7 @@ impl Server {
             console: sockets.web.as_ref().map(console_address).transpose()?,
             grpc_port: sockets.grpc.as_ref().map(local).transpose()?.map(|address| address.port()),
             clock: clock.clone(),
+            access,
             progress,
         };
         let slots = build_brokers(&shared, &sockets.brokers, &faults).await?;
@@ -314,6 +324,9 @@ impl Server {
         opening: &Lifecycle,
     ) -> Result<(), StartError> {
         let endpoints = &mut self.endpoints;
+        if self.slots.master_acl().is_some_and(|acl| acl.settings().has_files()) {
+            self.back.spawn_until_cancelled("reload ACL files", reload_acl_files(self.slots.clone()));
+        }
         if let (Some(server), Some(socket)) = (&self.name_server, sockets.name_server) {
             endpoints.namesrv = Some(dialable(local(&socket)?));
             server.start(&self.back);
@@ -389,6 +402,11 @@ impl Server {
         self.slots.broker_of(Which::Master)
     }
 
+    /// Returns the master's access control; `None` for a NameServer alone.
+    pub(crate) fn acl(&self) -> Option<&Arc<rmq_lite_acl::Acl>> {
+        self.slots.master_acl()
+    }
+
     /// Returns the slave beside the broker, if one runs.
     pub fn slave(&self) -> Option<Arc<Broker>> {
         self.slots.broker_of(Which::Slave)
@@ -461,12 +479,23 @@ impl Server {
     }
 }
 
+/// Applies changes of the ACL files to every broker.
+async fn reload_acl_files(slots: Arc<BrokerSlots>) {
+    loop {
+        tokio::time::sleep(ACL_FILE_INTERVAL).await;
+        let slots = slots.clone();
+        let reload = move || slots.all.iter().for_each(|slot| slot.acl().reload_changed_files());
+        let _ = crate::lifecycle::spawn_blocking(reload).await;
+    }
+}
+
 /// Returns what judges a changed configuration file as the next start would: by making its settings of it, and by the files
 /// of its stores.
 fn next_start(settings: &Settings) -> NextStart {
     let settings = settings.clone();
     Arc::new(move |path, text| {
         let next = settings.of_next_start(path, text).map_err(|cause| cause.to_string())?;
+        next.acl().map_err(|cause| cause.to_string())?;
         let broker = (next.role != Role::NameServer).then(|| next.broker.clone());
         let further = next.further_brokers().map(|further| further.keys.clone());
         let address = SocketAddr::new(next.bind, next.broker_port);

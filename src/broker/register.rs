@@ -142,7 +142,7 @@ impl Registration {
                 let server = &broker.registration.servers[at];
                 let mut warned = false;
                 loop {
-                    let why = match Client::connect(&server.address, &broker.clock, &connections).await {
+                    let why = match Client::connect_with(&server.address, &broker.name_server_client(), &broker.clock, &connections).await {
                         Ok(client) => {
                             let client = Arc::new(client);
                             server.set_client(&client);
@@ -175,7 +175,14 @@ impl Registration {
             broker.registration.servers.iter().filter(|server| *server.done.borrow() > 0).map(|server| {
                 let request = Request::new(request::UNREGISTER_BROKER, &header);
                 async {
-                    if let Ok(client) = Client::connect(&server.address, &broker.clock, life).await {
+                    if let Ok(client) = Client::connect_with(
+                        &server.address,
+                        &broker.name_server_client(),
+                        &broker.clock,
+                        life,
+                    )
+                    .await
+                    {
                         let _ = client.call(request, FAREWELL_LIMIT).await;
                     }
                 }

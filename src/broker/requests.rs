@@ -182,6 +182,8 @@ impl Broker {
             Ok(reply) => (reply.code, reply.remark.as_ref().map(ToString::to_string)),
             Err(refusal) => (refusal.code, Some(refusal.remark.clone())),
         };
+        // A client that swaps its keys sends its secret as the name.
+        let remark = remark.map(credentials::without_unknown_user);
         let code = response::name(code).map_or_else(|| code.to_string(), str::to_owned);
         self.tell_answer(number, heard_ns, Some(code), remark, peer.address().to_string());
     }

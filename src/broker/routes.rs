@@ -1,6 +1,7 @@
 //! The broker's request table: one line per code, with its lane and its handler. Mirrors
-//! `BrokerController.registerProcessor`.
+//! `BrokerController.registerProcessor`. Each code also needs a line in `rmq_lite_acl::permissions`.
 
+use super::access::handlers as access;
 use super::client::{connections, handlers, order_lock};
 use super::delay::timer;
 use super::message::query;
@@ -113,6 +114,17 @@ pub fn routes() -> Routes<Broker> {
         .on(CLEAN_EXPIRED_CONSUMEQUEUE, Lane::Admin, cleanup::clean_expired_consume_queue)
         .on(CLEAN_UNUSED_TOPIC, Lane::Admin, cleanup::clean_unused_topic)
         .on(DELETE_EXPIRED_COMMITLOG, Lane::Admin, cleanup::delete_expired_commit_log)
+        // Users and policies.
+        .on(AUTH_CREATE_USER, Lane::Admin, access::change)
+        .on(AUTH_UPDATE_USER, Lane::Admin, access::change)
+        .on(AUTH_DELETE_USER, Lane::Admin, access::change)
+        .on(AUTH_GET_USER, Lane::Admin, access::get_user)
+        .on(AUTH_LIST_USER, Lane::Admin, access::list_user)
+        .on(AUTH_CREATE_ACL, Lane::Admin, access::change)
+        .on(AUTH_UPDATE_ACL, Lane::Admin, access::change)
+        .on(AUTH_DELETE_ACL, Lane::Admin, access::change)
+        .on(AUTH_GET_ACL, Lane::Admin, access::get_acl)
+        .on(AUTH_LIST_ACL, Lane::Admin, access::list_acl)
         // Between brokers.
         .on(GET_ALL_DELAY_OFFSET, Lane::Admin, metadata::get_all_delay_offset)
         .on(GET_ALL_MESSAGE_REQUEST_MODE, Lane::Admin, pop::assignment::get_all_message_request_mode)

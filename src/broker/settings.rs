@@ -317,13 +317,13 @@ mod tests {
     async fn keys_without_effect() {
         let kit = Kit::start(&[]).await;
         let mut client = kit.client().await;
-        let body = "aclEnable=true\nbrokerName=other\n";
+        let body = "aclCacheMaxNum=5\nbrokerName=other\n";
         let updated = client.call(request::UPDATE_BROKER_CONFIG, &[], body).await;
         let (code, remark) = refusal(&updated);
         assert_eq!(code, 0);
         assert!(
             remark.starts_with(
-                "takes effect after a restart: brokerName; aclEnable has no effect in rmq-lite: "
+                "takes effect after a restart: brokerName; aclCacheMaxNum has no effect in rmq-lite: "
             ),
             "{remark}"
         );

@@ -580,10 +580,11 @@ impl RunArgs {
 
 /// Collects the variables for [`Choices::environment`].
 fn environment() -> Vec<(String, String)> {
-    let ours = |name: &str| name.starts_with("RMQ_LITE_") || name == "NAMESRV_ADDR";
+    let ours =
+        |name: &str| name.starts_with("RMQ_LITE_") || ["NAMESRV_ADDR", "ROCKETMQ_HOME"].contains(&name);
     let texts = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    texts.filter(|(name, _)| ours(name)).collect()
+    texts.filter(|(name, _)| ours(name)).chain(super::security_flags::variables().iter().cloned()).collect()
 }
 
 #[cfg(test)]

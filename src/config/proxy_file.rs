@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use super::SettingsError;
+use super::access::PROXY_KEYS;
 use crate::document::{self, Content, Field, Node};
 
 /// What the file says; in local mode only the port counts, because the broker is that of the same process.
@@ -19,15 +20,9 @@ pub struct ProxyFile {
 
 /// Reads a file.
 pub fn read(path: &Path, warnings: &mut Vec<String>) -> Result<ProxyFile, SettingsError> {
-    let bytes =
-        std::fs::read(path).map_err(|source| SettingsError::File { path: path.to_owned(), source })?;
     let broken = |problem: String| SettingsError::ProxyFile { path: path.to_owned(), problem };
-    let items = document::items(&bytes, &[]).map_err(|cause| broken(cause.to_string()))?;
-    let [Node { content: Content::Object(keys), .. }] = &items[..] else {
-        return Err(broken("expected one JSON object, such as {\"grpcServerPort\": 8081}".to_owned()));
-    };
     let mut file = ProxyFile::default();
-    for Field { name: key, value, .. } in keys {
+    for Field { name: key, value, .. } in &fields(path)? {
         let text = value.as_text().map_or_else(|| value.to_json(), str::to_owned);
         match key.as_str() {
             "grpcServerPort" => {
@@ -40,10 +35,31 @@ pub fn read(path: &Path, warnings: &mut Vec<String>) -> Result<ProxyFile, Settin
             "namesrvAddr" => file.name_servers = Some(text),
             // They say what is so anyway: the mode is on the command line, and this is the only proxy of its cluster.
             "proxyMode" | "proxyClusterName" => {}
+            key if PROXY_KEYS.contains(&key) => {}
             _ => warnings.push(format!("{}: {key} has no effect in rmq-lite", path.display())),
         }
     }
     Ok(file)
+}
+
+/// Returns the keys of access control, each with its value and line. In local mode they apply to the whole broker.
+pub(super) fn access_keys(path: &Path) -> Result<Vec<(&'static str, String, usize)>, SettingsError> {
+    let access_key = |Field { name, value, line }: Field| {
+        let key = PROXY_KEYS.into_iter().find(|key| *key == name && !value.is_null())?;
+        Some((key, value.as_text().map_or_else(|| value.to_json(), str::to_owned), line))
+    };
+    Ok(fields(path)?.into_iter().filter_map(access_key).collect())
+}
+
+fn fields(path: &Path) -> Result<Vec<Field>, SettingsError> {
+    let bytes =
+        std::fs::read(path).map_err(|source| SettingsError::File { path: path.to_owned(), source })?;
+    let broken = |problem: String| SettingsError::ProxyFile { path: path.to_owned(), problem };
+    let items = document::items(&bytes, &[]).map_err(|cause| broken(cause.to_string()))?;
+    match <[Node; 1]>::try_from(items) {
+        Ok([Node { content: Content::Object(fields), .. }]) => Ok(fields),
+        _ => Err(broken("expected one JSON object, such as {\"grpcServerPort\": 8081}".to_owned())),
+    }
 }
 
 #[cfg(test)]

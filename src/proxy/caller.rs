@@ -1,6 +1,6 @@
 //! Who calls: the client's id, language and addresses, and how long it waits. Mirrors `ContextInitPipeline`.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use tonic::Request;
@@ -16,6 +16,14 @@ use crate::wire::code::LanguageCode;
 pub(super) struct Ends {
     pub(super) remote: SocketAddr,
     pub(super) local: SocketAddr,
+    /// The socket's other end, where `remote` may come from a PROXY protocol header.
+    pub(super) connected: IpAddr,
+}
+
+impl Ends {
+    pub(super) fn new(remote: SocketAddr, local: SocketAddr) -> Self {
+        Self { remote, local, connected: remote.ip() }
+    }
 }
 
 /// What the metadata of a call says.
@@ -48,7 +56,7 @@ impl Caller {
         Ok(Self {
             client_id: client_id.to_owned(),
             language: text("x-mq-language").map_or(LanguageCode::Other, language),
-            ends: request.extensions().get().copied().unwrap_or(Ends { remote: nowhere, local: nowhere }),
+            ends: request.extensions().get().copied().unwrap_or(Ends::new(nowhere, nowhere)),
             deadline: deadline(request.metadata()),
         })
     }

@@ -213,6 +213,16 @@ pub(super) fn failed(failure: Failure) -> Answer {
     answer(v2::HeartbeatResponse { status: status(failure) })
 }
 
+/// Makes the response of a call that is not served. It repeats a receipt handle, which the client would otherwise lose.
+pub(super) fn rejected(path: &str, message: Bytes, failure: Failure) -> Answer {
+    if !path.ends_with("/ChangeInvisibleDuration") {
+        return failed(failure);
+    }
+    let receipt_handle =
+        v2::ChangeInvisibleDurationRequest::decode(message).unwrap_or_default().receipt_handle;
+    answer(v2::ChangeInvisibleDurationResponse { status: status(failure), receipt_handle })
+}
+
 /// Makes the answer of a call.
 fn answer<M: Message + 'static>(message: M) -> Answer {
     let encoder = ServiceCodec::<M, ()>::default().encoder();

@@ -31,10 +31,11 @@ use tonic::server::NamedService;
 use tonic::service::Routes;
 use tower_service::Service as _;
 
+use super::access::Admitted;
 use super::admission::{Rejection, RequestReader, StreamResponse};
 use super::caller::Ends;
 use super::schema::{DESCRIBED, SEND_BYTES_MAX};
-use super::unfinished::Counted;
+use super::unfinished::{Counted, PREFIX_BYTES};
 use super::unsent::{Answer, Unsent};
 use super::v2::messaging_service_server::MessagingServiceServer;
 use super::{Proxy, intercept};
@@ -94,16 +95,26 @@ impl Services {
         let service = head.uri.path().strip_prefix('/').and_then(|path| path.split_once('/'));
         let name = <MessagingServiceServer<Arc<Proxy>> as NamedService>::NAME;
         let is_messaging = service.is_some_and(|(service, _)| service == name);
-        if is_messaging
-            && self.proxy.broker().is_err()
-            && (self.proxy.broker)().is_some_and(|broker| broker.is_slave())
-        {
+        let broker = self.proxy.broker();
+        if is_messaging && broker.is_err() && (self.proxy.broker)().is_some_and(|broker| broker.is_slave()) {
             // The client connects again, and `mqproxy` leads it to the member that leads now.
             connection.cancel();
         }
         let method = self.proxy.schema.method(head.uri.path());
+        let admitted = match (&broker, service.filter(|_| is_messaging)) {
+            (Ok(broker), Some((_, name))) if broker.acl().is_active() => {
+                Admitted::new(broker.acl(), name, &head).map(Some)
+            }
+            // A broker that starts while the call is read must not serve it unchecked.
+            (Err(failure), Some(_)) => Err(failure.clone()),
+            _ => Ok(None),
+        };
         let reader = RequestReader::new(self.proxy.clone(), method, &mut head.headers, body);
         if !method.has_one_request {
+            match admitted {
+                Ok(admitted) => head.extensions.insert(admitted),
+                Err(failure) => return Ok(super::telemetry::rejection(failure).into_http()),
+            };
             let (requests, rejected) = reader.stream();
             let request = http::Request::from_parts(head, requests);
             let response = if is_messaging {
@@ -118,8 +129,15 @@ impl Services {
             Err(Rejection::Grpc(status)) => return Ok(status.into_http()),
             Err(Rejection::Failure(failure)) => return Ok(intercept::failed(failure)),
         };
-        let intercepted =
-            self.proxy.broker().ok().filter(|it| !it.faults().none_ordered() || it.has_listeners());
+        let message = || request.body().slice(PREFIX_BYTES..);
+        let checked = admitted.and_then(|admitted| match (admitted, &broker) {
+            (Some(admitted), Ok(broker)) => admitted.check(broker, message()),
+            _ => Ok(()),
+        });
+        if let Err(failure) = checked {
+            return Ok(intercept::rejected(request.uri().path(), message(), failure));
+        }
+        let intercepted = broker.ok().filter(|it| !it.faults().none_ordered() || it.has_listeners());
         match intercepted {
             // In a box, or every call would have room for it.
             Some(broker) => {
@@ -183,7 +201,7 @@ async fn connect(
     remote: SocketAddr,
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let (life, mut ends) = (&proxy.life, Ends { remote, local: stream.local_addr()? });
+    let (life, mut ends) = (&proxy.life, Ends::new(remote, stream.local_addr()?));
     let first = tokio::time::timeout(OPENING_LIMIT, first_bytes(&mut stream, &mut ends.remote)).await??;
     match first.first() {
         None => Ok(()),

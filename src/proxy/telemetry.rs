@@ -10,6 +10,7 @@ use prost_types::Duration as Span;
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 
+use super::access::Admitted;
 use super::caller::Caller;
 use super::clients::{self, COMMANDS_MAX, Client};
 use super::status::{Failure, status};
@@ -43,12 +44,13 @@ type Commands = BoxStream<'static, Result<v2::TelemetryCommand, Status>>;
 pub(super) fn telemetry(
     proxy: &Arc<Proxy>,
     caller: Result<Caller, Failure>,
+    admitted: Option<Admitted>,
     requests: Streaming<v2::TelemetryCommand>,
 ) -> Commands {
     let (commands, written) = mpsc::channel(COMMANDS_MAX);
     let client = caller.map(|caller| proxy.broker().and_then(|_| proxy.client(&caller)));
     let reader = client.clone().ok().and_then(Result::ok);
-    proxy.life.spawn_until_cancelled("telemetry", read(proxy.clone(), client, requests, commands));
+    proxy.life.spawn_until_cancelled("telemetry", read(proxy.clone(), client, admitted, requests, commands));
     let commands = stream::unfold((written, reader), async |(mut written, reader)| {
         let command = *written.recv().await?;
         if let Some(reader) = &reader {
@@ -64,6 +66,7 @@ pub(super) fn telemetry(
 async fn read(
     proxy: Arc<Proxy>,
     client: Result<Result<Arc<Client>, Failure>, Failure>,
+    admitted: Option<Admitted>,
     mut requests: Streaming<v2::TelemetryCommand>,
     commands: clients::Commands,
 ) {
@@ -94,7 +97,15 @@ async fn read(
         let Ok(Some(v2::TelemetryCommand { status, command: Some(command) })) = request else { break None };
         match command {
             Command::Settings(settings) => {
-                if let Err(failure) = take_settings(&proxy, &client, settings) {
+                let checked = match &admitted {
+                    Some(admitted) => admitted.check_settings(&settings),
+                    // The stream is older than the first user.
+                    None if proxy.broker().is_ok_and(|broker| broker.acl().is_enforcing()) => {
+                        Err(Failure::new(Code::Unauthorized, "access control was turned on; connect again"))
+                    }
+                    None => Ok(()),
+                };
+                if let Err(failure) = checked.and_then(|()| take_settings(&proxy, &client, settings)) {
                     break Some(failure);
                 }
                 // The response repeats the settings, so a client that does not read gets no further ones.
@@ -113,9 +124,21 @@ async fn read(
     proxy.stream_ended(&client, number);
     if let Some(failure) = failed {
         let text = format!("process client telemetryCommand failed. {}", failure.message);
-        let is_clients = (40_000..50_000).contains(&i32::from(failure.code));
-        let status = if is_clients { Status::invalid_argument(text) } else { Status::internal(text) };
+        let status = match i32::from(failure.code) {
+            _ if failure.code == Code::Unauthorized => rejection(failure),
+            40_000..50_000 => Status::invalid_argument(text),
+            _ => Status::internal(text),
+        };
         let _ = commands.send(Box::new(Err(status))).await;
+    }
+}
+
+/// Returns the error that ends a stream that is denied, or that no broker can serve.
+pub(super) fn rejection(failure: Failure) -> Status {
+    if failure.code == Code::Unauthorized {
+        Status::permission_denied(failure.message)
+    } else {
+        Status::unavailable(failure.message)
     }
 }
 

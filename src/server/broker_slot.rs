@@ -17,6 +17,7 @@ use tokio::sync::watch;
 
 use super::ports::{BrokerSockets, dialable, local};
 use super::{DRAIN_LIMIT, REGISTER_LIMIT, StartError, StartProgress, next_start, seconds, serve};
+use crate::broker::access::{Access, SharedAccess};
 use crate::broker::register::address::Address;
 use crate::broker::{self, Broker, BrokerOptions};
 use crate::clock::Clock;
@@ -43,6 +44,7 @@ pub(super) struct Shared {
     /// Port of the gRPC endpoint.
     pub(super) grpc_port: Option<u16>,
     pub(super) clock: Clock,
+    pub(super) access: SharedAccess,
     /// Receives the progress of a store's recovery.
     pub(super) progress: Arc<StartProgress>,
 }
@@ -55,6 +57,7 @@ pub(super) struct BrokerSlot {
     config_file: PathBuf,
     advertised_port: Option<u16>,
     faults: Faults,
+    access: Access,
     /// The ports: of clients, the fast one, of slaves.
     bound: [SocketAddr; 3],
     running: ArcSwapOption<Running>,
@@ -89,6 +92,7 @@ impl BrokerSlot {
     ) -> Result<Arc<Self>, StartError> {
         let bound = [local(&sockets.main)?, local(&sockets.fast)?, local(&sockets.ha)?];
         let slot = Self {
+            access: shared.access.for_broker(),
             shared,
             keys: Mutex::new(keys),
             config_file,
@@ -107,6 +111,10 @@ impl BrokerSlot {
     /// Returns where the broker listens when it runs: for clients, the fast port, for slaves.
     pub(super) fn addresses(&self) -> [String; 3] {
         self.bound.map(dialable)
+    }
+
+    pub(super) fn acl(&self) -> &Arc<rmq_lite_acl::Acl> {
+        &self.access.acl
     }
 
     /// Returns the failures that are ordered for this broker.
@@ -234,7 +242,7 @@ impl BrokerSlot {
     }
 
     fn build_blocking(&self) -> Result<Running, StartError> {
-        let (Shared { settings, name_server, console, grpc_port, clock, progress }, mut keys) =
+        let (Shared { settings, name_server, console, grpc_port, clock, progress, .. }, mut keys) =
             (&self.shared, self.keys());
         let bound = self.bound[0];
         keys.listen_port = bound.port().into();
@@ -281,7 +289,8 @@ impl BrokerSlot {
             keys,
             member,
         };
-        let broker = Broker::new(options, store, clock.clone(), self.faults.clone())?;
+        let broker =
+            Broker::with_access(options, self.access.clone(), store, clock.clone(), self.faults.clone())?;
         if let Some(port) = console.as_deref().and_then(|url| url.rsplit(':').next()?.parse().ok()) {
             broker.set_console_port(port);
         }

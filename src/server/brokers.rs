@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use futures_util::future::{BoxFuture, select_all};
+use rmq_lite_acl::Acl;
 use rmq_lite_text::{CodedText, coded};
 use tokio::sync::{oneshot, watch};
 
@@ -16,15 +17,17 @@ use super::ports::{BrokerSockets, dialable, local};
 use super::seed_file::SeedFile;
 use super::{REGISTER_LIMIT, StartError, server_stopping};
 use crate::broker::Broker;
+use crate::broker::access::check_name_server_access;
 use crate::broker::reset::Kept;
 use crate::broker::snapshot::{Replacement, Snapshot};
 use crate::faults::{Fault, Faults};
 use crate::lifecycle::{Lifecycle, spawn_blocking};
 use crate::namesrv::{FirstSight, Neighbour};
 use crate::raft::Status;
-use crate::remoting::{Peer, Purpose, Routes};
+use crate::remoting::{Peer, Purpose, Refusal, Routes};
 use crate::store::{self, Leftovers};
 use crate::web::{self, ClockAdvanceReport, Control, Outcome, Which, no_broker};
+use crate::wire::command::Command;
 
 /// Time that a slave has to get what its master has, before messages are deleted from both.
 const SLAVE_LIMIT: Duration = Duration::from_secs(3);
@@ -63,6 +66,11 @@ impl BrokerSlots {
             (Which::Member(number), true) => self.all.get(number),
             _ => None,
         }
+    }
+
+    /// Returns the master's access control, also while that broker is stopped.
+    pub(super) fn master_acl(&self) -> Option<&Arc<Acl>> {
+        self.of(Which::Master).map(|slot| slot.acl())
     }
 
     pub(super) fn broker_of(&self, which: Which) -> Option<Arc<Broker>> {
@@ -308,6 +316,10 @@ fn unchanged(cause: CodedText) -> CodedText {
 }
 
 impl Control for Arc<BrokerSlots> {
+    fn acl(&self) -> Option<Arc<Acl>> {
+        self.master_acl().cloned()
+    }
+
     fn advance_clock(&self, span: Duration, waits_for_clients: bool) -> Outcome<'_, ClockAdvanceReport> {
         let ((done, over), slots) = (oneshot::channel(), self.clone());
         let advance = async move {
@@ -436,6 +448,11 @@ impl Neighbour for BrokerSlots {
 
     fn reachable_address(&self, broker_addr: &str, peer: &Peer) -> Option<String> {
         self.broker_of(Which::Master)?.reachable_address(broker_addr, peer)
+    }
+
+    fn admit_at_name_server(&self, command: &Command, peer: &Peer) -> Result<(), Refusal> {
+        let acl = self.master_acl().filter(|acl| acl.is_active());
+        acl.map_or(Ok(()), |acl| check_name_server_access(acl, command, peer))
     }
 
     fn mistaken_at_name_server(&self, peer: &Peer, wanted: Purpose) {

@@ -132,6 +132,8 @@ pub trait Control: Send + Sync {
     fn broker_address(&self, _: Which) -> Option<String> {
         None
     }
+    /// Returns the master's access control, also while that broker is stopped.
+    fn acl(&self) -> Option<Arc<rmq_lite_acl::Acl>>;
     /// Returns the gRPC endpoint for clients on this machine.
     fn grpc_address(&self) -> Option<String> {
         None
@@ -140,6 +142,10 @@ pub trait Control: Send + Sync {
 
 /// Adapts another crate's implementation. All its errors get the same code.
 impl Control for Arc<dyn Brokers> {
+    fn acl(&self) -> Option<Arc<rmq_lite_acl::Acl>> {
+        self.running(Which::Master).map(|broker| broker.acl().clone())
+    }
+
     fn advance_clock(&self, span: Duration, waits_for_clients: bool) -> Outcome<'_, ClockAdvanceReport> {
         let brokers = self.clone();
         with_code(if waits_for_clients {

@@ -50,6 +50,7 @@ mod run;
 #[cfg(unix)]
 mod scarcity;
 mod screen;
+mod security;
 mod selection;
 #[cfg(unix)]
 mod signals;

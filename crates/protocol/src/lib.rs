@@ -7,6 +7,8 @@ pub mod extension;
 pub mod filter;
 pub mod name;
 pub mod properties;
+#[allow(missing_docs)] // fields that their names explain
+pub mod signature;
 pub mod wire;
 
 /// Longest unpacked body that is searched or shown, in bytes.

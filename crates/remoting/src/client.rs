@@ -13,6 +13,7 @@ use tokio::net::ToSocketAddrs;
 use super::connection;
 use super::peer::{CallError, Peer};
 use super::routes::{Routes, Service};
+use rmq_lite_protocol::signature::Credentials;
 use rmq_lite_protocol::wire::command::{Command, Request};
 use rmq_lite_system::clock::Clock;
 use rmq_lite_system::lifecycle::Lifecycle;
@@ -23,7 +24,16 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 /// A connection that we opened.
 pub struct Client {
     peer: Arc<Peer>,
+    credentials: Option<Credentials>,
     life: Lifecycle,
+}
+
+/// How a client identifies itself.
+#[doc(hidden)]
+#[derive(Clone, Default)]
+pub struct ClientOptions {
+    /// Signs every request.
+    pub credentials: Option<Credentials>,
 }
 
 /// The role of a client that serves nothing itself.
@@ -47,6 +57,30 @@ impl Client {
         clock: &Clock,
         life: &Lifecycle,
     ) -> io::Result<Self> {
+        Self::open(address, &ClientOptions::default(), routes, state, clock, life).await
+    }
+
+    /// Like [`Client::connect`], with options.
+    #[doc(hidden)]
+    pub async fn connect_with(
+        address: &str,
+        options: &ClientOptions,
+        clock: &Clock,
+        life: &Lifecycle,
+    ) -> io::Result<Self> {
+        Self::open(address, options, Arc::new(Routes::new()), Arc::new(Nothing), clock, life).await
+    }
+
+    /// Like [`Client::connect_serving`], with options.
+    #[doc(hidden)]
+    pub async fn open<S: Service>(
+        address: impl ToSocketAddrs,
+        options: &ClientOptions,
+        routes: Arc<Routes<S>>,
+        state: Arc<S>,
+        clock: &Clock,
+        life: &Lifecycle,
+    ) -> io::Result<Self> {
         let stream = tokio::time::timeout(CONNECT_LIMIT, rmq_lite_system::dial::connect(address))
             .await
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
@@ -65,17 +99,24 @@ impl Client {
             state.disconnected(&ended);
             signal.cancel();
         });
-        Ok(Self { peer, life })
+        Ok(Self { peer, credentials: options.credentials.clone(), life })
+    }
+
+    fn signed(&self, request: Request) -> Request {
+        match &self.credentials {
+            Some(credentials) => credentials.sign(request),
+            None => request,
+        }
     }
 
     /// Sends a request and waits for its answer, at most `limit`.
     pub async fn call(&self, request: Request, limit: Duration) -> Result<Command, CallError> {
-        self.peer.call(request, limit).await
+        self.peer.call(self.signed(request), limit).await
     }
 
     /// Sends a request that has no answer; says whether the connection took it.
     pub fn oneway(&self, request: Request) -> bool {
-        self.peer.oneway(request)
+        self.peer.oneway(self.signed(request))
     }
 
     /// Returns the address of the other end.

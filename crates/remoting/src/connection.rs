@@ -379,7 +379,9 @@ impl<S: Service> Connection<S> {
         let heard_ns = self.state.heard(&command, &self.peer);
         let ending = if command.is_oneway() { Ending::Silence } else { Ending::Answer };
         let mut asked = RequestHead { code: command.code, opaque: command.opaque, heard_ns, ending };
-        let outcome = if self.routes.faults.none_ordered() {
+        let outcome = if let Err(refusal) = self.state.admit(&command, &self.peer) {
+            Outcome::Now(Err(refusal))
+        } else if self.routes.faults.none_ordered() {
             self.routes.serve(&self.state, command, &self.peer)
         } else {
             let (outcome, ending) = self.routes.serve_badly(&self.state, command, &self.peer);

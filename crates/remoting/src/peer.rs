@@ -191,6 +191,12 @@ impl Peer {
         self.forwarded_for.get().copied().unwrap_or(self.address)
     }
 
+    /// Returns the address of the socket's other end, whatever a PROXY protocol header says.
+    #[doc(hidden)]
+    pub fn socket_address(&self) -> SocketAddr {
+        self.address
+    }
+
     /// Sets the address of the peer whose connection a load balancer passes on.
     pub(super) fn forwarded_for(&self, source: SocketAddr) {
         let _ = self.forwarded_for.set(source);

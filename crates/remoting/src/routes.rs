@@ -65,6 +65,13 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
+    /// Checks access, before faults and routes see the request.
+    #[inline]
+    #[doc(hidden)]
+    fn admit(&self, _: &Command, _: &Peer) -> Result<(), Refusal> {
+        Ok(())
+    }
+
     /// Called with the answer of a request for which [`Service::heard`] has returned the time; `opaque` is the client's number of it.
     fn answered(&self, _opaque: i32, _heard_ns: u64, _answer: &Answer, _peer: &Peer) {}
 

@@ -39,6 +39,7 @@ impl RecordedRequest {
             _ if self.request == "SendMessage" => clean_grpc_send,
             _ if self.is_batch() => clean_batch,
             Some(request::UPDATE_BROKER_CONFIG) => clean_config,
+            Some(request::AUTH_CREATE_USER | request::AUTH_UPDATE_USER) => |_| None,
             // The broker rejects such a request without reading its body, which may hold a user's password.
             Some(_) if self.lane().is_none() => |_| None,
             _ => return,
@@ -46,6 +47,17 @@ impl RecordedRequest {
         // A body that cannot be parsed is dropped: nobody can tell what is in it.
         let body = STANDARD.decode(&self.body).ok().and_then(clean);
         self.body = body.map(|body| STANDARD.encode(body)).unwrap_or_default();
+    }
+}
+
+/// Removes the name from a response that says that a user does not exist.
+pub(super) fn without_unknown_user(remark: String) -> String {
+    if remark.starts_with("User:") && remark.ends_with(" is not found.") {
+        return format!("User:{REDACTED} is not found.");
+    }
+    match remark.split_once("No acl config for ") {
+        Some((start, _)) => format!("{start}No acl config for {REDACTED}"),
+        None => remark,
     }
 }
 

@@ -2,7 +2,7 @@
 //! and AuthConfig of 5.3.3, with the left-overs of older and the additions of newer versions.
 //!
 //! A line under `fields` reads: Rust field, type, default of 5.3.3, default under fast timings, limit, Java key,
-//! whether a running broker follows a change, effect, help. Keys under `texts` never have an effect here: Java key,
+//! whether a running broker follows a change, effect, help. Keys under `named` work but have no field. Keys under `texts` never have an effect here: Java key,
 //! type, default, reason. They are checked, kept and reported like the others.
 
 use super::table::key_table;
@@ -23,7 +23,7 @@ const POP: &str = "POP checkpoints are kept in memory and in the revive log, and
 const REPLICATION: &str = "only inSyncReplicas determines how many replicas a send waits for";
 const PROXY: &str =
     "the gRPC endpoint serves clustering consumers; broadcasting consumers store their own offsets";
-const ACCESS: &str = "access control is not supported: every client has full access";
+const ACCESS: &str = "users and policies are always in memory, and are stored in config/acl.json";
 
 // Parts that work differently here and have nothing to set.
 const RETRY_V1: &str = "POP retries are read from both the v1 and the v2 retry topic";
@@ -289,9 +289,25 @@ key_table! {
             min_in_sync_replicas: i32 = 1, limit POSITIVE, "minInSyncReplicas", live, idle(REPLICATION), "minimum number of in-sync replicas for a send to be accepted";
             total_replicas: i32 = 1, limit POSITIVE, "totalReplicas", restart, idle(REPLICATION), "number of replicas in the broker group";
         }
+        named {
+            "aclEnable": bool = false, "check requests against the accounts in conf/plain_acl.yml, as RocketMQ 4.x does";
+            "rocketmqHome": Option<String> = None, "the directory that holds conf/plain_acl.yml; by default $ROCKETMQ_HOME";
+            "authenticationEnabled": Option<bool> = None, "require a valid signature on every request";
+            "authorizationEnabled": Option<bool> = None, "apply the users' policies; this also requires signatures";
+            "authenticationWhitelist": Option<String> = None, "request codes and gRPC message names that need no signature, separated by commas";
+            "authorizationWhitelist": Option<String> = None, "request codes and gRPC message names that need no policy, separated by commas";
+            "initAuthenticationUser": Option<String> = None, "a Super user that a start creates unless it exists, as JSON with username and password";
+            "innerClientAuthenticationCredentials": Option<String> = None, "a Super user that signs the broker's own requests, as JSON with accessKey and secretKey";
+            "migrateAuthFromV1Enabled": Option<bool> = None, "create a user for each account in conf/plain_acl.yml, unless it exists";
+            "authenticationProvider": Option<String> = None, "optional; only Apache's own classes are supported";
+            "authorizationProvider": Option<String> = None, "optional; only Apache's own classes are supported";
+            "authenticationMetadataProvider": Option<String> = None, "optional; only Apache's own classes are supported";
+            "authorizationMetadataProvider": Option<String> = None, "optional; only Apache's own classes are supported";
+            "authenticationStrategy": Option<String> = None, "optional; every request is checked, also with Apache's stateful class";
+            "authorizationStrategy": Option<String> = None, "optional; every request is checked, also with Apache's stateful class";
+        }
         texts {
             "brokerConfigPath": Option<String> = None, PLACES;
-            "rocketmqHome": Option<String> = None, PLACES;
             "recoverConcurrently": bool = false, ACTING;
             "sendHeartbeatTimeoutMillis": i32 = 1000, ACTING;
             "brokerHeartbeatInterval": i32 = 1000, ACTING;
@@ -510,23 +526,9 @@ key_table! {
             "scheduleAsyncDeliverMaxPendingLimit": i32 = 2000, OWN_BROKER;
             "scheduleAsyncDeliverMaxResendNum2Blocked": i32 = 3, OWN_BROKER;
             "timerColdDataCheckIntervalMs": i32 = 60_000, TIMERS;
-            "aclEnable": bool = false, ACCESS;
             "configName": Option<String> = None, ACCESS;
             "clusterName": Option<String> = None, ACCESS;
             "authConfigPath": Option<String> = None, ACCESS;
-            "authenticationEnabled": Option<bool> = None, ACCESS;
-            "authenticationProvider": Option<String> = None, ACCESS;
-            "authenticationMetadataProvider": Option<String> = None, ACCESS;
-            "authenticationStrategy": Option<String> = None, ACCESS;
-            "authenticationWhitelist": Option<String> = None, ACCESS;
-            "initAuthenticationUser": Option<String> = None, ACCESS;
-            "innerClientAuthenticationCredentials": Option<String> = None, ACCESS;
-            "authorizationEnabled": Option<bool> = None, ACCESS;
-            "authorizationProvider": Option<String> = None, ACCESS;
-            "authorizationMetadataProvider": Option<String> = None, ACCESS;
-            "authorizationStrategy": Option<String> = None, ACCESS;
-            "authorizationWhitelist": Option<String> = None, ACCESS;
-            "migrateAuthFromV1Enabled": Option<bool> = None, ACCESS;
             "userCacheMaxNum": Option<i32> = None, ACCESS;
             "userCacheExpiredSecond": Option<i32> = None, ACCESS;
             "userCacheRefreshSecond": Option<i32> = None, ACCESS;

@@ -34,6 +34,7 @@ key_table! {
             server_channel_max_idle_time_seconds: i32 = 120, limit POSITIVE, "serverChannelMaxIdleTimeSeconds", restart, WORKS, "seconds without traffic before a connection is closed";
             server_socket_backlog: i32 = 1_024, limit POSITIVE, "serverSocketBacklog", restart, WORKS, "maximum number of connections waiting to be accepted";
         }
+        named {}
         texts {
             "serverWorkerThreads": i32 = 8, THREADS;
             "serverCallbackExecutorThreads": i32 = 0, THREADS;

@@ -9,6 +9,8 @@ macro_rules! key_table {
                 $field:ident: $type:ty = $default:expr $(, fast $fast:expr)? $(, limit $limit:expr)?,
                 $java:literal, $live:ident, $effect:expr, $help:literal;
             )* }
+            // Keys that work, and are read by name.
+            named { $( $named:literal: $named_type:ty = $named_default:expr, $named_help:literal; )* }
             texts { $( $text:literal: $text_type:ty = $text_default:expr, $reason:expr; )* }
             aliases { $( $alias:literal => $meant:literal, $why:literal; )* }
             important { $( $important:literal )* }
@@ -33,6 +35,15 @@ macro_rules! key_table {
                     fast: key_table!(@given $($fast)?),
                     effect: $effect,
                     help: $help,
+                }, )*
+                $( $crate::config::keys::Key {
+                    name: $named,
+                    kind: <$named_type as $crate::config::keys::Value>::KIND,
+                    limit: $crate::config::keys::Limit::Any,
+                    live: false,
+                    fast: false,
+                    effect: $crate::config::keys::Effect::Works,
+                    help: $named_help,
                 }, )*
                 $( $crate::config::keys::Key {
                     name: $text,
@@ -72,6 +83,10 @@ macro_rules! key_table {
                 if timings == $crate::config::keys::Timings::Fast {
                     $( $( keys.$field = $fast; )? )*
                 }
+                $(
+                    let value: $named_type = $named_default;
+                    keys.beside.texts.insert($named, $crate::config::keys::Value::to_text(&value));
+                )*
                 $(
                     let value: $text_type = $text_default;
                     keys.beside.texts.insert($text, $crate::config::keys::Value::to_text(&value));

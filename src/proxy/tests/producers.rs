@@ -248,7 +248,7 @@ async fn the_address_in_the_route() {
     let local = "10.1.2.3:8081".parse().unwrap();
     for (endpoints, expected) in [(Some(asked), ("mapped", 18_081)), (None, ("10.1.2.3", 8_081))] {
         let mut request = call("p", v2::QueryRouteRequest { topic: resource("T"), endpoints });
-        request.extensions_mut().insert(Ends { remote: local, local });
+        request.extensions_mut().insert(Ends::new(local, local));
         let route = endpoint.proxy.query_route(request).await.unwrap().into_inner();
         let addresses = route.message_queues[0].broker.clone().unwrap().endpoints.unwrap().addresses;
         assert_eq!((&*addresses[0].host, addresses[0].port), expected);

@@ -1,0 +1,199 @@
+//! Connects a broker to its [`Acl`]: the check before every remoting request, and `config/acl.json` with the stored users.
+
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use rmq_lite_acl::permissions::{self, Context, Permission};
+use rmq_lite_acl::settings::SettingsError;
+use rmq_lite_acl::{Acl, Audit, Credentials, Denial, Settings, Source, User, Users, user};
+use rmq_lite_text::CodedText;
+use serde::{Deserialize, Serialize};
+
+use super::Broker;
+use super::persist::PersistError;
+use crate::clock::Clock;
+use crate::lifecycle::blocking;
+use crate::os;
+use crate::remoting::client::ClientOptions;
+use crate::remoting::{Peer, Refusal};
+use crate::wire::command::Command;
+
+pub(super) mod handlers;
+
+pub(crate) const ACL_FILE: &str = "acl.json";
+/// From this size on, reading a body for its topics and groups must not hold up other connections.
+const LARGE_BODY_BYTES: usize = 32 << 10;
+
+/// What the brokers of one process have in common.
+#[derive(Clone)]
+pub(crate) struct SharedAccess {
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) audit: Arc<Audit>,
+    /// The credentials of the server's own Super user.
+    pub(crate) local: Credentials,
+    /// Whether the NameServer is in this process, and so knows that user.
+    pub(crate) has_name_server: bool,
+}
+
+impl SharedAccess {
+    pub(crate) fn new(settings: Settings, clock: &Clock, has_name_server: bool) -> Self {
+        let clock = clock.clone();
+        Self {
+            settings: Arc::new(settings),
+            audit: Arc::new(Audit::new(move || clock.now_ms())),
+            local: Credentials::new(user::LOCAL_USER, rmq_lite_tls::random_token()),
+            has_name_server,
+        }
+    }
+
+    /// Makes the users of one broker; [`Broker::with_access`] loads the stored ones.
+    pub(crate) fn for_broker(&self) -> Access {
+        let acl = Arc::new(Acl::new(self.settings.clone(), &self.local, self.audit.clone()));
+        Access { acl, has_name_server: self.has_name_server, saved_version: Arc::default() }
+    }
+}
+
+/// One broker's access control. It remains while the broker is stopped.
+#[derive(Clone)]
+pub(crate) struct Access {
+    pub(crate) acl: Arc<Acl>,
+    has_name_server: bool,
+    saved_version: Arc<AtomicU64>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct AclFile {
+    users: Vec<User>,
+}
+
+/// Reads the stored users of a store's `config` directory. There is no backup to fall back to: it could restore a revoked
+/// permission.
+pub(crate) fn read_stored(config_dir: &Path) -> Result<Users, PersistError> {
+    let path = config_dir.join(ACL_FILE);
+    let parse = |bytes: Vec<u8>| {
+        // The parser's message may quote a password.
+        let broken = |cause: serde_json::Error| format!("line {} is invalid; repair the file", cause.line());
+        serde_json::from_slice::<AclFile>(&bytes).map_err(|cause| io::Error::other(broken(cause)))
+    };
+    match rmq_lite_acl::file::read(&path).and_then(parse) {
+        Ok(file) => Ok(user::table(file.users)),
+        Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(Users::new()),
+        Err(cause) => Err(PersistError::Io { action: "read", path, cause }),
+    }
+}
+
+/// Replaces the stored users with a file that only its owner can read.
+pub(crate) fn write_stored(config_dir: &Path, users: &Users) -> Result<(), PersistError> {
+    let path = config_dir.join(ACL_FILE);
+    let write = || {
+        std::fs::create_dir_all(config_dir)?;
+        let users = users.values().map(|user| User::clone(user)).collect();
+        let fresh = config_dir.join(format!("{ACL_FILE}.tmp"));
+        let mut options = std::fs::File::options();
+        os::set_mode(options.write(true).create(true).truncate(true), 0o600);
+        let mut file = options.open(&fresh)?;
+        file.write_all(&serde_json::to_vec(&AclFile { users })?)?;
+        file.sync_data()?;
+        drop(file);
+        os::rename(&fresh, &path)?;
+        os::open_dir(config_dir)?.map_or(Ok(()), |dir| os::sync_dir(&dir))
+    };
+    write().map_err(|cause| PersistError::Io { action: "write", path: path.clone(), cause })
+}
+
+/// Turns invalid settings into the error of a start.
+pub(crate) fn unusable(error: SettingsError) -> PersistError {
+    PersistError::Io {
+        action: "use",
+        path: PathBuf::from(error.subject),
+        cause: io::Error::other(error.problem),
+    }
+}
+
+impl Access {
+    pub(super) fn load(&self, config_dir: &Path) -> Result<(), PersistError> {
+        let stored = read_stored(config_dir)?;
+        self.acl.load(stored.clone()).map_err(|problem| PersistError::Io {
+            action: "read",
+            path: config_dir.join(ACL_FILE),
+            cause: io::Error::other(problem.to_string()),
+        })?;
+        let (loaded, version) = self.acl.stored();
+        if *loaded != stored {
+            write_stored(config_dir, &loaded)?;
+        }
+        self.saved_version.store(version, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Writes the stored users if they have changed, and says whether they had.
+    pub(super) fn save(&self, config_dir: &Path) -> Result<bool, PersistError> {
+        let (users, version) = self.acl.stored();
+        if self.saved_version.load(Ordering::Relaxed) == version {
+            return Ok(false);
+        }
+        write_stored(config_dir, &users)?;
+        self.saved_version.store(version, Ordering::Relaxed);
+        Ok(true)
+    }
+}
+
+/// Returns where a peer's requests come from.
+pub(crate) fn source_of(peer: &Peer) -> Source {
+    Source { connected: peer.socket_address().ip(), claimed: peer.address().ip() }
+}
+
+pub(crate) fn refusal(denial: Denial) -> Refusal {
+    Refusal::new(denial.code(), denial.remark())
+}
+
+impl Broker {
+    pub(crate) fn acl(&self) -> &Arc<Acl> {
+        &self.access.acl
+    }
+
+    /// Resolves when changes of users and policies are on disk, and in a Raft group on a majority.
+    pub(crate) fn acl_saved(&self) -> impl Future<Output = Result<(), CodedText>> + Send + 'static + use<> {
+        self.saving.flush(&[ACL_FILE])
+    }
+
+    /// Returns how the broker connects to a NameServer.
+    pub(super) fn name_server_client(&self) -> ClientOptions {
+        let acl = self.acl();
+        let local =
+            (self.access.has_name_server && acl.settings().authenticates).then(|| acl.local_credentials());
+        ClientOptions { credentials: local.or_else(|| acl.peer_credentials()) }
+    }
+
+    /// Calls `check` with what permissions depend on.
+    pub(crate) fn with_acl_context<T>(&self, check: impl FnOnce(&Context<'_>) -> T) -> T {
+        check(&Context {
+            cluster: &self.acl().settings().cluster,
+            record_at: &|offset| self.record_at(offset),
+        })
+    }
+
+    /// Checks a request before it is routed.
+    pub(super) fn check_access(&self, command: &Command, peer: &Peer) -> Result<(), Refusal> {
+        let permission = permissions::of_broker(command.code).unwrap_or(Permission::Unserved);
+        let admit = || {
+            self.with_acl_context(|context| self.acl().admit(command, source_of(peer), permission, context))
+        };
+        let is_slow = permission == Permission::Body && command.body.len() >= LARGE_BODY_BYTES;
+        let admitted = if is_slow { blocking(admit) } else { admit() };
+        admitted.map(drop).map_err(refusal)
+    }
+}
+
+/// Checks a request to the NameServer of this process.
+pub(crate) fn check_name_server_access(acl: &Acl, command: &Command, peer: &Peer) -> Result<(), Refusal> {
+    let Some(permissions::NameServerAccess::Protected(permission)) =
+        permissions::of_name_server(command.code)
+    else {
+        return Ok(());
+    };
+    let context = Context { cluster: &acl.settings().cluster, record_at: &|_| None };
+    acl.admit(command, source_of(peer), permission, &context).map(drop).map_err(refusal)
+}

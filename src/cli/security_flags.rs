@@ -1,0 +1,81 @@
+//! The flags for access control and TLS of the commands that start a server.
+//!
+//! Their argument structs are exported and cannot get new fields. So each flag stands for an environment variable, and the
+//! server reads only those.
+
+use std::sync::OnceLock;
+
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use rmq_lite_acl::settings::{FILE_VARIABLE, PROXIES_VARIABLE, USERS_VARIABLE};
+
+const HEADING: &str = "Security";
+
+struct Flag {
+    long: &'static str,
+    value_name: &'static str,
+    variable: &'static str,
+    /// Whether it may be repeated; the variable then has one value a line.
+    repeats: bool,
+    /// Whether a NameServer alone has it.
+    for_name_server: bool,
+    help: &'static str,
+}
+
+const FLAGS: &[Flag] = &[
+    Flag {
+        long: "user",
+        value_name: "NAME:SECRET",
+        variable: USERS_VARIABLE,
+        repeats: true,
+        for_name_server: false,
+        help: "Turn on access control and add a user; can be repeated. The first one is a Super user, unless --acl defines it. \
+               SECRET may be env:VARIABLE or file:PATH",
+    },
+    Flag {
+        long: "acl",
+        value_name: "FILE",
+        variable: FILE_VARIABLE,
+        repeats: false,
+        for_name_server: false,
+        help: "Turn on access control with the users and policies in this YAML file, and reload it when it changes",
+    },
+    Flag {
+        long: "trusted-proxy",
+        value_name: "CIDR",
+        variable: PROXIES_VARIABLE,
+        repeats: true,
+        for_name_server: false,
+        help: "Apply policies to the client address in a PROXY protocol header from these addresses; can be repeated",
+    },
+];
+
+static GIVEN: OnceLock<Vec<(String, String)>> = OnceLock::new();
+
+/// Adds the flags to a command that starts a server.
+pub(super) fn added(command: Command, is_name_server: bool) -> Command {
+    let arg = |flag: &Flag| {
+        let action = if flag.repeats { ArgAction::Append } else { ArgAction::Set };
+        let arg = Arg::new(flag.variable).long(flag.long).value_name(flag.value_name).action(action);
+        arg.env(flag.variable).hide_env_values(true).help(flag.help).help_heading(HEADING)
+    };
+    command.args(FLAGS.iter().filter(|flag| flag.for_name_server || !is_name_server).map(arg))
+}
+
+/// Remembers the flags of this process's command line.
+pub(super) fn remember(matches: &ArgMatches) {
+    let mut levels = vec![matches];
+    while let Some((_, inner)) = levels[levels.len() - 1].subcommand() {
+        levels.push(inner);
+    }
+    let given = |flag: &Flag| {
+        let values =
+            levels.iter().find_map(|matches| matches.try_get_many::<String>(flag.variable).ok()?)?;
+        Some((flag.variable.to_owned(), values.map(String::as_str).collect::<Vec<_>>().join("\n")))
+    };
+    let _ = GIVEN.set(FLAGS.iter().filter_map(given).collect());
+}
+
+/// Returns the given flags as variables.
+pub(super) fn variables() -> &'static [(String, String)] {
+    GIVEN.get().map_or(&[], Vec::as_slice)
+}

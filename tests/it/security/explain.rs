@@ -1,0 +1,1 @@
+//! `acl explain`, `acl record`, and the findings about denials.

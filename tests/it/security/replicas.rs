@@ -1,0 +1,1 @@
+//! Users and policies on slaves and Raft members, and in seeds, exports and snapshots.

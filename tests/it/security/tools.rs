@@ -1,0 +1,1 @@
+//! Our own commands against a protected server.
