@@ -18,6 +18,8 @@ pub mod plain;
 pub mod policy;
 mod rules;
 pub mod settings;
+#[cfg(test)]
+mod tests;
 pub mod user;
 pub mod wire;
 

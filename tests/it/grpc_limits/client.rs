@@ -37,6 +37,8 @@ pub struct Grpc {
     sender: SendRequest<Body>,
     address: String,
     pub client_id: String,
+    /// Further headers of every call.
+    pub headers: Vec<(&'static str, String)>,
 }
 
 /// A received message.
@@ -197,7 +199,7 @@ impl Grpc {
         let (sender, connection) =
             http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await.unwrap();
         tokio::spawn(connection);
-        Self { sender, address: address.to_owned(), client_id: "tester".to_owned() }
+        Self { sender, address: address.to_owned(), client_id: "tester".to_owned(), headers: Vec::new() }
     }
 
     /// Returns another client on the same connection.
@@ -211,9 +213,10 @@ impl Grpc {
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .header("grpc-encoding", "gzip")
-            .header("x-mq-client-id", &self.client_id)
-            .body(body)
-            .unwrap();
+            .header("x-mq-client-id", &self.client_id);
+        let request =
+            self.headers.iter().fold(request, |request, (name, value)| request.header(*name, value));
+        let request = request.body(body).unwrap();
         let response = self.sender.clone().send_request(request).await.map_err(broken)?;
         grpc_status(response.headers())?;
         Ok(Responses { body: response.into_body(), buffer: BytesMut::new(), end_of_requests: None })
