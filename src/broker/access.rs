@@ -115,6 +115,13 @@ pub(crate) fn unusable(error: SettingsError) -> PersistError {
 impl Access {
     pub(super) fn load(&self, config_dir: &Path) -> Result<(), PersistError> {
         let stored = read_stored(config_dir)?;
+        if stored.is_empty() && self.acl.settings().authenticates && config_dir.join("users/CURRENT").exists()
+        {
+            tracing::warn!(
+                "cannot read the users that Apache RocketMQ keeps in RocksDB; copy them from a running Apache broker with \
+                 `rmq-lite mqadmin copyUser` and `copyAcl`"
+            );
+        }
         self.acl.load(stored.clone()).map_err(|problem| PersistError::Io {
             action: "read",
             path: config_dir.join(ACL_FILE),
