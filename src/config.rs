@@ -22,6 +22,7 @@ pub mod properties;
 pub mod proxy_file;
 #[cfg(test)]
 mod tests;
+mod tls;
 
 pub(crate) use access::acl_settings;
 pub use advertise::Advertise;

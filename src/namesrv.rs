@@ -22,6 +22,7 @@ use crate::clock::Clock;
 use crate::config::NextStart;
 use crate::config::keys::NamesrvKeys;
 use crate::lifecycle::Lifecycle;
+use crate::remoting::client::ClientOptions;
 use crate::remoting::{Peer, Purpose, Refusal, Service};
 use crate::wire::body::route::TopicRouteData;
 use crate::wire::body::topic::TopicConfig;
@@ -116,6 +117,7 @@ pub struct NameServer {
     /// Checks whether the next start would accept a changed configuration file.
     next_start: NextStart,
     life: OnceLock<Lifecycle>,
+    tls: OnceLock<Arc<rmq_lite_tls::ServerTls>>,
 }
 
 impl NameServer {
@@ -138,7 +140,13 @@ impl NameServer {
             neighbour,
             next_start,
             life: OnceLock::new(),
+            tls: OnceLock::new(),
         }))
+    }
+
+    /// Applies the server's TLS settings to the NameServer's own calls.
+    pub(crate) fn set_tls(&self, tls: Arc<rmq_lite_tls::ServerTls>) {
+        let _ = self.tls.set(tls);
     }
 
     /// Starts the task that drops silent brokers; it runs until `life` is cancelled.
@@ -231,8 +239,10 @@ impl NameServer {
             return;
         }
         if let Some(life) = self.life.get() {
+            let options =
+                ClientOptions { credentials: None, tls: self.tls.get().and_then(|tls| tls.client()) };
             for change in changes {
-                notify::min_broker_id_changed(change, &self.clock, life);
+                notify::min_broker_id_changed(change, &options, &self.clock, life);
             }
         }
     }

@@ -50,6 +50,7 @@ mod unsent;
 pub use handle::Handle;
 pub use intercept::REQUESTS;
 pub use port::serve;
+pub(crate) use port::serve_with;
 
 /// The messages and the service, made from `proto/` when this program is built.
 #[allow(missing_docs, clippy::all, clippy::pedantic, reason = "this code is generated")]

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use rmq_lite_text::{CodedText, coded};
+use rmq_lite_tls::ServerTls;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 
@@ -34,6 +35,7 @@ mod brokers;
 mod clock_advance;
 mod ports;
 mod seed_file;
+mod tls;
 
 use broker_slot::{Running, Shared};
 use brokers::{BrokerSlots, build_brokers};
@@ -154,6 +156,7 @@ pub struct Server {
     slots: Arc<BrokerSlots>,
     clock: Clock,
     faults: Faults,
+    tls: Arc<ServerTls>,
     /// Listeners and connections of NameServer and console: stopped first, so that no new call comes in.
     front: Lifecycle,
     /// Tasks that must outlive the last call.
@@ -238,7 +241,11 @@ impl Server {
         for warning in &acl.warnings {
             tracing::warn!("{warning}");
         }
-        let access = SharedAccess::new(acl, &clock, settings.role == Role::Everything);
+        let tls = tls::load(&settings).map_err(tls::unusable)?;
+        let access = SharedAccess {
+            tls: tls.clone(),
+            ..SharedAccess::new(acl, &clock, settings.role == Role::Everything)
+        };
         let sockets = Sockets::bind(&settings)?;
         let directory = make_directories(&settings)?;
         let own_directory = (settings.role == Role::Everything).then_some(&*settings.data_dir);
@@ -250,13 +257,13 @@ impl Server {
             let host = settings.advertise.as_ref().map(|advertise| advertise.host.clone());
             let progress = progress.clone();
             let latest = move || progress.latest.load().as_deref().map(store::RecoveryLine::text);
-            web::serve_starting(second(socket)?, latest, host, &opening);
+            web::serve_starting(second(socket)?, Some(tls.clone()), latest, host, &opening);
         }
         let own_name_server = sockets.name_server.as_ref().map(local).transpose()?;
         let shared = Shared {
             settings: settings.clone(),
             name_server: own_name_server,
-            console: sockets.web.as_ref().map(console_address).transpose()?,
+            console: sockets.web.as_ref().map(|socket| console_address(socket, &tls)).transpose()?,
             grpc_port: sockets.grpc.as_ref().map(local).transpose()?.map(|address| address.port()),
             clock: clock.clone(),
             access,
@@ -300,7 +307,8 @@ impl Server {
             env: BTreeMap::new(),
         };
         let mut server =
-            Self { endpoints, name_server, slots, clock, faults, front, back, _directory: directory };
+            Self { endpoints, name_server, slots, clock, faults, tls, front, back, _directory: directory };
+        server.tls.start().map_err(tls::unusable)?;
         server.slots.complete_interrupted_restore().await?;
         if let Some((seed, path)) = seed.zip(settings.seed.clone()) {
             let failed = |cause: CodedText| StartError::Seed { path, cause: cause.into() };
@@ -312,6 +320,7 @@ impl Server {
             return Err(cause);
         }
         server.endpoints.env = environment(&server.endpoints);
+        server.endpoints.env.extend(tls::environment(&server.tls));
         server.endpoints.startup_ms = server.clock.elapsed_ns() / 1_000_000;
         Ok(server)
     }
@@ -327,11 +336,16 @@ impl Server {
         if self.slots.master_acl().is_some_and(|acl| acl.settings().has_files()) {
             self.back.spawn_until_cancelled("reload ACL files", reload_acl_files(self.slots.clone()));
         }
+        if self.tls.settings().has_files() {
+            self.back.spawn_until_cancelled("reload TLS files", self.tls.clone().watch());
+        }
         if let (Some(server), Some(socket)) = (&self.name_server, sockets.name_server) {
             endpoints.namesrv = Some(dialable(local(&socket)?));
+            server.set_tls(self.tls.clone());
             server.start(&self.back);
-            let console = sockets.web.as_ref().map(console_address).transpose()?;
-            let routes = Arc::new(namesrv::routes::routes().console_at(console));
+            let console =
+                sockets.web.as_ref().map(|socket| console_address(socket, &self.tls)).transpose()?;
+            let routes = Arc::new(namesrv::routes::routes().console_at(console).with_tls(self.tls.clone()));
             let idle = seconds(settings.namesrv.server_channel_max_idle_time_seconds);
             serve(socket, routes, server.clone(), &self.clock, idle, &self.front)?;
         }
@@ -369,10 +383,10 @@ impl Server {
                 advertised: advertised.map(|advertise| (advertise.host.clone(), port)),
                 clock: self.clock.clone(),
             };
-            proxy::serve(socket, Proxy::new(options, &self.front));
+            proxy::serve_with(socket, Proxy::new(options, &self.front), Some(self.tls.clone()));
         }
         if let Some(socket) = sockets.web {
-            endpoints.web = Some(console_address(&socket)?);
+            endpoints.web = Some(console_address(&socket, &self.tls)?);
             opening.stop(DRAIN_LIMIT).await;
             let state = web::AppState {
                 name_server: self.name_server.clone(),
@@ -382,7 +396,7 @@ impl Server {
                 changes: settings.web_changes.clone(),
                 clock: self.clock.clone(),
             };
-            web::serve(socket, state, &self.front);
+            web::serve_with(socket, Some(self.tls.clone()), state, &self.front);
         }
         Ok(())
     }
@@ -405,6 +419,12 @@ impl Server {
     /// Returns the master's access control; `None` for a NameServer alone.
     pub(crate) fn acl(&self) -> Option<&Arc<rmq_lite_acl::Acl>> {
         self.slots.master_acl()
+    }
+
+    /// Returns the TLS state that all ports share.
+    #[allow(dead_code, reason = "only the command line reads it")]
+    pub(crate) fn tls(&self) -> &Arc<ServerTls> {
+        &self.tls
     }
 
     /// Returns the slave beside the broker, if one runs.

@@ -15,6 +15,7 @@ use axum::routing::get;
 use axum::{Extension, Json, Router, middleware};
 use rmq_lite_admin::Problem;
 use rmq_lite_text::{CodedText, coded};
+use rmq_lite_tls::ServerTls;
 use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
@@ -58,7 +59,7 @@ pub fn serve_opening(
     life: &Lifecycle,
 ) {
     let progress = move || Some(doing()).filter(|text| !text.is_empty()).as_deref().map(progress_text);
-    serve_starting(socket, progress, advertised, life);
+    serve_starting(socket, None, progress, advertised, life);
 }
 
 fn progress_text(text: &str) -> CodedText {
@@ -68,13 +69,14 @@ fn progress_text(text: &str) -> CodedText {
 /// Like [`serve_opening`], with a coded progress.
 pub(crate) fn serve_starting(
     socket: TcpListener,
+    tls: Option<Arc<ServerTls>>,
     progress: impl Fn() -> Option<CodedText> + Clone + Send + Sync + 'static,
     advertised: Option<String>,
     life: &Lifecycle,
 ) {
     if let Ok(address) = socket.local_addr() {
         let router = starting_router(progress, Names { bound: address.ip(), advertised });
-        connection::serve(socket, router, Arc::new(|_, _, _| ()), life);
+        connection::serve_with(socket, router, Arc::new(|_, _, _| ()), tls, life);
     }
 }
 
@@ -111,6 +113,16 @@ fn unavailable(text: CodedText) -> Problem {
 
 /// Serves the console on `socket` until `life` is cancelled; connections end within 150 ms of that.
 pub fn serve(socket: TcpListener, state: AppState, life: &Lifecycle) {
+    serve_with(socket, None, state, life);
+}
+
+/// Like [`serve`], with a server's certificate and TLS mode.
+pub(crate) fn serve_with(
+    socket: TcpListener,
+    tls: Option<Arc<ServerTls>>,
+    state: AppState,
+    life: &Lifecycle,
+) {
     let bound = match socket.local_addr() {
         Ok(address) => address.ip(),
         Err(cause) => {
@@ -127,7 +139,7 @@ pub fn serve(socket: TcpListener, state: AppState, life: &Lifecycle) {
     };
     let (state, history) = (Arc::new(state), Arc::<History>::default());
     life.spawn_until_cancelled("history", history.clone().record(state.clone()));
-    connection::serve(socket, router(state, history, names), Arc::new(mistaken), life);
+    connection::serve_with(socket, router(state, history, names), Arc::new(mistaken), tls, life);
 }
 
 /// Serves the console's page on `socket` until `life` is cancelled, with the resources of `api` below `/api/v1` instead of those

@@ -9,6 +9,7 @@ use rmq_lite_acl::permissions::{self, Context, Permission};
 use rmq_lite_acl::settings::SettingsError;
 use rmq_lite_acl::{Acl, Audit, Credentials, Denial, Settings, Source, User, Users, user};
 use rmq_lite_text::CodedText;
+use rmq_lite_tls::ServerTls;
 use serde::{Deserialize, Serialize};
 
 use super::Broker;
@@ -35,6 +36,7 @@ pub(crate) struct SharedAccess {
     pub(crate) local: Credentials,
     /// Whether the NameServer is in this process, and so knows that user.
     pub(crate) has_name_server: bool,
+    pub(crate) tls: Arc<ServerTls>,
 }
 
 impl SharedAccess {
@@ -45,13 +47,19 @@ impl SharedAccess {
             audit: Arc::new(Audit::new(move || clock.now_ms())),
             local: Credentials::new(user::LOCAL_USER, rmq_lite_tls::random_token()),
             has_name_server,
+            tls: Arc::default(),
         }
     }
 
     /// Makes the users of one broker; [`Broker::with_access`] loads the stored ones.
     pub(crate) fn for_broker(&self) -> Access {
         let acl = Arc::new(Acl::new(self.settings.clone(), &self.local, self.audit.clone()));
-        Access { acl, has_name_server: self.has_name_server, saved_version: Arc::default() }
+        Access {
+            acl,
+            tls: self.tls.clone(),
+            has_name_server: self.has_name_server,
+            saved_version: Arc::default(),
+        }
     }
 }
 
@@ -59,6 +67,7 @@ impl SharedAccess {
 #[derive(Clone)]
 pub(crate) struct Access {
     pub(crate) acl: Arc<Acl>,
+    tls: Arc<ServerTls>,
     has_name_server: bool,
     saved_version: Arc<AtomicU64>,
 }
@@ -161,6 +170,11 @@ impl Broker {
         &self.access.acl
     }
 
+    /// Returns the TLS state of the server.
+    pub(crate) fn tls(&self) -> &Arc<ServerTls> {
+        &self.access.tls
+    }
+
     /// Resolves when changes of users and policies are on disk, and in a Raft group on a majority.
     pub(crate) fn acl_saved(&self) -> impl Future<Output = Result<(), CodedText>> + Send + 'static + use<> {
         self.saving.flush(&[ACL_FILE])
@@ -171,7 +185,7 @@ impl Broker {
         let acl = self.acl();
         let local =
             (self.access.has_name_server && acl.settings().authenticates).then(|| acl.local_credentials());
-        ClientOptions { credentials: local.or_else(|| acl.peer_credentials()) }
+        ClientOptions { credentials: local.or_else(|| acl.peer_credentials()), tls: self.tls().client() }
     }
 
     /// Calls `check` with what permissions depend on.

@@ -146,7 +146,8 @@ impl Registration {
                         Ok(client) => {
                             let client = Arc::new(client);
                             server.set_client(&client);
-                            follow(&broker, server, &client, &mut warned).await
+                            let why = follow(&broker, server, &client, &mut warned).await;
+                            client.tls_failure().map_or(why, str::to_owned)
                         }
                         Err(cause) => cause.to_string(),
                     };

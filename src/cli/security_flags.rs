@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use rmq_lite_acl::settings::{FILE_VARIABLE, PROXIES_VARIABLE, USERS_VARIABLE};
+use rmq_lite_tls::settings as tls;
 
 const HEADING: &str = "Security";
 
@@ -47,6 +48,55 @@ const FLAGS: &[Flag] = &[
         for_name_server: false,
         help: "Apply policies to the client address in a PROXY protocol header from these addresses; can be repeated",
     },
+    Flag {
+        long: "tls",
+        value_name: "MODE",
+        variable: tls::MODE_VARIABLE,
+        repeats: false,
+        for_name_server: true,
+        help: "Accept only plaintext (disabled), plaintext and TLS (permissive, the default), or only TLS (enforcing)",
+    },
+    Flag {
+        long: "tls-cert",
+        value_name: "FILE",
+        variable: tls::CERTIFICATE_VARIABLE,
+        repeats: false,
+        for_name_server: true,
+        help: "Serve this PEM certificate chain on all ports, and reload it when it changes. By default the CA that \
+               `rmq-lite tls ca` prints signs a certificate",
+    },
+    Flag {
+        long: "tls-key",
+        value_name: "FILE",
+        variable: tls::KEY_VARIABLE,
+        repeats: false,
+        for_name_server: true,
+        help: "The PEM key of --tls-cert: PKCS#8 (also encrypted), PKCS#1 or SEC1. By default it is in the same file",
+    },
+    Flag {
+        long: "tls-key-password",
+        value_name: "SECRET",
+        variable: tls::PASSWORD_VARIABLE,
+        repeats: false,
+        for_name_server: true,
+        help: "The password of an encrypted key. SECRET may be env:VARIABLE or file:PATH",
+    },
+    Flag {
+        long: "tls-client-ca",
+        value_name: "FILE",
+        variable: tls::CLIENT_CA_VARIABLE,
+        repeats: false,
+        for_name_server: true,
+        help: "Require TLS clients to present a certificate from a CA in this PEM file",
+    },
+    Flag {
+        long: "tls-san",
+        value_name: "HOST",
+        variable: tls::NAMES_VARIABLE,
+        repeats: true,
+        for_name_server: true,
+        help: "Add a host name or IP address to the generated certificate; can be repeated",
+    },
 ];
 
 static GIVEN: OnceLock<Vec<(String, String)>> = OnceLock::new();
@@ -72,10 +122,12 @@ pub(super) fn remember(matches: &ArgMatches) {
             levels.iter().find_map(|matches| matches.try_get_many::<String>(flag.variable).ok()?)?;
         Some((flag.variable.to_owned(), values.map(String::as_str).collect::<Vec<_>>().join("\n")))
     };
-    let _ = GIVEN.set(FLAGS.iter().filter_map(given).collect());
+    let java_options = |name: &str| Some((name.to_owned(), std::env::var(name).ok()?));
+    let java_options = tls::JAVA_VARIABLES.into_iter().filter_map(java_options);
+    let _ = GIVEN.set(FLAGS.iter().filter_map(given).chain(java_options).collect());
 }
 
-/// Returns the given flags as variables.
+/// Returns the given flags as variables, and the variables with options for the JVM.
 pub(super) fn variables() -> &'static [(String, String)] {
     GIVEN.get().map_or(&[], Vec::as_slice)
 }

@@ -1,6 +1,7 @@
 //! `rmq-proxy.json`, the configuration file of Apache's proxy: the keys that have an effect are read, and of every other key a
 //! person is told that it has none.
 
+use std::collections::HashMap;
 use std::path::Path;
 
 use super::SettingsError;
@@ -35,7 +36,7 @@ pub fn read(path: &Path, warnings: &mut Vec<String>) -> Result<ProxyFile, Settin
             "namesrvAddr" => file.name_servers = Some(text),
             // They say what is so anyway: the mode is on the command line, and this is the only proxy of its cluster.
             "proxyMode" | "proxyClusterName" => {}
-            key if PROXY_KEYS.contains(&key) => {}
+            key if PROXY_KEYS.contains(&key) || rmq_lite_tls::settings::PROXY_KEYS.contains(&key) => {}
             _ => warnings.push(format!("{}: {key} has no effect in rmq-lite", path.display())),
         }
     }
@@ -49,6 +50,19 @@ pub(super) fn access_keys(path: &Path) -> Result<Vec<(&'static str, String, usiz
         Some((key, value.as_text().map_or_else(|| value.to_json(), str::to_owned), line))
     };
     Ok(fields(path)?.into_iter().filter_map(access_key).collect())
+}
+
+/// Returns the keys for TLS with their values. In local mode they apply to all ports.
+pub(crate) fn tls_keys(path: &Path) -> Result<HashMap<String, String>, rmq_lite_tls::Error> {
+    let subject = "the proxy configuration".to_owned();
+    let fields = fields(path).map_err(|cause| rmq_lite_tls::Error { subject, problem: cause.to_string() })?;
+    let mut keys = HashMap::new();
+    for Field { name, value, .. } in fields {
+        if rmq_lite_tls::settings::PROXY_KEYS.contains(&&*name) && !value.is_null() {
+            keys.insert(name, value.as_text().map_or_else(|| value.to_json(), str::to_owned));
+        }
+    }
+    Ok(keys)
 }
 
 fn fields(path: &Path) -> Result<Vec<Field>, SettingsError> {

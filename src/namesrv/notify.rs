@@ -9,7 +9,7 @@ use bytestring::ByteString;
 use crate::clock::Clock;
 use crate::header;
 use crate::lifecycle::Lifecycle;
-use crate::remoting::client::Client;
+use crate::remoting::client::{Client, ClientOptions};
 use crate::wire::code::request;
 use crate::wire::command::Request;
 
@@ -27,7 +27,12 @@ header! {
 }
 
 /// Sends the notifications, each in a task of its own.
-pub(super) fn min_broker_id_changed(change: MinBrokerChange, clock: &Clock, life: &Lifecycle) {
+pub(super) fn min_broker_id_changed(
+    change: MinBrokerChange,
+    options: &ClientOptions,
+    clock: &Clock,
+    life: &Lifecycle,
+) {
     let header = NotifyMinBrokerIdChangeRequestHeader {
         min_broker_id: Some(change.min_broker_id),
         broker_name: Some(change.broker_name.into()),
@@ -37,9 +42,9 @@ pub(super) fn min_broker_id_changed(change: MinBrokerChange, clock: &Clock, life
     };
     for addr in change.notify {
         let request = Request::new(request::NOTIFY_MIN_BROKER_ID_CHANGE, &header);
-        let (clock, own) = (clock.clone(), life.clone());
+        let (options, clock, own) = (options.clone(), clock.clone(), life.clone());
         life.spawn_until_cancelled("notify min broker id", async move {
-            match Client::connect(&addr, &clock, &own).await {
+            match Client::connect_with(&addr, &options, &clock, &own).await {
                 Ok(client) => {
                     client.oneway(request);
                 }

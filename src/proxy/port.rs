@@ -20,6 +20,7 @@ use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use rmq_lite_tls::{Protocol, ServerTls};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::coop;
@@ -164,6 +165,11 @@ fn others() -> Result<Routes, tonic_reflection::server::Error> {
 
 /// Serves an endpoint on a bound socket until its lifecycle is cancelled.
 pub fn serve(socket: TcpListener, proxy: Arc<Proxy>) {
+    serve_with(socket, proxy, None);
+}
+
+/// Like [`serve`], with a server's certificate and TLS mode.
+pub(crate) fn serve_with(socket: TcpListener, proxy: Arc<Proxy>, tls: Option<Arc<ServerTls>>) {
     let services = match Services::new(proxy.clone()) {
         Ok(services) => services,
         Err(problem) => {
@@ -177,9 +183,10 @@ pub fn serve(socket: TcpListener, proxy: Arc<Proxy>) {
             match socket.accept().await {
                 Ok((stream, remote)) => {
                     let Some(place) = Place::take() else { continue };
-                    let (caller, services) = (proxy.clone(), services.clone());
+                    let (caller, services, tls) = (proxy.clone(), services.clone(), tls.clone());
                     proxy.life.spawn("gRPC connection", async move {
-                        if let Err(problem) = connect(&caller, services, stream, remote).await {
+                        if let Err(problem) = connect(&caller, services, tls.as_deref(), stream, remote).await
+                        {
                             tracing::debug!(%remote, %problem, "gRPC connection closed");
                         }
                         drop(place);
@@ -197,6 +204,7 @@ pub fn serve(socket: TcpListener, proxy: Arc<Proxy>) {
 async fn connect(
     proxy: &Proxy,
     services: Services,
+    server_tls: Option<&ServerTls>,
     mut stream: TcpStream,
     remote: SocketAddr,
 ) -> io::Result<()> {
@@ -208,13 +216,24 @@ async fn connect(
         // In a box of its own, because connections without TLS need a tenth of the room.
         Some(&HANDSHAKE) => {
             Box::pin(async {
-                let handshake = TlsAcceptor::from(tls_config()?).accept(Begun { first, stream });
-                let stream = tokio::time::timeout(OPENING_LIMIT, handshake).await??;
+                let config =
+                    server_tls.map_or_else(tls_config, |tls| tls.config(Protocol::Http2, ends.remote))?;
+                let handshake = TlsAcceptor::from(config).accept(Begun { first, stream });
+                let stream = tokio::time::timeout(OPENING_LIMIT, handshake).await?.inspect_err(|cause| {
+                    if let Some(tls) = server_tls {
+                        tls.log_failure(cause, ends.remote);
+                    }
+                })?;
                 serve_http2(life, services, stream, ends).await
             })
             .await
         }
         Some(_) if HTTP2.starts_with(&first[..first.len().min(HTTP2.len())]) => {
+            if let Some(server_tls) = server_tls.filter(|tls| tls.is_enforcing()) {
+                server_tls.log_plaintext(Protocol::Http2, ends.remote);
+                stream.write_all(&tls::go_away(tls::TLS_REQUIRED)).await?;
+                return stream.shutdown().await;
+            }
             serve_http2(life, services, Begun { first, stream }, ends).await
         }
         Some(_) => {
@@ -312,7 +331,7 @@ impl AsyncWrite for Begun {
     }
 }
 
-/// Returns the configuration of every TLS session, which offers HTTP/2.
+/// Returns the configuration of an endpoint without a [`ServerTls`].
 fn tls_config() -> io::Result<Arc<ServerConfig>> {
     static CONFIG: OnceLock<Arc<ServerConfig>> = OnceLock::new();
     if let Some(config) = CONFIG.get() {

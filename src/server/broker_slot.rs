@@ -295,11 +295,11 @@ impl BrokerSlot {
             broker.set_console_port(port);
         }
         Ok(Running {
-            broker,
             routes: [&[][..], &broker::routes::NOT_ON_THE_FAST_PORT].map(|without| {
                 let routes = in_role(broker::routes::routes()).without(without).failing(self.faults.clone());
-                Arc::new(routes.console_at(console.clone()))
+                Arc::new(routes.console_at(console.clone()).with_tls(broker.tls().clone()))
             }),
+            broker,
             begun: AtomicBool::new(false),
             front: Lifecycle::new(),
             back: Lifecycle::new(),

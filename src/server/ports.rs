@@ -6,6 +6,7 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use rmq_lite_tls::ServerTls;
 use tokio::net::{TcpListener, TcpSocket};
 
 use super::StartError;
@@ -179,8 +180,9 @@ pub(super) fn dialable(mut address: SocketAddr) -> String {
 }
 
 /// Returns the URL of the console that listens there.
-pub(super) fn console_address(socket: &TcpListener) -> Result<String, StartError> {
-    Ok(format!("http://{}", dialable(local(socket)?)))
+pub(super) fn console_address(socket: &TcpListener, tls: &ServerTls) -> Result<String, StartError> {
+    let scheme = if tls.is_enforcing() { "https" } else { "http" };
+    Ok(format!("{scheme}://{}", dialable(local(socket)?)))
 }
 
 /// Returns a second handle of a socket that listens.

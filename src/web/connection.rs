@@ -5,7 +5,7 @@
 //! others out: when all places are taken, the connection that has waited longest for its peer is closed, and requests
 //! in progress never take the last places ([`whole`]), so probes are always answered. An answer without an end, such as
 //! that of `/events`, counts as a wait for the peer, so it gives way, too. When the server stops, answers on their way get a
-//! short moment, silent connections none. No TLS, no HTTP/2.
+//! short moment, silent connections none. The first byte decides whether a connection speaks TLS. No HTTP/2.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,6 +24,7 @@ use axum::http::request::Parts;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt as _;
+use futures_util::future::{Either, ready};
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -32,6 +33,7 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Sleep;
+use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 use crate::lifecycle::Lifecycle;
@@ -39,6 +41,7 @@ use crate::remoting::Purpose;
 use crate::remoting::tls::{HANDSHAKE, wants_only_http2};
 use rmq_lite_admin::Problem;
 use rmq_lite_text::{CodedText, coded};
+use rmq_lite_tls::{Protocol, ServerTls};
 
 /// Open connections at a time; for a further one another is closed.
 const CONNECTIONS_MAX: usize = 256;
@@ -46,6 +49,10 @@ const CONNECTIONS_MAX: usize = 256;
 const AT_WORK_MAX: usize = CONNECTIONS_MAX - 16;
 /// Paths of probes, which are always answered.
 const PROBES: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
+/// Paths that stay available in plaintext when TLS is enforced.
+const PLAINTEXT_PROBES: [&str; 2] = ["/healthz", "/readyz"];
+/// Bytes that are looked at to see what a client speaks.
+const FIRST_BYTES: usize = 4 << 10;
 /// Bytes of a request's head.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// Header lines of a request.
@@ -76,13 +83,24 @@ pub(super) type Mistaken = Arc<dyn Fn(Purpose, SocketAddr, u16) + Send + Sync>;
 
 /// Serves `app` on every connection to `socket` until `life` is cancelled.
 pub(super) fn serve(socket: TcpListener, app: Router, mistaken: Mistaken, life: &Lifecycle) {
+    serve_with(socket, app, mistaken, None, life);
+}
+
+/// Like [`serve`], with a server's certificate and TLS mode.
+pub(super) fn serve_with(
+    socket: TcpListener,
+    app: Router,
+    mistaken: Mistaken,
+    tls: Option<Arc<ServerTls>>,
+    life: &Lifecycle,
+) {
     let connections = life.clone();
     life.spawn_until_cancelled("console", async move {
         let places = Arc::new(Places::default());
         let mut crowded = false;
         loop {
-            let stream = match socket.accept().await {
-                Ok((stream, _)) => stream,
+            let (stream, remote) = match socket.accept().await {
+                Ok(accepted) => accepted,
                 Err(cause) => {
                     tracing::warn!("the console cannot accept a connection: {cause}");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -99,13 +117,51 @@ pub(super) fn serve(socket: TcpListener, app: Router, mistaken: Mistaken, life: 
             crowded = full;
             let Some(place) = places.take() else { continue };
             let _ = stream.set_nodelay(true);
-            let (app, mistaken, token) = (app.clone(), mistaken.clone(), connections.token());
+            let Ok(local) = stream.local_addr() else { continue };
+            let client = Client { remote, local_port: local.port(), mistaken: mistaken.clone() };
+            let (app, tls, token) = (app.clone(), tls.clone(), connections.token());
             connections.spawn("console connection", async move {
-                let stream = Patient { stream, stall: None, heard: false, mistaken };
-                converse(stream, app, Arc::new(place), token.cancelled()).await;
+                let opening = tokio::time::timeout(HEAD_LIMIT, open(stream, &client, tls.as_deref()));
+                let opened = tokio::select! {
+                    opened = Box::pin(opening) => opened,
+                    () = place.leave.cancelled() => return,
+                    () = token.cancelled() => return,
+                };
+                let Ok(Ok((stream, is_encrypted))) = opened else { return };
+                let enforcing = tls.filter(|tls| tls.is_enforcing() && !is_encrypted);
+                let stream = Patient { stream, stall: None, heard: false, client };
+                converse(stream, app, enforcing, Arc::new(place), token.cancelled()).await;
             });
         }
     });
+}
+
+/// A connection with or without TLS; a trait object, so that the HTTP server is compiled once.
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
+/// Performs the TLS handshake if the client begins one, and says whether it did.
+async fn open(
+    stream: TcpStream,
+    client: &Client,
+    tls: Option<&ServerTls>,
+) -> io::Result<(Box<dyn Stream>, bool)> {
+    let Some(tls) = tls else { return Ok((Box::new(stream), false)) };
+    let mut first = [0; FIRST_BYTES];
+    let length = stream.peek(&mut first).await?;
+    if first[0] != HANDSHAKE {
+        return Ok((Box::new(stream), false));
+    }
+    if wants_only_http2(&first[..length]) {
+        client.name_stranger(&first[..length]);
+        return Err(io::ErrorKind::Unsupported.into());
+    }
+    let handshake = TlsAcceptor::from(tls.config(Protocol::Http1, client.remote)?).accept(stream);
+    let stream = handshake.await.inspect_err(|cause| {
+        tls.log_failure(cause, client.remote);
+    })?;
+    Ok((Box::new(stream), true))
 }
 
 /// Where a request comes from.
@@ -301,16 +357,26 @@ async fn read_body(head: &Parts, body: Body, bytes_max: usize) -> Result<Bytes, 
 }
 
 /// Answers the requests of one connection until it ends, stalls, has to give up its place, or `cancelled` resolves.
-async fn converse(stream: Patient, app: Router, place: Arc<Place>, cancelled: impl Future<Output = ()>) {
+/// `enforcing` is given for a plaintext connection to a server that enforces TLS.
+async fn converse(
+    stream: Patient,
+    app: Router,
+    enforcing: Option<Arc<ServerTls>>,
+    place: Arc<Place>,
+    cancelled: impl Future<Output = ()>,
+) {
     let leave = place.leave.clone();
     let app = TowerToHyperService::new(app);
-    let remote = stream.stream.peer_addr().ok().map(Remote);
+    let remote = stream.client.remote;
     let answer = service_fn(move |mut request: hyper::Request<hyper::body::Incoming>| {
-        request.extensions_mut().insert(place.clone());
-        if let Some(remote) = remote {
-            request.extensions_mut().insert(remote);
+        if let Some(tls) = enforcing.as_ref().filter(|_| !PLAINTEXT_PROBES.contains(&request.uri().path())) {
+            tls.log_plaintext(Protocol::Http1, remote);
+            let detail = coded!("tls-required", "this server accepts only TLS connections; use https://");
+            return Either::Left(ready(Ok(Problem::bad_request(detail).into_response())));
         }
-        app.call(request)
+        request.extensions_mut().insert(place.clone());
+        request.extensions_mut().insert(Remote(remote));
+        Either::Right(app.call(request))
     });
     let io = TokioIo::new(stream);
     let mut connection = pin!(
@@ -336,14 +402,21 @@ async fn converse(stream: Patient, app: Router, place: Arc<Place>, cancelled: im
 
 /// A stream whose writes fail when the peer takes nothing for [`STALL_LIMIT`].
 struct Patient {
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
     stall: Option<Pin<Box<Sleep>>>,
     /// Whether a byte has been read.
     heard: bool,
+    client: Client,
+}
+
+/// The other end of a connection.
+struct Client {
+    remote: SocketAddr,
+    local_port: u16,
     mistaken: Mistaken,
 }
 
-impl Patient {
+impl Client {
     /// Logs that a client has the wrong port, because the client's own messages say little about it.
     fn name_stranger(&self, first: &[u8]) {
         let (who, wanted) = match first[0] {
@@ -360,13 +433,14 @@ impl Patient {
             }
             _ => return,
         };
-        let Ok(peer) = self.stream.peer_addr() else { return };
-        tracing::warn!(%peer, "{who}");
-        if let Some((wanted, local)) = wanted.zip(self.stream.local_addr().ok()) {
-            (self.mistaken)(wanted, peer, local.port());
+        tracing::warn!(peer = %self.remote, "{who}");
+        if let Some(wanted) = wanted {
+            (self.mistaken)(wanted, self.remote, self.local_port);
         }
     }
+}
 
+impl Patient {
     fn watch<T>(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if written.is_ready() {
             self.stall = None;
@@ -392,7 +466,7 @@ impl AsyncRead for Patient {
             && let Some(first) = buffer.filled().get(before..).filter(|first| !first.is_empty())
         {
             self.heard = true;
-            self.name_stranger(first);
+            self.client.name_stranger(first);
         }
         read
     }
@@ -418,11 +492,14 @@ impl AsyncWrite for Patient {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+        // A flush that succeeds at once, as every plaintext one does, says nothing about a write that waits.
+        let flushed = Pin::new(&mut self.stream).poll_flush(cx);
+        if flushed.is_ready() { flushed } else { self.watch(cx, flushed) }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+        let closed = Pin::new(&mut self.stream).poll_shutdown(cx);
+        self.watch(cx, closed)
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::net::ToSocketAddrs;
@@ -17,6 +17,7 @@ use rmq_lite_protocol::signature::Credentials;
 use rmq_lite_protocol::wire::command::{Command, Request};
 use rmq_lite_system::clock::Clock;
 use rmq_lite_system::lifecycle::Lifecycle;
+use rmq_lite_tls::{ClientTls, Protocol};
 
 /// Time that a connection attempt may take (`connectTimeoutMillis`).
 const CONNECT_LIMIT: Duration = Duration::from_secs(3);
@@ -25,6 +26,7 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 pub struct Client {
     peer: Arc<Peer>,
     credentials: Option<Credentials>,
+    tls_failure: Arc<OnceLock<String>>,
     life: Lifecycle,
 }
 
@@ -34,6 +36,8 @@ pub struct Client {
 pub struct ClientOptions {
     /// Signs every request.
     pub credentials: Option<Credentials>,
+    /// Encrypts the connection.
+    pub tls: Option<ClientTls>,
 }
 
 /// The role of a client that serves nothing itself.
@@ -85,9 +89,22 @@ impl Client {
             .await
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         let remote = stream.peer_addr()?;
-        let life = life.child();
-        let (peer, connection) =
+        let (stream, session) = match &options.tls {
+            Some(tls) => {
+                // In a box, so that plaintext connections need no room for a session.
+                let connected =
+                    Box::pin(tls.connect(&remote.to_string(), stream, Protocol::Remoting)).await?;
+                let (stream, session) = connected.into_inner();
+                (stream, Some(session))
+            }
+            None => (stream, None),
+        };
+        let (life, tls_failure) = (life.child(), Arc::<OnceLock<String>>::default());
+        let (peer, mut connection) =
             connection::open(stream, remote, routes, state.clone(), clock.clone(), usize::MAX)?;
+        if let Some(session) = session {
+            connection = connection.encrypted(session, tls_failure.clone());
+        }
         let (ended, signal) = (peer.clone(), life.token());
         let (closed, closing) = (peer.clone(), life.token());
         life.spawn("client close", async move {
@@ -99,7 +116,7 @@ impl Client {
             state.disconnected(&ended);
             signal.cancel();
         });
-        Ok(Self { peer, credentials: options.credentials.clone(), life })
+        Ok(Self { peer, credentials: options.credentials.clone(), tls_failure, life })
     }
 
     fn signed(&self, request: Request) -> Request {
@@ -132,6 +149,12 @@ impl Client {
     /// Says whether the connection has ended.
     pub fn is_closed(&self) -> bool {
         self.peer.is_closed()
+    }
+
+    /// Returns why the connection has ended, if TLS ended it. A server rejects a client's certificate after the handshake.
+    #[doc(hidden)]
+    pub fn tls_failure(&self) -> Option<&str> {
+        self.tls_failure.get().map(String::as_str)
     }
 
     /// Resolves once the connection has ended.

@@ -12,7 +12,7 @@ use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -37,6 +37,7 @@ use rmq_lite_protocol::wire::code::response;
 use rmq_lite_protocol::wire::command::{Body, Command, FRAME_BYTES_MAX, Reply, frame_length};
 use rmq_lite_system::clock::Clock;
 use rmq_lite_system::lifecycle::blocking;
+use rmq_lite_tls::Protocol;
 
 /// Size of the first read; a peer that fills it gets a larger buffer.
 const READ_BYTES_MIN: usize = 4 * 1024;
@@ -57,6 +58,8 @@ const TAIL_BYTES_KEPT: usize = 64 * 1024;
 const WRITE_PIECES_MAX: usize = 1024;
 /// Requests that wait when a connection ends, from which on dropping them would hold up others.
 const MANY_WAITING: usize = 256;
+/// Largest plaintext request that is read to tell its sender that TLS is enforced.
+const REJECTED_BYTES_MAX: usize = 64 * 1024;
 /// Time that a peer gets to take its last answers when the server stops.
 const GOODBYE: Duration = Duration::from_secs(3);
 
@@ -77,6 +80,8 @@ pub struct Connection<S> {
     /// Whether nothing has been handled yet, so that the first bytes may be a load balancer's header or TLS.
     fresh: bool,
     tls: Option<Box<Tls>>,
+    /// Tells the owner of a connection that we opened why TLS ended it.
+    tls_failure: Option<Arc<OnceLock<String>>>,
 }
 
 type PendingAnswer = Pin<Box<dyn Future<Output = (RequestHead, Answer)> + Send>>;
@@ -125,6 +130,7 @@ pub fn open<S: Service>(
         write: WriteQueue::new(answer_bytes_max),
         fresh: false,
         tls: None,
+        tls_failure: None,
     };
     Ok((peer, connection))
 }
@@ -150,6 +156,16 @@ impl<S: Service> Connection<S> {
         self
     }
 
+    /// Continues the TLS session of a connection that we opened.
+    pub(super) fn encrypted(
+        mut self,
+        session: rustls::ClientConnection,
+        failure: Arc<OnceLock<String>>,
+    ) -> Self {
+        (self.tls, self.tls_failure) = (Some(Tls::connected(session)), Some(failure));
+        self
+    }
+
     /// Serves the peer until it goes, breaks the protocol, or is closed.
     pub async fn run(mut self) {
         let end = self.serve().await;
@@ -161,12 +177,23 @@ impl<S: Service> Connection<S> {
         if self.waiting.len() >= MANY_WAITING {
             blocking(|| self.waiting.clear());
         }
-        if let Err(cause) = end {
+        if let Err(cause) = end
+            && !self.report_tls_failure(&cause)
+        {
             if cause.kind() == io::ErrorKind::InvalidData {
                 tracing::warn!(target: "rmq_lite::remoting::connection", peer = %self.peer.address(), "connection closed: {cause}");
             } else {
                 tracing::debug!(target: "rmq_lite::remoting::connection", peer = %self.peer.address(), "connection closed: {cause}");
             }
+        }
+    }
+
+    /// Passes an error on if TLS caused it, and says whether it did.
+    fn report_tls_failure(&self, cause: &io::Error) -> bool {
+        match (&self.tls_failure, &self.routes.tls) {
+            (Some(failure), _) => rmq_lite_tls::explain(cause).is_some_and(|text| failure.set(text).is_ok()),
+            (None, Some(server)) => server.log_failure(cause, self.peer.address()),
+            (None, None) => false,
         }
     }
 
@@ -264,14 +291,44 @@ impl<S: Service> Connection<S> {
                 if tls::wants_only_http2(&self.read) {
                     self.state.mistaken(&self.peer, Purpose::Grpc);
                 }
-                let mut session = Box::new(Tls::accept(&self.read.split())?);
-                session.flush(&self.stream)?;
-                self.tls = Some(session);
+                let config = match &self.routes.tls {
+                    Some(server) => server.config(Protocol::Remoting, self.peer.address())?,
+                    None => tls::config()?,
+                };
+                self.tls = Some(Tls::accept(config, &self.read.split(), &self.stream)?);
+            }
+            Some(_) if self.routes.tls.as_ref().is_some_and(|server| server.is_enforcing()) => {
+                return self.reject_plaintext().map(|()| false);
             }
             Some(_) => {}
         }
         self.fresh = false;
         Ok(true)
+    }
+
+    /// Responds to the first request without executing it, and fails to close the connection. Succeeds only while that request
+    /// is incomplete.
+    #[cold]
+    fn reject_plaintext(&mut self) -> io::Result<()> {
+        let length = frame_length(&self.read, FRAME_BYTES_MAX).map_err(|cause| self.no_frame(cause))?;
+        let Some(length) = length else { return Ok(()) };
+        if length <= REJECTED_BYTES_MAX {
+            if self.read.len() < length {
+                return Ok(());
+            }
+            let command = Command::decode(self.read.split_to(length)).ok();
+            if let Some(request) = command.filter(|it| !it.is_response() && !it.is_oneway()) {
+                self.write.reply(
+                    request.opaque,
+                    Reply::with_code(response::SYSTEM_ERROR).remark(tls::TLS_REQUIRED),
+                );
+            }
+        }
+        if let Some(server) = &self.routes.tls {
+            server.log_plaintext(Protocol::Remoting, self.peer.address());
+        }
+        self.write_now()?;
+        Err(io::Error::new(io::ErrorKind::PermissionDenied, "TLS is enforced"))
     }
 
     /// Answers a client of another protocol in that protocol, as far as the socket takes it at once; returns why the

@@ -78,14 +78,17 @@ impl Foreign {
                 text.len() + 1
             )
             .into_bytes(),
-            Self::Http2 => {
-                // SETTINGS without a setting, which must come first; then GOAWAY: no stream was served, error 1.
-                let mut frames = vec![0, 0, 0, 4, 0, 0, 0, 0, 0];
-                frames.extend(&(8 + text.len() as u32).to_be_bytes()[1..]);
-                frames.extend([7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
-                frames.extend(text.as_bytes());
-                frames
-            }
+            Self::Http2 => go_away(&text),
         }
     }
+}
+
+/// Returns the HTTP/2 frames that end a connection before any call; gRPC clients show `text`.
+pub fn go_away(text: &str) -> Vec<u8> {
+    // SETTINGS without a setting, which must come first; then GOAWAY: no stream was served, error 1.
+    let mut frames = vec![0, 0, 0, 4, 0, 0, 0, 0, 0];
+    frames.extend(&(8 + text.len() as u32).to_be_bytes()[1..]);
+    frames.extend([7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
+    frames.extend(text.as_bytes());
+    frames
 }

@@ -156,6 +156,7 @@ pub struct Routes<S> {
     pub(super) unfinished: Arc<FrameBudget>,
     /// Address of the console, for clients that speak HTTP to this port.
     pub(super) console: Option<String>,
+    pub(super) tls: Option<Arc<rmq_lite_tls::ServerTls>>,
     pub(super) faults: Faults,
     pub(super) resets_when_killed: bool,
 }
@@ -184,6 +185,7 @@ impl<S: Send + Sync + 'static> Routes<S> {
             bounds,
             unfinished: FrameBudget::of_process(),
             console: None,
+            tls: None,
             faults: Faults::default(),
             resets_when_killed: false,
         }
@@ -215,6 +217,14 @@ impl<S: Send + Sync + 'static> Routes<S> {
     #[must_use]
     pub fn console_at(mut self, console: Option<String>) -> Self {
         self.console = console;
+        self
+    }
+
+    /// Applies a server's certificate and TLS mode to the connections that are accepted for this table.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_tls(mut self, tls: Arc<rmq_lite_tls::ServerTls>) -> Self {
+        self.tls = Some(tls);
         self
     }
 

@@ -1,9 +1,8 @@
-//! TLS on an accepted connection: the server's side of a session, driven by the connection's own reads and writes.
+//! TLS on a connection, driven by the connection's own reads and writes.
 //!
-//! A connection whose first byte is a TLS handshake record speaks TLS from there on; all others stay plain, on the same
-//! port (Apache's `tls.server.mode=permissive`). The certificate is self-signed, as Apache's in its default test mode,
-//! and made when the first such connection comes: clients that trust any certificate, the default of Java and Go,
-//! accept it. Client certificates are not requested. Mirrors `TlsHelper`.
+//! An accepted connection whose first byte is a TLS handshake record speaks TLS from there on; all others stay plain, on the
+//! same port, unless the listener's `ServerTls` enforces TLS. A listener without one has a self-signed certificate, as Apache's
+//! test mode has, which is generated for the first such connection. Mirrors `TlsHelper`.
 
 use std::io::{self, BufRead, Read, Write};
 use std::sync::{Arc, OnceLock};
@@ -12,11 +11,15 @@ use std::task::{Context, Poll, ready};
 use bytes::BytesMut;
 use memchr::memmem;
 use rustls::pki_types::PrivatePkcs8KeyDer;
-use rustls::{ServerConfig, ServerConnection};
+use rustls::{ClientConnection, Connection, ServerConfig, ServerConnection};
 use tokio::net::TcpStream;
+
+pub use super::foreign::go_away;
 
 /// First byte of a TLS handshake record; as the first byte of a frame it would mean 350 MiB.
 pub const HANDSHAKE: u8 = 0x16;
+/// The remark with which a server that enforces TLS rejects a plaintext request.
+pub const TLS_REQUIRED: &str = "this server accepts only TLS connections; turn on TLS in the client";
 /// Bytes that may wait to be encrypted or sent; beyond that a write has to wait.
 const BUFFER_BYTES_MAX: usize = 256 << 10;
 
@@ -30,21 +33,45 @@ pub fn wants_only_http2(hello: &[u8]) -> bool {
     memmem::find(hello, ONLY_HTTP2).is_some()
 }
 
-/// The server's side of one TLS session.
+/// One end of a TLS session.
 pub(super) struct Tls {
-    session: ServerConnection,
+    session: Connection,
 }
 
 impl Tls {
-    /// Begins a session with the bytes that have been read already.
-    pub(super) fn accept(mut hello: &[u8]) -> io::Result<Self> {
-        let mut session = ServerConnection::new(config()?).map_err(io::Error::other)?;
-        session.set_buffer_limit(Some(BUFFER_BYTES_MAX));
+    /// Begins a server's session with the bytes that have been read already.
+    pub(super) fn accept(
+        config: Arc<ServerConfig>,
+        mut hello: &[u8],
+        stream: &TcpStream,
+    ) -> io::Result<Box<Self>> {
+        let mut tls = Self::new(ServerConnection::new(config).map_err(io::Error::other)?.into());
         while !hello.is_empty() {
-            session.read_tls(&mut hello)?;
-            session.process_new_packets().map_err(broken)?;
+            // A closed session takes no more bytes.
+            if tls.session.read_tls(&mut hello)? == 0 {
+                break;
+            }
+            tls.process(stream)?;
         }
-        Ok(Self { session })
+        Ok(tls)
+    }
+
+    /// Continues a client's session whose handshake is done.
+    pub(super) fn connected(session: ClientConnection) -> Box<Self> {
+        Self::new(session.into())
+    }
+
+    fn new(mut session: Connection) -> Box<Self> {
+        session.set_buffer_limit(Some(BUFFER_BYTES_MAX));
+        Box::new(Self { session })
+    }
+
+    /// Handles what has been read, and sends the response: the next step of the handshake, or the alert that ends it.
+    fn process(&mut self, stream: &TcpStream) -> io::Result<()> {
+        let processed = self.session.process_new_packets();
+        let flushed = self.flush(stream);
+        processed.map_err(|cause| io::Error::new(io::ErrorKind::InvalidData, cause))?;
+        flushed
     }
 
     /// Appends what the peer has sent to `read`; returns 0 when the peer has closed.
@@ -74,10 +101,7 @@ impl Tls {
                 Err(cause) if cause.kind() == io::ErrorKind::WouldBlock => continue,
                 Err(cause) => return Poll::Ready(Err(cause)),
             }
-            let processed = self.session.process_new_packets();
-            // Sends what the session answers, be it the next step of the handshake or the alert that says why it ends.
-            self.flush(stream)?;
-            processed.map_err(broken)?;
+            self.process(stream)?;
         }
     }
 
@@ -133,11 +157,7 @@ impl Write for Socket<'_> {
     }
 }
 
-fn broken(cause: rustls::Error) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("TLS: {cause}"))
-}
-
-/// Returns the configuration of every session, with the certificate of this process.
+/// Returns the configuration of listeners without a `ServerTls`.
 pub fn config() -> io::Result<Arc<ServerConfig>> {
     static CONFIG: OnceLock<Arc<ServerConfig>> = OnceLock::new();
     if let Some(config) = CONFIG.get() {

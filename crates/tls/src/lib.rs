@@ -1,4 +1,26 @@
 //! Certificates, keys and TLS settings.
+//!
+//! [`Settings`] come from flags and Apache's `tls.*` keys. [`ServerTls`] loads the files that they name, reloads them, and
+//! configures every port of a server. [`ClientTls`] is the other end.
+
+pub mod authority;
+mod certificate;
+mod client;
+mod error;
+mod failure;
+mod password;
+mod pem;
+mod server;
+pub mod settings;
+mod trust;
+mod watched;
+
+pub use client::{ClientSettings, ClientStream, ClientTls, Protocol};
+pub use error::Error;
+pub use failure::explain;
+pub use password::Password;
+pub use server::{PeerStream, ServerTls, channel_binding};
+pub use settings::{Mode, Settings};
 
 /// Returns 256 random bits from the operating system, in hexadecimal digits.
 pub fn random_token() -> String {

@@ -290,6 +290,7 @@ key_table! {
             total_replicas: i32 = 1, limit POSITIVE, "totalReplicas", restart, idle(REPLICATION), "number of replicas in the broker group";
         }
         named {
+            "useTLS": bool = false, "use TLS for the broker's own calls, like tls.enable";
             "aclEnable": bool = false, "check requests against the accounts in conf/plain_acl.yml, as RocketMQ 4.x does";
             "rocketmqHome": Option<String> = None, "the directory that holds conf/plain_acl.yml; by default $ROCKETMQ_HOME";
             "authenticationEnabled": Option<bool> = None, "require a valid signature on every request";
@@ -464,7 +465,6 @@ key_table! {
             "clientSocketRcvBufSize": i32 = 0, NETTY;
             "clientPooledByteBufAllocatorEnable": bool = false, NETTY;
             "clientCloseSocketIfTimeout": bool = true, NETTY;
-            "useTLS": bool = false, NETTY;
             "socksProxyConfig": String = "{}".into(), NETTY;
             "disableCallbackExecutor": bool = false, NETTY;
             "disableNettyWorkerGroup": bool = false, NETTY;

@@ -118,13 +118,15 @@ macro_rules! key_table {
             ) -> Result<$crate::config::keys::Applied, $crate::config::keys::KeyError> {
                 let Some(known) = Self::find(key) else {
                     let former = self.beside.unknown.insert(key.to_owned(), value.to_owned());
-                    let names = Self::table().iter().map(|known| known.name);
+                    // Apache has these as JVM properties, so they are in neither table; `Settings::tls` reads them.
+                    let is_for_tls = rmq_lite_tls::settings::KEYS.contains(&key);
+                    let names = Self::table().iter().map(|known| known.name).chain(rmq_lite_tls::settings::KEYS);
                     let guess = rmq_lite_text::suggest::did_you_mean(key, names);
                     return Ok($crate::config::keys::Applied {
                         key: None,
                         changed: former.as_deref() != Some(value),
                         live: false,
-                        note: Some(format!("{origin}: unknown key \"{key}\" is ignored{guess}")),
+                        note: (!is_for_tls).then(|| format!("{origin}: unknown key \"{key}\" is ignored{guess}")),
                     });
                 };
                 let Some(text) = known.accept(value) else {
