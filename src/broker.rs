@@ -73,6 +73,7 @@ pub(crate) mod retry;
 mod role;
 pub mod routes;
 mod runtime;
+pub(crate) mod security_summary;
 pub(crate) mod send;
 mod settings;
 mod slave;

@@ -11,13 +11,16 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use rmq_lite_commands::sign_in::SignIn;
 use rmq_lite_commands::{self as commands, Pending, brokers, client, group, message, offset, topic};
+use rmq_lite_terminal::access_flags::AccessFlags;
 use rmq_lite_terminal::{OutputClosed, ServerFlags, print_line, screen as terminal};
 
 use crate::config::{Settings, SettingsError};
 use crate::runner::evidence::Evidence;
 use crate::{descriptors, escape};
 
+mod access;
 mod address;
 pub mod args;
 pub mod bench;
@@ -176,6 +179,10 @@ fn with_common_flags(command: clap::Command) -> clap::Command {
     let selects_server = has("data_dir") && !has("ephemeral");
     let command =
         command.mut_args(|arg| if arg.get_env().is_some() { arg.hide_env_values(true) } else { arg });
+    // These two benchmarks take a broker's address.
+    if ["first", "catch-up"].contains(&command.get_name()) {
+        return command.arg(AccessFlags::user_flag());
+    }
     if selects_server { ServerFlags::add_to(command) } else { command.mut_subcommands(with_common_flags) }
 }
 
@@ -288,10 +295,16 @@ pub fn main() -> ExitCode {
     match invocation {
         Invocation::Mqnamesrv(args) => name_server(&args),
         Invocation::Mqbroker(args) => broker(&args),
-        Invocation::Mqproxy(args) => client_runtime(mqproxy::mqproxy(args)),
-        Invocation::Mqadmin(args) => {
-            against(target, async { rmq_lite_mqadmin::run(args, &target.name_servers().await?).await })
-        }
+        Invocation::Mqproxy(args) => client_runtime(async {
+            access::install_for_proxy(args.proxy_config.as_deref())?;
+            mqproxy::mqproxy(args).await
+        }),
+        Invocation::Mqadmin(args) => match target.sign_in_with(SignIn::with_apache_settings) {
+            Ok(()) => {
+                against(target, async { rmq_lite_mqadmin::run(args, &target.name_servers().await?).await })
+            }
+            Err(cause) => misused(&format_args!("{cause:#}")),
+        },
         Invocation::Own(Cli { command }) => match command {
             Command::Start(args) => match args.settings() {
                 Ok(settings) => {
@@ -411,6 +424,9 @@ where
 
 /// Runs a command that talks to a running server.
 fn against(target: &Target, body: impl Future<Output = anyhow::Result<ExitCode>>) -> ExitCode {
+    if let Err(cause) = target.sign_in() {
+        return misused(&format_args!("{cause:#}"));
+    }
     client_runtime(async {
         match Box::pin(body).await {
             Ok(code) => Ok(code),

@@ -33,6 +33,7 @@ use crate::{raft, store};
 mod broker_slot;
 mod brokers;
 mod clock_advance;
+mod credentials;
 mod ports;
 mod seed_file;
 mod tls;
@@ -116,7 +117,7 @@ fn remedy(source: &io::Error, flag: &str) -> String {
 }
 
 /// Where a running server listens; what `--ports-file` and `--json` hold.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Endpoints {
     /// Process id.
     pub pid: u32,
@@ -145,7 +146,7 @@ pub struct Endpoints {
     pub ephemeral: bool,
     /// Milliseconds from the beginning of the start to being ready.
     pub startup_ms: u64,
-    /// Environment variables for clients and tests.
+    /// Environment variables for clients and tests. With `--user` they include the first user's secret.
     pub env: BTreeMap<String, String>,
 }
 
@@ -321,6 +322,9 @@ impl Server {
         }
         server.endpoints.env = environment(&server.endpoints);
         server.endpoints.env.extend(tls::environment(&server.tls));
+        if let Some(user) = server.slots.master_acl().and_then(|acl| acl.settings().flag_users.first()) {
+            credentials::add_variables(&mut server.endpoints.env, user);
+        }
         server.endpoints.startup_ms = server.clock.elapsed_ns() / 1_000_000;
         Ok(server)
     }
@@ -422,7 +426,6 @@ impl Server {
     }
 
     /// Returns the TLS state that all ports share.
-    #[allow(dead_code, reason = "only the command line reads it")]
     pub(crate) fn tls(&self) -> &Arc<ServerTls> {
         &self.tls
     }

@@ -4,19 +4,23 @@
 //! directory. A NameServer or broker alone writes only the second one, because its data directory is laid out as
 //! Apache's. Both are removed when the server ends. A killed server leaves them behind, and another process may get its
 //! process id. So the file also holds the start time of the process, which readers compare.
+//!
+//! Only its owner can read the file, because that of a server with access control holds credentials.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use anyhow::{Context as _, bail};
+use rmq_lite_acl::Credentials;
 use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
 use crate::config::{self, Role, Settings};
 use crate::os::{self, Process};
-use crate::server::Endpoints;
+use crate::server::{Endpoints, Server};
 
 /// The file by which `status`, `stop` and others find the server.
 const SERVER_FILE: &str = "server.json";
@@ -36,9 +40,43 @@ pub(crate) struct ServerFile {
     /// Start time of the process, which distinguishes it from others with the same id.
     #[serde(default)]
     process_start: String,
+    /// Those of the server's own Super user, if access control is switched on.
+    #[serde(default, rename = "local_credentials", skip_serializing_if = "Option::is_none")]
+    pub(crate) credentials: Option<Credentials>,
+    /// The address on which each broker listens, by the address that it advertises; only with access control or enforced TLS.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) advertised: BTreeMap<String, String>,
 }
 
 impl ServerFile {
+    fn of(server: &Server, settings: &Settings) -> Self {
+        let acl = server.acl().filter(|acl| acl.settings().authenticates);
+        let mut file = Self {
+            endpoints: server.endpoints().clone(),
+            process_start: own_start(),
+            credentials: acl.map(|acl| acl.local_credentials()),
+            advertised: BTreeMap::new(),
+        };
+        let (advertise, endpoints) = (settings.advertise.as_ref(), server.endpoints());
+        let host = advertise.map(|it| &it.host).or(settings.broker.broker_ip1.as_ref());
+        if let Some(host) = host.filter(|_| acl.is_some() || file.enforces_tls()) {
+            for listed in endpoints.broker.iter().chain(&endpoints.slave).chain(&endpoints.members) {
+                let mapped =
+                    advertise.and_then(|it| it.port).filter(|_| Some(listed) == endpoints.broker.as_ref());
+                let Some(port) = mapped.or_else(|| listed.rsplit(':').next()?.parse().ok()) else { continue };
+                let address =
+                    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+                file.advertised.insert(address, listed.clone());
+            }
+        }
+        file
+    }
+
+    /// Says whether the server accepts only TLS.
+    pub(crate) fn enforces_tls(&self) -> bool {
+        self.endpoints.env.contains_key(rmq_lite_tls::settings::ENABLED_VARIABLE)
+    }
+
     /// Says whether the server's process still runs.
     pub(crate) fn is_running(&self) -> bool {
         is_running(self.endpoints.pid, &self.process_start)
@@ -75,7 +113,7 @@ pub(crate) fn end_start(settings: &Settings) {
 }
 
 /// The files by which the server of this process is found; they are removed when this is dropped.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct OwnFiles {
     /// Each file with what it holds.
     files: Vec<(PathBuf, String)>,
@@ -86,9 +124,9 @@ pub(crate) struct OwnFiles {
 impl OwnFiles {
     /// Writes the files. Fails, with a line for a person, when the data directory cannot be written. Only logs it when
     /// the file under the server's name cannot be written, because the server works without it.
-    pub(crate) fn write(endpoints: &Endpoints, settings: &Settings) -> anyhow::Result<Self> {
+    pub(crate) fn write(server: &Server, settings: &Settings) -> anyhow::Result<Self> {
         let mut own_files = Self::default();
-        let own = ServerFile { endpoints: endpoints.clone(), process_start: own_start() };
+        let (own, endpoints) = (ServerFile::of(server, settings), server.endpoints());
         let text = serde_json::to_string(&own).expect("addresses are always JSON") + "\n";
         if settings.role == Role::Everything {
             let file = endpoints.data_dir.join(SERVER_FILE);
@@ -177,7 +215,7 @@ pub(crate) fn listening_on(address: SocketAddr) -> Option<Listening> {
 /// Says whether a server that lists this address keeps another one from listening on `wanted`. One that listens on all
 /// addresses lists only the loopback address, and is recognised only there.
 fn is_in_the_way(listed: &str, wanted: SocketAddr) -> bool {
-    let listed = listed.trim_start_matches("http://").parse::<SocketAddr>();
+    let listed = listed.trim_start_matches("http://").trim_start_matches("https://").parse::<SocketAddr>();
     listed.is_ok_and(|listed| {
         listed.port() == wanted.port() && (listed.ip() == wanted.ip() || wanted.ip().is_unspecified())
     })
@@ -229,6 +267,12 @@ pub(crate) fn all() -> Vec<PathBuf> {
     let mut found: Vec<_> = paths.filter(runs).collect();
     found.sort();
     found
+}
+
+/// Returns the running servers that have a name, and the one in `RMQ_LITE_DATA_DIR`.
+pub(crate) fn running() -> impl Iterator<Item = ServerFile> {
+    let unnamed = std::env::var_os("RMQ_LITE_DATA_DIR").filter(|path| !path.is_empty()).map(PathBuf::from);
+    unnamed.into_iter().chain(all()).filter_map(|directory| find(&directory).ok())
 }
 
 fn find_starting(directory: &Path) -> Option<Starting> {

@@ -33,6 +33,7 @@ pub(super) fn get_broker_runtime_info(broker: &Arc<Broker>, call: Call<RuntimeIn
     broker.add_store(&mut table);
     broker.add_queues(&mut table);
     broker.add_replication(&mut table);
+    table.extend(super::security_summary::entries(broker.acl(), broker.tls()));
     Ok(Reply::success().body(fastjson::to_string(&KVTable { table })))
 }
 

@@ -21,12 +21,15 @@ pub(super) fn split(list: &str) -> impl Iterator<Item = &str> {
     list.split(';').map(str::trim).filter(|address| !address.is_empty())
 }
 
-/// Returns `http://HOST:PORT` for a console's address, or for the URL of one of its pages.
+/// Returns `http://HOST:PORT` or `https://HOST:PORT` for a console's address, or for the URL of one of its pages.
 pub(super) fn web_url(text: &str) -> anyhow::Result<String> {
     let (scheme, rest) = text.trim().split_once("://").unwrap_or(("http", text.trim()));
-    anyhow::ensure!(scheme == "http", "the URL \"{text}\" is not supported; use http://HOST:PORT");
+    anyhow::ensure!(
+        matches!(scheme, "http" | "https"),
+        "the URL \"{text}\" is not supported; use http://HOST:PORT or https://HOST:PORT"
+    );
     let authority = rest.split(['/', '#', '?']).next().unwrap_or_default();
-    Ok(format!("http://{}", with_port(authority, defaults::WEB_PORT)))
+    Ok(format!("{scheme}://{}", with_port(authority, defaults::WEB_PORT)))
 }
 
 fn with_port(address: &str, port: u16) -> String {
@@ -39,9 +42,10 @@ fn with_port(address: &str, port: u16) -> String {
     }
 }
 
-/// Splits `HOST:PORT` or `http://HOST:PORT`.
+/// Splits `HOST:PORT` or a URL without a path.
 pub(super) fn host_and_port(address: &str) -> (&str, &str) {
-    let address = address.strip_prefix("http://").unwrap_or(address);
+    let address =
+        address.strip_prefix("http://").or_else(|| address.strip_prefix("https://")).unwrap_or(address);
     address.rsplit_once(':').unwrap_or((address, ""))
 }
 
@@ -67,6 +71,7 @@ mod tests {
         );
         assert_eq!(web_url("localhost").unwrap(), "http://localhost:8082");
         assert_eq!(web_url("http://host:1/#/topics").unwrap(), "http://host:1");
-        assert!(web_url("https://host").is_err());
+        assert_eq!(web_url("https://host").unwrap(), "https://host:8082");
+        assert!(web_url("ftp://host").is_err());
     }
 }

@@ -156,7 +156,7 @@ impl StartArgs {
         Settings::resolve(Role::Everything, self.choices())
     }
 
-    fn choices(&self) -> Choices {
+    pub(super) fn choices(&self) -> Choices {
         let flags = self.clone();
         let port = |given: Option<u16>| given.or(flags.free_ports.then_some(0));
         Choices {

@@ -13,12 +13,15 @@ use super::target::Target;
 pub fn run(args: &BenchArgs) -> anyhow::Result<ExitCode> {
     rmq_lite_bench::run(args, &|namesrv, server| {
         let (name, data_dir) = (server.name.clone(), server.data_dir.clone());
-        block_on(Target::new(ServerFlags { namesrv, web: None, name, data_dir }).name_servers())
+        block_on(
+            Target::new(ServerFlags { namesrv, name, data_dir, ..ServerFlags::default() }).name_servers(),
+        )
     })
 }
 
 /// Like [`run`], for the server that the whole command line selects.
 pub(super) fn run_against(args: &BenchArgs, target: &Target) -> anyhow::Result<ExitCode> {
+    target.sign_in()?;
     rmq_lite_bench::run(args, &|_, _| block_on(target.name_servers()))
         .or_else(|cause| block_on(async { Err(target.explain(cause).await) }))
 }

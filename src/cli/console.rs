@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::Args;
+use rmq_lite_client::access::Access;
 use tokio::net::TcpListener;
 
 use super::args::{NameServerOf, web_changes};
@@ -62,6 +63,12 @@ pub(super) async fn console(args: ConsoleArgs, target: &Target) -> anyhow::Resul
             "other machines would have full access to the cluster; add --web-read-only or --web-token TOKEN";
         return Ok(misused(&format_args!("--bind {}: {text}", args.bind)));
     }
+    let first = super::address::split(&name_servers).next().unwrap_or_default();
+    let user = Access::to(first)?.credentials.map(|(credentials, _)| credentials.access_key);
+    if user.is_some() && !args.bind.is_loopback() && args.web_token.is_none() {
+        let text = "other machines could read the cluster with your credentials; add --web-token TOKEN";
+        return Ok(misused(&format_args!("--bind {}: {text}", args.bind)));
+    }
     // A cluster that is down may come up later, and the page says so meanwhile.
     if let Diagnosis::WrongPort(mistake) = diagnose(&name_servers).await {
         return Err(mistake);
@@ -74,6 +81,11 @@ pub(super) async fn console(args: ConsoleArgs, target: &Target) -> anyhow::Resul
     let at = socket.local_addr()?;
     web::serve_page(socket, web::api::remote::router(&name_servers), changes, args.advertise, &life)?;
     println!("Serving the console for {name_servers} at http://{at}");
+    if let Some(user) = user {
+        println!(
+            "Requests are signed as user \"{user}\". Everybody who can open the console has that user's permissions."
+        );
+    }
     signals.next().await;
     life.cancel();
     Ok(ExitCode::SUCCESS)

@@ -153,7 +153,12 @@ fn exercise_settings(exercise: &Exercise) -> anyhow::Result<(Settings, tempfile:
         set: exercise::BROKER_KEYS.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
         ..StartArgs::default()
     };
-    Ok((flags.settings()?, seed))
+    let mut choices = flags.choices();
+    // The exercise's clients have neither credentials nor certificates.
+    let secures =
+        |name: &str| ["ACL", "AUTH", "TLS", "USER", "PROXIES", "JAVA"].iter().any(|part| name.contains(part));
+    choices.environment.retain(|(name, _)| !secures(&name.to_uppercase()));
+    Ok((Settings::resolve(Role::Everything, choices)?, seed))
 }
 
 async fn serve_exercise(exercise: &Exercise, settings: Settings) -> anyhow::Result<ExitCode> {

@@ -6,7 +6,9 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use futures_util::future::join_all;
+use futures_util::future::try_join_all;
+use rmq_lite_client::access::Access;
+use rmq_lite_client::denial::unless_failed;
 use rmq_lite_client::{Cluster, http};
 use serde::Deserialize;
 
@@ -45,6 +47,11 @@ impl Console {
         http::get(web, "/api/v1/cluster").await
     }
 
+    /// Does the same without credentials, for a port that may not be a console's.
+    pub(super) async fn probe(web: &str) -> Result<Self, http::Error> {
+        http::probe(web, "/api/v1/cluster").await
+    }
+
     /// Returns the address of its NameServer, on the host of `web`.
     pub(super) fn name_servers(&self, web: &str) -> Option<String> {
         let own = |namesrv: &String| format!("{}:{}", host_and_port(web).0, host_and_port(namesrv).1);
@@ -81,8 +88,11 @@ impl RegisteredBroker {
 /// Returns the addresses of the server with these NameServers.
 pub(super) async fn from_name_servers(name_servers: &str) -> anyhow::Result<Endpoints> {
     let brokers = registered(name_servers).await?;
-    let mut web =
-        brokers.iter().find_map(|broker| broker.port(CONSOLE_PORT_KEY)).map(|at| format!("http://{at}"));
+    let url = |at: String| {
+        let has_tls = Access::to(&at).is_ok_and(|access| access.tls.is_some());
+        format!("{}://{at}", if has_tls { "https" } else { "http" })
+    };
+    let mut web = brokers.iter().find_map(|broker| broker.port(CONSOLE_PORT_KEY)).map(url);
     if let Some(url) = &web {
         let console = tokio::time::timeout(TIMEOUT, Console::at(url)).await;
         let is_own = |console: Console| console.server.cluster.is_none() && console.has_one_of(&brokers);
@@ -113,12 +123,13 @@ async fn registered(name_servers: &str) -> anyhow::Result<Vec<RegisteredBroker>>
             let name = name.clone();
             requests.push(async move {
                 let response = cluster.read(&address, request::GET_BROKER_RUNTIME_INFO, &NoHeader);
-                let runtime = tokio::time::timeout(TIMEOUT, response).await.ok().and_then(Result::ok);
-                RegisteredBroker { name, id, address, runtime: runtime.unwrap_or_default() }
+                let runtime = tokio::time::timeout(TIMEOUT, response).await;
+                let runtime = runtime.map_or(Ok(None), unless_failed)?.unwrap_or_default();
+                Ok(RegisteredBroker { name, id, address, runtime })
             });
         }
     }
-    Ok(join_all(requests).await)
+    try_join_all(requests).await
 }
 
 /// Describes the brokers of one name: those beside the console, or else the first. The fields about the process stay empty.

@@ -6,10 +6,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use rmq_lite_client::access::connect;
+use rmq_lite_client::denial::is_denial;
 
 use super::args::{InstanceArgs, ReadyArgs};
 use super::target::{FoundServer, Target};
 use crate::broker::REFUSAL_KEY;
+use crate::broker::security_summary::{ACL_KEY, TLS_KEY};
 use crate::clock::Clock;
 use crate::lifecycle::Lifecycle;
 use crate::remoting::client::Client;
@@ -17,7 +20,7 @@ use crate::server::Endpoints;
 use crate::server_file::{self, find};
 use crate::wire::body::kv::KVTable;
 use crate::wire::code::{request, response};
-use crate::wire::command::Request;
+use crate::wire::command::{Command, Request};
 use crate::wire::fastjson;
 use crate::wire::fields::NoHeader;
 use crate::wire::header::route::GetRouteInfoRequestHeader;
@@ -39,7 +42,7 @@ pub(super) async fn ready(args: ReadyArgs, target: &Target) -> anyhow::Result<Ex
                 for server in servers {
                     match (&server.endpoints.namesrv, &server.endpoints.broker) {
                         _ if args.json && server.file.is_some() => {
-                            println!("{}", serde_json::to_string(&server.endpoints)?);
+                            println!("{}", serde_json::to_string(&server.endpoints.without_secrets())?);
                         }
                         _ if args.json => println!("{}", to_json(&server)?),
                         (Some(address), _) => println!("ready: NameServer {address}"),
@@ -48,6 +51,7 @@ pub(super) async fn ready(args: ReadyArgs, target: &Target) -> anyhow::Result<Ex
                 }
                 return Ok(ExitCode::SUCCESS);
             }
+            Err(cause) if is_denial(&cause) => return Err(cause),
             Err(cause) if clock.now_ms() >= until_ms => return Err(cause.context("not ready")),
             Err(_) => clock.sleep(ASK_AGAIN).await,
         }
@@ -80,6 +84,7 @@ pub(super) async fn status(args: InstanceArgs, target: &Target) -> anyhow::Resul
     // The process may be running while its broker is stopped.
     let (ready, runtime) = match runtime_info(&server, &Clock::new()).await {
         Ok(runtime) => (accepts_messages(&runtime), runtime),
+        Err(cause) if is_denial(&cause) => return Err(cause),
         Err(cause) => (Err(cause), KVTable::default()),
     };
     if let Err(cause) = &ready {
@@ -97,7 +102,7 @@ pub(super) async fn status(args: InstanceArgs, target: &Target) -> anyhow::Resul
 
 /// Returns a server's addresses as JSON. The fields about its process are null if it has no server file here.
 fn to_json(server: &FoundServer) -> anyhow::Result<serde_json::Value> {
-    let mut object = serde_json::to_value(&server.endpoints)?;
+    let mut object = serde_json::to_value(server.endpoints.without_secrets())?;
     if server.file.is_none() {
         for key in ["pid", "name", "data_dir", "ephemeral", "startup_ms"] {
             object[key].take();
@@ -166,8 +171,16 @@ fn text(endpoints: &Endpoints, is_local: bool, runtime: &KVTable) -> String {
         ("disk used", known(used)),
     ];
     let of_broker = of_broker.into_iter().filter(|_| !runtime.table.is_empty());
+    // A NameServer alone has no runtime info.
+    let enforcing =
+        endpoints.env.contains_key(rmq_lite_tls::settings::ENABLED_VARIABLE).then(|| "enforcing".to_owned());
+    let security = [
+        ("ACL", runtime.table.get(ACL_KEY).cloned()),
+        ("TLS", runtime.table.get(TLS_KEY).cloned().or(enforcing)),
+    ];
     lines
         .into_iter()
+        .chain(security.into_iter().filter_map(|(name, value)| Some((name, value?))))
         .chain(of_broker)
         .map(|(name, value)| format!("{name:<11}{value}\n"))
         .collect::<Vec<_>>()
@@ -219,8 +232,7 @@ async fn runtime_info(server: &FoundServer, clock: &Clock) -> anyhow::Result<KVT
         // Its NameServer has just responded.
         anyhow::ensure!(endpoints.broker.is_some(), "no master broker is registered with the NameServer");
     } else if let Some(address) = &endpoints.namesrv {
-        let client =
-            Client::connect(address, clock, &life).await.context("cannot connect to the NameServer")?;
+        let client = connect(address, clock, &life).await.context("cannot connect to the NameServer")?;
         // The template of new topics is in the route as soon as a broker has registered.
         let header = GetRouteInfoRequestHeader {
             topic: "TBW102".into(),
@@ -228,7 +240,7 @@ async fn runtime_info(server: &FoundServer, clock: &Clock) -> anyhow::Result<KVT
             zone_mode: None,
             zone_name: None,
         };
-        let answer = client.call(Request::new(request::GET_ROUTEINFO_BY_TOPIC, &header), ASK_LIMIT).await?;
+        let answer = call(&client, Request::new(request::GET_ROUTEINFO_BY_TOPIC, &header)).await?;
         if answer.code == response::SYSTEM_ERROR {
             bail!(
                 "the NameServer rejected a route request: {}",
@@ -242,18 +254,22 @@ async fn runtime_info(server: &FoundServer, clock: &Clock) -> anyhow::Result<KVT
     while let Some(address) =
         brokers.next().filter(|_| runtime.table.get("raftRole").is_none_or(|role| role != "leader"))
     {
-        let client = match Client::connect(address, clock, &life).await {
+        let client = match connect(address, clock, &life).await {
             Err(_) if brokers.peek().is_some() || !runtime.table.is_empty() => continue,
             client => client.with_context(|| format!("the broker at {address} is down"))?,
         };
-        let answer =
-            client.call(Request::new(request::GET_BROKER_RUNTIME_INFO, &NoHeader), ASK_LIMIT).await?;
+        let answer = call(&client, Request::new(request::GET_BROKER_RUNTIME_INFO, &NoHeader)).await?;
         if answer.code != response::SUCCESS {
             bail!("the broker rejected the status request: {}", answer.remark.as_deref().unwrap_or_default());
         }
         runtime = fastjson::from_slice(&answer.body)?;
     }
     Ok(runtime)
+}
+
+async fn call(client: &Client, request: Request) -> anyhow::Result<Command> {
+    let answer = client.call(request, ASK_LIMIT).await;
+    answer.map_err(|cause| client.tls_failure().map_or(cause.into(), |text| anyhow::anyhow!("{text}")))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
-use rmq_lite_client::Cluster;
+use rmq_lite_client::{Cluster, http};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::address;
@@ -117,8 +117,10 @@ async fn diagnose_one(address: &str) -> Diagnosis {
         return if is_broker { wrong(Port::Broker, None) } else { Diagnosis::Unremarkable };
     }
     let web = format!("http://{address}");
-    if let Ok(console) = Console::at(&web).await {
-        return wrong(Port::Console, console.name_servers(&web));
+    match Console::probe(&web).await {
+        Ok(console) => return wrong(Port::Console, console.name_servers(&web)),
+        Err(http::Error::Rejected { code, .. }) if !code.is_empty() => return wrong(Port::Console, None),
+        Err(_) => {}
     }
     if speaks_http2(address).await.unwrap_or(false) {
         wrong(Port::Grpc, None)

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use rmq_lite_client::Cluster;
+use rmq_lite_client::denial::unless_failed;
 use rmq_lite_commands::admin::AdminArgs;
 use rmq_lite_commands::table::{Cell, Column, table};
 use serde_json::json;
@@ -64,14 +65,17 @@ pub(super) async fn raft(args: RaftArgs, target: &Target) -> anyhow::Result<Exit
         Ok(serde_json::from_slice(&cluster.ask(address, Request::new(STEER_GROUP, header)).await?.body)?)
     };
     let views = async |addresses: &[String]| {
-        let view = async |address: &String| Some((address.clone(), ask(address, &show).await.ok()?));
-        futures_util::future::join_all(addresses.iter().map(view)).await.into_iter().flatten().unzip()
+        let view = async |address: &String| {
+            anyhow::Ok(unless_failed(ask(address, &show).await)?.map(|status| (address.clone(), status)))
+        };
+        let views = futures_util::future::try_join_all(addresses.iter().map(view)).await?;
+        anyhow::Ok(views.into_iter().flatten().unzip())
     };
     let mut groups = Vec::new();
     for (name, brokers) in cluster.brokers().await?.broker_addr_table {
         if args.broker.as_ref().is_none_or(|wanted| *wanted == name) {
             let addresses: Vec<String> = brokers.broker_addrs.into_values().collect();
-            let (addresses, members): (Vec<String>, Vec<Status>) = views(&addresses).await;
+            let (addresses, members): (Vec<String>, Vec<Status>) = views(&addresses).await?;
             groups.extend((!members.is_empty()).then_some((name, addresses, members)));
         }
     }
@@ -96,7 +100,7 @@ pub(super) async fn raft(args: RaftArgs, target: &Target) -> anyhow::Result<Exit
             &change,
         )
         .await?;
-        (_, members) = views(&addresses).await;
+        (_, members) = views(&addresses).await?;
     }
     let group = Status::of_group(&members).context("no member of the Raft group responds")?;
     if args.admin.json {

@@ -18,10 +18,9 @@ use crate::broker::requests::{Recorded, RecordedRequest};
 use crate::clock::Clock;
 use crate::lifecycle::Lifecycle;
 use crate::os::Signals;
-use crate::remoting::client::Client;
 use crate::wire::code::{SENDS, request};
 use crate::wire::command::Request;
-use rmq_lite_client::http;
+use rmq_lite_client::{access, http};
 
 mod grpc;
 mod replay;
@@ -63,7 +62,7 @@ pub(super) async fn record(args: RecordArgs, target: &Target) -> anyhow::Result<
     });
     let interrupted = async {
         signals.next().await;
-        let Ok(client) = Client::connect(&*broker, &clock, &life).await else { return };
+        let Ok(client) = access::connect(&broker, &clock, &life).await else { return };
         let _ = own.set(client.local_address().to_string());
         client.oneway(Request { code: request::GET_BROKER_RUNTIME_INFO, ..Request::default() });
         clock.sleep(LAST_LIMIT).await;

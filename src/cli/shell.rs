@@ -16,6 +16,7 @@ use super::target::Target;
 use crate::broker::name::{is_system_group, is_system_topic, validate_group, validate_kept_topic};
 use crate::collect::CollectTree as _;
 use rmq_lite_client::Cluster;
+use rmq_lite_terminal::access_flags::AccessFlags;
 use rmq_lite_terminal::{ServerFlags, print_unescaped_line};
 
 /// The variable in which a script names its shell when it wants candidates.
@@ -100,8 +101,12 @@ fn candidates(
     let words: Vec<_> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
     // Bash splits words at these.
     let line = words.join("\n").replace("\n:\n", ":").replace("\n=\n", "=");
-    let value = |flag| {
-        let word = line.split(['\n', '=']).skip_while(|word| *word != flag).nth(1)?;
+    let value = |flag: &str| {
+        let mut words = line.split('\n');
+        let rest = words.find_map(|word| {
+            word.strip_prefix(flag).filter(|rest| rest.is_empty() || rest.starts_with('='))
+        })?;
+        let word = rest.strip_prefix('=').or_else(|| words.next())?;
         Some(word.trim_matches(['"', '\'']).to_owned())
     };
     let ask = || {
@@ -110,7 +115,15 @@ fn candidates(
             web: value("--web"),
             name: value("--name"),
             data_dir: value("--data-dir").map(Into::into),
+            access: AccessFlags {
+                user: value("--user"),
+                tls: words.iter().any(|word| word == "--tls"),
+                ca: value("--tls-ca").map(Into::into),
+                certificate: value("--tls-cert").map(Into::into),
+                key: value("--tls-key").map(Into::into),
+            },
         });
+        target.sign_in()?;
         let names = async { names(&Cluster::behind(&target.name_servers().await?)).await };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let names = runtime.block_on(async { tokio::time::timeout(NAMES_LIMIT, names).await });

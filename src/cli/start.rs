@@ -16,11 +16,14 @@ use tracing_subscriber::{Layer as _, fmt};
 
 use super::terminal::{self, Progress};
 use super::{log, misused};
+use crate::broker::security_summary;
 use crate::config::{self, Role, Settings};
 use crate::escape;
 use crate::os::{self, Signals};
 use crate::server::{Endpoints, Server, StartError};
 use crate::server_file::{self, Listening, OwnFiles};
+
+mod security;
 
 /// Runs a server until a signal ends it, or the end of standard input if that counts.
 pub(super) async fn serve(settings: Settings, until_stdin_closes: bool) -> ExitCode {
@@ -91,7 +94,7 @@ impl Running {
         for warning in server.seed_warnings() {
             eprintln!("rmq-lite: {warning}");
         }
-        let own_files = match OwnFiles::write(server.endpoints(), settings) {
+        let own_files = match OwnFiles::write(&server, settings) {
             Ok(own_files) => own_files,
             Err(cause) => {
                 server.stop().await;
@@ -115,10 +118,13 @@ impl Running {
     fn announce(&self, settings: &Settings) {
         let mut out = io::stdout().lock();
         let text = if settings.json {
-            to_json(self.endpoints())
+            if self.server.acl().is_some_and(|acl| acl.protection() == rmq_lite_acl::Protection::NoUsers) {
+                eprintln!("rmq-lite: {}", security_summary::UNPROTECTED);
+            }
+            to_json(&self.endpoints().without_secrets())
         } else {
             let ready = boot_success(self.endpoints(), settings);
-            let banner = banner(self.endpoints(), self.server.clock().skew_ms(), settings);
+            let banner = banner(&self.server, settings);
             if out.is_terminal() {
                 // For scripts; a person has the banner.
                 for line in &ready {
@@ -176,7 +182,8 @@ fn to_json(endpoints: &Endpoints) -> String {
     text
 }
 
-fn banner(endpoints: &Endpoints, skew_ms: i64, settings: &Settings) -> String {
+fn banner(server: &Server, settings: &Settings) -> String {
+    let (endpoints, skew_ms) = (server.endpoints(), server.clock().skew_ms());
     let mut lines =
         vec![format!("rmq-lite {} is ready in {} ms", env!("CARGO_PKG_VERSION"), endpoints.startup_ms)];
     let mut line = |name: &str, value: &str| lines.push(format!("  {name:<11}{value}"));
@@ -205,6 +212,12 @@ fn banner(endpoints: &Endpoints, skew_ms: i64, settings: &Settings) -> String {
         let kept = if endpoints.ephemeral { "deleted on exit" } else { "persistent" };
         line("store", &format!("{}   ({kept})", settings.broker.store_path_root_dir));
     }
+    if let Some(summary) = server.acl().and_then(|acl| security_summary::of_acl(acl)) {
+        line("ACL", &summary);
+    }
+    if let Some(summary) = security_summary::of_tls(server.tls()) {
+        line("TLS", &summary);
+    }
     line("process", &endpoints.pid.to_string());
     if skew_ms != 0 {
         let ahead = jiff::SignedDuration::from_millis(skew_ms);
@@ -218,6 +231,11 @@ fn banner(endpoints: &Endpoints, skew_ms: i64, settings: &Settings) -> String {
         let grpc = endpoints.grpc.as_deref().map(escape::shell_word);
         lines.extend(grpc.map(|address| format!("  export ROCKETMQ_ENDPOINTS={address}")));
         lines.push(String::new());
+    }
+    let advice = server.acl().map(|acl| security::advice(acl, endpoints.grpc.is_some())).unwrap_or_default();
+    if !advice.is_empty() {
+        lines.extend(endpoints.namesrv.is_none().then(String::new));
+        lines.push(advice.join("\n") + "\n");
     }
     lines.push(String::new());
     lines.join("\n")

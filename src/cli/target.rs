@@ -7,12 +7,14 @@ use std::cell::OnceCell;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, anyhow, bail};
+use rmq_lite_client::denial::{Denial, is_denial};
 use rmq_lite_client::http;
 use rmq_lite_commands::Pending;
+use rmq_lite_commands::sign_in::SignIn;
 use rmq_lite_terminal::{OutputClosed, ServerFlags};
 
 use super::ports::{self, Diagnosis, Port};
-use super::{address, discover};
+use super::{access, address, discover};
 use crate::config;
 use crate::server::Endpoints;
 use crate::server_file::{self, ServerFile, find};
@@ -26,6 +28,8 @@ pub(super) struct Target {
     flags: ServerFlags,
     /// The result of [`Target::name_servers`], for [`Target::explain`].
     name_servers: OnceCell<String>,
+    /// Set by [`Target::sign_in`].
+    sign_in: OnceCell<SignIn>,
 }
 
 /// A running server.
@@ -68,7 +72,27 @@ fn variable(name: &str) -> Option<String> {
 
 impl Target {
     pub(super) fn new(flags: ServerFlags) -> Self {
-        Self { flags, name_servers: OnceCell::new() }
+        Self { flags, name_servers: OnceCell::new(), sign_in: OnceCell::new() }
+    }
+
+    /// Makes the requests of this process use the given credentials and TLS settings. Only the first call counts.
+    pub(super) fn sign_in(&self) -> anyhow::Result<()> {
+        self.sign_in_with(Ok)
+    }
+
+    /// Does the same, with settings from further sources.
+    pub(super) fn sign_in_with(&self, complete: fn(SignIn) -> anyhow::Result<SignIn>) -> anyhow::Result<()> {
+        if self.sign_in.get().is_some() {
+            return Ok(());
+        }
+        let mut flags = self.flags.access.clone();
+        flags.tls |= self.flags.web.as_ref().is_some_and(|url| url.trim().starts_with("https://"));
+        let sign_in = complete(SignIn::new(&flags)?)?;
+        let directory = match self.by_flags() {
+            Ok(Some(Selection::Directory(directory))) => Some(directory),
+            _ => None,
+        };
+        access::install(self.sign_in.get_or_init(|| sign_in).clone(), directory)
     }
 
     /// Returns the addresses of the NameServers, separated by `;`.
@@ -89,7 +113,7 @@ impl Target {
 
     /// Returns the flag that selected the server, quoted for a shell.
     pub(super) fn option(&self) -> Option<String> {
-        let ServerFlags { namesrv, web, name, data_dir } = &self.flags;
+        let ServerFlags { namesrv, web, name, data_dir, .. } = &self.flags;
         let data_dir = data_dir.as_ref().map(|directory| directory.display().to_string());
         let flags = [("--namesrv", namesrv), ("--web", web), ("--data-dir", &data_dir), ("--name", name)];
         flags.into_iter().find_map(|(flag, value)| Some(crate::escape::shell_option(flag, value.as_ref()?)))
@@ -142,7 +166,7 @@ impl Target {
             Selection::Directory(_) | Selection::Default => None,
         };
         match (resolve(selection).await.and_then(&take), name) {
-            (Err(cause), Some(name)) => {
+            (Err(cause), Some(name)) if !is_denial(&cause) => {
                 let Ok(server) = default_server() else {
                     return Err(cause.context(format!("cannot use the server in {name}")));
                 };
@@ -170,8 +194,11 @@ impl Target {
         }
     }
 
-    /// Adds the next step to the error of a command, if the server is not running or a port was mistaken.
+    /// Adds the next step to the error of a command, if access was denied, the server is not running or a port was mistaken.
     pub(super) async fn explain(&self, error: anyhow::Error) -> anyhow::Error {
+        if let Some((denial, sign_in)) = Denial::of(&error).zip(self.sign_in.get()) {
+            return with_hint(&error, &sign_in.hint(denial));
+        }
         if let Some(http::Error::Connect { .. }) = error.downcast_ref() {
             return with_hint(&error, START_HINT);
         }
@@ -229,7 +256,7 @@ impl rmq_lite_commands::Target for Target {
 }
 
 fn selection(flags: &ServerFlags) -> anyhow::Result<Option<Selection>> {
-    let ServerFlags { namesrv, web, name, data_dir } = flags;
+    let ServerFlags { namesrv, web, name, data_dir, .. } = flags;
     let namesrv = namesrv.as_deref().filter(|list| !list.is_empty());
     let local = name.as_ref().map(|_| "--name").or(data_dir.as_ref().map(|_| "--data-dir"));
     let mut given = [namesrv.map(|_| "-n"), web.as_ref().map(|_| "--web"), local].into_iter().flatten();
@@ -278,14 +305,9 @@ fn default_server() -> anyhow::Result<ServerFile> {
     find(&config::data_dir(None, None)?)
 }
 
-fn local_servers() -> impl Iterator<Item = ServerFile> {
-    let unnamed = variable("RMQ_LITE_DATA_DIR").map(PathBuf::from);
-    unnamed.into_iter().chain(server_file::all()).filter_map(|directory| find(&directory).ok())
-}
-
 /// Returns the server on this machine whose `port` has one of these addresses.
 fn local_server(addresses: &str, port: Port) -> Option<ServerFile> {
-    local_servers().find(|server| {
+    server_file::running().find(|server| {
         address::split(addresses).any(|address| Port::of(address, &server.endpoints) == Some(port))
     })
 }
@@ -293,7 +315,7 @@ fn local_server(addresses: &str, port: Port) -> Option<ServerFile> {
 /// Rejects a mistaken port of a server on this machine. A request to it would become a finding of that server's doctor.
 fn check_name_servers(list: &str) -> anyhow::Result<()> {
     for address in address::split(list) {
-        local_servers()
+        server_file::running()
             .try_for_each(|server| ports::check_local(address, Port::NameServer, &server.endpoints))?;
         if address.contains("://") {
             bail!(
@@ -305,10 +327,13 @@ fn check_name_servers(list: &str) -> anyhow::Result<()> {
 }
 
 fn check_web(url: &str) -> anyhow::Result<()> {
-    local_servers().try_for_each(|server| ports::check_local(url, Port::Console, &server.endpoints))
+    server_file::running().try_for_each(|server| ports::check_local(url, Port::Console, &server.endpoints))
 }
 
 async fn diagnosed(error: anyhow::Error, name_servers: &str, hint: &str) -> anyhow::Error {
+    if is_denial(&error) {
+        return error;
+    }
     match ports::diagnose(name_servers).await {
         Diagnosis::Unremarkable => error,
         Diagnosis::NotListening => with_hint(&error, hint),

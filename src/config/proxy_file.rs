@@ -52,6 +52,16 @@ pub(super) fn access_keys(path: &Path) -> Result<Vec<(&'static str, String, usiz
     Ok(fields(path)?.into_iter().filter_map(access_key).collect())
 }
 
+/// Returns `innerClientAuthenticationCredentials`.
+pub(crate) fn inner_credentials(path: &Path) -> Result<Option<rmq_lite_acl::Credentials>, SettingsError> {
+    const KEY: &str = "innerClientAuthenticationCredentials";
+    let json = access_keys(path)?.into_iter().find(|(key, json, _)| *key == KEY && !json.trim().is_empty());
+    // The parser's message may quote the secret.
+    let problem = format!(r#"{KEY}: expected {{"accessKey":"…","secretKey":"…"}}"#);
+    let credentials = json.map(|(_, json, _)| crate::wire::fastjson::from_slice(json.as_bytes())).transpose();
+    credentials.map_err(|_| SettingsError::ProxyFile { path: path.to_owned(), problem })
+}
+
 /// Returns the keys for TLS with their values. In local mode they apply to all ports.
 pub(crate) fn tls_keys(path: &Path) -> Result<HashMap<String, String>, rmq_lite_tls::Error> {
     let subject = "the proxy configuration".to_owned();

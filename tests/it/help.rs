@@ -177,7 +177,7 @@ fn mqadmin_says_what_to_do() {
     let _server = home.start(&[]);
     home.says("rmq-lite mqadmin UPDATETOPIC -c DefaultCluster -t orders; echo '{' > bad.json");
     for (words, said) in [
-        ("createUser -u a", "because access control is not supported"),
+        ("updateAclConfig -a a", "because it manages ACL 1.0"),
         ("topicLst", "topicList"),
         ("updateTopic -t orders", "--clusterName"),
         ("updateTopic -c DefaultClustr -t orders", "did you mean \"DefaultCluster\"?"),

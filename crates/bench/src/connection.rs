@@ -9,9 +9,11 @@ use std::io::{self, IoSlice, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
+use rmq_lite_client::access::Access;
 
 use super::frame::{Answer, code, next_answer, push_request};
+use super::signer::Signer;
 
 /// Time without any answer after which the connection is given up.
 const ANSWER_WAIT: Duration = Duration::from_secs(30);
@@ -25,6 +27,7 @@ const PIECES_MAX: usize = 1_024;
 #[derive(Debug)]
 pub(super) struct Connection {
     stream: TcpStream,
+    signer: Option<Signer>,
     buffer: Vec<u8>,
     start: usize,
     end: usize,
@@ -35,7 +38,22 @@ impl Connection {
     pub(super) fn open(address: SocketAddr) -> anyhow::Result<Self> {
         let stream = TcpStream::connect_timeout(&address, CONNECT_WAIT)
             .with_context(|| format!("cannot connect to {address}"))?;
-        Self::over(stream).with_context(|| format!("cannot configure the connection to {address}"))
+        let access = Access::to(&address.to_string())?;
+        ensure!(
+            access.tls.is_none(),
+            "`rmq-lite bench` does not support TLS; use it without TLS flags and variables, on a server that is not `--tls enforcing`"
+        );
+        let connection =
+            Self::over(stream).with_context(|| format!("cannot configure the connection to {address}"))?;
+        Ok(Self {
+            signer: access.credentials.map(|(credentials, _)| Signer::new(&credentials)),
+            ..connection
+        })
+    }
+
+    /// Returns what signs the requests of this connection.
+    pub(super) fn signer(&self) -> Option<&Signer> {
+        self.signer.as_ref()
     }
 
     /// Wraps a connected socket.
@@ -43,15 +61,23 @@ impl Connection {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(ANSWER_WAIT))?;
         stream.set_write_timeout(Some(ANSWER_WAIT))?;
-        Ok(Self { stream, buffer: Vec::new(), start: 0, end: 0 })
+        Ok(Self { stream, signer: None, buffer: Vec::new(), start: 0, end: 0 })
     }
 
-    /// Writes all of `bytes`.
-    pub(super) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+    /// Writes whole frames, and signs them if there are credentials.
+    pub(super) fn write(&mut self, frames: &[u8]) -> io::Result<()> {
+        match &self.signer {
+            Some(signer) => self.stream.write_all(&signer.sign_all(frames)),
+            None => self.stream.write_all(frames),
+        }
+    }
+
+    /// Writes frames that need no signature, or have one.
+    pub(super) fn write_unchanged(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.stream.write_all(bytes)
     }
 
-    /// Writes all pieces with as few system calls as the socket allows.
+    /// Writes all pieces unchanged, with as few system calls as the socket allows.
     pub(super) fn write_pieces(&mut self, pieces: &mut [IoSlice<'_>]) -> io::Result<()> {
         let mut rest = pieces;
         while !rest.is_empty() {
@@ -147,7 +173,9 @@ pub(super) struct Target {
 pub(super) fn find_broker(namesrv: &str, topic: &str, queues: Option<u32>) -> anyhow::Result<Target> {
     let open = |address: &str| {
         let address = resolve(address).context("--namesrv")?;
-        Connection::open(address).context("the NameServer did not respond")
+        Connection::open(address).map_err(|cause| {
+            if cause.is::<io::Error>() { cause.context("the NameServer did not respond") } else { cause }
+        })
     };
     let mut opened = namesrv.split(';').map(str::trim).filter(|address| !address.is_empty()).map(open);
     let first = opened.next().context("`--namesrv` is empty")?;
@@ -166,8 +194,10 @@ pub(super) fn find_broker(namesrv: &str, topic: &str, queues: Option<u32>) -> an
 
 /// Turns `host:port` into an address.
 pub(super) fn resolve(text: &str) -> anyhow::Result<SocketAddr> {
-    let mut found =
-        text.to_socket_addrs().with_context(|| format!("invalid address \"{text}\"; expected host:port"))?;
+    let mut found = Access::to(text)?
+        .address
+        .to_socket_addrs()
+        .with_context(|| format!("invalid address \"{text}\"; expected host:port"))?;
     found.next().with_context(|| format!("cannot resolve \"{text}\""))
 }
 

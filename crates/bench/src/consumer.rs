@@ -167,6 +167,7 @@ impl<'a> Puller<'a> {
         let request = self.lock_request(code::LOCK_BATCH_MQ);
         let queues = self.queues.len();
         self.connection.call(&request, |answer| {
+            anyhow::ensure!(answer.code == code::SUCCESS, "cannot lock the queues: {}", answer.refusal());
             let locked: LockedQueues = serde_json::from_slice(answer.body)?;
             let locked = locked.lock_ok_mq_set.len();
             anyhow::ensure!(

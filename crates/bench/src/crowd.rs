@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::bail;
+use rmq_lite_client::denial::Denial;
 
 use super::connection::Connection;
 use super::frame::{code, push_request};
@@ -93,7 +94,16 @@ impl Crowd {
             for connection in &mut self.connections {
                 while connection.readable_within(Duration::ZERO)? {
                     silent = false;
-                    connection.read(|answer| self.answered.extend(answer.slot))?;
+                    let mut denial = None;
+                    connection.read(|answer| {
+                        self.answered.extend(answer.slot);
+                        denial = denial
+                            .take()
+                            .or(Some(answer.refusal()).filter(|it| Denial::in_text(it).is_some()));
+                    })?;
+                    if let Some(denial) = denial {
+                        bail!("a held pull was rejected: {denial}");
+                    }
                 }
             }
             if silent || quiet.is_zero() {

@@ -20,6 +20,8 @@ use memchr::memmem;
 
 use rmq_lite_system::clock::Clock;
 
+use super::signer::Signer;
+
 /// Apache's default limit of a frame (`com.rocketmq.remoting.frameMaxLength`).
 const FRAME_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Every opaque starts here and stays below 2^31, so it always has ten digits and can be patched in place.
@@ -118,6 +120,18 @@ pub(super) struct SendFrame {
     born: Range<usize>,
     key: Range<usize>,
     body: Range<usize>,
+    signing: Option<Signing>,
+}
+
+/// What is needed to sign a patched copy of a [`SendFrame`] without parsing it.
+#[derive(Clone, Debug)]
+struct Signing {
+    signer: Signer,
+    /// The values of the fields in a row.
+    values: Vec<u8>,
+    /// Where each varying value starts in `values`, and where it is in the frame.
+    varying: [(usize, Range<usize>); 4],
+    signature_at: usize,
 }
 
 impl SendFrame {
@@ -178,11 +192,55 @@ impl SendFrame {
             key: key_at + RUN_DIGITS..key_at + KEY_DIGITS,
             body: header_end..header_end + size,
             bytes,
+            signing: None,
         };
         frame.bytes.extend((0..size).map(|index| b'a' + (index % 26) as u8));
         let total = (frame.bytes.len() - 4) as u32;
         frame.bytes[..4].copy_from_slice(&total.to_be_bytes());
         frame
+    }
+
+    /// Returns the same frame with a signature, which [`Self::sign`] renews.
+    pub(super) fn signed_by(&self, signer: &Signer) -> Self {
+        let mut bytes = Vec::new();
+        let signed = signer.push_signed(&mut bytes, &self.bytes);
+        let moved = |range: &Range<usize>| range.start + signed.added_bytes..range.end + signed.added_bytes;
+        let start_of = |field: &str| -> usize {
+            signed.fields.iter().take_while(|(name, _)| *name != field).map(|(_, value)| value.len()).sum()
+        };
+        let varying = [
+            (start_of("c") - self.topic.len(), moved(&self.topic)),
+            (start_of("e"), moved(&self.queue_id)),
+            (start_of("g"), moved(&self.born)),
+            (start_of("i") + "UNIQ_KEY\u{1}".len() + RUN_DIGITS, moved(&self.key)),
+        ];
+        let values = signed.fields.values().flat_map(|value| value.bytes()).collect();
+        Self {
+            bytes,
+            opaque: moved(&self.opaque),
+            topic: moved(&self.topic),
+            queue_id: moved(&self.queue_id),
+            born: moved(&self.born),
+            key: moved(&self.key),
+            body: moved(&self.body),
+            signing: Some(Signing {
+                signer: signer.clone(),
+                values,
+                varying,
+                signature_at: signed.signature_at,
+            }),
+        }
+    }
+
+    /// Renews the signature of a patched copy, if the frame has one.
+    #[inline]
+    pub(super) fn sign(&mut self, copy: &mut [u8]) {
+        let Some(Signing { signer, values, varying, signature_at }) = &mut self.signing else { return };
+        for (at, range) in &*varying {
+            values[*at..*at + range.len()].copy_from_slice(&copy[range.clone()]);
+        }
+        let signature = signer.sign(&String::from_utf8_lossy(values), &copy[self.body.clone()]);
+        copy[*signature_at..*signature_at + signature.len()].copy_from_slice(signature.as_bytes());
     }
 
     /// Returns the frame's bytes as laid out; each slot of a producer holds a copy of them.

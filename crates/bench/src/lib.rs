@@ -22,12 +22,14 @@ mod producer;
 mod queue;
 mod replication;
 mod report;
+mod signer;
 
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use rmq_lite_client::denial::Denial;
 
 pub use args::BenchArgs;
 use args::{AmountArgs, SpreadArgs, TargetArgs};
@@ -334,6 +336,9 @@ fn prepare_queues(connection: &mut Connection, options: &BenchOptions) -> anyhow
 
 fn finish(report: &Report, outcome: &Outcome, options: &BenchOptions) -> anyhow::Result<ExitCode> {
     report.print(options.json)?;
+    if let Some(denial) = outcome.failures.keys().find(|text| Denial::in_text(text).is_some()) {
+        bail!("{} denied access: {denial}", options.broker);
+    }
     Ok(if outcome.messages > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

@@ -35,11 +35,9 @@ pub(super) fn first_acknowledged(
     let started = Instant::now();
     let mut child = spawn(command)?;
     let result = loop {
-        if send_one(broker, &frame).is_ok() {
-            break Ok(started.elapsed());
-        }
+        let Err(cause) = send_one(broker, &frame) else { break Ok(started.elapsed()) };
         if started.elapsed() > limit {
-            break Err(anyhow::anyhow!("no message was acknowledged within {} s", limit.as_secs()));
+            break Err(cause.context(format!("no message was acknowledged within {} s", limit.as_secs())));
         }
         if let Some(status) = child.try_wait()? {
             bail!("{} exited with {status} before acknowledging a message", command[0]);
@@ -59,8 +57,7 @@ pub(super) fn spawn(command: &[String]) -> anyhow::Result<Child> {
 }
 
 fn send_one(broker: SocketAddr, frame: &SendFrame) -> anyhow::Result<()> {
-    let stream = TcpStream::connect(broker)?;
-    Connection::over(stream)?.call(frame.bytes(), |answer| match answer.code {
+    Connection::open(broker)?.call(frame.bytes(), |answer| match answer.code {
         code::SUCCESS => Ok(()),
         other => bail!("code {other}: {}", answer.remark()),
     })

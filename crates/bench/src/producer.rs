@@ -10,6 +10,8 @@ use std::collections::VecDeque;
 use std::io::IoSlice;
 use std::time::Duration;
 
+use rmq_lite_client::denial::Denial;
+
 use super::connection::Connection;
 use super::frame::{SendFrame, Varying, code};
 use super::load::{Load, Outcome};
@@ -52,12 +54,17 @@ pub(super) struct Producer<'a> {
     sent: u64,
     /// Time until which the window was full; messages that were due before it had to wait.
     blocked_until_ns: u64,
+    /// A denial ends the load of this connection.
+    is_denied: bool,
     outcome: Outcome,
 }
 
 impl<'a> Producer<'a> {
     /// Prepares the window.
-    pub(super) fn new(connection: Connection, plan: Plan, load: &'a Load) -> Self {
+    pub(super) fn new(connection: Connection, mut plan: Plan, load: &'a Load) -> Self {
+        if let Some(signer) = connection.signer() {
+            plan.frame = plan.frame.signed_by(signer);
+        }
         Self {
             frames: plan.frame.bytes().repeat(plan.in_flight as usize),
             free: (0..plan.in_flight).collect(),
@@ -65,6 +72,7 @@ impl<'a> Producer<'a> {
             in_flight: 0,
             sent: 0,
             blocked_until_ns: 0,
+            is_denied: false,
             outcome: Outcome::new(),
             connection,
             plan,
@@ -84,7 +92,7 @@ impl<'a> Producer<'a> {
     fn drive(&mut self) -> anyhow::Result<()> {
         loop {
             let now_ns = self.load.now_ns();
-            let over = self.load.is_over(now_ns);
+            let over = self.is_denied || self.load.is_over(now_ns);
             let count = if over { 0 } else { self.load.take(self.sendable(now_ns)) };
             if count > 0 {
                 self.send(count, now_ns)?;
@@ -150,6 +158,7 @@ impl<'a> Producer<'a> {
                 body[..8].copy_from_slice(&run.to_be_bytes());
                 body[8..STAMP_BYTES].copy_from_slice(&from_ns.to_be_bytes());
             }
+            self.plan.frame.sign(copy);
             self.started_ns[slot as usize] = from_ns;
             self.sent += 1;
             match pieces.last_mut() {
@@ -159,7 +168,7 @@ impl<'a> Producer<'a> {
         }
         self.in_flight += count;
         if let [(start, end)] = pieces[..] {
-            self.connection.write(&self.frames[start..end])?;
+            self.connection.write_unchanged(&self.frames[start..end])?;
         } else {
             let mut slices: Vec<_> =
                 pieces.iter().map(|(start, end)| IoSlice::new(&self.frames[*start..*end])).collect();
@@ -170,7 +179,7 @@ impl<'a> Producer<'a> {
 
     fn receive(&mut self) -> anyhow::Result<()> {
         let was_full = self.free.is_empty();
-        let Self { connection, free, started_ns, outcome, plan, load, in_flight, .. } = self;
+        let Self { connection, free, started_ns, outcome, plan, load, in_flight, is_denied, .. } = self;
         let body_bytes = plan.frame.body().len() as u64;
         let mut now_ns = None;
         let (mut done, mut failed) = (0, 0);
@@ -183,7 +192,9 @@ impl<'a> Producer<'a> {
                 outcome.latency.record(now_ns.saturating_sub(started_ns[slot as usize]));
                 done += 1;
             } else {
-                outcome.fail(answer.refusal(), 1);
+                let refusal = answer.refusal();
+                *is_denied |= Denial::in_text(&refusal).is_some();
+                outcome.fail(refusal, 1);
                 failed += 1;
             }
         })?;

@@ -40,6 +40,9 @@ use rmq_lite_system::lifecycle::Lifecycle;
 use rmq_lite_text::suggest::did_you_mean;
 use rmq_lite_text::{CodedText, coded};
 
+use crate::access::Access;
+use crate::denial::{Denial, is_denial};
+
 pub mod requests;
 
 /// Limit of one call.
@@ -52,9 +55,16 @@ const FLAG_SUBSCRIPTION: i32 = 4;
 /// The servers behind one NameServer.
 pub struct Cluster {
     pub name_servers: Vec<String>,
-    clients: Mutex<BTreeMap<String, Arc<Client>>>,
+    clients: Mutex<BTreeMap<String, Arc<Link>>>,
     clock: Clock,
     life: Lifecycle,
+}
+
+/// The connection to one address.
+struct Link {
+    client: Client,
+    /// See [`Access::is_restricted`].
+    is_restricted: bool,
 }
 
 /// One queue of a topic, and the broker that serves it.
@@ -84,36 +94,47 @@ impl Cluster {
         }
     }
 
-    async fn client(&self, address: &str) -> anyhow::Result<Arc<Client>> {
+    async fn link(&self, address: &str) -> anyhow::Result<Arc<Link>> {
         let clients = || self.clients.lock();
-        if let Some(client) = clients().get(address).filter(|client| !client.is_closed()) {
-            return Ok(client.clone());
+        if let Some(link) = clients().get(address).filter(|link| !link.client.is_closed()) {
+            return Ok(link.clone());
         }
-        let client = Client::connect(address, &self.clock, &self.life).await;
-        let client = Arc::new(client.map_err(|cause| {
+        let access = Access::to(address)?;
+        let is_restricted = access.is_restricted();
+        let client = access.connect(&self.clock, &self.life).await.map_err(|cause| {
             coded!(
                 "cluster-connect-failed",
                 "cannot connect to {address}: {cause}",
                 address,
                 cause = cause_text(cause)
             )
-        })?);
-        clients().insert(address.to_owned(), client.clone());
-        Ok(client)
+        })?;
+        let link = Arc::new(Link { client, is_restricted });
+        clients().insert(address.to_owned(), link.clone());
+        Ok(link)
     }
 
-    /// Calls a server and returns its answer, whatever its code.
+    /// Says whether requests to a server are signed as a user who may have only a few permissions.
+    pub async fn is_restricted(&self, address: &str) -> anyhow::Result<bool> {
+        Ok(self.link(address).await?.is_restricted)
+    }
+
+    /// Calls a server and returns its answer, whatever its code. Only a [`Denial`] is an error.
     pub async fn call(&self, address: &str, request: Request) -> anyhow::Result<Command> {
-        let client = self.client(address).await?;
-        client.call(request, CALL_LIMIT).await.map_err(|cause| {
-            coded!(
-                "cluster-no-response",
-                "no response from {address}: {cause}",
-                address,
-                cause = cause_text(cause)
-            )
-            .into()
-        })
+        let link = self.link(address).await?;
+        let answer = link.client.call(request, CALL_LIMIT).await.map_err(|cause| {
+            let cause = link.client.tls_failure().map_or_else(|| cause_text(cause), CodedText::of_error);
+            coded!("cluster-no-response", "no response from {address}: {cause}", address, cause)
+        })?;
+        let may_deny = [response::NO_PERMISSION, response::SYSTEM_ERROR].contains(&answer.code);
+        let Some(denial) = answer.remark.as_deref().filter(|_| may_deny).and_then(Denial::in_text) else {
+            return Ok(answer);
+        };
+        if denial != Denial::Authorization {
+            // A server on this machine accepts connections before it has written the file with its credentials.
+            self.clients.lock().remove(address);
+        }
+        Err(refused(address, &answer))
     }
 
     /// Calls a server; any other code than success is an error.
@@ -152,6 +173,7 @@ impl Cluster {
         for address in self.name_servers.clone() {
             match self.call(&address, Request::new(code, header)).await {
                 Ok(answer) => return Ok(answer),
+                Err(cause) if is_denial(&cause) => return Err(cause),
                 Err(cause) => last = error_text(&cause),
             }
         }
@@ -333,6 +355,25 @@ impl Cluster {
         Ok((offset_of(&min)?, offset_of(&max)?))
     }
 
+    /// Like [`Cluster::bounds`], but needs only the permissions with which `group` pulls from the queue.
+    pub async fn bounds_for(&self, group: &str, queue: &Queue) -> anyhow::Result<(i64, i64)> {
+        if !self.is_restricted(&queue.address).await? {
+            return self.bounds(queue).await;
+        }
+        let (topic, queue_id) = (queue.topic.as_str().into(), queue.queue_id);
+        let max = GetMaxOffsetRequestHeader { topic, queue_id, committed: true };
+        match self.ask(&queue.address, Request::new(request::GET_MAX_OFFSET, &max)).await {
+            // GET_MIN_OFFSET needs `Get` on the topic.
+            Ok(max) => Ok((self.offset_at(queue, 0).await?, offset_of(&max)?)),
+            // So does GET_MAX_OFFSET before Apache RocketMQ 5.5.1.
+            Err(cause) if Denial::of(&cause) == Some(Denial::Authorization) => {
+                let (header, _) = self.request_pull(group, queue, 0, 1).await?;
+                Ok((header.min_offset, header.max_offset))
+            }
+            Err(cause) => Err(cause),
+        }
+    }
+
     /// Returns the first message of a queue that was stored at a time or later.
     pub async fn offset_at(&self, queue: &Queue, timestamp: i64) -> anyhow::Result<i64> {
         let (topic, queue_id) = (queue.topic.as_str().into(), queue.queue_id);
@@ -410,8 +451,19 @@ impl Cluster {
         max: Option<usize>,
     ) -> anyhow::Result<Pulled> {
         let max = max.and_then(|max| i32::try_from(max).ok()).unwrap_or(PULL_BATCH_MAX);
+        let (header, records) = self.request_pull(group, queue, offset, max.min(PULL_BATCH_MAX)).await?;
+        Ok(Pulled { records, next_offset: header.next_begin_offset })
+    }
+
+    async fn request_pull(
+        &self,
+        group: &str,
+        queue: &Queue,
+        offset: i64,
+        max_msg_nums: i32,
+    ) -> anyhow::Result<(PullMessageResponseHeader, Bytes)> {
         let header = PullMessageRequestHeader {
-            max_msg_nums: max.min(PULL_BATCH_MAX),
+            max_msg_nums,
             sys_flag: FLAG_SUBSCRIPTION,
             subscription: Some("*".into()),
             expression_type: Some("TAG".into()),
@@ -419,13 +471,9 @@ impl Cluster {
         };
         let answer = self.call(&queue.address, Request::new(request::PULL_MESSAGE, &header)).await?;
         match answer.code {
-            response::SUCCESS => {
-                let next = PullMessageResponseHeader::decode(&answer.fields)?;
-                Ok(Pulled { records: answer.body, next_offset: next.next_begin_offset })
-            }
+            response::SUCCESS => Ok((PullMessageResponseHeader::decode(&answer.fields)?, answer.body)),
             response::PULL_NOT_FOUND | response::PULL_RETRY_IMMEDIATELY | response::PULL_OFFSET_MOVED => {
-                let next = PullMessageResponseHeader::decode(&answer.fields)?;
-                Ok(Pulled { records: Bytes::new(), next_offset: next.next_begin_offset })
+                Ok((PullMessageResponseHeader::decode(&answer.fields)?, Bytes::new()))
             }
             _ => Err(refused(&queue.address, &answer)),
         }

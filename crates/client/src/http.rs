@@ -1,11 +1,14 @@
 //! A small client of the HTTP API, for the command line, the lessons and tests: one connection per request, JSON both ways.
 //!
-//! `web` is a server's URL, such as `http://127.0.0.1:8082`. The token is read from `RMQ_LITE_WEB_TOKEN`.
+//! `web` is a server's URL, such as `http://127.0.0.1:8082`. Credentials and TLS settings are those of its [`Access`];
+//! the token is read from `RMQ_LITE_WEB_TOKEN`.
 
 use std::io;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
@@ -14,9 +17,13 @@ use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use rmq_lite_system::lifecycle::Lifecycle;
+use rmq_lite_tls::{ClientSettings, ClientTls, Protocol};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+
+use crate::access::{Access, Origin};
 
 /// Limit of one request. A long clock advance responds only after everything due has happened.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -43,14 +50,30 @@ pub enum Error {
     Transport(Box<dyn std::error::Error + Send + Sync>),
 }
 
+enum Call {
+    Get,
+    Probe,
+    Post(Vec<u8>),
+}
+
+/// A connection with or without TLS.
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
 /// Sends a GET request and decodes the response.
 pub async fn get<T: DeserializeOwned>(web: &str, path: &str) -> Result<T, Error> {
-    exchange(web, Method::GET, path, Vec::new()).await
+    exchange(web, path, Call::Get).await
+}
+
+/// Like [`get`], without credentials or token, for an address that may not be a console's.
+pub async fn probe<T: DeserializeOwned>(web: &str, path: &str) -> Result<T, Error> {
+    exchange(web, path, Call::Probe).await
 }
 
 /// Sends `body` as JSON in a POST request and decodes the response.
 pub async fn post<T: DeserializeOwned>(web: &str, path: &str, body: &impl Serialize) -> Result<T, Error> {
-    exchange(web, Method::POST, path, serde_json::to_vec(body).map_err(transport)?).await
+    exchange(web, path, Call::Post(serde_json::to_vec(body).map_err(transport)?)).await
 }
 
 /// Reads a streaming response until it ends or `each` breaks. Skips empty lines.
@@ -59,7 +82,7 @@ pub async fn lines<E: From<Error>>(
     path: &str,
     mut each: impl FnMut(&str) -> Result<ControlFlow<()>, E>,
 ) -> Result<(), E> {
-    let (_connection, mut body) = send(web, Method::GET, path, Vec::new()).await?;
+    let (_connection, mut body) = send(web, path, Call::Get).await?;
     let mut line = Vec::new();
     while let Some(frame) = body.frame().await {
         let data = frame.map_err(|_| Error::Closed)?.into_data().unwrap_or_default();
@@ -78,41 +101,74 @@ pub async fn lines<E: From<Error>>(
     Ok(())
 }
 
-async fn exchange<T: DeserializeOwned>(
-    web: &str,
-    method: Method,
-    path: &str,
-    body: Vec<u8>,
-) -> Result<T, Error> {
+async fn exchange<T: DeserializeOwned>(web: &str, path: &str, call: Call) -> Result<T, Error> {
     let exchange = async {
-        let (_connection, body) = send(web, method, path, body).await?;
+        let (_connection, body) = send(web, path, call).await?;
         decode(web, body).await
     };
     tokio::time::timeout(TIMEOUT, exchange).await.map_err(|_| Error::Timeout { web: web.to_owned() })?
 }
 
 /// Returns the body of a successful response. Dropping the lifecycle closes the connection.
-async fn send(web: &str, method: Method, path: &str, body: Vec<u8>) -> Result<(Lifecycle, Incoming), Error> {
-    let address = web.strip_prefix("http://").unwrap_or(web).trim_end_matches('/');
-    let stream =
-        TcpStream::connect(address).await.map_err(|source| Error::Connect { web: web.to_owned(), source })?;
+async fn send(web: &str, path: &str, call: Call) -> Result<(Lifecycle, Incoming), Error> {
+    let (scheme, address) =
+        web.trim_end_matches('/').split_once("://").unwrap_or(("http", web.trim_end_matches('/')));
+    let access = Access::to(address).map_err(|cause| Error::Transport(cause.into()))?;
+    let stream = connect(web, &access, scheme == "https").await?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(transport)?;
     let life = Lifecycle::new();
     life.spawn_until_cancelled("http", async move {
         // The request fails with the same error.
         let _ = connection.await;
     });
+    let authorization = authorization(&access).filter(|_| !matches!(call, Call::Probe));
+    let (method, body) = match call {
+        Call::Get | Call::Probe => (Method::GET, Vec::new()),
+        Call::Post(body) => (Method::POST, body),
+    };
     let request = Request::builder().method(method).uri(path).header(HOST, address);
     let mut request = request.header(CONTENT_TYPE, "application/json");
-    if let Ok(token) = std::env::var("RMQ_LITE_WEB_TOKEN") {
-        request = request.header(AUTHORIZATION, format!("Bearer {token}"));
+    if let Some(authorization) = authorization {
+        request = request.header(AUTHORIZATION, authorization);
     }
     let request = request.body(Full::new(Bytes::from(body))).map_err(transport)?;
-    let response = sender.send_request(request).await.map_err(transport)?;
+    let response = sender.send_request(request).await.map_err(|cause| {
+        let io = std::error::Error::source(&cause).and_then(|source| source.downcast_ref());
+        io.and_then(rmq_lite_tls::explain)
+            .map_or_else(|| transport(cause), |text| Error::Transport(text.into()))
+    })?;
     if !response.status().is_success() {
         return Err(rejection(web, response).await);
     }
     Ok((life, response.into_body()))
+}
+
+async fn connect(web: &str, access: &Access, is_https: bool) -> Result<Box<dyn Stream>, Error> {
+    let stream = TcpStream::connect(&access.address).await;
+    let stream = stream.map_err(|source| Error::Connect { web: web.to_owned(), source })?;
+    let tls = match &access.tls {
+        Some(tls) => tls.clone(),
+        None if is_https => ClientTls::new(&ClientSettings::default()).map_err(transport)?,
+        None => return Ok(Box::new(stream)),
+    };
+    match tls.connect(&access.address, stream, Protocol::Http1).await {
+        Ok(stream) => Ok(Box::new(stream)),
+        Err(cause) => {
+            Err(Error::Transport(format!("cannot connect to the console at {web}: {cause}").into()))
+        }
+    }
+}
+
+/// Returns the `Authorization` header. Credentials in the environment may be meant for an application, so the token wins over them.
+fn authorization(access: &Access) -> Option<String> {
+    match (&access.credentials, std::env::var("RMQ_LITE_WEB_TOKEN")) {
+        (None | Some((_, Origin::Environment)), Ok(token)) => Some(format!("Bearer {token}")),
+        (Some((user, _)), _) => Some(format!(
+            "Basic {}",
+            STANDARD.encode(format!("{}:{}", user.access_key, user.secret_key.expose()))
+        )),
+        (None, Err(_)) => None,
+    }
 }
 
 async fn rejection(web: &str, response: Response<Incoming>) -> Error {

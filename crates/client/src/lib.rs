@@ -2,8 +2,10 @@
 
 #![allow(missing_docs)] // fields that their names explain
 
+pub mod access;
 mod cluster;
 pub mod connection;
+pub mod denial;
 pub mod http;
 pub mod message;
 

@@ -6,11 +6,12 @@ use std::io::IsTerminal as _;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use anyhow::{anyhow, bail};
+use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
 use rmq_lite_admin::remote::RemoteBackend;
 use rmq_lite_admin::remote::reader::QueuePosition;
 use rmq_lite_admin::{Admin, Problem};
+use rmq_lite_client::denial::unless_failed;
 use rmq_lite_client::http;
 use rmq_lite_system::clock::{Clock, parse_span};
 use rmq_lite_terminal::NameServerOf;
@@ -142,7 +143,11 @@ pub(super) async fn parse_position(
         );
     };
     let clock = match web {
-        Some(web) => http::get::<ServerClock>(web, "/api/v1/clock").await.ok(),
+        Some(web) => {
+            unless_failed(http::get::<ServerClock>(web, "/api/v1/clock").await).with_context(|| {
+                format!("cannot read the server's clock for {flag}, which also takes a timestamp")
+            })?
+        }
         None => None,
     };
     let now_ms = clock.map_or_else(|| Clock::new().now_ms(), |clock| clock.now_ms);

@@ -153,7 +153,7 @@ async fn run_broker(session: &Session, command: &BrokerCommand) -> anyhow::Resul
 }
 
 async fn list(session: &Session, registered: Vec<RegisteredBroker>) -> anyhow::Result<()> {
-    session.print(&brokers::traffic(session.remote.cluster(), registered).await, |all| {
+    session.print(&brokers::traffic(session.remote.cluster(), registered).await?, |all| {
         table(
             all,
             &[

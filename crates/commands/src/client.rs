@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use clap::{Args, Subcommand};
 use rmq_lite_admin::model::{AssignedQueue, ClientRole, Membership};
+use rmq_lite_client::denial::unless_failed;
 use rmq_lite_text::suggest::did_you_mean;
 use serde::Serialize;
 
@@ -77,7 +78,9 @@ async fn run(session: &Session, command: ClientCommand) -> anyhow::Result<()> {
     let mut details = Vec::new();
     for membership in &memberships {
         let running = match membership.role {
-            ClientRole::Consumer => session.admin.running_client(&membership.group, &client).await.ok(),
+            ClientRole::Consumer => {
+                unless_failed(session.admin.running_client(&membership.group, &client).await)?
+            }
             ClientRole::Producer => None,
         };
         let (queues, properties) = running.map(|running| (running.queues, running.properties)).unzip();

@@ -21,6 +21,8 @@ mod names;
 pub mod offset;
 pub mod read;
 pub mod send;
+#[allow(missing_docs)] // fields that their names explain
+pub mod sign_in;
 pub mod table;
 pub mod topic;
 

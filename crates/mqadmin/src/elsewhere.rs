@@ -6,25 +6,8 @@ pub const INSTEAD: &[(&str, &str)] = &[("startMonitoring", "rmq-lite console")];
 /// Commands that the server refuses, and why. `MqadminTest` checks that every other one is tested.
 pub const REFUSED: &[(&[&str], &str)] = &[
     (
-        &[
-            "createUser",
-            "updateUser",
-            "deleteUser",
-            "getUser",
-            "listUser",
-            "copyUser",
-            "createAcl",
-            "updateAcl",
-            "deleteAcl",
-            "getAcl",
-            "listAcl",
-            "copyAcl",
-            "updateAclConfig",
-            "deleteAclConfig",
-            "updateGlobalWhiteAddr",
-            "clusterAclConfigVersion",
-        ],
-        "access control is not supported",
+        &["updateAclConfig", "deleteAclConfig", "updateGlobalWhiteAddr", "clusterAclConfigVersion"],
+        "it manages ACL 1.0; edit plain_acl.yml, which is reloaded, or use createUser and createAcl",
     ),
     (
         &["resetMasterFlushOffset"],

@@ -15,6 +15,7 @@ use futures_util::future::LocalBoxFuture;
 use rmq_lite_system::clock::Clock;
 use rmq_lite_terminal::{ServerFlags, VERSION};
 
+mod auth;
 mod brokers;
 mod clients;
 pub mod elsewhere;
@@ -53,6 +54,7 @@ fn commands() -> impl Iterator<Item = &'static Command> {
         brokers::COMMANDS,
         exports::COMMANDS,
         name_servers::COMMANDS,
+        auth::COMMANDS,
     ];
     tables.into_iter().flatten()
 }

@@ -11,6 +11,7 @@ use super::flags::Kind::{Bool, Int, Long, Text, Time};
 use super::flags::{Flag, GROUP, ROUTE_OF, TOPIC, flag};
 use super::java::{self, Layout};
 use super::tool::{Tool, lag, unless_refused};
+use rmq_lite_client::denial::unless_failed;
 use rmq_lite_client::{Queue, Refused};
 use rmq_lite_protocol::name::RETRY_PREFIX;
 use rmq_lite_protocol::wire::body::heartbeat::ConsumeType;
@@ -144,7 +145,8 @@ async fn owners(
             jstack_enable: false,
         };
         let told: ConsumerRunningInfo =
-            tool.read_any(brokers, request::GET_CONSUMER_RUNNING_INFO, &header).await.unwrap_or_default();
+            unless_failed(tool.read_any(brokers, request::GET_CONSUMER_RUNNING_INFO, &header).await)?
+                .unwrap_or_default();
         let host = member.client_id.split('@').next().unwrap_or_default();
         owners.extend(told.mq_table.into_keys().map(|queue| (queue, host.to_owned())));
     }

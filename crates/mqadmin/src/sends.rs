@@ -12,6 +12,7 @@ use super::java::Layout;
 use super::messages::{QUEUE, described, select};
 use super::tool::Tool;
 use rmq_lite_client::Queue;
+use rmq_lite_client::denial::unless_failed;
 use rmq_lite_client::message::NewMessage;
 use rmq_lite_protocol::name::AUTO_CREATE_TOPIC;
 use rmq_lite_protocol::wire::code::{request, response};
@@ -216,7 +217,7 @@ async fn measure_clusters(tool: &Tool) -> anyhow::Result<()> {
             queues.retain(|queue| queue.broker_name == *name);
             let (mut series, mut stored) = (Series::default(), 0);
             for queue in in_turn(&queues, amount) {
-                stored += u32::from(series.send(tool, queue).await.is_ok());
+                stored += u32::from(unless_failed(series.send(tool, queue).await)?.is_some());
             }
             let ms = series.average_ms();
             if as_log {

@@ -12,6 +12,7 @@ use clap::ArgMatches;
 use serde::de::DeserializeOwned;
 
 use super::flags::Flag;
+use rmq_lite_client::denial::is_denial;
 use rmq_lite_client::{Cluster, Refused};
 use rmq_lite_protocol::properties;
 use rmq_lite_protocol::wire::body::connection::ConsumerConnection;
@@ -159,7 +160,7 @@ impl Tool {
         let mut answer = Err(anyhow::anyhow!("no broker is registered"));
         for address in addresses(brokers) {
             answer = self.cluster.read(address, code, header).await;
-            if answer.is_ok() {
+            if answer.as_ref().err().is_none_or(is_denial) {
                 break;
             }
         }
@@ -214,9 +215,11 @@ pub(super) fn addresses(brokers: &[BrokerData]) -> impl Iterator<Item = &String>
     brokers.iter().filter_map(|broker| broker.broker_addrs.values().next())
 }
 
-/// Turns a refusal, by which servers say that they have no such thing, into `None`; other errors stay.
+/// Turns a refusal, by which servers say that they have no such thing, into `None`; denials and other errors stay.
 pub(super) fn unless_refused<T>(answer: anyhow::Result<T>) -> anyhow::Result<Option<T>> {
-    answer.map(Some).or_else(|cause| cause.downcast::<Refused>().map(|_| None))
+    answer.map(Some).or_else(|cause| {
+        if is_denial(&cause) { Err(cause) } else { cause.downcast::<Refused>().map(|_| None) }
+    })
 }
 
 /// Returns how many messages a group has not consumed.

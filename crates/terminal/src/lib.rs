@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+pub mod access_flags;
 mod output;
 pub mod screen;
 pub mod server_flags;

@@ -8,6 +8,8 @@ use std::path::PathBuf;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command, value_parser};
 
+use crate::access_flags::AccessFlags;
+
 /// The heading of these flags in `--help`.
 pub const HEADING: &str = "Server selection";
 /// The IDs of `-n` in our commands, in `console` and in `mqadmin`.
@@ -24,10 +26,12 @@ pub struct ServerFlags {
     pub name: Option<String>,
     /// `--data-dir`
     pub data_dir: Option<PathBuf>,
+    /// `--user` and the TLS flags.
+    pub access: AccessFlags,
 }
 
 impl ServerFlags {
-    /// Gives a command and its subcommands all four flags, with the same help everywhere.
+    /// Gives a command and its subcommands all four flags and the [`AccessFlags`], with the same help everywhere.
     pub fn add_to(mut command: Command) -> Command {
         let has = |command: &Command, id: &str| command.get_arguments().any(|arg| arg.get_id() == id);
         let namesrv_id = NAMESRV_IDS.into_iter().find(|id| has(&command, id)).unwrap_or(NAMESRV_IDS[0]);
@@ -59,7 +63,7 @@ impl ServerFlags {
                 arg.help_heading(HEADING).display_order(order).global(true)
             });
         }
-        command
+        AccessFlags::add_to(command)
     }
 
     /// Reads the flags of the innermost subcommand.
@@ -76,6 +80,7 @@ impl ServerFlags {
             web: given(matches, "web"),
             name: given(matches, "name"),
             data_dir: given(matches, "data_dir"),
+            access: AccessFlags::from_matches(matches),
         }
     }
 }

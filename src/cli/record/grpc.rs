@@ -10,9 +10,14 @@ use bytes::{BufMut as _, BytesMut};
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message as _;
+use rmq_lite_client::access::Access;
+use rmq_lite_protocol::signature::{Credentials, DATE_TIME};
+use rmq_lite_tls::Protocol;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 use crate::broker::requests::RecordedRequest;
+use crate::clock::Clock;
 use crate::lifecycle::Lifecycle;
 use crate::proxy::v2;
 
@@ -23,37 +28,61 @@ const PREFIX_BYTES: usize = 5;
 
 /// A connection to a gRPC endpoint.
 pub(super) struct GrpcClient {
-    address: String,
+    url: String,
+    credentials: Option<Credentials>,
     sender: SendRequest<Body>,
 }
+
+/// A connection with or without TLS.
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 impl GrpcClient {
     /// Connects to `address`, for as long as `life` lasts.
     pub(super) async fn connect(address: &str, life: &Lifecycle) -> anyhow::Result<Self> {
-        let stream = TcpStream::connect(address).await?;
+        let Access { address, credentials, tls } = Access::to(address)?;
+        let stream = TcpStream::connect(&address).await?;
+        let (scheme, stream): (_, Box<dyn Stream>) = match tls {
+            Some(tls) => ("https", Box::new(tls.connect(&address, stream, Protocol::Http2).await?)),
+            None => ("http", Box::new(stream)),
+        };
         let (sender, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
         life.spawn_until_cancelled("gRPC connection", async move {
             // The call's own error says what went wrong.
             let _ = connection.await;
         });
-        Ok(Self { address: address.to_owned(), sender })
+        Ok(Self {
+            url: format!("{scheme}://{address}"),
+            credentials: credentials.map(|(credentials, _)| credentials),
+            sender,
+        })
     }
 
-    /// Makes a call again, and returns the code of its answer. The future lives on its own.
+    /// Makes a call again, and returns the code and the message of its answer. The future lives on its own.
     pub(super) fn call(
         &mut self,
         recorded: &RecordedRequest,
-    ) -> anyhow::Result<impl Future<Output = anyhow::Result<String>> + Send + 'static> {
+    ) -> anyhow::Result<impl Future<Output = anyhow::Result<(String, String)>> + Send + 'static> {
         let message = STANDARD.decode(&recorded.body)?;
         let mut body = BytesMut::with_capacity(PREFIX_BYTES + message.len());
         body.put_u8(0);
         body.put_u32(message.len() as u32);
         body.put_slice(&message);
-        let path =
-            format!("http://{}/apache.rocketmq.v2.MessagingService/{}", self.address, recorded.request);
+        let path = format!("{}/apache.rocketmq.v2.MessagingService/{}", self.url, recorded.request);
         let mut request = http::Request::post(path).header("content-type", "application/grpc");
         for (name, value) in recorded.fields.iter().filter(|(name, _)| name.starts_with("x-mq-")) {
             request = request.header(name, value);
+        }
+        if let Some(credentials) = &self.credentials {
+            let now = jiff::Timestamp::from_millisecond(Clock::new().now_ms())?
+                .strftime("%Y%m%dT%H%M%SZ")
+                .to_string();
+            if !recorded.fields.contains_key(DATE_TIME) {
+                request = request.header(DATE_TIME, &now);
+            }
+            let date_time = recorded.fields.get(DATE_TIME).unwrap_or(&now);
+            request = request.header("authorization", credentials.grpc_authorization(date_time));
         }
         let answer =
             self.sender.send_request(request.header("te", "trailers").body(Body::from(body.freeze()))?);
@@ -67,7 +96,8 @@ impl GrpcClient {
             // Every answer begins with its status, so this one stands for all.
             let first =
                 v2::HeartbeatResponse::decode(body.get(PREFIX_BYTES..).context("the response is empty")?)?;
-            Ok(first.status.unwrap_or_default().code().as_str_name().to_owned())
+            let status = first.status.unwrap_or_default();
+            Ok((status.code().as_str_name().to_owned(), status.message))
         })
     }
 }

@@ -5,6 +5,8 @@
 //!
 //! A recording is often somebody else's file. It is checked as a whole before anything is sent, and admin requests, which can
 //! delete topics and change the configuration, are left out unless `--admin` is given.
+//!
+//! Recorded credentials are redacted, so every request is signed again as the user of the command.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -16,7 +18,9 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use rmq_lite_client::http;
+use rmq_lite_client::denial::Denial;
+use rmq_lite_client::{access, http};
+use rmq_lite_protocol::signature::{ACCESS_KEY, SIGNATURE};
 
 use super::grpc::GrpcClient;
 use crate::broker::requests::{RecordedAnswer, RecordedRequest};
@@ -29,7 +33,7 @@ use crate::remoting::client::Client;
 use crate::remoting::routes::Lane;
 use crate::web::api::clock::{ClockRequest, ClockState};
 use crate::wire::code::{request, response};
-use crate::wire::command::{FRAME_BYTES_MAX, Request};
+use crate::wire::command::{Command, FRAME_BYTES_MAX, Request};
 use crate::wire::fields::{FieldList, shorten};
 use crate::{escape, proxy};
 
@@ -87,6 +91,13 @@ pub(in crate::cli) async fn replay(
             http::post::<ClockState>(&web, "/api/v1/clock", &request).await?;
         }
         let which = || format!("request {}, {}", index + 1, recorded.request);
+        let former = responses.get(&(recorded.client.clone(), recorded.number));
+        // A denial is a result like any other only if the recorded request had it too.
+        let check_access = |answer: &str, remark: &str| {
+            let is_denied = Denial::in_text(remark).is_some() && former.is_none_or(|former| former != answer);
+            ensure!(!is_denied, "{} was denied: {remark}", which());
+            Ok(())
+        };
         let Some(code) = recorded.code() else {
             if !grpc_clients.contains_key(&recorded.client) {
                 let client = GrpcClient::connect(&target.grpc().await?, &life).await;
@@ -100,7 +111,9 @@ pub(in crate::cli) async fn replay(
                 NOT_WAITED_FOR.to_owned()
             } else {
                 let answer = tokio::time::timeout(CALL_LIMIT, call).await.map_err(anyhow::Error::from);
-                answer.flatten().with_context(which)?
+                let (answer, message) = answer.flatten().with_context(which)?;
+                check_access(&answer, &message)?;
+                answer
             };
             *answers.entry(answer).or_default() += 1;
             continue;
@@ -111,7 +124,7 @@ pub(in crate::cli) async fn replay(
             continue;
         }
         if !clients.contains_key(&recorded.client) {
-            let client = Client::connect(&*broker, &clock, &life).await;
+            let client = access::connect(&broker, &clock, &life).await;
             clients.insert(recorded.client.clone(), client.context("cannot connect to the broker")?);
         }
         let client = &clients[&recorded.client];
@@ -123,10 +136,10 @@ pub(in crate::cli) async fn replay(
             *answers.entry(NOT_WAITED_FOR.to_owned()).or_default() += 1;
             continue;
         }
-        let answer = client.call(request, CALL_LIMIT).await.with_context(which)?;
-        let answer = response::name(answer.code).map_or(answer.code.to_string(), str::to_owned);
+        let Command { code, remark, .. } = client.call(request, CALL_LIMIT).await.with_context(which)?;
+        let answer = response::name(code).map_or(code.to_string(), str::to_owned);
+        check_access(&answer, remark.as_deref().unwrap_or_default())?;
         unconfirmed.remove(&recorded.client);
-        let former = responses.get(&(recorded.client.clone(), recorded.number));
         if let Some(former) = former.filter(|former| **former != answer) {
             print_line(format_args!(
                 "{}: the response is {answer}, but {} was recorded",
@@ -139,10 +152,14 @@ pub(in crate::cli) async fn replay(
     for client in unconfirmed {
         // The broker reads a connection in order, so this response confirms that it has every request before it.
         let last = Request { code: request::GET_BROKER_RUNTIME_INFO, ..Request::default() };
-        clients[&client]
-            .call(last, CALL_LIMIT)
-            .await
-            .context("the broker may not have received the last requests")?;
+        let answer = clients[&client].call(last, CALL_LIMIT).await;
+        let remark = answer.context("the broker may not have received the last requests")?.remark;
+        let remark = remark.as_deref().unwrap_or_default();
+        // The user may lack the permission for this request alone.
+        ensure!(
+            Denial::in_text(remark).is_none_or(|it| it == Denial::Authorization),
+            "the requests were denied: {remark}"
+        );
     }
     if !left_out.is_empty() {
         let names: Vec<_> = left_out.iter().map(|(name, count)| format!("{name} ({count})")).collect();
@@ -164,8 +181,10 @@ async fn send_oneway(client: &Client, request: Request) -> anyhow::Result<()> {
     tokio::time::timeout(CALL_LIMIT, sent).await.map_err(|_| anyhow!("the broker stopped reading requests"))
 }
 
+/// Returns a request's fields without its credentials.
 fn fields(recorded: &RecordedRequest) -> FieldList {
-    FieldList::of(recorded.fields.iter().map(|(name, value)| (&**name, &**value)))
+    let fields = recorded.fields.iter().map(|(name, value)| (&**name, &**value));
+    FieldList::of(fields.filter(|(name, _)| ![ACCESS_KEY, SIGNATURE, "SecurityToken"].contains(name)))
 }
 
 /// The checked content of a file.
@@ -198,7 +217,9 @@ impl Recording {
         if line.is_empty() {
             return Ok(());
         }
-        if let Ok(RecordedAnswer { client, answers, code, .. }) = serde_json::from_slice(line) {
+        if let Ok(RecordedAnswer { client, answers, code, remark, .. }) = serde_json::from_slice(line) {
+            // The response to a gRPC call has only a remark.
+            let code = code.or_else(|| Denial::in_text(&remark?).map(|_| "UNAUTHORIZED".to_owned()));
             self.responses.extend(code.map(|code| ((client, answers), code)));
             return Ok(());
         }

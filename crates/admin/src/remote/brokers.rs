@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use anyhow::Context as _;
-use futures_util::future::join_all;
+use futures_util::future::try_join_all;
 use rmq_lite_client::Cluster;
+use rmq_lite_client::denial::is_denial;
 use rmq_lite_protocol::properties;
 use rmq_lite_protocol::wire::body::kv::KVTable;
 use rmq_lite_protocol::wire::code::request;
@@ -58,10 +59,14 @@ pub async fn address_of(cluster: &Cluster, name: &str) -> anyhow::Result<String>
 }
 
 /// Requests the traffic of each broker.
-pub async fn traffic(cluster: &Cluster, brokers: Vec<RegisteredBroker>) -> Vec<BrokerTraffic> {
+pub async fn traffic(
+    cluster: &Cluster,
+    brokers: Vec<RegisteredBroker>,
+) -> anyhow::Result<Vec<BrokerTraffic>> {
     let requests = brokers.into_iter().map(async |broker| {
         let (mut info, problem) = match runtime_info(cluster, &broker.address).await {
             Ok(info) => (info, None),
+            Err(cause) if is_denial(&cause) => return Err(cause),
             Err(cause) => (BTreeMap::new(), Some(format!("{cause:#}"))),
         };
         let version = info.remove("brokerVersionDesc");
@@ -71,9 +76,9 @@ pub async fn traffic(cluster: &Cluster, brokers: Vec<RegisteredBroker>) -> Vec<B
         let in_today = today("msgPutTotalTodayNow", "msgPutTotalTodayMorning");
         let out_today = today("msgGetTotalTodayNow", "msgGetTotalTodayMorning");
         let RegisteredBroker { cluster, name, id, address, .. } = broker;
-        BrokerTraffic { cluster, name, id, member, address, version, in_today, out_today, problem }
+        Ok(BrokerTraffic { cluster, name, id, member, address, version, in_today, out_today, problem })
     });
-    join_all(requests).await
+    try_join_all(requests).await
 }
 
 /// Returns a broker's runtime info.

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, bail};
 use axum::http::StatusCode;
 use bytes::Bytes;
+use rmq_lite_client::denial::{is_denial, unless_failed};
 use rmq_lite_client::message::NEW_TOPIC_QUEUES;
 use rmq_lite_client::{Cluster, Queue, error_text};
 use rmq_lite_protocol::dead_letter::{properties_of_copy, resent_from, resent_mark, resent_topics};
@@ -52,6 +53,7 @@ pub async fn count_all(cluster: &Cluster) -> anyhow::Result<Vec<DeadLetterCount>
         let Some(group) = topic.strip_prefix(DLQ_PREFIX) else { continue };
         let (messages, open, problem) = match DeadLetterQueue::locate(cluster, group, None, |_| ()).await {
             Ok(queue) => (Some(queue.count(true)), Some(queue.count(false)), None),
+            Err(cause) if is_denial(&cause) => return Err(cause),
             Err(cause) => (None, None, Some(format!("{cause:#}"))),
         };
         counts.push(DeadLetterCount { group: group.to_owned(), topic, messages, open, problem });
@@ -246,10 +248,13 @@ impl<'a> DeadLetterQueue<'a> {
                 let (mut result, mut next) = (Ok(()), pulled.next_offset);
                 for record in self.decode(&pulled.records, queue) {
                     let is_in_range = *resent < range.max && record.queue_offset < partition.bounds.max;
-                    if is_in_range && !range.all && self.is_resent(queue, &record).await.unwrap_or(false) {
-                        continue;
+                    if is_in_range && !range.all {
+                        match unless_failed(self.is_resent(queue, &record).await) {
+                            Ok(Some(true)) => continue,
+                            checked => result = checked.map(drop),
+                        }
                     }
-                    if is_in_range {
+                    if is_in_range && result.is_ok() {
                         result = self.send(queue, &pulled.records, &record, to).await;
                     }
                     if !is_in_range || result.is_err() {

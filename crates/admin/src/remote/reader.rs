@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rmq_lite_client::{Cluster, Queue};
+use rmq_lite_client::denial::is_denial;
+use rmq_lite_client::{Cluster, Queue, Refused};
 use rmq_lite_protocol::extension::commit;
 use rmq_lite_protocol::name::{TOOLS_CONSUMER_GROUP, retry_topic};
 use rmq_lite_protocol::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupWrapper};
-use rmq_lite_protocol::wire::code::request;
+use rmq_lite_protocol::wire::code::{request, response};
 use rmq_lite_protocol::wire::command::Request;
 use rmq_lite_protocol::wire::fields::NoHeader;
 use rmq_lite_protocol::wire::header::send::ConsumerSendMsgBackRequestHeader;
@@ -68,7 +69,8 @@ pub struct Tail<'a> {
 }
 
 impl<'a> Tail<'a> {
-    /// Follows nothing yet. With `warn`, a topic that cannot be read is reported there and skipped, and is not an error.
+    /// Follows nothing yet. With `warn`, a topic that cannot be read is reported there and skipped, unless access
+    /// to it is denied.
     pub fn new(cluster: &'a Cluster, warn: Option<fn(&str)>) -> Self {
         Self { cluster, readers: Vec::new(), topics: BTreeSet::new(), warn }
     }
@@ -81,8 +83,10 @@ impl<'a> Tail<'a> {
             }
             match (self.open(&topic, last).await, self.warn) {
                 (Ok(readers), _) => self.readers.extend(readers),
-                (Err(cause), Some(warn)) => warn(&format!("skipped topic \"{topic}\": {cause:#}")),
-                (Err(cause), None) => return Err(cause),
+                (Err(cause), Some(warn)) if !is_denial(&cause) => {
+                    warn(&format!("skipped topic \"{topic}\": {cause:#}"))
+                }
+                (Err(cause), _) => return Err(cause),
             }
         }
         Ok(())
@@ -91,7 +95,7 @@ impl<'a> Tail<'a> {
     async fn open(&self, topic: &str, last: i64) -> anyhow::Result<Vec<QueueReader>> {
         let mut readers = Vec::new();
         for queue in self.cluster.queues(topic).await? {
-            let (min, max) = self.cluster.bounds(&queue).await?;
+            let (min, max) = self.cluster.bounds_for(TOOLS_CONSUMER_GROUP, &queue).await?;
             let bounds = Bounds::new(min, max);
             readers.push(QueueReader {
                 queue,
@@ -113,13 +117,13 @@ impl<'a> Tail<'a> {
                         let matches = records.iter().filter_map(|(_, bytes)| filter.apply(bytes));
                         messages.extend(matches.map(|message| (reader.queue.topic.clone(), message)));
                     }
-                    (Err(cause), Some(warn)) => {
+                    (Err(cause), Some(warn)) if !is_denial(&cause) => {
                         if !std::mem::replace(&mut reader.has_failed, true) {
                             warn(&format!("cannot read \"{}\": {cause:#}", reader.queue.topic));
                         }
                         break;
                     }
-                    (Err(cause), None) => return Err(cause),
+                    (Err(cause), _) => return Err(cause),
                 }
                 reader.has_failed = false;
             }
@@ -157,8 +161,7 @@ impl Consumption<'_> {
     ) -> anyhow::Result<usize> {
         let (cluster, clock) = (self.cluster, Clock::new());
         let until_ms = clock.now_ms() + timeout.as_millis() as i64;
-        // A pull by the group uses up a pending reset, which a peek must leave to the group's consumers.
-        let pulling_group = if self.peek { TOOLS_CONSUMER_GROUP } else { self.group };
+        let pulling_group = self.pulling_group();
         let (mut readers, mut left) = (Vec::new(), count);
         while left != Some(0) {
             self.open_new_topics(&mut readers).await?;
@@ -196,6 +199,11 @@ impl Consumption<'_> {
         Ok(0)
     }
 
+    /// A pull by the group uses up a pending reset, which a peek must leave to the group's consumers.
+    fn pulling_group(&self) -> &str {
+        if self.peek { TOOLS_CONSUMER_GROUP } else { self.group }
+    }
+
     /// The retry topic is created by the first message that is sent back, so it may appear later.
     async fn open_new_topics(&self, readers: &mut Vec<QueueReader>) -> anyhow::Result<()> {
         for (topic, from) in [(self.topic.to_owned(), self.from), (retry_topic(self.group), None)] {
@@ -212,7 +220,7 @@ impl Consumption<'_> {
 
     async fn open(&self, queue: Queue, from: Option<QueuePosition>) -> anyhow::Result<QueueReader> {
         let (cluster, group) = (self.cluster, self.group);
-        let (min, max) = cluster.bounds(&queue).await?;
+        let (min, max) = cluster.bounds_for(self.pulling_group(), &queue).await?;
         let committed = cluster.committed(&queue, group).await?;
         let next = Bounds::new(min, max).next(match from {
             None => committed,
@@ -222,12 +230,7 @@ impl Consumption<'_> {
             Some(QueuePosition::Offset(offset)) => Some(offset),
         });
         if (committed.is_none() || from.is_some()) && !self.peek {
-            // A broker rejects commits of a group that it does not know.
-            let known: SubscriptionGroupWrapper =
-                cluster.read(&queue.address, request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &NoHeader).await?;
-            if !known.subscription_group_table.contains_key(group) {
-                cluster.put_group(&queue.address, &SubscriptionGroupConfig::new(group)).await?;
-            }
+            self.create_group(&queue, max).await?;
             if from.is_some() {
                 // Uses up a pending reset, which would override this position.
                 cluster.pull_for(group, &queue, next).await?;
@@ -235,6 +238,28 @@ impl Consumption<'_> {
             cluster.commit_because(&queue, group, next, from.map(|_| commit::MOVED)).await?;
         }
         Ok(QueueReader { queue, next, has_failed: false })
+    }
+
+    /// Creates the group unless it exists, because a broker rejects commits of a group that it does not know.
+    async fn create_group(&self, queue: &Queue, max_offset: i64) -> anyhow::Result<()> {
+        let (cluster, group) = (self.cluster, self.group);
+        let exists = if cluster.is_restricted(&queue.address).await? {
+            // A pull needs only `Sub`, and creates the group unless autoCreateSubscriptionGroup is off.
+            let is_unknown = |it: &Refused| it.refusal.code == response::SUBSCRIPTION_GROUP_NOT_EXIST;
+            match cluster.pull_at_most(group, queue, max_offset, Some(1)).await {
+                Err(cause) if cause.downcast_ref().is_some_and(is_unknown) => false,
+                pulled => pulled.map(|_| true)?,
+            }
+        } else {
+            let known: SubscriptionGroupWrapper =
+                cluster.read(&queue.address, request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &NoHeader).await?;
+            known.subscription_group_table.contains_key(group)
+        };
+        if exists {
+            Ok(())
+        } else {
+            cluster.put_group(&queue.address, &SubscriptionGroupConfig::new(group)).await
+        }
     }
 
     async fn send_back(&self, queue: &Queue, message: &Message) -> anyhow::Result<()> {

@@ -3,6 +3,7 @@
 //! Five requests to each broker return nearly everything. Only the *details*, which are the bounds of queues and the members of
 //! groups, take one request per topic or group. To stay cheap with thousands of topics, a snapshot requests the details that are
 //! watched, those that are unknown, and a limited number of the oldest. It copies the rest from the previous snapshot.
+//! If any request is denied there is no snapshot, because missing details would look like empty queues and offline groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt as _};
+use rmq_lite_client::denial::{is_denial, unless_failed};
 use rmq_lite_client::{Cluster, Queue, error_text};
 use rmq_lite_protocol::extension::progress::{ALL_GROUPS, ProgressReport, RuntimeInfoRequestHeader};
 use rmq_lite_protocol::name::INNER_PRODUCERS;
@@ -99,15 +101,16 @@ impl ClusterSnapshot {
             let previous =
                 previous.and_then(|all| all.brokers.iter().find(|known| known.address == *address));
             match tokio::time::timeout(limits.broker, BrokerSnapshot::take(cluster, broker, previous)).await {
-                Ok(read) => read.map_err(|cause| error_text(&cause)),
-                Err(_) => Err(coded!("broker-timeout", "{address} is not responding", address)),
+                Ok(read) => read,
+                Err(_) => Err(coded!("broker-timeout", "{address} is not responding", address).into()),
             }
         });
         let (mut brokers, mut unreachable) = (Vec::new(), Vec::new());
         for read in join_all(reads).await {
             match read {
                 Ok(broker) => brokers.push(broker),
-                Err(cause) => unreachable.push(cause),
+                Err(cause) if is_denial(&cause) => return Err(cause),
+                Err(cause) => unreachable.push(error_text(&cause)),
             }
         }
         let number = previous.map_or(1, |previous| previous.number + 1);
@@ -115,7 +118,7 @@ impl ClusterSnapshot {
         if let Some(cause) = snapshot.why_incomplete().filter(|_| snapshot.brokers.is_empty()) {
             return Err(coded!("brokers-unreachable", "no broker is responding: {cause}", cause).into());
         }
-        renew_details(cluster, clock, limits.details, watched, &mut snapshot.brokers).await;
+        renew_details(cluster, clock, limits.details, watched, &mut snapshot.brokers).await?;
         Ok(snapshot)
     }
 
@@ -174,7 +177,7 @@ impl BrokerSnapshot {
         // 4.x brokers do not know this request.
         let producers = async {
             let read = cluster.read::<ProducerTableInfo>(address, request::GET_ALL_PRODUCER_INFO, &NoHeader);
-            Ok(read.await.unwrap_or_default())
+            Ok(unless_failed(read.await)?.unwrap_or_default())
         };
         let with_report = RuntimeInfoRequestHeader { progress_of: Some(ALL_GROUPS.into()) };
         let (topics, groups, committed, mut runtime, mut producers) = tokio::try_join!(
@@ -263,7 +266,7 @@ async fn renew_details(
     limit: Duration,
     watched: &[String],
     brokers: &mut [BrokerSnapshot],
-) {
+) -> anyhow::Result<()> {
     let mut requests = Vec::new();
     for (broker_index, broker) in brokers.iter().enumerate() {
         let topics = broker
@@ -313,9 +316,11 @@ async fn renew_details(
             Ok(Detail::Consumers(consumers)) => {
                 broker.consumers.insert(name, Cached { requested_ns, value: Arc::new(consumers) });
             }
+            Err(cause) if is_denial(&cause) => return Err(cause),
             Err(cause) => {
                 tracing::debug!(target: "rmq_lite::cli", "cannot refresh the details of \"{name}\": {cause:#}");
             }
         }
     }
+    Ok(())
 }

@@ -9,6 +9,7 @@ use anyhow::Context as _;
 use crate::java;
 use crate::tool::{Tool, foreign_line, print_foreign, save};
 use rmq_lite_client::Refused;
+use rmq_lite_client::denial::is_denial;
 use rmq_lite_protocol::UNPACKED_BODY_BYTES_MAX;
 use rmq_lite_protocol::wire::body::connection::ConsumerConnection;
 use rmq_lite_protocol::wire::body::heartbeat::{ConsumeType, MessageModel};
@@ -126,6 +127,7 @@ impl Stored<'_> {
                     self.state(&members, &tool.progress(&broker, &group, Some(topic)).await?),
                     "null".to_owned(),
                 ),
+                Err(cause) if is_denial(&cause) => return Err(cause),
                 Err(cause) => {
                     let refusal = cause.downcast::<Refused>()?.refusal;
                     ("NOT_ONLINE", format!("CODE:{} DESC:{}", refusal.code, refusal.remark))
