@@ -48,6 +48,7 @@ mod shell;
 mod start;
 pub mod store;
 mod target;
+mod tls;
 
 use args::{
     BrokerArgs, ClockArgs, DlqArgs, InstanceArgs, NamesrvArgs, ReadyArgs, RecordArgs, ReplayArgs,
@@ -150,7 +151,7 @@ pub enum Command {
 
 /// Describes the whole command line. What stands below a command has those of its examples that are about it.
 pub fn command() -> clap::Command {
-    help::grouped(with_common_flags(Cli::command())).mut_subcommands(|noun| {
+    help::grouped(with_common_flags(Cli::command()).subcommand(tls::command())).mut_subcommands(|noun| {
         let noun = if noun.get_name() == "replay" { noun.arg(record::admin_flag()) } else { noun };
         let noun = if noun.get_name() == "doctor" { noun.arg(doctor::explain_flag()) } else { noun };
         let noun = match noun.get_name() {
@@ -272,7 +273,11 @@ impl Invocation {
 /// Runs the program with the process's own arguments.
 pub fn main() -> ExitCode {
     shell::complete_if_asked();
-    let (invocation, flags) = match Invocation::parse(std::env::args_os().collect()) {
+    let words: Vec<OsString> = std::env::args_os().collect();
+    if let Some(code) = run_added(&words) {
+        return code;
+    }
+    let (invocation, flags) = match Invocation::parse(words) {
         Ok(parsed) => parsed,
         Err(message) => {
             if matches!(
@@ -295,10 +300,7 @@ pub fn main() -> ExitCode {
     match invocation {
         Invocation::Mqnamesrv(args) => name_server(&args),
         Invocation::Mqbroker(args) => broker(&args),
-        Invocation::Mqproxy(args) => client_runtime(async {
-            access::install_for_proxy(args.proxy_config.as_deref())?;
-            mqproxy::mqproxy(args).await
-        }),
+        Invocation::Mqproxy(args) => client_runtime(mqproxy::mqproxy(args)),
         Invocation::Mqadmin(args) => match target.sign_in_with(SignIn::with_apache_settings) {
             Ok(()) => {
                 against(target, async { rmq_lite_mqadmin::run(args, &target.name_servers().await?).await })
@@ -346,6 +348,17 @@ pub fn main() -> ExitCode {
             Command::Bench(args) => exit_code(bench::run_against(&args, target)),
         },
     }
+}
+
+/// Runs the commands that are not variants of [`Command`], which is exported and cannot get new ones. Returns `None` for any
+/// other command line, and for one with an error, which [`Invocation::parse`] then reports.
+fn run_added(words: &[OsString]) -> Option<ExitCode> {
+    const SCRIPTS: [&str; 4] = ["mqnamesrv", "mqbroker", "mqproxy", "mqadmin"];
+    let is_script =
+        PathBuf::from(words.first()?).file_stem()?.to_str().is_some_and(|stem| SCRIPTS.contains(&stem));
+    let name = words.get(1)?.to_str().filter(|name| !is_script && [tls::NAME].contains(name))?;
+    let flags = ServerFlags::from_matches(&command().try_get_matches_from(words).ok()?);
+    (name == tls::NAME).then(|| client_runtime(tls::ca(flags)))
 }
 
 fn run_around(args: RunArgs) -> ExitCode {

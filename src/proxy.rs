@@ -32,6 +32,7 @@ mod handle;
 mod in_flight;
 mod intercept;
 mod message;
+pub(crate) mod opening;
 mod port;
 mod receipt;
 mod receive;

@@ -3,13 +3,14 @@
 //! The user's own credentials win. Without them, a server on this machine gets those in its server file, and no other address does.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rmq_lite_acl::settings::{USERS_VARIABLE, parse_credentials};
 use rmq_lite_client::access::{self, Access, Origin};
 use rmq_lite_commands::sign_in::{GivenUser, SignIn};
 use rmq_lite_terminal::access_flags::AccessFlags;
-use rmq_lite_tls::settings::MODE_VARIABLE;
+use rmq_lite_tls::ServerTls;
 
 use super::address::is_same;
 use super::security_flags;
@@ -18,6 +19,15 @@ use crate::server_file::{self, ServerFile};
 
 /// Makes all further requests of this process use these settings. `directory` is that of the selected server, if any.
 pub(super) fn install(sign_in: SignIn, directory: Option<PathBuf>) -> anyhow::Result<()> {
+    install_with(sign_in, directory, None)
+}
+
+/// With `own`, the process is a server, whose settings for its own calls win.
+fn install_with(
+    sign_in: SignIn,
+    directory: Option<PathBuf>,
+    own: Option<Arc<ServerTls>>,
+) -> anyhow::Result<()> {
     let tls = sign_in.tls()?;
     let user = sign_in.user.as_ref().map(|user| (user.credentials.clone(), user.origin));
     // The server whose NameServer was used last. Only its routes can have the addresses that it advertises.
@@ -31,7 +41,8 @@ pub(super) fn install(sign_in: SignIn, directory: Option<PathBuf>) -> anyhow::Re
             Some((listed(&server, address).or(advertised.cloned())?, server))
         });
         let Some((listed, server)) = found else {
-            return Ok(Access { address: address.to_owned(), credentials: user.clone(), tls: tls.clone() });
+            let tls = own.as_ref().and_then(|own| own.client()).or_else(|| tls.clone());
+            return Ok(Access { address: address.to_owned(), credentials: user.clone(), tls });
         };
         if server.endpoints.namesrv.as_ref() == Some(&listed) {
             *route_source = Some(server.endpoints.pid);
@@ -46,12 +57,11 @@ pub(super) fn install(sign_in: SignIn, directory: Option<PathBuf>) -> anyhow::Re
 }
 
 /// Installs the settings with which `mqproxy` looks up brokers: as the user in its configuration file or in its first `--user`,
-/// or else as `mqadmin` would, and with TLS if it enforces TLS itself.
-pub(super) fn install_for_proxy(config: Option<&Path>) -> anyhow::Result<()> {
+/// or else as `mqadmin` would, and with its own TLS settings.
+pub(super) fn install_for_proxy(config: Option<&Path>, tls: Option<Arc<ServerTls>>) -> anyhow::Result<()> {
     let flag =
         |name| security_flags::variables().iter().find(|(known, _)| known == name).map(|(_, value)| value);
-    let tls = flag(MODE_VARIABLE).is_some_and(|mode| mode.eq_ignore_ascii_case("enforcing"));
-    let mut sign_in = SignIn::new(&AccessFlags { tls, ..AccessFlags::default() })?;
+    let mut sign_in = SignIn::new(&AccessFlags::default())?;
     let first_user = flag(USERS_VARIABLE).and_then(|users| users.lines().next()).map(parse_credentials);
     let first_user =
         first_user.transpose().map_err(|problem| anyhow::anyhow!("cannot use `--user`: {problem}"))?;
@@ -60,7 +70,7 @@ pub(super) fn install_for_proxy(config: Option<&Path>) -> anyhow::Result<()> {
         sign_in.user =
             Some(GivenUser { credentials, origin: Origin::Flag, source: "the configuration".to_owned() });
     }
-    install(sign_in.with_apache_settings()?, None)
+    install_with(sign_in.with_apache_settings()?, None, tls)
 }
 
 /// Returns `host:port` as the server's file has it, if the server listens on that address.

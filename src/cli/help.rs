@@ -18,11 +18,12 @@ const DESCRIPTION_WIDTH_MIN: usize = 36;
 /// Indentation of a description that starts on the next line.
 const NEXT_LINE_INDENT: usize = 10;
 
-const GROUPS: [(&str, &[&str]); 6] = [
+const GROUPS: [(&str, &[&str]); 7] = [
     ("Server commands", &["start", "stop", "status", "ready", "env", "namesrv", "broker"]),
     ("Message commands", &["send", "tail", "consume", "message", "dlq"]),
     ("Admin commands", &["topic", "group", "offset", "client", "cluster", "console", "mqadmin"]),
     ("Testing and debugging commands", &["run", "doctor", "clock", "record", "replay", "bench"]),
+    ("Security commands", &["tls"]),
     ("Replication and storage commands", &["replication", "raft", "store"]),
     ("Other commands", &["demo", "completions", "man", "help"]),
 ];

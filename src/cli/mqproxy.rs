@@ -26,6 +26,11 @@ use crate::wire::command::Request;
 use crate::wire::fastjson;
 use crate::wire::fields::NoHeader;
 use rmq_lite_client::Cluster;
+use rmq_lite_tls::{Protocol, ServerTls};
+
+mod tls;
+
+use tls::Stream;
 
 /// How long a client waits for a broker that is not there yet: containers start in any order.
 const SEARCH_LIMIT_MS: i64 = 10_000;
@@ -36,6 +41,7 @@ const SEARCH_AGAIN: Duration = Duration::from_millis(200);
 struct Served {
     name_servers: String,
     cluster: String,
+    tls: Option<Arc<ServerTls>>,
 }
 
 /// Passes connections on until a signal ends it.
@@ -47,16 +53,20 @@ pub(super) async fn mqproxy(args: BrokerArgs) -> anyhow::Result<ExitCode> {
     for warning in warnings {
         eprintln!("rmq-lite: {warning}");
     }
+    let life = Lifecycle::new();
+    let tls = tls::start(&args, &life)?;
+    super::access::install_for_proxy(args.proxy_config.as_deref(), tls.clone())?;
     let name_servers = args.namesrv_addr.or(file.name_servers).or_else(|| std::env::var("NAMESRV_ADDR").ok());
     let served = Arc::new(Served {
         name_servers: super::address::name_servers(name_servers.as_deref().unwrap_or("127.0.0.1")),
         cluster: file.cluster.unwrap_or_else(|| "DefaultCluster".to_owned()),
+        tls,
     });
     let address = SocketAddr::from((
         args.bind.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
         args.grpc_port.or(file.port).unwrap_or(defaults::GRPC_PORT),
     ));
-    let (mut signals, life) = (Signals::new()?, Lifecycle::new());
+    let mut signals = Signals::new()?;
     let listener = TcpListener::bind(address).await;
     let listener = listener
         .with_context(|| format!("cannot listen on {address} (choose another port with --grpc-port)"))?;
@@ -90,8 +100,14 @@ pub(super) async fn mqproxy(args: BrokerArgs) -> anyhow::Result<ExitCode> {
 }
 
 impl Served {
-    async fn pass_on(&self, mut client: TcpStream, remote: SocketAddr) -> anyhow::Result<()> {
+    async fn pass_on(&self, client: TcpStream, remote: SocketAddr) -> anyhow::Result<()> {
         let (clock, local) = (Clock::new(), client.local_addr()?);
+        client.set_nodelay(true)?;
+        let accepted = match &self.tls {
+            Some(server) => Box::pin(tls::accept(server, client, remote)).await,
+            None => Some((Box::new(client) as Box<dyn Stream>, remote)),
+        };
+        let Some((mut client, claimed)) = accepted else { return Ok(()) };
         let until_ms = clock.now_ms() + SEARCH_LIMIT_MS;
         let mut broker = loop {
             match self.connect().await {
@@ -100,10 +116,18 @@ impl Served {
                 Err(_) => clock.sleep(SEARCH_AGAIN).await,
             }
         };
-        client.set_nodelay(true)?;
         broker.set_nodelay(true)?;
-        let header = ppp::v1::Addresses::from((remote, local)).to_string();
-        broker.write_all(header.as_bytes()).await?;
+        // A load balancer's header follows ours, so that the broker decides whether to believe it.
+        for source in std::iter::once(remote).chain(Some(claimed).filter(|claimed| *claimed != remote)) {
+            broker.write_all(ppp::v1::Addresses::from((source, local)).to_string().as_bytes()).await?;
+        }
+        let mut broker: Box<dyn Stream> = match self.tls.as_ref().and_then(|server| server.client()) {
+            Some(own) => {
+                let address = broker.peer_addr()?.to_string();
+                Box::new(Box::pin(own.connect(&address, broker, Protocol::Http2)).await?)
+            }
+            None => Box::new(broker),
+        };
         // Whoever ends the connection, and how, is nothing to tell of.
         let _ = tokio::io::copy_bidirectional(&mut client, &mut broker).await;
         Ok(())
@@ -111,7 +135,7 @@ impl Served {
 
     /// Connects to the endpoint of a master.
     async fn connect(&self) -> anyhow::Result<TcpStream> {
-        let Self { name_servers, cluster: name } = self;
+        let Self { name_servers, cluster: name, .. } = self;
         let cluster = Cluster::behind(name_servers);
         let mut last = anyhow::anyhow!("no master of cluster \"{name}\" is registered with {name_servers}");
         for master in cluster.masters(name).await? {

@@ -5,15 +5,12 @@
 //! another protocol is told what is served here.
 
 use std::convert::Infallible;
-use std::io::{self, IoSlice};
-use std::net::SocketAddr;
-use std::pin::Pin;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::Body;
-use bytes::{Buf as _, BytesMut};
 use futures_util::{FutureExt as _, TryFutureExt as _};
 use hyper::body::Incoming;
 use hyper::rt::Executor;
@@ -21,7 +18,7 @@ use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use rmq_lite_tls::{Protocol, ServerTls};
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::coop;
 use tokio_rustls::TlsAcceptor;
@@ -35,6 +32,7 @@ use tower_service::Service as _;
 use super::access::Admitted;
 use super::admission::{Rejection, RequestReader, StreamResponse};
 use super::caller::Ends;
+use super::opening::{Begun, OPENING_LIMIT, first_bytes};
 use super::schema::{DESCRIBED, SEND_BYTES_MAX};
 use super::unfinished::{Counted, PREFIX_BYTES};
 use super::unsent::{Answer, Unsent};
@@ -44,7 +42,6 @@ use crate::descriptors::Place;
 use crate::lifecycle::Lifecycle;
 use crate::remoting::Purpose;
 use crate::remoting::budget::FrameBudget;
-use crate::remoting::forwarded::{self, Beginning};
 use crate::remoting::tls::{self, HANDSHAKE};
 
 /// Largest list of headers (`GrpcUtil.DEFAULT_MAX_HEADER_LIST_SIZE`).
@@ -57,12 +54,8 @@ const WINDOW_BYTES: u32 = 1 << 20;
 const KEEP_ALIVE: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(20));
 /// Time that calls have to end when the server stops.
 const GOODBYE: Duration = Duration::from_secs(2);
-/// Time in which a connection must say what it speaks, and finish its TLS handshake.
-const OPENING_LIMIT: Duration = Duration::from_secs(10);
 /// How the preface of HTTP/2 begins.
 const HTTP2: &[u8] = b"PRI ";
-/// Room for the first bytes of a connection.
-const FIRST_BYTES: usize = 4 << 10;
 /// What a client of another protocol is told.
 const OTHERS: &str = "this port serves gRPC for RocketMQ 5.x clients; remoting (4.x) clients and mqadmin must use the NameServer port\n";
 /// Pause after the system refused a connection, usually for lack of descriptors.
@@ -210,7 +203,15 @@ async fn connect(
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let (life, mut ends) = (&proxy.life, Ends::new(remote, stream.local_addr()?));
-    let first = tokio::time::timeout(OPENING_LIMIT, first_bytes(&mut stream, &mut ends.remote)).await??;
+    // Without trusted proxies, policies ignore every header.
+    let is_proxy = |address: IpAddr| {
+        proxy.broker().is_ok_and(|broker| {
+            let trusted = &broker.acl().settings().trusted_proxies;
+            trusted.is_empty() || trusted.iter().any(|network| network.contains(address.to_canonical()))
+        })
+    };
+    let first =
+        tokio::time::timeout(OPENING_LIMIT, first_bytes(&mut stream, &mut ends.remote, &is_proxy)).await??;
     match first.first() {
         None => Ok(()),
         // In a box of its own, because connections without TLS need a tenth of the room.
@@ -251,83 +252,6 @@ async fn connect(
             stream.write_all(answer.as_bytes()).await?;
             stream.shutdown().await
         }
-    }
-}
-
-/// Reads the first bytes behind a load balancer's header, whose address of the client replaces `remote`; none when the
-/// client has gone.
-async fn first_bytes(stream: &mut TcpStream, remote: &mut SocketAddr) -> io::Result<BytesMut> {
-    let mut bytes = BytesMut::with_capacity(FIRST_BYTES);
-    loop {
-        match forwarded::beginning(&bytes) {
-            Beginning::Header(length, source) => {
-                bytes.advance(length);
-                *remote = source.unwrap_or(*remote);
-                // The client's own first bytes may have come with it.
-                continue;
-            }
-            Beginning::Broken => return Err(io::Error::other("malformed PROXY protocol header")),
-            Beginning::Plain if !bytes.is_empty() => return Ok(bytes),
-            Beginning::Incomplete | Beginning::Plain => {}
-        }
-        if stream.read_buf(&mut bytes).await? == 0 {
-            return Ok(BytesMut::new());
-        }
-    }
-}
-
-/// A connection whose first bytes were read to see what it speaks.
-struct Begun {
-    first: BytesMut,
-    stream: TcpStream,
-}
-
-impl AsyncRead for Begun {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        into: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        if self.first.is_empty() {
-            return Pin::new(&mut self.stream).poll_read(context, into);
-        }
-        let length = self.first.len().min(into.remaining());
-        into.put_slice(&self.first.split_to(length));
-        if self.first.is_empty() {
-            // Gives the memory back.
-            self.first = BytesMut::new();
-        }
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl AsyncWrite for Begun {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        pieces: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, pieces)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }
 

@@ -128,9 +128,8 @@ pub(super) fn serve_with(
                     () = token.cancelled() => return,
                 };
                 let Ok(Ok((stream, is_encrypted))) = opened else { return };
-                let enforcing = tls.filter(|tls| tls.is_enforcing() && !is_encrypted);
                 let stream = Patient { stream, stall: None, heard: false, client };
-                converse(stream, app, enforcing, Arc::new(place), token.cancelled()).await;
+                converse(stream, app, (tls, is_encrypted), Arc::new(place), token.cancelled()).await;
             });
         }
     });
@@ -167,6 +166,17 @@ async fn open(
 /// Where a request comes from.
 #[derive(Clone, Copy)]
 pub(super) struct Remote(pub(super) SocketAddr);
+
+/// Marks a request that came over TLS. A foreign page cannot use a host that the certificate names for DNS rebinding.
+#[derive(Clone)]
+pub(super) struct Encrypted(Arc<ServerTls>);
+
+impl Encrypted {
+    /// Says whether a request came over TLS, with a certificate for `host`.
+    pub(super) fn certifies(request: &Request, host: &str) -> bool {
+        request.extensions().get::<Self>().is_some_and(|Self(tls)| tls.names_host(host))
+    }
+}
 
 /// The connections that are open.
 #[derive(Default)]
@@ -357,17 +367,18 @@ async fn read_body(head: &Parts, body: Body, bytes_max: usize) -> Result<Bytes, 
 }
 
 /// Answers the requests of one connection until it ends, stalls, has to give up its place, or `cancelled` resolves.
-/// `enforcing` is given for a plaintext connection to a server that enforces TLS.
 async fn converse(
     stream: Patient,
     app: Router,
-    enforcing: Option<Arc<ServerTls>>,
+    (tls, is_encrypted): (Option<Arc<ServerTls>>, bool),
     place: Arc<Place>,
     cancelled: impl Future<Output = ()>,
 ) {
     let leave = place.leave.clone();
     let app = TowerToHyperService::new(app);
     let remote = stream.client.remote;
+    let encrypted = tls.clone().filter(|_| is_encrypted).map(Encrypted);
+    let enforcing = tls.filter(|tls| tls.is_enforcing() && !is_encrypted);
     let answer = service_fn(move |mut request: hyper::Request<hyper::body::Incoming>| {
         if let Some(tls) = enforcing.as_ref().filter(|_| !PLAINTEXT_PROBES.contains(&request.uri().path())) {
             tls.log_plaintext(Protocol::Http1, remote);
@@ -376,6 +387,9 @@ async fn converse(
         }
         request.extensions_mut().insert(place.clone());
         request.extensions_mut().insert(Remote(remote));
+        if let Some(encrypted) = encrypted.clone() {
+            request.extensions_mut().insert(encrypted);
+        }
         Either::Right(app.call(request))
     });
     let io = TokioIo::new(stream);

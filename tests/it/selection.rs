@@ -35,7 +35,7 @@ const COMMANDS: [(&str, &str); 21] = [
     ("mqadmin topicList", "marked"),
 ];
 /// The same for commands that are checked apart from the table.
-const OTHERS: [&str; 3] = ["stop", "record", "bench"];
+const OTHERS: [&str; 4] = ["stop", "record", "bench", "tls"];
 /// Commands that start a server or need none.
 const WITHOUT_SERVER: [&str; 7] = ["start", "namesrv", "run", "demo", "store", "completions", "man"];
 

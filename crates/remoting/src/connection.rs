@@ -79,6 +79,8 @@ pub struct Connection<S> {
     write: WriteQueue,
     /// Whether nothing has been handled yet, so that the first bytes may be a load balancer's header or TLS.
     fresh: bool,
+    /// Whether a load balancer's header has been read. A second one could be the client's own.
+    is_forwarded: bool,
     tls: Option<Box<Tls>>,
     /// Tells the owner of a connection that we opened why TLS ended it.
     tls_failure: Option<Arc<OnceLock<String>>>,
@@ -129,6 +131,7 @@ pub fn open<S: Service>(
         share: Share::default(),
         write: WriteQueue::new(answer_bytes_max),
         fresh: false,
+        is_forwarded: false,
         tls: None,
         tls_failure: None,
     };
@@ -276,7 +279,11 @@ impl<S: Service> Connection<S> {
         match forwarded::beginning(&self.read) {
             Beginning::Incomplete => return Ok(false),
             Beginning::Broken => return Err(invalid("malformed PROXY protocol header")),
+            Beginning::Header(..) if self.is_forwarded => {
+                return Err(invalid("more than one PROXY protocol header"));
+            }
             Beginning::Header(length, source) => {
+                self.is_forwarded = true;
                 self.read.advance(length);
                 if let Some(source) = source {
                     tracing::debug!(target: "rmq_lite::remoting::connection", peer = %self.peer.address(), %source, "connection forwarded by a load balancer");

@@ -61,6 +61,8 @@ pub struct ClientSettings {
 pub struct ClientTls {
     pub(crate) trust: Option<Arc<Trust>>,
     pub(crate) identity: Option<Arc<CertifiedKey>>,
+    /// Whether a person chose the host, so that the certificate must name it.
+    pub(crate) checks_host: bool,
 }
 
 impl ClientTls {
@@ -79,6 +81,7 @@ impl ClientTls {
         Ok(Self {
             trust: authorities.map(|authorities| Trust::new(authorities, Vec::new())),
             identity: files.as_ref().map(PairFiles::load).transpose()?,
+            checks_host: true,
         })
     }
 
@@ -86,7 +89,7 @@ impl ClientTls {
     /// directory's CA, the client has a certificate from it, which that server accepts.
     pub fn local(data_dir: &Path) -> Result<Self, Error> {
         let identity = Authority::open(data_dir)?.map(|authority| authority.issue("rmq-lite command", &[]));
-        Ok(Self { trust: None, identity })
+        Ok(Self { trust: None, identity, checks_host: false })
     }
 
     /// Performs the handshake on a stream that is connected to `address`, a `host:port`.
@@ -113,8 +116,10 @@ impl ClientTls {
     }
 
     pub(crate) fn connector(&self, protocol: Protocol) -> TlsConnector {
-        let verifier =
-            Verifier { checks_host: protocol != Protocol::Remoting, ..Verifier::new(self.trust.clone()) };
+        let verifier = Verifier {
+            checks_host: self.checks_host && protocol != Protocol::Remoting,
+            ..Verifier::new(self.trust.clone())
+        };
         let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
             .with_safe_default_protocol_versions()
             .expect("the provider supports the default versions")

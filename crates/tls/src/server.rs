@@ -15,8 +15,9 @@ use parking_lot::Mutex;
 use rmq_lite_system::lifecycle::{blocking, spawn_blocking};
 use rmq_lite_system::os;
 use rustls::ServerConfig;
+use rustls::client::verify_server_name;
 use rustls::pki_types::{ServerName, UnixTime};
-use rustls::server::NoServerSessionStorage;
+use rustls::server::{NoServerSessionStorage, ParsedCertificate};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
@@ -133,6 +134,14 @@ impl ServerTls {
         Ok(self.active().configs[protocol as usize].clone())
     }
 
+    /// Says whether the served certificate is valid for a host name.
+    pub fn names_host(&self, host: &str) -> bool {
+        let active = self.active();
+        let (certificate, host) =
+            (ParsedCertificate::try_from(&active.pair.cert[0]), ServerName::try_from(host));
+        matches!((certificate, host), (Ok(certificate), Ok(host)) if verify_server_name(&certificate, &host).is_ok())
+    }
+
     /// Returns the TLS of the server's own remoting calls; `None` if they are plaintext.
     pub fn client(&self) -> Option<ClientTls> {
         self.settings.encrypts_outgoing.then(|| self.active().outgoing.clone())
@@ -145,8 +154,11 @@ impl ServerTls {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let active = self.active();
-        let client =
-            ClientTls { trust: verifies.then(|| active.peers.clone()), identity: Some(active.pair.clone()) };
+        let client = ClientTls {
+            trust: verifies.then(|| active.peers.clone()),
+            identity: Some(active.pair.clone()),
+            checks_host: false,
+        };
         let unchecked_host = ServerName::from(IpAddr::from(Ipv4Addr::UNSPECIFIED));
         let handshake = client.connector(Protocol::Remoting).connect(unchecked_host, stream);
         let connected =
@@ -289,6 +301,7 @@ impl ServerTls {
             outgoing: ClientTls {
                 trust: sources.outgoing_ca.is_some().then(|| trust(&[&sources.outgoing_ca])),
                 identity: Some(identity.clone()),
+                checks_host: false,
             },
             peers: trust(&[&sources.client_ca, &sources.outgoing_ca]),
             pair: pair.clone(),
