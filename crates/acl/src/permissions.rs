@@ -3,7 +3,9 @@
 //!
 //! A request that names a message by its log offset needs the permission for that message's real topic, whatever topic it names.
 
-use rmq_lite_protocol::name::{RETRY_PREFIX, TRANS_CHECK_MAX_TIME_TOPIC, is_sending_forbidden, normal_topic};
+use rmq_lite_protocol::name::{
+    RETRY_PREFIX, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, is_sending_forbidden, normal_topic,
+};
 use rmq_lite_protocol::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupList};
 use rmq_lite_protocol::wire::body::heartbeat::{CheckClientRequestBody, HeartbeatData};
 use rmq_lite_protocol::wire::body::lock::LockBatchRequestBody;
@@ -248,17 +250,31 @@ pub fn of_message(
     visit(Need::topic(if group.is_empty() { topic } else { normal_topic(topic, group) }, actions))
 }
 
+/// Visits the groups and topics in the header. The order decides which one a denial names, and is Apache's.
 fn named(command: &Command, actions: Actions, visit: Visit<'_>) -> Result<(), Denial> {
-    for (field, value) in command.fields.iter().filter(|(_, value)| !value.is_empty()) {
-        let list = |separator| value.split(separator).map(str::trim).filter(|name| !name.is_empty());
-        match field {
-            "topic" => visit(Need::topic(value, actions))?,
-            "topicList" => list(';').try_for_each(|topic| visit(Need::topic(topic, actions)))?,
-            "consumerGroup" | "group" | "groupName" | "srcGroup" | "destGroup" | "compareGroup" => {
-                visit(Need::group(value, actions))?;
+    let topic_is_first = matches!(
+        command.code,
+        PULL_MESSAGE | LITE_PULL_MESSAGE | QUERY_CONSUMER_OFFSET | UPDATE_CONSUMER_OFFSET
+    );
+    for wants_topics in [topic_is_first, !topic_is_first] {
+        for (field, value) in command.fields.iter().filter(|(_, value)| !value.is_empty()) {
+            let list = |separator| value.split(separator).map(str::trim).filter(|name| !name.is_empty());
+            match (field, wants_topics) {
+                // The answer to a transaction check repeats the topic in which the message waits.
+                ("topic", true) if command.code == END_TRANSACTION && value == TRANS_HALF_TOPIC => {}
+                ("topic", true) => visit(Need::topic(value, actions))?,
+                ("topicList", true) => list(';').try_for_each(|topic| visit(Need::topic(topic, actions)))?,
+                (
+                    "consumerGroup" | "group" | "groupName" | "srcGroup" | "destGroup" | "compareGroup",
+                    false,
+                ) => {
+                    visit(Need::group(value, actions))?;
+                }
+                ("filterGroups", false) => {
+                    list(',').try_for_each(|group| visit(Need::group(group, actions)))?
+                }
+                _ => {}
             }
-            "filterGroups" => list(',').try_for_each(|group| visit(Need::group(group, actions)))?,
-            _ => {}
         }
     }
     Ok(())
