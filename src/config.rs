@@ -178,7 +178,7 @@ pub type NextStart = Arc<dyn Fn(&Path, &[u8]) -> Result<(), String> + Send + Syn
 struct Files<'a>(Option<(&'a Path, &'a [u8])>);
 
 /// What other machines may change over HTTP. On the server's own everybody may. On a server that other machines reach,
-/// [`WebChanges::Allowed`] becomes [`WebChanges::Refused`].
+/// [`WebChanges::Allowed`] becomes [`WebChanges::Refused`], unless access control is on.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub enum WebChanges {
     /// Everything.
@@ -290,7 +290,12 @@ impl Settings {
             _ => None,
         };
         let mut web_changes = choices.web_changes.clone();
-        if web_port.is_some() && !bind.is_loopback() && web_changes == WebChanges::Allowed {
+        // With access control, policies decide instead; `web::guard` applies this rule until there is a user.
+        let has_acl = || {
+            let acl = access::acl_settings(&broker, &choices.environment, choices.config_file.as_deref());
+            acl.is_ok_and(|acl| acl.authenticates)
+        };
+        if web_port.is_some() && !bind.is_loopback() && web_changes == WebChanges::Allowed && !has_acl() {
             web_changes = WebChanges::Refused;
             warnings.push(format!(
                 "listening on {bind} without `--web-token`: the console and the HTTP API are read-only for other machines"

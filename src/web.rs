@@ -2,18 +2,19 @@
 //!
 //! Serves `/healthz` (the process answers), `/readyz` (it takes messages; while a store recovers: how far that is),
 //! `/metrics`, [JSON](api) below `/api/v1/`, and the files of the console. [`guard`] keeps pages of other origins away,
-//! [`connection`] bounds what a peer can hold, and [`control`] is how handlers change the process. [`health`] and
+//! [`access`] checks credentials, [`connection`] bounds what a peer can hold, and [`control`] is how handlers change the process. [`health`] and
 //! [`history`] describe its brokers now and over the last hour.
 
 use std::sync::Arc;
 
 use axum::extract::State;
-use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
+use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Json, Router, middleware};
 use rmq_lite_admin::Problem;
+use rmq_lite_admin::access::FindAcl;
 use rmq_lite_text::{CodedText, coded};
 use rmq_lite_tls::ServerTls;
 use serde::Serialize;
@@ -25,6 +26,7 @@ use crate::lifecycle::{Lifecycle, spawn_blocking};
 use crate::metrics;
 use crate::remoting::Purpose;
 
+mod access;
 pub(crate) mod api;
 mod assets;
 mod connection;
@@ -39,6 +41,8 @@ mod state;
 #[cfg(test)]
 mod tests;
 
+#[cfg(feature = "cli")]
+pub(crate) use access::require_token;
 pub use control::{Brokers, ClockAdvanceReport as Travelled, Which};
 pub(crate) use control::{ClockAdvanceReport, Control, Outcome, no_broker};
 use guard::Names;
@@ -166,30 +170,38 @@ pub(crate) fn serve_page(
         .nest("/api/v1", api)
         .fallback(assets::file)
         .method_not_allowed_fallback(unknown_method);
-    connection::serve(socket, guarded(router, changes, names), Arc::new(|_, _, _| ()), life);
+    connection::serve(
+        socket,
+        guarded(router, Box::new(|| None), changes, names),
+        Arc::new(|_, _, _| ()),
+        life,
+    );
     Ok(())
 }
 
 /// Puts the checks of every request around what is served.
-fn guarded(router: Router, changes: WebChanges, names: Names) -> Router {
+fn guarded(router: Router, find_acl: FindAcl, changes: WebChanges, names: Names) -> Router {
+    let gate = access::gate(find_acl, &changes);
     router
         .layer(middleware::from_fn(connection::whole))
         .layer(middleware::from_fn_with_state(SeedPermits::default(), seed_permit::acquire))
         .layer(middleware::from_fn_with_state(changes, guard::changes))
+        .layer(middleware::from_fn_with_state(gate, access::authenticate))
         .layer(middleware::from_fn_with_state(names, guard::guard))
 }
 
 fn router(state: Arc<AppState>, history: Arc<History>, names: Names) -> Router {
-    let changes = state.changes.clone();
+    let (changes, control) = (state.changes.clone(), state.control());
+    let scrape = get(scrape).route_layer(Extension(Arc::new(Semaphore::new(SCRAPES_MAX))));
     let router = Router::new()
         .route("/healthz", get(alive))
         .route("/readyz", get(readyz))
-        .route("/metrics", get(scrape).route_layer(Extension(Arc::new(Semaphore::new(SCRAPES_MAX)))))
+        .route("/metrics", api::checked(&Method::GET, "/metrics", scrape))
         .nest("/api/v1", api::router(state.clone()).layer(Extension(history)))
         .fallback(assets::file)
         .method_not_allowed_fallback(unknown_method)
         .with_state(state);
-    guarded(router, changes, names)
+    guarded(router, Box::new(move || control.acl()), changes, names)
 }
 
 async fn unknown_method() -> Problem {

@@ -13,7 +13,7 @@ use super::pop::order::BlockedQueue;
 #[derive(Debug, Hash, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct QueueLock {
-    pub(super) group: String,
+    pub(crate) group: String,
     pub(super) topic: String,
     pub(super) queue_id: i32,
     /// The client that holds the queue. For POP consumption, this is its address if it is not a registered consumer, and

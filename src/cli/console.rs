@@ -79,7 +79,9 @@ pub(super) async fn console(args: ConsoleArgs, target: &Target) -> anyhow::Resul
     let socket =
         socket.with_context(|| format!("cannot listen on {address} (choose another port with --port)"))?;
     let at = socket.local_addr()?;
-    web::serve_page(socket, web::api::remote::router(&name_servers), changes, args.advertise, &life)?;
+    let api = web::api::remote::router(&name_servers);
+    let api = if user.is_some() { web::require_token(api, &changes) } else { api };
+    web::serve_page(socket, api, changes, args.advertise, &life)?;
     println!("Serving the console for {name_servers} at http://{at}");
     if let Some(user) = user {
         println!(

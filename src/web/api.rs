@@ -1,16 +1,16 @@
 //! `/api/v1`: JSON about the server, its topics and its consumer groups, and what can be done over HTTP.
 //!
 //! Each resource is one file: its operations, their handlers and the types of their JSON. To add one, write such a
-//! file and list it in [`all`]. Errors are answered as a [`Problem`].
+//! file, list it in [`all`], and give each operation a row in [`permissions`]. Errors are answered as a [`Problem`].
 //! The broker's state is read on a thread that may block, so that a server with many topics keeps answering its
 //! clients. The figures of one answer may be a few messages apart.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use axum::extract::State;
-use axum::http::StatusCode;
+use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
+use axum::http::{Method, StatusCode};
 use axum::middleware;
 use axum::routing::get;
 use axum::{Extension, Json, Router};
@@ -20,11 +20,13 @@ use super::{AppState, no_broker, read, unknown_method};
 use crate::broker::{Broker, topic};
 use crate::remoting::{Call, Peer};
 use crate::wire::code::LanguageCode;
+use rmq_lite_admin::access::Principal;
 use rmq_lite_admin::{Admin, Problem};
 use rmq_lite_text::coded;
 
 mod admin;
 mod changes;
+mod check;
 pub(crate) mod clock;
 mod conditions;
 mod dead_letters;
@@ -37,6 +39,7 @@ mod idle;
 pub(crate) mod lesson;
 mod local;
 mod locks;
+pub(super) mod permissions;
 pub(crate) mod remote;
 pub(crate) mod replication;
 mod request_body;
@@ -44,11 +47,15 @@ mod requests;
 pub(crate) mod reset;
 pub(crate) mod resource;
 mod server_only;
+mod session;
 mod snapshots;
 mod stored_messages;
 mod timeline;
+mod users;
+mod visible;
 mod waiting;
 
+pub(super) use check::checked;
 pub(crate) use faults::{FaultRequest, read_faults};
 pub(super) use request_body::changes_are_json;
 
@@ -75,19 +82,26 @@ pub(super) fn all() -> Resource {
         faults::resource(),
         history::resource(),
         doctor::resource(),
+        session::resource(),
+        users::resource(),
         lesson::resource(),
     ];
     resources.into_iter().fold(Resource::new(), Resource::and)
 }
 
 type Shared = State<Arc<AppState>>;
+/// Who sent the request.
+type Caller = Extension<Principal>;
 type JsonResult<T> = Result<Json<T>, Problem>;
 
 pub(super) fn router(state: Arc<AppState>) -> Router<Arc<AppState>> {
-    let admin = Admin::new(Arc::new(local::LocalBackend(state)));
+    let admin = Arc::new(Admin::new(Arc::new(local::LocalBackend(state.clone(), Principal::unchecked()))));
     // Only for methods that the path knows, so that a wrong method is answered with 405 first.
-    let all = all().into_router(|route| route.route_layer(middleware::from_fn(changes_are_json)));
-    all.route("/openapi.json", get(async || ([(CONTENT_TYPE, "application/json")], OPENAPI)))
+    let all = all().into_router(|operation, route| {
+        checked(&operation.method, operation.path, route).route_layer(middleware::from_fn(changes_are_json))
+    });
+    let openapi = get(async || ([(CONTENT_TYPE, "application/json")], OPENAPI));
+    all.route("/openapi.json", checked(&Method::GET, "/openapi.json", openapi))
         .fallback(async || {
             Problem::not_found(coded!(
                 "resource-not-found",
@@ -95,8 +109,20 @@ pub(super) fn router(state: Arc<AppState>) -> Router<Arc<AppState>> {
             ))
         })
         .method_not_allowed_fallback(unknown_method)
-        .layer(Extension(Arc::new(admin)))
+        .layer(middleware::map_request_with_state((state, admin), with_admin))
         .layer(middleware::from_fn_with_state(changes::Writes::default(), changes::count_writes))
+}
+
+/// Gives a request the [`Admin`] for its principal.
+async fn with_admin(
+    State((state, admin)): State<(Arc<AppState>, Arc<Admin>)>,
+    mut request: Request,
+) -> Request {
+    if let Some(principal) = request.extensions().get::<Principal>().cloned() {
+        let backend = Arc::new(local::LocalBackend(state, principal.clone()));
+        request.extensions_mut().insert(Arc::new(admin.for_principal(principal, backend)));
+    }
+    request
 }
 
 /// The description of everything that the port answers; `contract.rs` generates it.

@@ -20,7 +20,9 @@ use axum::response::{IntoResponse, Response};
 use super::assets::{IMPORT_MAP_SHA256, SHELL_STYLE_SHA256};
 use super::connection::Remote;
 use crate::config::WebChanges;
+use rmq_lite_acl::Protection;
 use rmq_lite_admin::Problem;
+use rmq_lite_admin::access::Principal;
 use rmq_lite_text::coded;
 
 /// Answered under any name: they say only "alive" and "ready", and probes choose their own Host.
@@ -28,6 +30,9 @@ const UNDER_ANY_NAME: [&str; 2] = ["/healthz", "/readyz"];
 
 /// Calls below `/api/v1` that change nothing, and use POST only for their body.
 const READING_POSTS: [&str; 3] = ["/await", "/expect", "/idle"];
+
+/// Where users sign in and out.
+pub(super) const SESSION_PATH: &str = "/api/v1/session";
 
 /// The names under which the server may be asked.
 #[derive(Clone, Debug)]
@@ -155,6 +160,14 @@ pub(super) fn is_read(method: &Method, path: &str) -> bool {
 /// Refuses what another machine may not change.
 pub(super) async fn changes(State(changes): State<WebChanges>, request: Request, next: Next) -> Response {
     let remote = request.extensions().get::<Remote>().map(|Remote(address)| *address);
+    let protection = request.extensions().get::<Principal>().map_or(Protection::Off, Principal::protection);
+    let changes = match (protection, changes) {
+        (Protection::On, WebChanges::Refused) if request.uri().path() != SESSION_PATH => WebChanges::Refused,
+        // The user's policies decide.
+        (Protection::On, _) => WebChanges::Allowed,
+        (Protection::NoUsers, WebChanges::Allowed) => WebChanges::Refused,
+        (_, changes) => changes,
+    };
     match refusal(&changes, &request, remote) {
         Some(problem) => problem.into_response(),
         None => next.run(request).await,

@@ -198,6 +198,10 @@ async fn every_operation_matches_the_openapi_document() {
     let mut described = BTreeSet::new();
     for (path, operations) in checker.document["paths"].as_object().unwrap().clone() {
         let target = path.trim_start_matches("/api/v1");
+        // These need access control; `security/web/users.rs` validates them.
+        if ["/session", "/acl", "/acl/denials"].contains(&target) || target.starts_with("/acl/users") {
+            continue;
+        }
         described.extend(
             operations.as_object().unwrap().keys().map(|it| format!("{} {target}", it.to_uppercase())),
         );

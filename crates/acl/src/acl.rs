@@ -11,7 +11,7 @@ use rmq_lite_text::CodedText;
 
 use crate::audit::Audit;
 use crate::policy::Need;
-use crate::rules::{Member, Origin, Rules, Verdict};
+use crate::rules::{Member, Origin, Rules, UserVersion, Verdict};
 use crate::settings::{Fingerprint, Settings};
 use crate::user::{self, User, UserType, Users};
 
@@ -116,6 +116,12 @@ impl Acl {
 
     pub fn user(&self, name: &str) -> Option<(Arc<User>, Origin)> {
         self.rules.load().members.get(name).map(|it| (it.user.clone(), it.origin.clone()))
+    }
+
+    pub fn version_of(&self, name: &str) -> Option<UserVersion> {
+        let rules = self.rules.load();
+        let member = if name == user::LOCAL_USER { Some(&self.local) } else { rules.members.get(name) };
+        member.cloned().map(UserVersion)
     }
 
     /// Says what the user's policies decide, whether or not they are applied.

@@ -101,6 +101,8 @@ pub(crate) struct Member {
     pub(crate) account: Option<Arc<Account>>,
     pub(crate) key: Option<Key>,
     index: Index,
+    /// Passed on from change to change for as long as the user stays enabled and keeps its password.
+    credentials_id: Arc<()>,
 }
 
 impl Member {
@@ -108,6 +110,7 @@ impl Member {
         Self {
             key: user.password.as_ref().map(Key::new),
             index: Index::of(&user.policies),
+            credentials_id: Arc::default(),
             user,
             origin,
             account,
@@ -138,6 +141,23 @@ impl Member {
     }
 }
 
+/// A user at one moment, by which a session or a stream notices changes.
+#[derive(Clone)]
+pub struct UserVersion(pub(crate) Arc<Member>);
+
+impl UserVersion {
+    /// Says whether the user has existed, been enabled and had the same password since `earlier`, a version from the same broker.
+    pub fn keeps_credentials_of(&self, earlier: &Self) -> bool {
+        Arc::ptr_eq(&self.0.credentials_id, &earlier.0.credentials_id)
+    }
+
+    /// Says whether both are the same user with the same policies.
+    pub fn has_permissions_of(&self, other: &Self) -> bool {
+        let account = |version: &Self| version.0.account.as_ref().map(Arc::as_ptr);
+        Arc::ptr_eq(&self.0, &other.0) || (self.0.user == other.0.user && account(self) == account(other))
+    }
+}
+
 /// Replaced as a whole at each change, so that checks take no lock.
 #[derive(Default)]
 pub(crate) struct Rules {
@@ -156,11 +176,13 @@ impl Rules {
             let is_same = |former: &&Arc<Member>| {
                 Arc::ptr_eq(&former.user, &user) && former.origin == origin && former.account.is_none()
             };
-            let former = self.members.get(&user.name).filter(is_same).cloned();
-            members.insert(
-                user.name.clone(),
-                former.unwrap_or_else(|| Arc::new(Member::new(user, origin, account))),
-            );
+            let former = self.members.get(&user.name);
+            let member = former.filter(is_same).cloned().unwrap_or_else(|| {
+                let kept = former.filter(|former| user.enabled && former.user.password == user.password);
+                let credentials_id = kept.map(|former| former.credentials_id.clone()).unwrap_or_default();
+                Arc::new(Member { credentials_id, ..Member::new(user, origin, account) })
+            });
+            members.insert(member.user.name.clone(), member);
         };
         for user in stored.values().filter(|user| !configured.users.contains_key(&user.name)) {
             add(user.clone(), Origin::Stored, None);

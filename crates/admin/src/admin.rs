@@ -5,15 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use rmq_lite_acl::{Actions, Protection};
 use rmq_lite_system::lifecycle::spawn_blocking;
 use rmq_lite_text::coded;
 
+use crate::access::Principal;
 use crate::backend::{Access, Backend, QueueState, View};
 use crate::errors::check_count;
 use crate::list::{List, ListQuery, Rates, Row};
 use crate::model::{
-    ClientRole, ClusterState, ConnectedClient, ConsumeResult, DeletedTopic, Membership, Overview,
-    RunningClient, Topic, TopicDetail, TopicRequest, Totals,
+    BrokerState, ClientRole, ClusterState, ConnectedClient, ConsumeResult, DeletedTopic, Group, Membership,
+    Overview, RunningClient, StoreState, Topic, TopicDetail, TopicRequest, Totals,
 };
 use crate::problem::Problem;
 use crate::report;
@@ -27,6 +29,8 @@ pub use messages::parse_messages;
 /// Applies one set of rules to any backend. The figures of one response may be a few messages apart.
 pub struct Admin {
     backend: Arc<dyn Backend>,
+    /// Lists and totals have only what this principal may see.
+    principal: Principal,
     topic_rates: Arc<Rates>,
     group_rates: Arc<Rates>,
     dead_letter_rates: Arc<Rates>,
@@ -40,9 +44,22 @@ impl Admin {
     pub fn new(backend: Arc<dyn Backend>) -> Self {
         Self {
             backend,
+            principal: Principal::unchecked(),
             topic_rates: Arc::default(),
             group_rates: Arc::default(),
             dead_letter_rates: Arc::default(),
+        }
+    }
+
+    /// Returns the interface for one request, whose lists are filtered. The caller checks the permission of each operation.
+    #[must_use]
+    pub fn for_principal(&self, principal: Principal, backend: Arc<dyn Backend>) -> Self {
+        Self {
+            backend,
+            principal,
+            topic_rates: self.topic_rates.clone(),
+            group_rates: self.group_rates.clone(),
+            dead_letter_rates: self.dead_letter_rates.clone(),
         }
     }
 
@@ -60,13 +77,14 @@ impl Admin {
     ) -> Result<Overview, Problem> {
         // The position comes first, so that the next response reports what happens while this one is read.
         let position = self.backend.position(since, wait).await?;
-        let cluster = self.cluster().await?;
+        let (mut cluster, principal) = (self.cluster().await?, self.principal.clone());
         let lists = self.read(Access::Cached, move |view| {
-            let mut topics = report::topics(view);
+            let mut topics = listed(report::topics(view), &principal);
             if with_lists {
-                report::add_usage(view, &mut topics.iter_mut());
+                add_usage(view, &mut topics.iter_mut(), &principal);
             }
-            Ok((topics, report::groups(view), with_lists.then(|| report::dead_letters(view))))
+            let dead_letters = with_lists.then(|| listed(report::dead_letters(view), &principal));
+            Ok((topics, listed(report::groups(view), &principal), dead_letters))
         });
         let (topics, groups, dead_letters) = match lists.await {
             // No broker runs.
@@ -75,7 +93,11 @@ impl Admin {
             }
             lists => lists?,
         };
+        if !self.principal.allows_cluster(Actions::GET) {
+            cluster.broker = cluster.broker.map(|broker| without_figures(broker, &groups));
+        }
         Ok(Overview {
+            access: (self.principal.protection() != Protection::Off).then(|| self.principal.session()),
             position,
             cluster,
             totals: Totals::of(&topics, &groups),
@@ -87,18 +109,18 @@ impl Admin {
 
     /// Lists topics.
     pub async fn topics(&self, query: ListQuery) -> Result<List<Topic>, Problem> {
-        let rates = self.topic_rates.clone();
+        let (rates, principal) = (self.topic_rates.clone(), self.principal.clone());
         let list = self.read(Access::Cached, move |view| {
             let mut topics = report::topics(view);
             if matches!(query.sort.as_deref(), Some("group_count" | "lag" | "last_stored_ms")) {
-                report::add_usage(view, &mut topics.iter_mut());
-                return query.select(topics, &rates);
+                add_usage(view, &mut topics.iter_mut(), &principal);
+                return query.select(topics, &rates, &principal);
             }
-            let mut list = query.select(topics, &rates)?;
+            let mut list = query.select(topics, &rates, &principal)?;
             match &mut list {
-                List::Rows(rows) => report::add_usage(view, &mut rows.iter_mut()),
+                List::Rows(rows) => add_usage(view, &mut rows.iter_mut(), &principal),
                 List::Page(page) => {
-                    report::add_usage(view, &mut page.rows.iter_mut().map(|rated| &mut rated.row));
+                    add_usage(view, &mut page.rows.iter_mut().map(|rated| &mut rated.row), &principal);
                 }
             }
             Ok(list)
@@ -108,7 +130,10 @@ impl Admin {
 
     /// Returns a topic with its queues and the groups that read it.
     pub async fn topic(&self, topic: &str) -> Result<TopicDetail, Problem> {
-        self.find(topic, report::topic_detail).await
+        let mut detail = self.find(topic, report::topic_detail).await?;
+        detail.groups.retain(|reader| shows_reader(&self.principal, topic, &reader.group));
+        detail.topic.first_groups.retain(|group| shows_reader(&self.principal, topic, group));
+        Ok(detail)
     }
 
     /// Creates or changes a topic, and returns when a NameServer knows of it.
@@ -169,7 +194,8 @@ impl Admin {
         rates: Arc<Rates>,
         rows: fn(&dyn View) -> Vec<R>,
     ) -> Result<List<R>, Problem> {
-        self.read(Access::Cached, move |view| query.select(rows(view), &rates)).await
+        let principal = self.principal.clone();
+        self.read(Access::Cached, move |view| query.select(rows(view), &rates, &principal)).await
     }
 
     /// Reads one topic or group. A name that a cached view lacks may be new, so it is looked up once more.
@@ -211,5 +237,38 @@ impl Admin {
                 coded!("handler-failed", "internal error while reading; see the server's log"),
             )
         })?
+    }
+}
+
+fn listed<R: Row>(mut rows: Vec<R>, principal: &Principal) -> Vec<R> {
+    rows.retain(|row| row.is_listed_for(principal));
+    rows
+}
+
+/// A principal that may read a topic's messages also sees who consumes them, as in their timelines.
+fn shows_reader(principal: &Principal, topic: &str, group: &str) -> bool {
+    principal.reads_topic(topic) || principal.lists_group(group)
+}
+
+fn add_usage(view: &dyn View, topics: &mut dyn Iterator<Item = &mut Topic>, principal: &Principal) {
+    let mut topics: Vec<&mut Topic> = topics.collect();
+    report::add_usage(view, &mut topics.iter_mut().map(|topic| &mut **topic));
+    for Topic { name, first_groups, .. } in topics {
+        first_groups.retain(|group| shows_reader(principal, name, group));
+    }
+}
+
+/// Leaves out what `GET_BROKER_RUNTIME_INFO` would report. Only the consumers of `groups` count as clients.
+fn without_figures(broker: BrokerState, groups: &[Group]) -> BrokerState {
+    BrokerState {
+        producers: 0,
+        consumers: groups.iter().map(|group| group.members).sum(),
+        held_pulls: None,
+        messages_in: None,
+        messages_out: None,
+        bytes_in: None,
+        bytes_out: None,
+        store: StoreState::default(),
+        ..broker
     }
 }

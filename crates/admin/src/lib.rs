@@ -3,6 +3,7 @@
 //! The HTTP API, `rmq-lite console` and the terminal commands call [`Admin`]. It applies the rules to a [`backend::Backend`]:
 //! either the broker in the server's own process, or any cluster through [`remote::RemoteBackend`].
 
+pub mod access;
 mod admin;
 pub mod backend;
 pub mod errors;

@@ -13,6 +13,7 @@ use rmq_lite_system::clock::Clock;
 use rmq_lite_text::coded;
 use serde::{Deserialize, Serialize};
 
+use crate::access::Principal;
 use crate::errors::invalid_cursor;
 use crate::model::{DeadLetters, Group, GroupHealth, Topic, TopicKind, Totals};
 use crate::problem::Problem;
@@ -36,6 +37,9 @@ pub(crate) trait Row: Sized + 'static {
         std::iter::empty()
     }
 
+    /// Says whether the principal's lists have it.
+    fn is_listed_for(&self, principal: &Principal) -> bool;
+
     /// Says whether it belongs to the users and not to the broker.
     fn is_own(&self) -> bool;
 
@@ -54,6 +58,10 @@ impl Row for Topic {
 
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn is_listed_for(&self, principal: &Principal) -> bool {
+        principal.lists_topic(&self.name)
     }
 
     fn is_own(&self) -> bool {
@@ -86,6 +94,10 @@ impl Row for Group {
         self.topics.iter().map(|read| &*read.topic)
     }
 
+    fn is_listed_for(&self, principal: &Principal) -> bool {
+        principal.lists_group(&self.name)
+    }
+
     fn is_own(&self) -> bool {
         !self.system
     }
@@ -104,6 +116,10 @@ impl Row for DeadLetters {
 
     fn name(&self) -> &str {
         &self.group
+    }
+
+    fn is_listed_for(&self, principal: &Principal) -> bool {
+        principal.lists_dead_letters(&self.group)
     }
 
     fn is_own(&self) -> bool {
@@ -191,7 +207,12 @@ pub struct Rated<R> {
 
 impl ListQuery {
     /// Returns the requested rows; rejects an order or a cursor that the list does not have.
-    pub(crate) fn select<R: Row>(&self, mut all: Vec<R>, rates: &Rates) -> Result<List<R>, Problem> {
+    pub(crate) fn select<R: Row>(
+        &self,
+        mut all: Vec<R>,
+        rates: &Rates,
+        principal: &Principal,
+    ) -> Result<List<R>, Problem> {
         let sort = self.sort.as_deref().unwrap_or("name");
         let figure = R::FIGURES.iter().find(|(name, _)| *name == sort);
         if figure.is_none() && !["name", "rate"].contains(&sort) {
@@ -211,7 +232,7 @@ impl ListQuery {
             None if sort == "rate" => sample.rate(row).map_or(-1, |rate| (rate * 1000.0) as i64),
             None => 0,
         };
-        all.retain(|row| !self.own || row.is_own());
+        all.retain(|row| (!self.own || row.is_own()) && row.is_listed_for(principal));
         let total = all.len();
         let mut rows: Vec<(i64, R)> =
             all.into_iter().filter(|row| self.matches(row)).map(|row| (figure(&row), row)).collect();

@@ -4,6 +4,7 @@
 
 #![allow(missing_docs)] // fields that their names explain
 
+mod access;
 mod client;
 mod dead_letter;
 mod group;
@@ -12,6 +13,7 @@ mod message;
 mod overview;
 mod topic;
 
+pub use access::*;
 pub use client::*;
 pub use dead_letter::*;
 pub use group::*;

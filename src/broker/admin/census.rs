@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
 
+use rmq_lite_admin::access::Principal;
 use rmq_lite_admin::model::TopicKind;
 use serde::Serialize;
 
@@ -28,6 +29,17 @@ pub(crate) struct News {
     name: String,
     /// The group's current number of consumers, or its number of new dead letters.
     count: i64,
+}
+
+impl News {
+    /// Says whether the principal's lists have the topic or the group.
+    pub(crate) fn is_listed_for(&self, principal: &Principal) -> bool {
+        match self.what {
+            NewsKind::Made | NewsKind::Deleted => principal.lists_topic(&self.name),
+            NewsKind::Members => principal.lists_group(&self.name),
+            NewsKind::Dead => principal.lists_dead_letters(&self.name),
+        }
+    }
 }
 
 /// `made`: a topic was created. `deleted`: a topic was deleted. `members`: a group's consumers changed. `dead`: a group

@@ -5,7 +5,7 @@
 //! timers, which offer popped messages again, are left out. Apache has no counterpart.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeSet, BinaryHeap};
 use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
@@ -62,13 +62,13 @@ const POPPED: i32 = -1;
 pub struct PendingPage {
     max: usize,
     after: ListPosition,
-    topic: Option<String>,
+    topics: Option<BTreeSet<String>>,
 }
 
 impl PendingPage {
     /// Means at most `max` messages, for one topic or all, behind a [`Pending::next`]; `None` if `after` is no such text.
     pub fn new(max: usize, topic: Option<String>, after: Option<&str>) -> Option<Self> {
-        let first = Self { topic, ..Self::first(max) };
+        let first = Self { topics: topic.map(|topic| [topic].into()), ..Self::first(max) };
         let Some(after) = after else { return Some(first) };
         let mut parts = after.splitn(3, '_');
         let mut next = || parts.next().unwrap_or_default();
@@ -80,12 +80,17 @@ impl PendingPage {
         Some(Self { after, ..first })
     }
 
+    /// Limits a page that names no topic to these; `None` allows all.
+    pub(crate) fn or_topics(self, topics: Option<BTreeSet<String>>) -> Self {
+        Self { topics: self.topics.or(topics), ..self }
+    }
+
     fn first(max: usize) -> Self {
-        Self { max, after: ListPosition { due_ms: i64::MIN, level: 0, index: 0 }, topic: None }
+        Self { max, after: ListPosition { due_ms: i64::MIN, level: 0, index: 0 }, topics: None }
     }
 
     fn has(&self, message: &PendingMessage) -> bool {
-        self.topic.as_ref().is_none_or(|topic| *topic == message.topic)
+        self.topics.as_ref().is_none_or(|topics| topics.contains(&message.topic))
     }
 
     /// Fills the page from all wanted messages after its start, in order. It is short only at the end of the list.

@@ -3,7 +3,7 @@
 //! A [`Search`] is looked at again and again, and reads each message of its topic once. Of those that are not wanted it
 //! remembers the latest with the reason, so that a failed wait can say what came instead. Apache has no counterpart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -151,6 +151,8 @@ pub struct Search {
     /// The compiled expression of `wanted`.
     sql: Option<Arc<Filter>>,
     text: Option<TextSearch>,
+    /// The only topics that it may read.
+    topics: Option<BTreeSet<String>>,
     /// The state in which they are wanted, for this group or for any.
     state: MessageState,
     group: Option<String>,
@@ -201,6 +203,11 @@ impl Search {
     /// Adds a free-text search to the conditions.
     pub(crate) fn filter_by_text(&mut self, text: Option<&str>) {
         self.text = TextSearch::new(text);
+    }
+
+    /// Limits the search to these topics; `None` allows all.
+    pub(crate) fn filter_by_topics(&mut self, topics: Option<BTreeSet<String>>) {
+        self.topics = topics;
     }
 
     /// Looks for at most so many messages: the oldest, or with `back` the newest of those that are there at the first look,
@@ -319,7 +326,9 @@ impl Search {
         // What is stored from here on is left for the next look, because one queue is read before another: a message could
         // be found without an earlier one.
         let end = broker.store.dispatched_end();
-        let configs = topics_meant(broker, &topic);
+        let mut configs = topics_meant(broker, &topic);
+        configs
+            .retain(|config| self.topics.as_ref().is_none_or(|topics| topics.contains(&config.topic_name)));
         if configs.is_empty() {
             (self.has_newer, self.older) = (false, None);
             return;

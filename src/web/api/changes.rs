@@ -14,6 +14,7 @@ use axum::middleware::Next;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::{Stream, StreamExt as _, stream};
+use rmq_lite_admin::access::Principal;
 use serde::Serialize;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -91,8 +92,13 @@ fn fingerprint(state: impl Hash) -> u64 {
 }
 
 /// Begins with an event that calls everything old and has the last minute's news, and goes on while brokers stop and start.
-pub(super) fn listen(state: Arc<AppState>, writes: Writes, slot: OwnedSemaphorePermit) -> Response {
-    let watcher = Watcher { state, writes, seen: BTreeMap::new(), census: None, _slot: slot };
+pub(super) fn listen(
+    state: Arc<AppState>,
+    principal: Principal,
+    writes: Writes,
+    slot: OwnedSemaphorePermit,
+) -> Response {
+    let watcher = Watcher { state, principal, writes, seen: BTreeMap::new(), census: None, _slot: slot };
     Changed::respond(stream::unfold((watcher, Duration::ZERO), async |(mut watcher, mut pause)| {
         loop {
             tokio::time::sleep(pause).await;
@@ -110,6 +116,7 @@ pub(super) fn listen(state: Arc<AppState>, writes: Writes, slot: OwnedSemaphoreP
 /// The state that one listener has received.
 struct Watcher {
     state: Arc<AppState>,
+    principal: Principal,
     writes: Writes,
     /// Each subject's fingerprint, and when it is taken again.
     seen: BTreeMap<Subject, (u64, Deadline)>,
@@ -148,6 +155,7 @@ impl Watcher {
         if is_first && let (Some(broker), Some(census)) = (broker, &self.census) {
             news = census.last_minute(broker);
         }
+        news.retain(|one| one.is_listed_for(&self.principal));
         (!what.is_empty()).then(|| Changed { what, news, pause_ms: self.pause().as_millis() as u64 })
     }
 

@@ -27,7 +27,7 @@ pub(super) use self::responses::{Keep, Unwritten, respond};
 use self::responses::{evidence, read_limited};
 use super::extract::JsonBody;
 use super::resource::JSON;
-use super::{Resource, Shared, running_broker, with_evidence};
+use super::{Caller, Resource, Shared, running_broker, visible, with_evidence};
 use crate::broker::Broker;
 use crate::broker::diagnosis::Diagnosis;
 use crate::broker::doctor::{CodedFinding, Finding};
@@ -201,7 +201,11 @@ fn refuse_unknown(fields: &Unknown) -> Result<(), Problem> {
     )))
 }
 
-async fn until(State(state): Shared, JsonBody(request): JsonBody<AwaitRequest>) -> Result<Response, Problem> {
+async fn until(
+    State(state): Shared,
+    caller: Caller,
+    JsonBody(request): JsonBody<AwaitRequest>,
+) -> Result<Response, Problem> {
     refuse_unknown(&request.unknown)?;
     let count = request.count.unwrap_or(1);
     if !(1..=MESSAGES_MAX).contains(&count) {
@@ -224,7 +228,7 @@ async fn until(State(state): Shared, JsonBody(request): JsonBody<AwaitRequest>) 
     if wait.until(&deadline, GRACE, |matches| matches.count() >= count).await? {
         return wait.success(since).await;
     }
-    Err(read_limited(&EXPLAINERS, move || wait.timed_out(count, timeout)).await?)
+    Err(read_limited(&EXPLAINERS, move || wait.timed_out(&caller, count, timeout)).await?)
 }
 
 /// Returns the place in the log that an earlier answer gave; `name` is the field in which it comes back.
@@ -407,7 +411,7 @@ impl Wait {
     }
 
     /// Creates the problem for an `/await` that timed out. Reads the store, and may block.
-    fn timed_out(&self, wanted: usize, timeout: Duration) -> Problem {
+    fn timed_out(&self, caller: &Caller, wanted: usize, timeout: Duration) -> Problem {
         let (broker, search) = (&*self.broker, &self.matches.search);
         let (topic, group, (others, count)) = (search.topic(), search.group(), search.others());
         let open = self.matches.open(SHOWN_MAX);
@@ -437,7 +441,7 @@ impl Wait {
                 parts.push(format!("topic \"{topic}\" has {} {why}", messages(count as i64)));
             }
         }
-        let diagnosis = broker.diagnose(Some(topic), group);
+        let diagnosis = visible::diagnosis(broker.diagnose(Some(topic), group), caller);
         let diagnosis = if open.is_empty() { diagnosis.without_notes() } else { diagnosis };
         let text = coded!(
             "await-timed-out",
@@ -454,9 +458,10 @@ impl Wait {
     }
 
     /// Creates the problem for a failed `/expect`. Reads the store, and may block.
-    fn violated(&self, violations: Vec<String>) -> Problem {
+    fn violated(&self, caller: &Caller, violations: Vec<String>) -> Problem {
         let (broker, search) = (&*self.broker, &self.matches.search);
-        let diagnosis = broker.diagnose(Some(search.topic()), None).without_notes();
+        let diagnosis =
+            visible::diagnosis(broker.diagnose(Some(search.topic()), None).without_notes(), caller);
         let text = coded!(
             "expectation-failed",
             "{reasons}{diagnosis}",
@@ -554,6 +559,7 @@ impl ExpectRequest {
 
 async fn expect(
     State(state): Shared,
+    caller: Caller,
     JsonBody(request): JsonBody<ExpectRequest>,
 ) -> Result<Response, Problem> {
     refuse_unknown(&request.unknown)?;
@@ -606,5 +612,5 @@ async fn expect(
     if violations.is_empty() {
         return wait.success(since).await;
     }
-    Err(read_limited(&EXPLAINERS, move || wait.violated(violations)).await?)
+    Err(read_limited(&EXPLAINERS, move || wait.violated(&caller, violations)).await?)
 }

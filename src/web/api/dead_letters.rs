@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use axum::http::StatusCode;
+use rmq_lite_acl::permissions::sending_to;
 use rmq_lite_admin::Problem;
+use rmq_lite_admin::access::Principal;
 use rmq_lite_admin::backend::ResendProgress;
 use rmq_lite_admin::errors::{dead_letters_not_found, message_not_found};
 use rmq_lite_admin::model::{DeadLetterFilter, ResendRequest};
@@ -14,20 +16,30 @@ use crate::broker::message::search::{FoundMessage, MessageState, Wanted};
 use crate::broker::{Broker, name};
 use crate::store::PhysicalOffset;
 use crate::web::read;
+use crate::wire::message::{MessageRecord, property_name};
 
 pub(super) async fn resend(
     broker: Arc<Broker>,
+    principal: &Principal,
     group: &str,
     request: ResendRequest,
 ) -> Result<ResendProgress, Problem> {
     let ResendRequest { max, only_to_group, like, offset_ids } = request;
     let repeats = offset_ids.is_some();
+    // The dead letters are listed first, so that none is resent that arrives after the check.
+    let checked = (principal.is_restricted() && !only_to_group).then(|| principal.clone());
+    let like = like.or_else(|| checked.as_ref().map(|_| DeadLetterFilter::default()));
     let (matches, next) = match (offset_ids, like) {
         (Some(ids), _) => Some((find_named(broker.clone(), group, ids).await?, None)),
         (None, Some(filter)) => Some(find_open(broker.clone(), group, filter, max).await?),
         (None, None) => None,
     }
     .unzip();
+    if let Some((principal, letters)) = checked.zip(matches.clone()) {
+        let broker = broker.clone();
+        read(move || letters.iter().try_for_each(|letter| require_origin(&broker, &principal, *letter)))
+            .await??;
+    }
     let (name, max) = (group.to_owned(), max.unwrap_or(usize::MAX));
     let resent = read(move || match matches {
         Some(matches) => {
@@ -39,6 +51,14 @@ pub(super) async fn resend(
     let resent = resent.ok_or_else(|| dead_letters_not_found(group))?;
     let problem = resent.stopped.map(|refusal| refusal.remark);
     Ok(ResendProgress { resent: resent.count, open: resent.open, next: next.flatten(), problem })
+}
+
+/// Requires the permission to send to a dead letter's original topic, which its sender may have chosen.
+fn require_origin(broker: &Broker, principal: &Principal, letter: PhysicalOffset) -> Result<(), Problem> {
+    let bytes = broker.record_at(letter.0);
+    let record = bytes.as_ref().and_then(|bytes| MessageRecord::decode(bytes).ok());
+    let origin = record.and_then(|record| record.property(property_name::RETRY_TOPIC));
+    origin.map_or(Ok(()), |origin| principal.require(&sending_to(origin)))
 }
 
 /// Finds the dead letters with these offset message IDs, each once; fails if one is missing.

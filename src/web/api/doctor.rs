@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 
 use super::conditions::span;
 use super::extract::InQuery;
-use super::{JsonResult, Resource, Shared};
+use super::{Caller, JsonResult, Resource, Shared};
 use crate::broker::doctor::{CodedFinding, PATIENCE, Severity, brokers};
 use crate::web::{Which, health, no_broker, read};
 
@@ -46,6 +46,7 @@ struct DoctorQuery {
 
 async fn doctor(
     State(state): Shared,
+    caller: Caller,
     Extension(turns): Extension<Arc<Semaphore>>,
     InQuery(query): InQuery<DoctorQuery>,
 ) -> JsonResult<Findings> {
@@ -60,6 +61,7 @@ async fn doctor(
         let _turn = turn;
         let mut findings = brokers::findings(&health::local_brokers(&state));
         findings.extend(broker.iter().flat_map(|broker| broker.coded_findings(patience)));
+        findings.retain(|coded| caller.sees_finding(&coded.finding.evidence));
         let with =
             |severity| findings.iter().filter(move |coded| coded.finding.severity == severity).cloned();
         [Severity::Error, Severity::Warning, Severity::Note].into_iter().flat_map(with).collect()

@@ -20,7 +20,7 @@ use super::changes::{self, Changed, Writes};
 use super::conditions::PAUSES;
 use super::extract::InQuery;
 use super::resource::Either;
-use super::{Resource, Shared, running_broker};
+use super::{Caller, Resource, Shared, running_broker, visible};
 use crate::broker::Broker;
 use crate::broker::message::feed::{Feed, Interest, Position};
 use crate::broker::message::preview::EventWithPreview;
@@ -85,6 +85,7 @@ struct Gap {
 struct Listener {
     broker: Arc<Broker>,
     feed: Feed,
+    caller: Caller,
     /// Resolves when another broker of the process leads their group, so that the client must come again.
     replaced: BoxFuture<'static, ()>,
     wants_samples: bool,
@@ -99,6 +100,7 @@ struct Listener {
 /// GET /events
 async fn listen(
     State(state): Shared,
+    caller: Caller,
     InQuery(query): InQuery<EventsQuery>,
     headers: HeaderMap,
     Extension(slots): Extension<Arc<Semaphore>>,
@@ -111,7 +113,7 @@ async fn listen(
                 "`changes` cannot be combined with `topic`, `group`, `what` or `sample`"
             )));
         }
-        return Ok(changes::listen(state, writes, acquire_slot(slots)?));
+        return Ok(changes::listen(state, caller.0, writes, acquire_slot(slots)?));
     }
     let interest =
         Interest::parse(query.topic, query.group, query.what.as_deref()).map_err(Problem::bad_request)?;
@@ -130,6 +132,7 @@ async fn listen(
             )),
             broker,
             feed,
+            caller,
             wants_samples: query.sample,
             wants_previews: query.preview,
             pause: PAUSES.0,
@@ -211,7 +214,7 @@ impl Listener {
         if news.missed > 0 {
             self.ready.push_back(gap(Event::default(), Some(news.missed)));
         }
-        let events = news.happened.into_iter();
+        let events = news.happened.into_iter().filter(|(_, event)| visible::has_event(event, &self.caller));
         let events = events.map(|(at, event)| (at, self.broker.with_preview(event, self.wants_previews)));
         self.ready.extend(events.map(|(at, event)| Event::default().id(at.to_string()).json_data(event)));
         if has_gap {

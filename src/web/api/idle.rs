@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::conditions::{CommitPrompts, DELAYED, Deadline, PAUSES, UNDECIDED, explain, span};
 use super::extract::JsonBody;
-use super::{JsonResult, Resource, Shared, running_broker, with_evidence};
+use super::{Caller, JsonResult, Resource, Shared, running_broker, visible, with_evidence};
 use crate::broker::Broker;
 use crate::broker::diagnosis::Diagnosis;
 use crate::broker::doctor::CodedFinding;
@@ -101,7 +101,11 @@ struct BusyGroup {
     delayed: i64,
 }
 
-async fn idle(State(state): Shared, JsonBody(request): JsonBody<IdleRequest>) -> JsonResult<Idle> {
+async fn idle(
+    State(state): Shared,
+    caller: Caller,
+    JsonBody(request): JsonBody<IdleRequest>,
+) -> JsonResult<Idle> {
     let timeout = span("timeout", request.timeout.as_deref(), Duration::from_secs(5))?;
     let scope = Arc::new(IdleScope {
         group: request.group,
@@ -135,7 +139,7 @@ async fn idle(State(state): Shared, JsonBody(request): JsonBody<IdleRequest>) ->
         if deadline.left().is_zero() || broker.is_stopping() {
             let diagnosis =
                 read(move || broker.diagnose(scope.topic.as_deref(), scope.group.as_deref())).await?;
-            return Err(timed_out(work, timeout, diagnosis));
+            return Err(timed_out(work, timeout, visible::diagnosis(diagnosis, &caller)));
         }
         tokio::select! {
             _ = events.next() => tokio::time::sleep(PAUSES.0).await,

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use rmq_lite_acl::{Actions, Need};
 use rmq_lite_admin::Problem;
+use rmq_lite_admin::access::Principal;
 use rmq_lite_admin::backend::{
     Access, Backend, Bounds, OriginCounts, PreparedMessage, QueueState, Reply, ResendProgress, Seek, View,
 };
@@ -32,7 +34,8 @@ use crate::wire::header::client::{
 use crate::wire::header::group::DeleteSubscriptionGroupRequestHeader;
 use crate::wire::header::topic::DeleteTopicRequestHeader;
 
-pub(super) struct LocalBackend(pub(super) Arc<AppState>);
+/// The principal is for permissions that depend on stored messages; [`super::check`] has checked the others.
+pub(super) struct LocalBackend(pub(super) Arc<AppState>, pub(super) Principal);
 
 impl LocalBackend {
     /// Calls the broker on a thread that may block.
@@ -242,6 +245,7 @@ impl Backend for LocalBackend {
                 .blocking(move |broker| broker.message(&owned_id))
                 .await?
                 .ok_or_else(|| message_not_found(id))?;
+            self.1.require(&Need::topic(&message.topic, Actions::SUB))?;
             let header = ConsumeMessageDirectlyResultRequestHeader {
                 consumer_group: group.into(),
                 client_id: Some(client.into()),
@@ -269,7 +273,8 @@ impl Backend for LocalBackend {
 
     fn resend<'a>(&'a self, group: &'a str, request: ResendRequest) -> Reply<'a, ResendProgress> {
         Box::pin(async move {
-            let mut progress = dead_letters::resend(running_broker(&self.0)?, group, request).await?;
+            let mut progress =
+                dead_letters::resend(running_broker(&self.0)?, &self.1, group, request).await?;
             let unsaved = self.flush_offsets(still_open).await.err();
             progress.problem = progress.problem.or(unsaved.map(Into::into));
             Ok(progress)

@@ -3,8 +3,7 @@
 use axum::extract::State;
 use axum::http::Method;
 
-use super::{JsonResult, Resource, Shared, of_broker};
-use crate::broker::Broker;
+use super::{Caller, JsonResult, Resource, Shared, of_broker};
 use crate::broker::held_queues::QueueLock;
 
 pub(super) fn resource() -> Resource {
@@ -13,6 +12,9 @@ pub(super) fn resource() -> Resource {
     Resource::new().on(Method::GET, "/locks", summary, locks)
 }
 
-async fn locks(State(state): Shared) -> JsonResult<Vec<QueueLock>> {
-    of_broker(state, Broker::queue_locks).await
+async fn locks(State(state): Shared, caller: Caller) -> JsonResult<Vec<QueueLock>> {
+    of_broker(state, move |broker| {
+        broker.queue_locks().into_iter().filter(|lock| caller.sees_group(&lock.group)).collect()
+    })
+    .await
 }

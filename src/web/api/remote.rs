@@ -29,7 +29,7 @@ pub(crate) fn router(name_servers: &str) -> Router {
         .route("/timeline", get(timelines))
         .route("/events", get(events))
         .with_state(backend)
-        .merge(admin::resource().into_router(|route| route).route_layer(admin))
+        .merge(admin::resource().into_router(|_, route| route).route_layer(admin))
 }
 
 async fn messages(

@@ -150,9 +150,10 @@ impl<S: Clone + Send + Sync + 'static> Resource<S> {
     }
 
     /// Builds the router; `wrap` is applied to each operation.
-    pub(crate) fn into_router(self, wrap: fn(MethodRouter<S>) -> MethodRouter<S>) -> Router<S> {
-        let add =
-            |router: Router<S>, (operation, route): (Operation, _)| router.route(operation.path, wrap(route));
+    pub(crate) fn into_router(self, wrap: fn(&Operation, MethodRouter<S>) -> MethodRouter<S>) -> Router<S> {
+        let add = |router: Router<S>, (operation, route): (Operation, _)| {
+            router.route(operation.path, wrap(&operation, route))
+        };
         self.operations.into_iter().fold(Router::new(), add)
     }
 
@@ -238,4 +239,4 @@ macro_rules! signatures {
     )*};
 }
 
-signatures! { () (A) (A, B) (A, B, C) (A, B, C, D) (A, B, C, D, E) }
+signatures! { () (A) (A, B) (A, B, C) (A, B, C, D) (A, B, C, D, E) (A, B, C, D, E, G) }

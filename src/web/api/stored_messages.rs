@@ -17,7 +17,7 @@ use serde::Serialize;
 use super::conditions::{Deadline, Keep, Unwritten, Wait, Watch, cursor, respond, search_for, span};
 use super::extract::{InPath, InQuery};
 use super::resource::JSON;
-use super::{Resource, Shared, running_broker};
+use super::{Caller, Resource, Shared, running_broker, visible};
 use crate::broker::message::matches::Matches;
 use crate::broker::message::search::{Before, FoundMessage, MessageState};
 use crate::broker::message::timeline::{History, Step};
@@ -56,26 +56,36 @@ pub(super) fn resource() -> Resource {
 }
 
 /// Returns one page at a bounded cost.
-async fn page(State(state): Shared, InQuery(query): InQuery<MessagesQuery>) -> Result<Response, Problem> {
+async fn page(
+    State(state): Shared,
+    caller: Caller,
+    InQuery(query): InQuery<MessagesQuery>,
+) -> Result<Response, Problem> {
     if query.wait.is_some() {
         return Err(Problem::bad_request(coded!(
             "page-does-not-wait",
             "/messages does not support `wait`; use /topics/…/messages or /events"
         )));
     }
-    messages(&state, query, true).await
+    messages(&state, &caller, query, true).await
 }
 
 /// Searches the whole topic, because tests wait for a message and want it wherever it is.
 async fn of_topic(
     State(state): Shared,
+    caller: Caller,
     InPath(topic): InPath<String>,
     InQuery(query): InQuery<MessagesQuery>,
 ) -> Result<Response, Problem> {
-    messages(&state, MessagesQuery { topic: Some(topic), ..query }, false).await
+    messages(&state, &caller, MessagesQuery { topic: Some(topic), ..query }, false).await
 }
 
-async fn messages(state: &AppState, query: MessagesQuery, is_page: bool) -> Result<Response, Problem> {
+async fn messages(
+    state: &AppState,
+    caller: &Caller,
+    query: MessagesQuery,
+    is_page: bool,
+) -> Result<Response, Problem> {
     let (max, wanted) = (query.page_size()?, query.conditions());
     let since = cursor("since", query.since.as_deref())?;
     let deadline = Deadline::after(&state.clock, span("wait", query.wait.as_deref(), Duration::ZERO)?);
@@ -91,6 +101,9 @@ async fn messages(state: &AppState, query: MessagesQuery, is_page: bool) -> Resu
     } else {
         Watch::begin(broker.clone(), wanted, MessageState::Stored, None, since)?.search
     };
+    if topic.is_empty() {
+        search.filter_by_topics(visible::topics(&broker, caller));
+    }
     search.filter_by_text(query.search.as_deref());
     search.limit(max, is_back.then_some(Before { offset: before }));
     search.between(from_ms, until_ms);
@@ -141,25 +154,39 @@ struct StoredMessage {
     history: History,
 }
 
-async fn message(State(state): Shared, InPath(id): InPath<String>) -> Result<Response, Problem> {
+async fn message(
+    State(state): Shared,
+    caller: Caller,
+    InPath(id): InPath<String>,
+) -> Result<Response, Problem> {
     let broker = running_broker(&state)?;
     respond(move |output| {
         let found = broker.message_with_history(&id, output.body_bytes_max());
-        let (message, timeline, history) = found.ok_or_else(|| Unwritten::Refused(message_not_found(&id)))?;
+        let (message, mut timeline, history) =
+            found.ok_or_else(|| Unwritten::Refused(message_not_found(&id)))?;
+        visible::require_record(&broker, &caller, message.physical_offset).map_err(Unwritten::Refused)?;
+        visible::retain_steps(&mut timeline, &caller);
         output.check_body(&message)?;
         output.write(&StoredMessage { message, timeline, history })
     })
     .await
 }
 
-async fn record(State(state): Shared, InPath(id): InPath<String>) -> Result<Response, Problem> {
+async fn record(
+    State(state): Shared,
+    caller: Caller,
+    InPath(id): InPath<String>,
+) -> Result<Response, Problem> {
     let (broker, missing) = (running_broker(&state)?, message_not_found(&id));
     let found = read(move || {
         let (message, ..) = broker.message_with_history(&id, 0)?;
         let bytes = broker.store().read_record(PhysicalOffset(message.physical_offset)).ok()??;
-        Some((message.offset_id, bytes))
+        Some(
+            visible::require_record(&broker, &caller, message.physical_offset)
+                .map(|()| (message.offset_id, bytes)),
+        )
     });
-    let (name, bytes) = found.await?.ok_or(missing)?;
+    let (name, bytes) = found.await?.ok_or(missing)??;
     let headers = [
         (CONTENT_TYPE, OCTET_STREAM.to_owned()),
         (CONTENT_DISPOSITION, format!("attachment; filename=\"{name}.record\"")),

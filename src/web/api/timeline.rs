@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::conditions::respond;
 use super::extract::InQuery;
 use super::resource::JSON;
-use super::{Resource, Shared, running_broker};
+use super::{Caller, Resource, Shared, running_broker, visible};
 use crate::broker::message::timeline::TimelineReport;
 use rmq_lite_admin::Problem;
 use rmq_lite_text::coded;
@@ -46,8 +46,16 @@ impl TimelineQuery {
     }
 }
 
-async fn timeline(State(state): Shared, InQuery(query): InQuery<TimelineQuery>) -> Result<Response, Problem> {
+async fn timeline(
+    State(state): Shared,
+    caller: Caller,
+    InQuery(query): InQuery<TimelineQuery>,
+) -> Result<Response, Problem> {
     query.check()?;
     let broker = running_broker(&state)?;
-    respond(move |output| output.write(&broker.timeline_reports(query.topic.as_deref(), &query.key))).await
+    respond(move |output| {
+        output
+            .write(&visible::timelines(broker.timeline_reports(query.topic.as_deref(), &query.key), &caller))
+    })
+    .await
 }

@@ -10,7 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use super::conditions::{Deadline, PAUSES, span};
 use super::extract::{InPath, InQuery, JsonBody};
-use super::{HERE, JsonResult, Resource, Shared, broker_to_change, of_broker, running_broker};
+use super::{
+    Caller, HERE, JsonResult, Resource, Shared, broker_to_change, of_broker, running_broker, visible,
+};
 use crate::broker::{Broker, DelayedMessage, HalfMessage, Pending, PendingPage, transaction};
 use crate::web::{AppState, read};
 use rmq_lite_admin::Problem;
@@ -66,9 +68,10 @@ const LIST_DEFAULT: usize = 100;
 
 async fn transactions(
     State(state): Shared,
+    caller: Caller,
     InQuery(query): InQuery<PendingQuery>,
 ) -> JsonResult<Pending<HalfMessage>> {
-    list(&state, query, Broker::page_of_halves).await
+    list(&state, &caller, query, Broker::page_of_halves).await
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,9 +130,10 @@ async fn decide(
 
 async fn delayed(
     State(state): Shared,
+    caller: Caller,
     InQuery(query): InQuery<PendingQuery>,
 ) -> JsonResult<Pending<DelayedMessage>> {
-    list(&state, query, Broker::page_of_delayed).await
+    list(&state, &caller, query, Broker::page_of_delayed).await
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -190,6 +194,7 @@ async fn end_wait(
 /// Returns a page as soon as it has a message, or when the query's `wait` is over.
 async fn list<T: Send + 'static>(
     state: &AppState,
+    caller: &Caller,
     query: PendingQuery,
     read_page: fn(&Broker, &PendingPage) -> Pending<T>,
 ) -> JsonResult<Pending<T>> {
@@ -212,7 +217,7 @@ async fn list<T: Send + 'static>(
     let deadline = Deadline::after(&state.clock, span("wait", query.wait.as_deref(), Duration::ZERO)?);
     let broker = running_broker(state)?;
     loop {
-        let (now, page) = (broker.clone(), page.clone());
+        let (now, page) = (broker.clone(), page.clone().or_topics(visible::topics(&broker, caller)));
         let (end, pending) = read(move || (now.store().dispatched_end(), read_page(&now, &page))).await?;
         if !pending.messages.is_empty()
             || pending.next.is_some()

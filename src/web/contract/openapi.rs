@@ -6,6 +6,7 @@ use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
+use crate::web::api::permissions::{self, Permission};
 use crate::web::api::resource::{JSON, Operation, Shape};
 use crate::web::{api, guard};
 
@@ -26,6 +27,11 @@ pub(super) fn document() -> Value {
         let method = operation.method.as_str().to_lowercase();
         paths[format!("/api/v1{}", operation.path)][method] = describe(&operation, &mut schemas);
     }
+    for (path, methods) in paths.as_object_mut().unwrap() {
+        for (method, operation) in methods.as_object_mut().unwrap() {
+            operation["x-permission"] = permission(&method.to_uppercase(), path).into();
+        }
+    }
     for operation in operations_mut(&mut paths) {
         operation["responses"]["default"] = json!({"$ref": "#/components/responses/Problem"});
     }
@@ -37,13 +43,20 @@ pub(super) fn document() -> Value {
             "version": "v1",
             "description": "The HTTP API of an rmq-lite server. Times are milliseconds since 1970 on the server's clock.",
         },
+        // The empty alternative is for a server without access control.
+        "security": [{"password": []}, {"token": []}, {}],
         "paths": paths,
         "components": {
             "securitySchemes": {
+                "password": {
+                    "type": "http",
+                    "scheme": "basic",
+                    "description": "A user's name and password, if access control is on.",
+                },
                 "token": {
                     "type": "http",
                     "scheme": "bearer",
-                    "description": "The server's `--web-token`. Required only for changes from other machines.",
+                    "description": "A session's token, or the server's `--web-token`. Without access control, the latter is required only for changes from other machines.",
                 },
             },
             "responses": {
@@ -52,6 +65,15 @@ pub(super) fn document() -> Value {
             "schemas": schemas,
         },
     })
+}
+
+/// Describes what an operation needs while access control is on. Fails if that is not declared.
+fn permission(method: &str, path: &str) -> String {
+    if ["/healthz", "/readyz"].contains(&path) {
+        return Permission::Public.description();
+    }
+    let permission = permissions::of(&method.parse().unwrap(), path.trim_start_matches("/api/v1"));
+    permission.unwrap_or_else(|| panic!("{method} {path} has no row in web/api/permissions.rs")).description()
 }
 
 /// Describes the probes, the metrics and the document itself.
@@ -112,7 +134,7 @@ fn describe(operation: &Operation, schemas: &mut Schemas) -> Value {
     }
     if operation.method != Method::GET && !guard::is_read(&operation.method, operation.path) {
         // The empty alternative is for clients on the server's machine.
-        described["security"] = json!([{"token": []}, {}]);
+        described["security"] = json!([{"token": []}, {"password": []}, {}]);
     }
     described
 }

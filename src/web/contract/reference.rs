@@ -17,6 +17,9 @@ written as in TypeScript, and `?` marks what may be absent.
 A rejected request gets a [Problem](#problem) with one of the [error codes](error-codes.md). From another machine, operations marked
 *token* need the server's `--web-token` as `Authorization: Bearer TOKEN`.
 
+With access control on, every operation instead needs the *permission* listed under it, from any machine. Send a user's name and password as
+Basic credentials, or a [session](#post-apiv1session)'s token as `Authorization: Bearer TOKEN`. The `--web-token` counts as a Super user.
+
 ## Operations
 ";
 
@@ -27,6 +30,7 @@ pub(super) fn page(document: &Value) -> String {
         let token = if operation.get("security").is_some() { " *token*" } else { "" };
         let summary = operation["summary"].as_str().unwrap().trim_end_matches('.');
         writeln!(page, "\n### {method} {path}\n\n{summary}.{token}\n").unwrap();
+        writeln!(page, "- Permission: {}", operation["x-permission"].as_str().unwrap()).unwrap();
         for (side, body) in
             [("Request", &operation["requestBody"]), ("Response", &operation["responses"]["200"])]
         {

@@ -3,6 +3,7 @@
 use rmq_lite_text::CodedText;
 use serde::{Deserialize, Serialize};
 
+use super::access::Session;
 use super::dead_letter::DeadLetters;
 use super::group::Group;
 use super::topic::Topic;
@@ -36,6 +37,10 @@ pub struct Overview {
     pub groups: Option<Vec<Group>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_letters: Option<Vec<DeadLetters>>,
+    /// Absent while access control is off. Without Get on the cluster, the broker's counters and store are left out, and only the
+    /// consumers of visible groups count as clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<Session>,
 }
 
 /// The server and its brokers, without topics and groups.
@@ -159,7 +164,7 @@ pub struct BrokerState {
 }
 
 /// The broker's message store.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "Store"))]
 pub struct StoreState {
     /// Empty in `rmq-lite console`.
