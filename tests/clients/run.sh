@@ -17,6 +17,7 @@ elif [ -z "${NAMESRV_ADDR:-}" ]; then
 fi
 [ $# -gt 0 ] || set -- java-5.3.3 java-4.9.8 go
 failed=
+acl=
 # What passed, for the table in docs/reference/clients.md.
 results=$(mktemp)
 trap 'rm -f "$results" "$results.go"' EXIT
@@ -59,14 +60,18 @@ first_steps() { # first_steps <directory> <command...>: the program receives wha
     failed="$failed $1"
 }
 
-features() { # features <directory> <command...>: the tests pass; what their client lacks is named
+features() { # [acl=<file>] features <directory> <command...>: the tests pass; what their client lacks is named
     local said code=0
-    said=$(cd "$here/$1" && timeout 300 "$RMQ_LITE_BIN" run -- "${@:2}" 2>&1) || code=$?
+    said=$(cd "$here/$1" && timeout 300 "$RMQ_LITE_BIN" run ${acl:+--acl "$acl"} -- "${@:2}" 2>&1) || code=$?
     grep -o 'this client has no .*' <<< "$said" | sed "s|^|$1: |"
     [ "$code" = 0 ] && return
     echo "$1 cannot do what it should:" >&2
     tail -100 <<< "$said" >&2
-    failed="$failed $1(features)"
+    failed="$failed $1(${acl:+secured }features)"
+}
+
+secured() { # secured <directory> <command...>: the tests pass against a server with the users of acl.yml
+    acl=$here/acl.yml features "$@"
 }
 
 python_client() { # sets $python to an environment that has the client by gRPC
@@ -90,6 +95,7 @@ for part; do
             first_steps first-steps/java-grpc mvn -q -B compile exec:java
             first_steps first-steps/spring-grpc mvn -q -B spring-boot:run
             first_steps first-steps/spring mvn -q -B spring-boot:run
+            secured first-steps/spring mvn -q -B spring-boot:test-run
             if needs python3; then
                 export ROCKETMQ_JARS=$here/first-steps/java/target/jars
                 python=$here/first-steps/python/target
@@ -107,15 +113,18 @@ for part; do
             python_client
             first_steps first-steps/python-grpc "$python/bin/python" first_steps.py
             features first-steps/python-grpc "$python/bin/python" features.py
+            secured first-steps/python-grpc "$python/bin/python" acl.py
         fi
         if needs npm; then
             (cd "$here/first-steps/node" && npm install --silent --no-audit --no-fund --no-package-lock)
             first_steps first-steps/node node first-steps.js
             features first-steps/node node features.js
+            secured first-steps/node node acl.js
         fi
         if needs go; then
             first_steps first-steps/go-grpc go run .
-            features first-steps/go-grpc go test -count=1 -v
+            features first-steps/go-grpc go test -count=1 -v -skip '^TestAcl'
+            secured first-steps/go-grpc go test -count=1 -v -run '^TestAcl'
         fi
         if needs cargo; then
             (cd "$here/first-steps/rust" && cargo build --quiet --locked --examples --test features)

@@ -28,6 +28,7 @@ type server struct {
 	host      string
 	dir       string
 	ephemeral bool
+	flags     []string
 	command   *exec.Cmd
 	ended     chan struct{}
 }
@@ -65,12 +66,12 @@ func ownHost() string {
 }
 
 // ownServer starts a server whose data survive stop, kill9 and startAgain.
-func ownServer(t *testing.T) *server {
+func ownServer(t *testing.T, flags ...string) *server {
 	t.Helper()
 	if os.Getenv("RMQ_LITE_BIN") == "" {
 		t.Skip("needs a server that the test can stop: set RMQ_LITE_BIN")
 	}
-	s := &server{host: ownHost(), dir: t.TempDir()}
+	s := &server{host: ownHost(), dir: t.TempDir(), flags: flags}
 	if err := s.launch("0", "0"); err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +86,7 @@ func (s *server) launch(namesrvPort, brokerPort string) error {
 	} else {
 		args = append(args, "--data-dir", filepath.Join(s.dir, "data"))
 	}
-	return s.run(args)
+	return s.run(append(args, s.flags...))
 }
 
 // run starts the executable with these arguments and waits until it has written its ports file.

@@ -83,7 +83,7 @@
           <!-- user.home: where the clients keep their logs and their broadcast offsets -->
           <!-- mqadmin drops files where it runs -->
           <workingDirectory>${project.build.directory}</workingDirectory>
-          <argLine>-Xmx512m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -Duser.home=${project.build.directory}/home -Drocketmq.client.logRoot=${project.build.directory}/home/logs -Drocketmq.home.dir=${project.basedir}/src/test/home -Dclient.version=${rocketmq.version}</argLine>
+          <argLine>-Xmx512m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -Duser.home=${project.build.directory}/home -Drocketmq.client.logRoot=${project.build.directory}/home/logs -Drocketmq.home.dir=${project.basedir}/src/test/home -Dacl.file=${project.basedir}/../acl.yml -Dclient.version=${rocketmq.version}</argLine>
           <properties>
             <configurationParameters>
               junit.jupiter.execution.parallel.enabled = true

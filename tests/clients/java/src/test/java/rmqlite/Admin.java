@@ -5,6 +5,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.common.TopicConfig;
 import org.apache.rocketmq.common.message.MessageQueue;
+import org.apache.rocketmq.remoting.RPCHook;
 import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
 
 /** The admin API of the client under test, one per NameServer address, with the little that tests need of it. */
@@ -13,8 +14,8 @@ final class Admin {
 
     final DefaultMQAdminExt api;
 
-    private Admin(String namesrv) {
-        api = new DefaultMQAdminExt();
+    private Admin(String namesrv, RPCHook signer) {
+        api = new DefaultMQAdminExt(signer);
         api.setNamesrvAddr(namesrv);
         api.setInstanceName(Names.unique("admin"));
         try {
@@ -25,7 +26,12 @@ final class Admin {
     }
 
     static Admin of(Server server) {
-        return ALL.computeIfAbsent(server.namesrv(), Admin::new);
+        return ALL.computeIfAbsent(server.namesrv(), namesrv -> new Admin(namesrv, null));
+    }
+
+    /** Makes {@link #of} return a client that signs its requests to this server. */
+    static void signIn(Server server, RPCHook signer) {
+        ALL.put(server.namesrv(), new Admin(server.namesrv(), signer));
     }
 
     String masterAddress() {

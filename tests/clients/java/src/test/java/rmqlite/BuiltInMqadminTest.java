@@ -82,6 +82,7 @@ class BuiltInMqadminTest extends ClientTest {
         offsets();
         measuredSends();
         traces();
+        usersAndPolicies();
         servers();
         assertAll(checks);
         assertEquals(builtIn(), compared);
@@ -237,6 +238,25 @@ class BuiltInMqadminTest extends ClientTest {
             String.format("%-50s=  false", "useServerSideResetOffset"));
         ours("resetOffsetByTime -g audit -t orders -s 0");
         changes("resetOffsetByTime -g audit -t orders -s 0", progress + "audit", "Diff Total: 3");
+    }
+
+    /** With a slave, which {@code -c} includes. tests/handover runs the same commands against secured servers. */
+    private void usersAndPolicies() throws Exception {
+        String create = "createUser -c DefaultCluster -u shop -p secret";
+        String created = ours(create);
+        same("getUser -b BROKER -u shop");
+        apaches("deleteUser -c DefaultCluster -u shop");
+        compare(create, created, apaches(create), ANY_ORDER);
+        changes("updateUser -b BROKER -u shop -s disable", "listUser -c DefaultCluster", "disable");
+        changes("createAcl -c DefaultCluster -s User:shop -r Topic:order*,Group:billing -a Pub,Sub -d Allow", "listAcl -b BROKER", "Topic:order*");
+        changes("updateAcl -b BROKER -s User:shop -r Group:billing -a Sub -d Deny -i 10.0.0.0/8", "getAcl -c DefaultCluster -s User:shop", "10.0.0.0/8");
+        String other = closing(Server.own()).broker();
+        changes("copyUser -f BROKER -t " + other, "getUser -u shop -b " + other, "secret");
+        changes("copyAcl -f BROKER -t " + other, "listAcl -b " + other, "Group:billing");
+        same("deleteAcl -b BROKER -s User:shop -r Group:billing");
+        ours("deleteUser -b BROKER -u shop");
+        assertFalse(apaches("listUser -b BROKER").contains("shop"));
+        same("deleteUser -b BROKER -u shop");
     }
 
     private void servers() throws Exception {

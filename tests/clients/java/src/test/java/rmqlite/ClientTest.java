@@ -16,12 +16,14 @@ import org.apache.rocketmq.client.consumer.DefaultMQPullConsumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.PullResult;
 import org.apache.rocketmq.client.consumer.PullStatus;
+import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageQueue;
+import org.apache.rocketmq.remoting.RPCHook;
 import org.junit.jupiter.api.AfterEach;
 
 /** What the tests share: clients that are shut down after each test, and a few ways to read a topic. */
@@ -96,7 +98,11 @@ abstract class ClientTest {
     }
 
     DefaultMQProducer newProducer(Server server) {
-        DefaultMQProducer producer = new DefaultMQProducer(Names.unique("pg"));
+        return newProducer(server, null);
+    }
+
+    DefaultMQProducer newProducer(Server server, RPCHook signer) {
+        DefaultMQProducer producer = new DefaultMQProducer(Names.unique("pg"), signer);
         introduce(producer, server, "p");
         producer.setSendMsgTimeout(10_000);
         closing(producer::shutdown);
@@ -105,7 +111,11 @@ abstract class ClientTest {
 
     /** A push consumer that is not started yet and begins at the first message. */
     DefaultMQPushConsumer newPushConsumer(Server server, String group) {
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group);
+        return newPushConsumer(server, group, null);
+    }
+
+    DefaultMQPushConsumer newPushConsumer(Server server, String group, RPCHook signer) {
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group, signer, new AllocateMessageQueueAveragely());
         introduce(consumer, server, "c");
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.setConsumeThreadMin(2);

@@ -12,6 +12,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.regex.Pattern;
+import org.apache.rocketmq.remoting.RPCHook;
 import org.apache.rocketmq.tools.command.MQAdminStartup;
 import org.apache.rocketmq.tools.command.SubCommand;
 
@@ -36,15 +37,20 @@ final class Mqadmin {
 
     /** Runs a command to its end, with {@code -n} for the server. */
     static Mqadmin run(Server server, String... args) {
-        return run(server, null, args);
+        return run(server, null, null, args);
+    }
+
+    /** Runs a command whose requests are signed. The tool of 4.9.8 ignores the signer. */
+    static Mqadmin runSigned(Server server, RPCHook signer, String... args) {
+        return run(server, signer, null, args);
     }
 
     /** Runs a command that never ends by itself until it has printed the text, and interrupts it then. */
     static Mqadmin runUntilItSays(Server server, String text, String... args) {
-        return run(server, text, args);
+        return run(server, null, text, args);
     }
 
-    private static Mqadmin run(Server server, String until, String... args) {
+    private static Mqadmin run(Server server, RPCHook signer, String until, String... args) {
         List<String> all = new ArrayList<>(List.of(args));
         all.add("-n");
         all.add(server.namesrv());
@@ -55,7 +61,7 @@ final class Mqadmin {
             ThreadGroup threads = new ThreadGroup("mqadmin");
             Thread thread = new Thread(threads, () -> {
                 CAPTURE.set(new PrintStream(printed, true, StandardCharsets.UTF_8));
-                MQAdminStartup.main0(all.toArray(new String[0]), null);
+                MQAdminStartup.main0(all.toArray(new String[0]), signer);
             }, "mqadmin " + args[0]);
             thread.setDaemon(true);
             thread.start();

@@ -202,6 +202,16 @@ final class Server implements AutoCloseable {
         });
     }
 
+    /** The data directory of a server that has one of its own. */
+    Path dataDir() {
+        return dir.resolve("data");
+    }
+
+    /** Everything that the server has printed. */
+    String log() throws IOException {
+        return Files.readString(dir.resolve("server.log"));
+    }
+
     /** A file below the broker's store, of a server with a data directory of its own. */
     Path stored(String name) {
         return dir.resolve("data/broker").resolve(name);
@@ -337,7 +347,7 @@ final class Server implements AutoCloseable {
 
     /** What the server tells over HTTP. */
     String get(String path) {
-        return ask(HttpRequest.newBuilder(URI.create(field("web") + path)).build(), 200);
+        return ask(requestFor(path).build(), 200);
     }
 
     /** What the HTTP interface answers to JSON, which must be with this status. */
@@ -356,9 +366,16 @@ final class Server implements AutoCloseable {
     }
 
     private String change(String method, String path, String json, int status) {
-        HttpRequest request = HttpRequest.newBuilder(URI.create(field("web") + path)).header("Content-Type", "application/json")
+        HttpRequest request = requestFor(path).header("Content-Type", "application/json")
             .method(method, HttpRequest.BodyPublishers.ofString(json)).build();
         return ask(request, status);
+    }
+
+    /** Starts a request, with the token of {@code --web-token} if the server has one. */
+    private HttpRequest.Builder requestFor(String path) {
+        HttpRequest.Builder request = HttpRequest.newBuilder(URI.create(field("web") + path));
+        int flag = List.of(flags).indexOf("--web-token");
+        return flag < 0 ? request : request.header("Authorization", "Bearer " + flags[flag + 1]);
     }
 
     private static String ask(HttpRequest request, int status) {
