@@ -19,10 +19,17 @@ use rmq_lite::wire::body::route::TopicRouteData;
 use rmq_lite::wire::body::topic::TopicConfigSerializeWrapper;
 use rmq_lite::wire::command::{Command, Reply, SerializeType, frame_length};
 use rmq_lite::wire::fastjson as dialect;
-use rmq_lite::wire::fields::Header;
+use rmq_lite::wire::fields::{Fields, Header};
 use rmq_lite::wire::header::pull::PullMessageRequestHeader;
 use rmq_lite::wire::header::send::SendMessageRequestHeader;
 use rmq_lite::wire::message::{self, MessageRecord};
+use rmq_lite_acl::file::{self, Contents, SecretSource};
+use rmq_lite_acl::permissions::{self, Context};
+use rmq_lite_acl::policy::{Network, Resource};
+use rmq_lite_acl::user::{User, UserType};
+use rmq_lite_acl::wire::{AclInfo, UserInfo, user_of};
+use rmq_lite_acl::{Actions, Kind};
+use rmq_lite_protocol::signature::{Credentials, GrpcAuthorization, Key, SIGNATURE, Secret};
 use serde_json::Value;
 
 /// Longest frame that is taken here.
@@ -273,4 +280,111 @@ fn no_numbers(value: &Value) -> bool {
         Value::Object(members) => members.values().all(no_numbers),
         _ => true,
     }
+}
+
+/// An ACL file, ours or a `plain_acl.yml`. Its users are written as they are stored, and read as the same.
+pub fn acl_file(data: &[u8]) {
+    // The input names variables and files, which must not be read.
+    let secrets = &mut |_: SecretSource<'_>| Ok(Secret::new("from elsewhere"));
+    match file::parse(data, secrets) {
+        Ok(Contents::Users(users)) => users.values().for_each(|user| stored_user(user)),
+        Ok(Contents::Plain(plain)) => {
+            let own = plain.accounts.iter().flat_map(|account| &account.white_list);
+            for pattern in plain.white_list.iter().chain(own) {
+                let _ = (pattern.contains([10, 0, 0, 1].into()), pattern.contains([1_u16; 8].into()));
+            }
+            for account in &plain.accounts {
+                assert!(account.to_user().check().is_ok());
+            }
+        }
+        Err(error) => assert!(error.line >= 1),
+    }
+}
+
+fn stored_user(user: &User) {
+    assert_eq!(serde_json::from_slice::<User>(&serde_json::to_vec(user).unwrap()).unwrap(), *user);
+}
+
+/// A resource or a source address of a policy; it is printed, and read as the same.
+pub fn acl_resource(data: &[u8]) {
+    let Ok(text) = std::str::from_utf8(data) else { return };
+    if let Some(resource) = Resource::parse(text) {
+        assert_eq!(Resource::parse(&resource.to_string()), Some(resource));
+    }
+    if let Some(network) = Network::parse(text) {
+        let written = text.trim().split('/').next().unwrap().parse::<std::net::IpAddr>();
+        if let Ok(address) = written {
+            assert!(network.contains(address) || network.contains(address.to_canonical()));
+        }
+        assert_eq!(Network::parse(&network.to_string()), Some(network));
+    }
+}
+
+/// The body of a request that creates a user or its policies. What `getAcl` then returns creates the same policies.
+pub fn acl_body(data: &[u8]) {
+    if let Ok(info) = dialect::from_client::<UserInfo>(data) {
+        let user_type = info.parsed_type().unwrap_or(UserType::Normal);
+        let _ = info.parsed_status();
+        stored_user(&User::new(info.username.unwrap_or_default(), info.password, user_type));
+    }
+    let Ok(info) = dialect::from_client::<AclInfo>(data) else { return };
+    let Ok(policies) = info.parsed_policies() else { return };
+    let mut user = User::new(user_of(&info.subject).unwrap_or("app"), None, UserType::Normal);
+    user.merge(policies);
+    stored_user(&user);
+    let listed = serde_json::to_vec(&AclInfo::of(&user, |_| true).unwrap()).unwrap();
+    let again = dialect::from_client::<AclInfo>(&listed).unwrap().parsed_policies().unwrap();
+    assert_eq!(again.len(), user.policies.len());
+    assert!(again.iter().all(|policy| user.policies.contains(policy)));
+}
+
+/// A request as the permission check sees it. Once signed, it passes with its key only, and not with another body.
+pub fn signed_frame(data: &[u8]) {
+    let Ok(Some(length)) = frame_length(data, FRAME_LIMIT) else { return };
+    let Some(frame) = data.get(..length) else { return };
+    let Ok(command) = Command::decode(BytesMut::from(frame)) else { return };
+    let key = Key::new(&Secret::new("secret"));
+    let _ = key.verify(&command);
+    needs(&command, &data[length..]);
+
+    let fields = || command.fields.iter().filter(|(name, _)| *name != SIGNATURE);
+    let signature = key.sign(fields(), &command.body);
+    let fields = Fields::from_pairs(fields().chain([(SIGNATURE, signature.as_str())]));
+    // Versions up to 4.9.3 leave one field unsigned.
+    let signed = Command { fields, version: 479, ..command.clone() };
+    assert!(key.verify(&signed));
+    assert!(!Key::new(&Secret::new("other")).verify(&signed));
+    assert!(!key.verify(&Command { body: [&signed.body[..], b" "].concat().into(), ..signed }));
+}
+
+/// Visits what a request needs, while every log offset holds `record`. A send needs the topic that its handler decodes.
+fn needs(command: &Command, record: &[u8]) {
+    let Some(permission) = permissions::of_broker(command.code) else { return };
+    let context = Context { cluster: "cluster", record_at: &|_| Some(Bytes::copy_from_slice(record)) };
+    let mut needs = Vec::new();
+    let visited = permissions::each_need(permission, command, &context, &mut |need| {
+        needs.push((need.kind, need.name.to_owned(), need.actions));
+        Ok(())
+    });
+    assert!(visited.is_ok());
+    if permission == permissions::Permission::Send
+        && let Ok(header) = SendMessageRequestHeader::decode(&command.fields)
+        && !header.topic.starts_with("%RETRY%")
+    {
+        assert!(needs.contains(&(Kind::Topic, header.topic.to_string(), Actions::PUB)));
+    }
+}
+
+/// The `authorization` header of a gRPC call. A header made for the user that it names is read back, and verifies.
+pub fn grpc_authorization(data: &[u8]) {
+    let Ok(text) = std::str::from_utf8(data) else { return };
+    let Ok(parsed) = GrpcAuthorization::parse(text) else { return };
+    let key = Key::new(&Secret::new("secret"));
+    // A text cannot hold its own signature.
+    assert!(!key.verify_grpc(text, parsed.signature));
+    let Some(name) = parsed.access_key.map(str::trim_end) else { return };
+    let header = Credentials::new(name, "secret").grpc_authorization(text);
+    let again = GrpcAuthorization::parse(&header).unwrap();
+    assert_eq!(again.access_key, Some(name));
+    assert!(key.verify_grpc(text, again.signature));
 }

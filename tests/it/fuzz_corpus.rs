@@ -41,5 +41,10 @@ replayed!(
     message_properties,
     properties_file,
     fastjson,
-    sql
+    sql,
+    acl_file,
+    acl_resource,
+    acl_body,
+    signed_frame,
+    grpc_authorization
 );
