@@ -106,6 +106,7 @@ image: build
 bench: PROFILE := dist
 bench: build
 	./benches/compare.sh
+	./benches/acl.py $(BIN)
 	./benches/fixture.py $(BIN)
 	./benches/raft.py $(BIN)
 	RMQ_LITE_BIN=$(BIN) ./tests/ui/run.sh --bench

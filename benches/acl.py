@@ -145,7 +145,7 @@ def measure(args: argparse.Namespace, work: Path) -> dict[str, list[float]]:
             java = stack.enter_context(apache(args.binary, work))
             print("warming Apache up", file=sys.stderr)
             cpu_us(args.binary, java, args.messages, 6 * args.seconds)
-            servers[APACHE] = functools.partial(contextlib.nullcontext, java)
+            servers[APACHE] = lambda: contextlib.nullcontext(java)
         results: dict[str, list[float]] = {row: [] for row in servers}
         for number in range(args.rounds):
             # Every other round runs backwards, so that no server always follows the same one.
