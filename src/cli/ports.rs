@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
+use rmq_lite_client::access::Access;
 use rmq_lite_client::{Cluster, http};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
@@ -115,6 +116,10 @@ async fn diagnose_one(address: &str) -> Diagnosis {
         let is_broker = first == response::REQUEST_CODE_NOT_SUPPORTED
             && code(request::GET_BROKER_RUNTIME_INFO).await == Some(response::SUCCESS);
         return if is_broker { wrong(Port::Broker, None) } else { Diagnosis::Unremarkable };
+    }
+    // The handshake may have failed, and a NameServer responds to plaintext HTTP/2 too.
+    if Access::to(address).is_ok_and(|access| access.tls.is_some()) {
+        return Diagnosis::Unremarkable;
     }
     let web = format!("http://{address}");
     match Console::probe(&web).await {

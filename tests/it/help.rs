@@ -71,6 +71,7 @@ fn here(example: &str, server: &Started) -> String {
         ("ns2:9876", server.text("namesrv")),
         ("127.0.0.1:9876", server.text("namesrv")),
         ("127.0.0.1:10911", server.text("broker")),
+        ("127.0.0.1:10921", server.text("broker")),
         ("0.0.0.0", "127.0.0.1"),
         ("brokerIP1=192.168.0.7", "brokerIP1=127.0.0.1 --set listenPort=0"),
         ("--port 9876", "--port 0"),

@@ -67,15 +67,6 @@ pub(super) const COMMANDS: &[Command] = &[
         run: |tool| Box::pin(update_user(tool)),
     },
     Command {
-        name: "deleteUser",
-        about: "Delete a user and its policies",
-        example: "-c DefaultCluster -u shop",
-        flags: &[ON_BROKER, ON_CLUSTER, USERNAME],
-        run: |tool| {
-            Box::pin(change(tool, "delete user", about_user(request::AUTH_DELETE_USER, tool.text('u'))))
-        },
-    },
-    Command {
         name: "getUser",
         about: "Show a user, with its password",
         example: "-c DefaultCluster -u shop",
@@ -151,6 +142,15 @@ pub(super) const COMMANDS: &[Command] = &[
         example: "-f 127.0.0.1:10911 -t 127.0.0.1:10921",
         flags: &[FROM, TO, flag('s', "subjects", Text, "Only these subjects, separated by commas")],
         run: |tool| Box::pin(copy_acls(tool)),
+    },
+    Command {
+        name: "deleteUser",
+        about: "Delete a user and its policies",
+        example: "-c DefaultCluster -u shop",
+        flags: &[ON_BROKER, ON_CLUSTER, USERNAME],
+        run: |tool| {
+            Box::pin(change(tool, "delete user", about_user(request::AUTH_DELETE_USER, tool.text('u'))))
+        },
     },
 ];
 
@@ -262,12 +262,14 @@ fn print_users(users: &[UserInfo]) -> anyhow::Result<()> {
 
 async fn copy_users(tool: &Tool) -> anyhow::Result<()> {
     let (from, to) = (tool.text('f'), tool.text('t'));
-    let mut users: Vec<UserInfo> = Vec::new();
-    for name in split(tool.text('u')) {
-        let user = read(tool, from, about_user(request::AUTH_GET_USER, &name)).await?;
-        users.push(user.with_context(|| format!("user \"{name}\" does not exist on {from}"))?);
+    let (names, mut users, mut missing) = (split(tool.text('u')), Vec::<UserInfo>::new(), Vec::new());
+    for name in &names {
+        match read(tool, from, about_user(request::AUTH_GET_USER, name)).await? {
+            Some(user) => users.push(user),
+            None => missing.push(format!("\"{name}\"")),
+        }
     }
-    if users.is_empty() {
+    if names.is_empty() {
         users = read(tool, from, request_with(request::AUTH_LIST_USER, &[])).await?.unwrap_or_default();
     }
     for user in users {
@@ -278,6 +280,7 @@ async fn copy_users(tool: &Tool) -> anyhow::Result<()> {
         copied.with_context(|| format!("cannot copy user \"{name}\""))?;
         print_line(format_args!("copy user of {name} from {from} to {to} success."))?;
     }
+    ensure!(missing.is_empty(), "{from} has no user {}", missing.join(", "));
     Ok(())
 }
 

@@ -140,6 +140,9 @@ fn a_server_elsewhere_needs_credentials() {
     ] {
         home.says(&format!("{variables} rmq-lite topic list {namesrv}"));
     }
+    let complete = format!("_RMQ_LITE_COMPLETE=fish rmq-lite -- rmq-lite group show {namesrv} {ADMIN} ''");
+    its_home.says("rmq-lite group create billing");
+    assert_has(&home.says(&complete), &["billing"]);
     let mistake = home.refuses(&format!("rmq-lite topic list {namesrv} --user root-secret"));
     assert!(mistake.contains("expected NAME:SECRET") && !mistake.contains("root-secret"), "{mistake}");
 
@@ -195,7 +198,7 @@ fn few_permissions_suffice_and_a_denial_is_never_an_empty_result() {
 #[test]
 fn bench_signs_every_varying_field() {
     let home = Home::new();
-    let _server = start(&home, &[]);
+    let _server = start(&home, &["--set", "defaultTopicQueueNums=12"]);
     let report =
         home.says("rmq-lite bench producer --topics 3 --queues 12 --property a=b --messages 200 --json");
     assert_has(&report, &["\"messages\":200,\"errors\":0"]);
@@ -215,10 +218,14 @@ fn write_recording(home: &Home) {
 
 #[test]
 fn replay_signs_again() {
+    // The heartbeat's client has sent no settings, which the server notices only after it has checked the signature.
     let home = Home::new();
     let _server = start(&home, &[]);
     write_recording(&home);
-    assert_has(&home.says("rmq-lite replay r.jsonl --user sender:sender-secret"), &["1  OK", "1  SUCCESS"]);
+    assert_has(
+        &home.says("rmq-lite replay r.jsonl --user sender:sender-secret"),
+        &["1  UNRECOGNIZED_CLIENT_TYPE", "1  SUCCESS"],
+    );
     assert_has(
         &home.refuses("rmq-lite replay r.jsonl --user reader:reader-secret"),
         &["was denied", "hint: "],
@@ -264,6 +271,8 @@ fn mqadmin_manages_users_and_policies() {
             .collect();
         assert_eq!(mqadmin(&words.join(" ")), expected, "{words:?}");
     }
+    let missing = home.refuses(&format!("rmq-lite mqadmin copyUser -f {from} -t {to} -u shop"));
+    assert_has(&missing, &["has no user \"shop\""]);
 }
 
 #[test]
