@@ -21,6 +21,7 @@ use crate::runner::evidence::Evidence;
 use crate::{descriptors, escape};
 
 mod access;
+mod acl;
 mod address;
 pub mod args;
 pub mod bench;
@@ -151,27 +152,28 @@ pub enum Command {
 
 /// Describes the whole command line. What stands below a command has those of its examples that are about it.
 pub fn command() -> clap::Command {
-    help::grouped(with_common_flags(Cli::command()).subcommand(tls::command())).mut_subcommands(|noun| {
-        let noun = if noun.get_name() == "replay" { noun.arg(record::admin_flag()) } else { noun };
-        let noun = if noun.get_name() == "doctor" { noun.arg(doctor::explain_flag()) } else { noun };
-        let noun = match noun.get_name() {
-            "start" | "run" | "broker" => security_flags::added(noun, false),
-            "namesrv" => security_flags::added(noun, true),
-            _ => noun,
-        };
-        let noun = examples::added(noun);
-        let examples = noun.get_after_help().map(ToString::to_string).unwrap_or_default();
-        let name = noun.get_name().to_owned();
-        noun.mut_subcommands(|verb| {
-            let start = format!("  rmq-lite {name} {} ", verb.get_name());
-            let own = examples.lines().filter(|line| format!("{line} ").starts_with(&start));
-            let own: Vec<&str> = own.collect();
-            if own.is_empty() || verb.get_after_help().is_some() {
-                return verb;
-            }
-            verb.after_help(format!("Examples:\n{}", own.join("\n")))
+    help::grouped(with_common_flags(Cli::command().subcommand(acl::command())).subcommand(tls::command()))
+        .mut_subcommands(|noun| {
+            let noun = if noun.get_name() == "replay" { noun.arg(record::admin_flag()) } else { noun };
+            let noun = if noun.get_name() == "doctor" { noun.arg(doctor::explain_flag()) } else { noun };
+            let noun = match noun.get_name() {
+                "start" | "run" | "broker" => security_flags::added(noun, false),
+                "namesrv" => security_flags::added(noun, true),
+                _ => noun,
+            };
+            let noun = examples::added(noun);
+            let examples = noun.get_after_help().map(ToString::to_string).unwrap_or_default();
+            let name = noun.get_name().to_owned();
+            noun.mut_subcommands(|verb| {
+                let start = format!("  rmq-lite {name} {} ", verb.get_name());
+                let own = examples.lines().filter(|line| format!("{line} ").starts_with(&start));
+                let own: Vec<&str> = own.collect();
+                if own.is_empty() || verb.get_after_help().is_some() {
+                    return verb;
+                }
+                verb.after_help(format!("Examples:\n{}", own.join("\n")))
+            })
         })
-    })
 }
 
 /// Adds the flags that select a server to each command that talks to a running one, and hides the values of variables.
@@ -356,9 +358,13 @@ fn run_added(words: &[OsString]) -> Option<ExitCode> {
     const SCRIPTS: [&str; 4] = ["mqnamesrv", "mqbroker", "mqproxy", "mqadmin"];
     let is_script =
         PathBuf::from(words.first()?).file_stem()?.to_str().is_some_and(|stem| SCRIPTS.contains(&stem));
-    let name = words.get(1)?.to_str().filter(|name| !is_script && [tls::NAME].contains(name))?;
-    let flags = ServerFlags::from_matches(&command().try_get_matches_from(words).ok()?);
-    (name == tls::NAME).then(|| client_runtime(tls::ca(flags)))
+    let name = words.get(1)?.to_str().filter(|name| !is_script && [acl::NAME, tls::NAME].contains(name))?;
+    let matches = command().try_get_matches_from(words).ok()?;
+    let flags = ServerFlags::from_matches(&matches);
+    Some(match name {
+        acl::NAME => acl::run(matches.subcommand_matches(name)?, &Target::new(flags)),
+        _ => client_runtime(tls::ca(flags)),
+    })
 }
 
 fn run_around(args: RunArgs) -> ExitCode {
@@ -373,7 +379,7 @@ fn run_around(args: RunArgs) -> ExitCode {
     match args.settings(evidence.as_ref().map(Evidence::data_dir)) {
         Ok(settings) => {
             let log = evidence.as_ref().and_then(|evidence| evidence.log().ok());
-            runtime(&settings, log, |settings| run::run(settings, args, evidence))
+            runtime(&settings, log, |settings| run::run(settings, args, evidence, None))
         }
         Err(cause) => misused(&cause),
     }

@@ -23,6 +23,7 @@ use crate::lifecycle::Lifecycle;
 
 mod access;
 mod admission;
+mod apache_needs;
 mod caller;
 mod checks;
 mod clients;

@@ -14,12 +14,21 @@
 //! # });
 //! ```
 //!
-//! Under `rmq-lite run` each of these servers starts with the seed and the faults of `run`, and a failed
+//! Under `rmq-lite run` each of these servers starts with the seed, the faults and the users of `run`, and a failed
 //! [`TestServer::ask`] leaves evidence for `--keep-on-fail`.
 
-use anyhow::Context as _;
+use std::path::Path;
+
+use anyhow::ensure;
+use rmq_lite_acl::Secret;
+use rmq_lite_acl::manage::{Attributes, Change};
+use rmq_lite_acl::settings::{FILE_VARIABLE, USERS_VARIABLE};
+use rmq_lite_acl::wire::PolicyEntryInfo;
+use rmq_lite_client::access::{Access, Origin};
 use rmq_lite_client::http;
-use serde::de::IgnoredAny;
+use rmq_lite_tls::ClientTls;
+use serde::Serialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
 use crate::config::Settings;
@@ -40,12 +49,63 @@ pub struct TestServer {
 impl TestServer {
     /// Starts a server on free ports: an empty one, unless `rmq-lite run` has a seed. Panics if it cannot.
     pub async fn start() -> Self {
+        Self::start_with(None).await
+    }
+
+    /// Starts a server with access control. `users` are names with their secrets, as for `--user`: the first is a Super user,
+    /// unless the `acl` file defines it. [`TestServer::ask`] counts as a Super user. Panics if it cannot.
+    pub async fn start_secured(users: &[(&str, &str)], acl: Option<&Path>) -> Self {
+        assert!(!users.is_empty() || acl.is_some(), "a secured server needs a user or an ACL file");
+        let line = |(name, secret): &(&str, &str)| {
+            let line = format!("{name}:pass:{secret}");
+            assert!(
+                !name.contains(':') && !line.contains(['\r', '\n']),
+                "a user's name cannot contain a colon, and neither it nor the secret a line break"
+            );
+            line
+        };
+        let mut variables =
+            vec![(USERS_VARIABLE.to_owned(), users.iter().map(line).collect::<Vec<_>>().join("\n"))];
+        variables.extend(acl.map(|path| (FILE_VARIABLE.to_owned(), path.to_string_lossy().into_owned())));
+        Self::start_with(Some(variables)).await
+    }
+
+    /// Without `variables` of its own, the server gets the users of `run`.
+    async fn start_with(variables: Option<Vec<(String, String)>>) -> Self {
         let run = ask_run(Request::StartState).await.expect("the seed and the faults of `rmq-lite run`");
-        let settings =
+        let mut settings =
             Settings { web_port: Some(0), grpc_port: Some(0), seed: run.seed, ..Settings::for_test() };
+        settings.choices.environment.extend(variables.unwrap_or(run.variables));
         let server = Server::start(settings).await.expect("a server on free ports");
         inject_faults(&server, &run.faults).await.expect("the faults of `rmq-lite run`");
         Self { server }
+    }
+
+    /// Returns the access key and the secret key of a secured server's first user, for the clients under test.
+    pub fn credentials(&self) -> Option<(&str, &str)> {
+        let user = self.server.acl()?.settings().flag_users.first()?;
+        Some((&user.access_key, user.secret_key.expose()))
+    }
+
+    /// Creates or replaces a Normal user. Each of `allowed` is a resource with its actions, such as `("Topic:orders", "Pub,Sub")`.
+    /// The user survives a reset, unless the seed has users. Panics if it cannot.
+    pub fn create_user(&self, name: &str, secret: &str, allowed: &[(&str, &str)]) {
+        let policy = |(resource, actions): &(&str, &str)| {
+            let actions: Vec<_> = actions.split(',').map(str::to_owned).collect();
+            let unknown = actions.iter().find(|word| rmq_lite_acl::Action::parse(word).is_none());
+            assert!(unknown.is_none(), "unknown action in {actions:?}");
+            let (resource, decision) = ((*resource).to_owned(), "Allow".to_owned());
+            PolicyEntryInfo { actions, decision, resource, source_ips: None }.parsed()
+        };
+        let acl = self.server.acl().expect("a test server has a broker");
+        let attributes = Attributes { password: Some(Secret::new(secret)), ..Attributes::default() };
+        let created = allowed.iter().map(policy).collect::<Result<_, _>>().and_then(|policies| {
+            let changes = [Change::Delete, Change::Create(attributes), Change::PutPolicies(policies)];
+            changes.into_iter().try_for_each(|change| acl.change(name, change, true))
+        });
+        if let Err(rejection) = created {
+            panic!("cannot create user \"{name}\": {}", rejection.response().1);
+        }
     }
 
     /// Returns the address of the NameServer, `host:port`.
@@ -62,15 +122,14 @@ impl TestServer {
     /// sentence if what is asked for does not hold, or not in time.
     #[track_caller]
     pub fn ask(&self, call: &str, body: Value) -> impl Future<Output = Value> {
-        let (web, path) =
-            (self.server.endpoints().web.clone().unwrap_or_default(), format!("/api/v1/{call}"));
+        let path = format!("/api/v1/{call}");
         let caller = std::panic::Location::caller();
         // The test harness names each thread after its test.
         let test = std::thread::current().name().map_or_else(|| caller.to_string(), str::to_owned);
         async move {
-            let refusal = match http::post(&web, &path, &body).await {
+            let refusal = match post(&self.server, &path, &body).await {
                 Ok(answer) => return answer,
-                Err(cause) => anyhow::Error::from(cause),
+                Err(cause) => cause,
             };
             match self.keep_evidence(test).await {
                 Ok(()) => panic!("{refusal:#}, {caller}"),
@@ -95,10 +154,26 @@ impl TestServer {
 /// Injects faults through the HTTP API, and makes every reset inject them again.
 pub(crate) async fn inject_faults(server: &Server, faults: &[FaultRequest]) -> anyhow::Result<()> {
     for fault in faults {
-        let web =
-            server.endpoints().web.as_deref().context("`--fault` needs the HTTP API; remove `--headless`")?;
-        http::post::<IgnoredAny>(web, "/api/v1/faults", fault).await?;
+        ensure!(server.endpoints().web.is_some(), "`--fault` needs the HTTP API; remove `--headless`");
+        post::<IgnoredAny>(server, "/api/v1/faults", fault).await?;
     }
     server.keep_faults_across_resets();
     Ok(())
+}
+
+/// Calls the HTTP API of a server in this process, as its own Super user.
+pub(crate) async fn post<T: DeserializeOwned>(
+    server: &Server,
+    path: &str,
+    body: &impl Serialize,
+) -> anyhow::Result<T> {
+    let (web, data_dir) =
+        (server.endpoints().web.as_deref().unwrap_or_default(), &server.endpoints().data_dir);
+    let acl = server.acl().filter(|acl| acl.is_enforcing());
+    let access = Access {
+        address: web.rsplit("://").next().unwrap_or(web).to_owned(),
+        credentials: acl.map(|acl| (acl.local_credentials(), Origin::LocalServer)),
+        tls: server.tls().is_enforcing().then(|| ClientTls::local(data_dir)).transpose()?,
+    };
+    Ok(http::post_with(access, web, path, body).await?)
 }

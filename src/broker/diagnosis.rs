@@ -33,7 +33,7 @@ impl Broker {
                     let reads = |topic| self.consumers.groups_of_topic(topic).iter().any(|it| it == named);
                     is_of_group && (group.is_some() || topic.is_none_or(reads))
                 }
-                (None, None) => finding.severity == Severity::Error,
+                (None, None) => finding.severity == Severity::Error || finding.id.starts_with("credentials-"),
             };
             is_of_subject && (finding.severity != Severity::Note || NOTES.contains(&finding.id))
         };

@@ -26,6 +26,7 @@ use rmq_lite_text::coded::Param;
 use rmq_lite_text::suggest::edit_distance_within;
 use rmq_lite_text::{CodedText, coded};
 
+mod access;
 mod apache;
 pub(crate) mod brokers;
 mod condition;
@@ -57,7 +58,7 @@ const LOGGED_MAX: usize = 1_000;
 const EDITS_MAX: usize = 2;
 
 /// Everything that is looked for, the worst first.
-static KINDS: [Kind; 33] = [
+static KINDS: [Kind; 42] = [
     error("master-down", brokers::of_process),
     error("raft-no-leader", brokers::of_process),
     error("subscriptions-differ", members::subscriptions_differ).in_memory(),
@@ -65,6 +66,14 @@ static KINDS: [Kind; 33] = [
     error("client-id-shared", members::client_id_shared).in_memory(),
     error("wrong-port", connections::wrong_port).in_memory(),
     error("broker-out-of-reach", connections::broker_out_of_reach).in_memory(),
+    of_access("acl-unprotected", Severity::Warning),
+    of_access("acl-file-invalid", Severity::Warning),
+    of_access("credentials-missing", Severity::Warning),
+    of_access("credentials-swapped", Severity::Warning),
+    of_access("credentials-user-unknown", Severity::Warning),
+    of_access("credentials-user-disabled", Severity::Warning),
+    of_access("credentials-secret-wrong", Severity::Warning),
+    of_access("access-denied", Severity::Warning),
     warning("raft-member-down", brokers::of_process),
     warning("slave-down", brokers::of_process),
     warning("replication-paused", brokers::of_process),
@@ -90,6 +99,7 @@ static KINDS: [Kind; 33] = [
     note("message-near-limit", topics::message_near_limit),
     note("sql-filter-needs-key", apache::sql_filter_needs_key),
     note("topic-needs-type", apache::topic_needs_type),
+    of_access("denials-omitted", Severity::Note),
     note("check-incomplete", limits::check_incomplete),
 ];
 
@@ -100,21 +110,27 @@ struct Kind {
     severity: Severity,
     /// Whether it is found without reading messages, so that housekeeping can look for it.
     is_in_memory: bool,
-    look: fn(&Look<'_>) -> Vec<Symptom>,
+    /// `None` for the kinds of [`access`], whose causes are logged when they happen.
+    look: Option<Search>,
 }
 
 type Search = fn(&Look<'_>) -> Vec<Symptom>;
 
 const fn error(id: &'static str, look: Search) -> Kind {
-    Kind { id, severity: Severity::Error, is_in_memory: false, look }
+    Kind { id, severity: Severity::Error, is_in_memory: false, look: Some(look) }
 }
 
 const fn warning(id: &'static str, look: Search) -> Kind {
-    Kind { id, severity: Severity::Warning, is_in_memory: false, look }
+    Kind { id, severity: Severity::Warning, is_in_memory: false, look: Some(look) }
 }
 
 const fn note(id: &'static str, look: Search) -> Kind {
-    Kind { id, severity: Severity::Note, is_in_memory: false, look }
+    Kind { id, severity: Severity::Note, is_in_memory: false, look: Some(look) }
+}
+
+/// No such kind is an error: a test may expect a denial, and `rmq-lite doctor` fails on errors.
+const fn of_access(id: &'static str, severity: Severity) -> Kind {
+    Kind { id, severity, is_in_memory: false, look: None }
 }
 
 impl Kind {
@@ -247,6 +263,7 @@ struct Look<'a> {
     groups: Vec<String>,
     topics: OnceCell<Vec<topics::Use>>,
     unmatched: OnceCell<Vec<filters::Unmatched>>,
+    access: OnceCell<Vec<rmq_lite_acl::findings::Finding>>,
     /// The kinds of things of which only a part was checked.
     skipped: RefCell<BTreeSet<Skipped>>,
 }
@@ -303,10 +320,12 @@ impl Broker {
             groups: groups.collect(),
             topics: OnceCell::new(),
             unmatched: OnceCell::new(),
+            access: OnceCell::new(),
             skipped: RefCell::default(),
         };
         let of_kind = |kind: &'static Kind| {
-            let found = (kind.look)(&look).into_iter().take(OF_A_KIND_MAX).map(Symptom::shortened);
+            let found = kind.look.map_or_else(|| access::symptoms(&look, kind), |search| search(&look));
+            let found = found.into_iter().take(OF_A_KIND_MAX).map(Symptom::shortened);
             found.map(move |symptom| kind.finding(symptom))
         };
         KINDS.iter().filter(|kind| wanted(kind)).flat_map(of_kind).collect()
@@ -317,7 +336,8 @@ impl Broker {
         let mut logged = self.doctor.logged.lock();
         for CodedFinding { finding, .. } in found {
             let key = (finding.id, finding.subject.clone());
-            if !is_meant(&key) || logged.done.len() >= LOGGED_MAX || !logged.done.insert(key) {
+            let is_logged = KINDS.iter().any(|kind| kind.id == finding.id && kind.look.is_none());
+            if is_logged || !is_meant(&key) || logged.done.len() >= LOGGED_MAX || !logged.done.insert(key) {
                 continue;
             }
             let Finding { id, detail, remedy, docs, .. } = finding;

@@ -23,7 +23,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Message commands", &["send", "tail", "consume", "message", "dlq"]),
     ("Admin commands", &["topic", "group", "offset", "client", "cluster", "console", "mqadmin"]),
     ("Testing and debugging commands", &["run", "doctor", "clock", "record", "replay", "bench"]),
-    ("Security commands", &["tls"]),
+    ("Security commands", &["acl", "tls"]),
     ("Replication and storage commands", &["replication", "raft", "store"]),
     ("Other commands", &["demo", "completions", "man", "help"]),
 ];

@@ -11,18 +11,25 @@ use super::args::RunArgs;
 use super::start::Running;
 use crate::config::Settings;
 use crate::os::Signals;
+use crate::runner::child::{self, Stdout};
 use crate::runner::control::Control;
 use crate::runner::evidence::Evidence;
 use crate::runner::failures::Failures;
-use crate::runner::pool::{self, Pool};
+use crate::runner::pool::{self, Lease, Pool};
+use crate::runner::recorder::Recorder;
 use crate::runner::small_store::SmallStore;
-use crate::runner::{child, github, junit, report, seed, stderr};
+use crate::runner::{github, junit, report, security, seed, stderr};
 use crate::testing::protocol;
 use crate::web::api::{FaultRequest, read_faults};
 
 /// Runs a server around a command and returns the command's exit code.
-pub(super) async fn run(settings: Settings, args: RunArgs, evidence: Option<Evidence>) -> ExitCode {
-    Box::pin(try_run(settings, args, evidence)).await.unwrap_or_else(|cause| {
+pub(super) async fn run(
+    settings: Settings,
+    args: RunArgs,
+    evidence: Option<Evidence>,
+    recorder: Option<&Recorder>,
+) -> ExitCode {
+    Box::pin(try_run(settings, args, evidence, recorder)).await.unwrap_or_else(|cause| {
         stderr::error(&cause);
         ExitCode::from(2)
     })
@@ -32,13 +39,15 @@ async fn try_run(
     mut settings: Settings,
     args: RunArgs,
     evidence: Option<Evidence>,
+    recorder: Option<&Recorder>,
 ) -> anyhow::Result<ExitCode> {
     let mut signals = Signals::new()?;
     let small_store = match &evidence {
         Some(evidence) => SmallStore::configure(&mut settings, &evidence.data_dir())?,
         None => None,
     };
-    let _seed_copy = seed::make_rereadable(&mut settings)?;
+    let _copies = seed::make_rereadable(&mut settings)?;
+    security::add_token(&mut settings);
     let faults = args.fault.as_deref().map(faults_of).transpose()?.unwrap_or_default();
     let had_data = pool::has_data(&settings);
     let running = match Running::start(&settings).await {
@@ -49,18 +58,22 @@ async fn try_run(
     let ended = async {
         let injected = crate::testing::inject_faults(&running.server, &faults).await;
         injected.with_context(|| fault_context(args.fault.as_deref().unwrap_or(Path::new(""))))?;
-        let pool = Pool::new(&running.server, had_data, &settings, &faults, evidence.as_ref());
+        let pool = Pool::new(&running.server, had_data, &settings, &faults, evidence.as_ref(), recorder);
         let control = Control::bind(&pool, &failures).await?;
-        let mut env = running.endpoints().env.clone();
+        let mut env = pool.endpoints(&Lease::Own).env;
         env.insert(protocol::VARIABLE.to_owned(), control.address());
         let over = CancellationToken::new();
         let command = async {
             let _cancels = over.clone().drop_guard();
-            child::run(&args.command, &env, &mut signals).await
+            let stdout = recorder.map_or(Stdout::Inherited, |recorder| recorder.stdout);
+            child::run(&args.command, &env, stdout, &mut signals).await
         };
         tokio::join!(command, control.serve(&over)).0
     };
     let ended: anyhow::Result<ExitStatus> = ended.await;
+    if let Some(recorder) = recorder {
+        recorder.status.set(ended.as_ref().ok().copied());
+    }
 
     let has_failed = ended.as_ref().is_ok_and(|status| !status.success());
     let broker = running.server.broker().filter(|_| has_failed);
@@ -73,12 +86,14 @@ async fn try_run(
         stderr::if_error(written.with_context(|| format!("cannot write {}", file.display())));
     }
     let (wanted, unwanted) = if has_failed { (evidence, None) } else { (None, evidence) };
+    let kept_data = wanted.as_ref().map(Evidence::data_dir);
     let kept = wanted.map(|evidence| evidence.keep(broker.as_deref(), &at_the_end));
     drop(broker);
     running.stop(&mut signals).await;
     // The server has written there until now.
     drop(unwanted);
-    if let Some(kept) = kept {
+    if let Some((kept, data)) = kept.zip(kept_data) {
+        stderr::if_error(security::remove_secrets(&settings, &data));
         stderr::if_error(small_store.map_or(Ok(()), |store| store.shrink()));
         stderr::if_error(kept.map(|directory| stderr::evidence(&report, &directory)));
     }

@@ -9,6 +9,7 @@ use rmq_lite_acl::permissions::{Visit, of_message, sending_to};
 use rmq_lite_acl::{Acl, Actions, Caller, Denial, Identity, Need, Proof, Request, Source};
 use rmq_lite_protocol::signature::{DATE_TIME, GrpcAuthorization};
 
+use super::apache_needs;
 use super::caller::Ends;
 use super::handle::Handle;
 use super::status::Failure;
@@ -83,6 +84,7 @@ pub(super) struct Admitted {
     acl: Arc<Acl>,
     identity: Identity,
     source: Source,
+    method: &'static str,
     needs: Needs,
 }
 
@@ -108,11 +110,17 @@ impl Admitted {
         let proof = Proof::Grpc { date_time: header(DATE_TIME).unwrap_or_default(), signature };
         let identity =
             acl.authenticate(&Caller { name: access_key, proof, source, request: Request::Grpc(method) })?;
-        Ok(Self { acl: acl.clone(), identity, source, needs })
+        Ok(Self { acl: acl.clone(), identity, source, method, needs })
     }
 
     /// Checks the call's only request, which has no prefix.
     pub(super) fn check(&self, broker: &Broker, request: Bytes) -> Result<(), Failure> {
+        if self.acl.audit().is_recording() {
+            self.acl.record(&self.identity, &mut |visit| {
+                (self.needs)(broker, request.clone(), visit);
+                apache_needs::visit_topic(self.method, request.clone(), visit);
+            });
+        }
         let checked = (self.needs)(broker, request, &mut |need| self.acl.authorize(&self.identity, &need));
         Ok(checked.unwrap_or(Ok(()))?)
     }
@@ -122,19 +130,22 @@ impl Admitted {
         let (name, request) = (self.identity.name(), Request::Grpc("Telemetry"));
         let identity =
             self.acl.authenticate(&Caller { name, proof: Proof::Earlier, source: self.source, request })?;
-        let visit = &mut |need: Need<'_>| self.acl.authorize(&identity, &need);
-        let checked = match &settings.pub_sub {
-            Some(PubSub::Publishing(it)) => {
-                it.topics.iter().try_for_each(|topic| visit(sending_to(&topic.name)))
-            }
-            Some(PubSub::Subscription(it)) => {
-                let mut topics = it.subscriptions.iter().map(|entry| self::name(entry.topic.as_ref()));
-                visit(Need::group(self::name(it.group.as_ref()), Actions::SUB))
-                    .and_then(|()| topics.try_for_each(|topic| visit(Need::topic(topic, Actions::SUB))))
-            }
-            None => Ok(()),
-        };
-        Ok(checked?)
+        if self.acl.audit().is_recording() {
+            self.acl.record(&identity, &mut |visit| drop(in_settings(settings, visit)));
+        }
+        Ok(in_settings(settings, &mut |need| self.acl.authorize(&identity, &need))?)
+    }
+}
+
+fn in_settings(settings: &v2::Settings, visit: Visit<'_>) -> Result<(), Denial> {
+    match &settings.pub_sub {
+        Some(PubSub::Publishing(it)) => it.topics.iter().try_for_each(|topic| visit(sending_to(&topic.name))),
+        Some(PubSub::Subscription(it)) => {
+            visit(Need::group(name(it.group.as_ref()), Actions::SUB))?;
+            let mut topics = it.subscriptions.iter().map(|entry| name(entry.topic.as_ref()));
+            topics.try_for_each(|topic| visit(Need::topic(topic, Actions::SUB)))
+        }
+        None => Ok(()),
     }
 }
 

@@ -2,22 +2,35 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::process::{ExitCode, ExitStatus};
+use std::process::{ExitCode, ExitStatus, Stdio};
 
 use anyhow::Context as _;
 
 use crate::os::{self, ProcessTree, Signal, Signals};
 
+/// Where the command's standard output goes.
+#[derive(Clone, Copy)]
+pub(crate) enum Stdout {
+    Inherited,
+    /// Ours is kept for a result.
+    ToStderr,
+}
+
 /// Runs the command to its end, with `env` added to its environment.
 pub(crate) async fn run(
     command: &[OsString],
     env: &BTreeMap<String, String>,
+    stdout: Stdout,
     signals: &mut Signals,
 ) -> anyhow::Result<ExitStatus> {
     let (program, arguments) = command.split_first().context("no command was given")?;
     let child = tokio::process::Command::new(os::find_program(program))
         .args(arguments)
         .envs(env)
+        .stdout(match stdout {
+            Stdout::Inherited => Stdio::inherit(),
+            Stdout::ToStderr => std::io::stderr().into(),
+        })
         .kill_on_drop(true)
         .spawn();
     let mut child = child.with_context(|| format!("cannot run {}", program.display()))?;

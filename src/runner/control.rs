@@ -105,10 +105,10 @@ impl<'a> Control<'a> {
                     self.failures.record(&test, broker).await;
                 }
             }
-            Request::StartState => (response.seed, response.faults) = self.pool.start_state(),
+            Request::StartState => response = self.pool.start_state(),
             Request::FailedInProcess { test } => response.directory = self.failures.reserve(&test),
         }
-        response.server = lease.as_ref().map(|lease| self.pool.endpoints(lease).clone());
+        response.server = lease.as_ref().map(|lease| self.pool.endpoints(lease));
         Ok((response, lease))
     }
 }

@@ -3,7 +3,7 @@
 //! | path | content |
 //! |---|---|
 //! | `server.log` | the log of all servers |
-//! | `data/` | the store of `run`'s own server, unless it has another place |
+//! | `data/` | the store of `run`'s own server, unless it has another place; without passwords and keys |
 //! | `findings.txt`, `messages.txt`, `state.jsonl` | that server after the command |
 //! | `tests/NAME/` | the same three files for each failed test, and its full name in `test.txt` |
 //! | `workers/N/` | the same three files for each server as a test worker left it |

@@ -6,19 +6,19 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use rmq_lite_client::http;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::evidence::Evidence;
-use super::stderr;
+use super::recorder::Recorder;
+use super::{security, stderr};
 use crate::broker::Broker;
 use crate::config::{Advertise, Choices, Role, Settings};
 use crate::server::{Endpoints, Server};
-use crate::testing::inject_faults;
+use crate::testing::protocol::Response;
+use crate::testing::{inject_faults, post};
 use crate::web::api::FaultRequest;
 use crate::web::api::reset::{ResetRequest, ResetResult};
 
@@ -38,6 +38,9 @@ pub(crate) struct Pool<'a> {
     settings: &'a Settings,
     faults: &'a [FaultRequest],
     evidence: Option<&'a Evidence>,
+    recorder: Option<&'a Recorder>,
+    /// See [`security::token_variable`].
+    token: Option<(String, String)>,
     copy_permits: Semaphore,
     /// Every server's brokers, by the URL of its HTTP API.
     brokers: RefCell<HashMap<String, BrokerList>>,
@@ -69,6 +72,7 @@ impl<'a> Pool<'a> {
         settings: &'a Settings,
         faults: &'a [FaultRequest],
         evidence: Option<&'a Evidence>,
+        recorder: Option<&'a Recorder>,
     ) -> Self {
         let pool = Self {
             own,
@@ -78,6 +82,8 @@ impl<'a> Pool<'a> {
             settings,
             faults,
             evidence,
+            recorder,
+            token: security::token_variable(settings),
             copy_permits: Semaphore::new(COPIES_MAX),
             brokers: RefCell::default(),
         };
@@ -101,10 +107,14 @@ impl<'a> Pool<'a> {
         self.start_copy().await.map(Some)
     }
 
-    /// Leases a copy to a test that wants a separate server, if `--seed`, `--fault` or `--keep-on-fail` would otherwise
-    /// have no effect on it.
+    /// Leases a copy to a test that wants a separate server, if `--seed`, `--fault`, `--keep-on-fail`, access control
+    /// or a recording would otherwise have no effect on it.
     pub(crate) async fn separate(&self) -> anyhow::Result<Option<Lease<'_>>> {
-        let has_effect = self.settings.seed.is_some() || !self.faults.is_empty() || self.evidence.is_some();
+        let has_effect = self.settings.seed.is_some()
+            || !self.faults.is_empty()
+            || self.evidence.is_some()
+            || self.recorder.is_some()
+            || self.own.acl().is_some_and(|acl| acl.settings().authenticates);
         if !has_effect || self.unfit_for_fixtures().is_some() {
             return Ok(None);
         }
@@ -123,12 +133,14 @@ impl<'a> Pool<'a> {
         }
     }
 
-    /// Returns the addresses of a leased server.
-    pub(crate) fn endpoints<'b>(&'b self, lease: &'b Lease<'_>) -> &'b Endpoints {
-        match lease {
-            Lease::Own => self.own.endpoints(),
-            Lease::Copy { server, .. } => server.endpoints(),
-        }
+    /// Returns the addresses of a leased server, with the variables for its tests.
+    pub(crate) fn endpoints(&self, lease: &Lease<'_>) -> Endpoints {
+        let mut endpoints = match lease {
+            Lease::Own => self.own.endpoints().clone(),
+            Lease::Copy { server, .. } => server.endpoints().clone(),
+        };
+        endpoints.env.extend(self.token.clone());
+        endpoints
     }
 
     /// Returns the master of the server whose HTTP API has this URL, if that server belongs to this run.
@@ -136,9 +148,17 @@ impl<'a> Pool<'a> {
         self.brokers.borrow().get(web)?().into_iter().find(|broker| !broker.is_slave())
     }
 
-    /// Returns the seed file and the faults with which every server starts.
-    pub(crate) fn start_state(&self) -> (Option<PathBuf>, Vec<FaultRequest>) {
-        (self.settings.seed.as_ref().and_then(|seed| std::path::absolute(seed).ok()), self.faults.to_vec())
+    /// Returns the seed file, the faults and the users with which every server starts, for one in a test's own process.
+    pub(crate) fn start_state(&self) -> Response {
+        if let Some(recorder) = self.recorder {
+            recorder.has_missed_servers.set(true);
+        }
+        Response {
+            seed: self.settings.seed.as_ref().and_then(|seed| std::path::absolute(seed).ok()),
+            faults: self.faults.to_vec(),
+            variables: security::start_variables(self.settings),
+            ..Response::default()
+        }
     }
 
     fn unfit_for_fixtures(&self) -> Option<&'static str> {
@@ -165,9 +185,7 @@ impl<'a> Pool<'a> {
             OwnState::Released => {
                 self.keep_last_state(self.own).await;
                 // This fails if the last worker stopped the broker. The server then stays out of the pool.
-                http::post::<ResetResult>(web_of(self.own), "/api/v1/reset", &ResetRequest::default())
-                    .await
-                    .is_ok()
+                post::<ResetResult>(self.own, "/api/v1/reset", &ResetRequest::default()).await.is_ok()
             }
         }
     }
@@ -188,6 +206,9 @@ impl<'a> Pool<'a> {
     }
 
     fn register(&self, server: &Server) {
+        if let Some(recorder) = self.recorder {
+            recorder.watch(server);
+        }
         self.brokers.borrow_mut().insert(web_of(server).to_owned(), Box::new(server.running_brokers()));
     }
 

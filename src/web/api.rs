@@ -24,6 +24,7 @@ use rmq_lite_admin::access::Principal;
 use rmq_lite_admin::{Admin, Problem};
 use rmq_lite_text::coded;
 
+mod acl_audit;
 mod admin;
 mod changes;
 mod check;
@@ -84,6 +85,7 @@ pub(super) fn all() -> Resource {
         doctor::resource(),
         session::resource(),
         users::resource(),
+        acl_audit::resource(),
         lesson::resource(),
     ];
     resources.into_iter().fold(Resource::new(), Resource::and)

@@ -171,9 +171,11 @@ async fn every_operation_matches_the_openapi_document() {
         ("/events?changes=true", "text/event-stream", 1),
         ("/lesson", "text/event-stream", 1),
         ("/requests", "application/jsonl", 6),
+        ("/acl/recordings/stream", "application/jsonl", 1),
     ] {
         streams.push((target, media_type, checker.open(target).await, count));
     }
+    let _recording = checker.open("/acl/recordings/stream?id=ID").await;
 
     rig.send("T", 0, "body", "KEYS\u{1}K\u{2}UNIQ_KEY\u{1}ID\u{2}").await;
     rig.send("T", 0, "later", "DELAY\u{1}18\u{2}KEYS\u{1}K\u{2}UNIQ_KEY\u{1}LATER\u{2}").await;
@@ -195,6 +197,13 @@ async fn every_operation_matches_the_openapi_document() {
         checker.read(target, media_type, lines, count).await;
     }
 
+    let policy = |resource| json!({"resource": resource, "actions": ["Pub"], "source_ips": ["127.0.0.1"]});
+    for (path, body) in [
+        ("/api/v1/acl/users", json!({"name": "u", "password": "p"})),
+        ("/api/v1/acl/users/u/policies", json!({"policies": [policy("Topic:T"), policy("*")]})),
+    ] {
+        assert_eq!(change(&rig.server, "POST", path, &body.to_string()).await.0, 200);
+    }
     let mut described = BTreeSet::new();
     for (path, operations) in checker.document["paths"].as_object().unwrap().clone() {
         let target = path.trim_start_matches("/api/v1");
@@ -206,7 +215,11 @@ async fn every_operation_matches_the_openapi_document() {
             operations.as_object().unwrap().keys().map(|it| format!("{} {target}", it.to_uppercase())),
         );
         if operations["get"]["responses"]["200"]["content"].get(JSON).is_some() {
-            let query = if target == "/timeline" { "?key=K" } else { "" };
+            let query = match target {
+                "/timeline" => "?key=K",
+                "/acl/explain" => "?user=u&resource=Topic:T&action=Pub",
+                _ => "",
+            };
             let response = checker.call(&format!("GET {target}{query}"), Value::Null).await;
             checker.note_lists(target, if target == "/openapi.json" { &Value::Null } else { &response });
         }

@@ -11,7 +11,7 @@ use crate::help::command_paths;
 
 /// Each command that talks to a running server, with arguments, and text that shows that it has reached the server of
 /// [`marked_server`]. `stop` has its own test.
-const COMMANDS: [(&str, &str); 21] = [
+const COMMANDS: [(&str, &str); 22] = [
     ("ready", "{namesrv}"),
     ("status", "{broker}"),
     ("env", "{grpc}"),
@@ -31,6 +31,7 @@ const COMMANDS: [(&str, &str); 21] = [
     ("consume marked -g readers --peek --from earliest", "marker"),
     ("dlq show readers", "readers"),
     ("doctor", "unread"),
+    ("acl record", "running server at {web}"),
     ("replay empty.jsonl", ""),
     ("mqadmin topicList", "marked"),
 ];
@@ -68,7 +69,7 @@ fn assert_all_reach(home: &Home, server: &Started, variable: &str, flags: &str) 
     ];
     for (command, mark) in COMMANDS.into_iter().chain(others) {
         let fill = |mark: String, name: &str| mark.replace(&format!("{{{name}}}"), server.text(name));
-        let mark = ["namesrv", "broker", "grpc"].into_iter().fold(mark.to_owned(), fill);
+        let mark = ["namesrv", "broker", "grpc", "web"].into_iter().fold(mark.to_owned(), fill);
         let line = format!("exec env {variable} rmq-lite {command} {flags}");
         let output = output(home, &line);
         let is_lost =

@@ -132,17 +132,14 @@ impl Acl {
         self.identify(&rules, caller).map_err(|reason| {
             let name = caller.name.unwrap_or_default();
             let denial = self.denial(name, reason, self.address_of(caller.source), caller.request);
-            self.audit.denied(&denial, || has_password(&rules, name));
+            self.audit.denied(&denial, &rules);
             denial
         })
     }
 
-    /// Decides one need of a request, records it, and reports a denial.
+    /// Decides one need of a request, and reports a denial.
     #[inline]
     pub fn authorize(&self, identity: &Identity, need: &Need<'_>) -> Result<(), Denial> {
-        if self.audit.is_recording() && identity.name() != Some(LOCAL_USER) {
-            self.audit.needed(identity.name(), need);
-        }
         if identity.allows(need) { Ok(()) } else { Err(self.deny(identity, need)) }
     }
 
@@ -160,6 +157,9 @@ impl Acl {
             source,
             request: Request::Remoting(command.code),
         })?;
+        if self.audit.is_recording() {
+            self.record_request(&identity, permission, command, context);
+        }
         permissions::each_need(permission, command, context, &mut |need| self.authorize(&identity, &need))?;
         Ok(identity)
     }
@@ -231,16 +231,11 @@ impl Acl {
         };
         let name = identity.name().unwrap_or_default();
         let denial = self.denial(name, reason, identity.address, identity.request);
-        self.audit.denied(&denial, || has_password(&self.rules.load(), name));
+        self.audit.denied(&denial, &self.rules.load());
         denial
     }
 
     fn denial(&self, user: &str, reason: Reason, address: IpAddr, request: Request) -> Denial {
         Denial::new(shown(user), reason, address, request, self.settings.is_plain)
     }
-}
-
-/// Says whether a text is some user's password, as when a client swaps its access key and its secret key.
-fn has_password(rules: &Rules, text: &str) -> bool {
-    rules.members.values().any(|member| member.user.password.as_ref().is_some_and(|it| it.matches(text)))
 }

@@ -271,9 +271,11 @@ fn parse_policies(node: &Node) -> Result<Vec<Policy>, Error> {
 
 /// Splits a list, or a text with commas as mqadmin takes it, into single values.
 fn words(node: &Node, name: &str) -> Result<Vec<Node>, Error> {
+    // The name of a topic or a group may contain `|`.
+    let separators: &[char] = if name == "resources" { &[','] } else { &[',', '|'] };
     let mut words = Vec::new();
     for node in elements(node) {
-        let parts = node.text(name)?.split([',', '|']).map(str::trim).filter(|part| !part.is_empty());
+        let parts = node.text(name)?.split(separators).map(str::trim).filter(|part| !part.is_empty());
         words.extend(parts.map(|part| Node { line: node.line, content: Content::Quoted(part.to_owned()) }));
     }
     Ok(words)

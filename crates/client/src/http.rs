@@ -54,6 +54,7 @@ enum Call {
     Get,
     Probe,
     Post(Vec<u8>),
+    PostWith(Vec<u8>, Box<Access>),
 }
 
 /// A connection with or without TLS.
@@ -74,6 +75,16 @@ pub async fn probe<T: DeserializeOwned>(web: &str, path: &str) -> Result<T, Erro
 /// Sends `body` as JSON in a POST request and decodes the response.
 pub async fn post<T: DeserializeOwned>(web: &str, path: &str, body: &impl Serialize) -> Result<T, Error> {
     exchange(web, path, Call::Post(serde_json::to_vec(body).map_err(transport)?)).await
+}
+
+/// Like [`post`], with other credentials and TLS settings than those of this process.
+pub async fn post_with<T: DeserializeOwned>(
+    access: Access,
+    web: &str,
+    path: &str,
+    body: &impl Serialize,
+) -> Result<T, Error> {
+    exchange(web, path, Call::PostWith(serde_json::to_vec(body).map_err(transport)?, Box::new(access))).await
 }
 
 /// Reads a streaming response until it ends or `each` breaks. Skips empty lines.
@@ -113,7 +124,10 @@ async fn exchange<T: DeserializeOwned>(web: &str, path: &str, call: Call) -> Res
 async fn send(web: &str, path: &str, call: Call) -> Result<(Lifecycle, Incoming), Error> {
     let (scheme, address) =
         web.trim_end_matches('/').split_once("://").unwrap_or(("http", web.trim_end_matches('/')));
-    let access = Access::to(address).map_err(|cause| Error::Transport(cause.into()))?;
+    let access = match &call {
+        Call::PostWith(_, access) => Access::clone(access),
+        _ => Access::to(address).map_err(|cause| Error::Transport(cause.into()))?,
+    };
     let stream = connect(web, &access, scheme == "https").await?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(transport)?;
     let life = Lifecycle::new();
@@ -124,7 +138,7 @@ async fn send(web: &str, path: &str, call: Call) -> Result<(Lifecycle, Incoming)
     let authorization = authorization(&access).filter(|_| !matches!(call, Call::Probe));
     let (method, body) = match call {
         Call::Get | Call::Probe => (Method::GET, Vec::new()),
-        Call::Post(body) => (Method::POST, body),
+        Call::Post(body) | Call::PostWith(body, _) => (Method::POST, body),
     };
     let request = Request::builder().method(method).uri(path).header(HOST, address);
     let mut request = request.header(CONTENT_TYPE, "application/json");

@@ -10,6 +10,7 @@ extern crate rmq_lite_terminal;
 use std::pin::Pin;
 use std::process::ExitCode;
 
+pub mod acl;
 pub mod admin;
 pub mod brokers;
 pub mod client;
