@@ -126,7 +126,9 @@ fn own_host(names: &Names, request: &Request) -> Result<Authority, Problem> {
     let host = host.to_str().ok().and_then(|text| text.parse::<Authority>().ok()).ok_or_else(unclear)?;
     // An absolute request target overrides the header, so its host must be ours as well.
     for authority in request.uri().authority().into_iter().chain([&host]) {
-        if !names.are_ours(authority.host()) {
+        if !names.are_ours(authority.host())
+            && !super::connection::Encrypted::certifies(request, authority.host())
+        {
             let detail = coded!(
                 "unknown-host",
                 "host \"{host}\" is not allowed; use localhost or the server's IP address, or allow the name with `--advertise`",
