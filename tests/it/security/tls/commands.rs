@@ -160,6 +160,7 @@ async fn mqproxy_ends_tls_and_presents_its_certificate_to_the_broker() {
     let proxy = tokio::process::Command::from(home.called(&home.path("mqproxy"), &words))
         .env("JAVA_OPT", options)
         .stdout(writer)
+        .stderr(std::process::Stdio::null())
         .kill_on_drop(true)
         .spawn();
     let _proxy = proxy.unwrap();
