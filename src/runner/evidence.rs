@@ -81,6 +81,8 @@ impl Evidence {
 
     /// Keeps the directory, adds the last state of `run`'s own broker if it still runs, and returns the path.
     pub(crate) fn keep(self, broker: Option<&Broker>, findings: &[Finding]) -> anyhow::Result<PathBuf> {
+        // Evidence is uploaded from CI, and must not carry the key of the server's CA.
+        let _ = fs::remove_dir_all(self.data_dir().join(rmq_lite_tls::authority::DIRECTORY));
         let directory = self.dir.keep();
         if let Some(broker) = broker {
             write_state(broker, findings, &directory)?;
