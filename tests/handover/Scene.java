@@ -5,13 +5,13 @@ import java.net.ServerSocket;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Base64;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
 import java.util.stream.Collectors;
@@ -37,13 +37,20 @@ abstract class Scene {
     static final String GROUP = "scene_group";
     /** What a reader adds to the properties of a message, or what differs with the moment of reading. */
     private static final List<String> OF_THE_READER = Arrays.asList(MessageConst.PROPERTY_MIN_OFFSET, MessageConst.PROPERTY_MAX_OFFSET);
+    private static final String AUTH = "org.apache.rocketmq.auth.";
+    /** Apache's keys for ACL 2.0 with a Super user, and with another for the broker's own requests. */
+    static final List<String> ACL_KEYS = List.of("authenticationEnabled=true", "authorizationEnabled=true",
+        "authenticationMetadataProvider=" + AUTH + "authentication.provider.LocalAuthenticationMetadataProvider",
+        "authorizationMetadataProvider=" + AUTH + "authorization.provider.LocalAuthorizationMetadataProvider",
+        "initAuthenticationUser={\"username\":\"admin\",\"password\":\"admin-secret\"}",
+        "innerClientAuthenticationCredentials={\"accessKey\":\"inner\",\"secretKey\":\"inner-secret\"}");
     private static final long BEGAN = System.nanoTime();
 
     private static int clients;
 
     final Path work;
     final int namesrv;
-    private final List<Process> running = new ArrayList<>();
+    private final List<Process> running = new CopyOnWriteArrayList<>();
 
     /** A scene at the first of so many ports in a row of which those at these places are free; its NameServer has the first. */
     Scene(String name, int ports, int... places) throws IOException {
@@ -194,7 +201,7 @@ abstract class Scene {
     }
 
     /** Waits until the condition holds, at most so long; what it throws, such as for a route that is not there yet, is a no. */
-    final void await(String what, long limitSeconds, Condition condition) throws Exception {
+    static void await(String what, long limitSeconds, Condition condition) throws Exception {
         long limit = System.nanoTime() + TimeUnit.SECONDS.toNanos(limitSeconds);
         for (;;) {
             Exception last = null;

@@ -8,6 +8,13 @@ bin=${RMQ_LITE_BIN:?set RMQ_LITE_BIN to the rmq-lite executable}
 [ -x "$bin" ] || { echo "RMQ_LITE_BIN=$bin cannot be executed" >&2; exit 2; }
 bin=$(readlink -f "$bin")
 
+fetch() { # fetch <directory> <Maven option>...: copies Apache's jars there, unless they are up to date
+    [ ! -e "$1/.complete" ] || [ "$handover/pom.xml" -nt "$1/.complete" ] || return 0
+    rm -rf "$1"
+    mvn -q -B -f "$handover/pom.xml" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$1" "${@:2}"
+    touch "$1/.complete"
+}
+
 prepare() { # prepare <name of the test> <sources>...: fetches Apache's jars and compiles
     local tool
     for tool in mvn javac; do
@@ -16,11 +23,7 @@ prepare() { # prepare <name of the test> <sources>...: fetches Apache's jars and
         [ "${STRICT:-0}" != 1 ] || exit 1
         exit 0
     done
-    if [ ! -e "$jars/.complete" ] || [ "$handover/pom.xml" -nt "$jars/.complete" ]; then
-        rm -rf "$jars"
-        mvn -q -B -f "$handover/pom.xml" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$jars"
-        touch "$jars/.complete"
-    fi
+    fetch "$jars"
     javac -Xlint:none -cp "$jars/*" -d "$classes" "$handover/Scene.java" "${@:2}"
     # Found first, so that the client logs nothing.
     echo '<configuration><root level="OFF"/></configuration>' > "$classes/rmq.logback.xml"
