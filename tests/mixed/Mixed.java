@@ -9,13 +9,17 @@ import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Deque;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import org.apache.rocketmq.acl.common.AclClientRPCHook;
+import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.consumer.DefaultMQPullConsumer;
 import org.apache.rocketmq.client.consumer.PullResult;
 import org.apache.rocketmq.client.consumer.PullStatus;
@@ -27,6 +31,7 @@ import org.apache.rocketmq.client.producer.TransactionMQProducer;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageQueue;
+import org.apache.rocketmq.remoting.RPCHook;
 import org.apache.rocketmq.remoting.netty.NettyClientConfig;
 import org.apache.rocketmq.remoting.netty.NettyRemotingClient;
 import org.apache.rocketmq.remoting.protocol.RemotingCommand;
@@ -35,7 +40,8 @@ import org.apache.rocketmq.remoting.protocol.RequestCode;
 /**
  * A master and its slave, one of them rmq-lite and the other a real Apache RocketMQ, at the slave's kind of NameServer, and both
  * from the same properties file: what a client sends is on both, the logs are the same bytes and the queues have the same entries,
- * tables are copied, and either may be killed. {@code Mixed <rmq-lite> <directory of Apache's jars>}, see run.sh.
+ * tables are copied, and either may be killed. Two more pairs replicate with ACL 2.0 on, at our NameServer.
+ * {@code Mixed <rmq-lite> <directory of Apache's jars>}, see run.sh.
  */
 @SuppressWarnings("deprecation")
 public final class Mixed extends Scene {
@@ -53,42 +59,58 @@ public final class Mixed extends Scene {
     private final boolean liteIsMaster;
     private final int masterPort;
     private final int slavePort;
+    /** Signs the single requests; null if the pair runs without ACL. */
+    private final RPCHook signer;
     private Process master;
     private Process slave;
     private int sent;
 
-    private Mixed(String lite, String jars, boolean liteIsMaster) throws Exception {
+    private Mixed(String lite, String jars, boolean liteIsMaster, boolean isSecured) throws Exception {
         // The NameServer's port, and the three of either broker.
         super("mixed-", 20, 0, 2, 4, 5, 7, 9, 10);
         this.lite = lite;
         this.jars = jars;
         this.liteIsMaster = liteIsMaster;
+        signer = isSecured ? new AclClientRPCHook(new SessionCredentials("admin", "admin-secret")) : null;
         masterPort = namesrv + 4;
         slavePort = namesrv + 9;
     }
 
     public static void main(String[] args) throws Exception {
         RAW.start();
-        // Apache's slave lets wait for it, so the other pair has its turn meanwhile.
-        Mixed apacheSlave = new Mixed(args[0], args[1], true);
-        Mixed liteSlave = null;
-        Mixed current = apacheSlave;
+        Deque<Mixed> pairs = new ArrayDeque<>();
+        Mixed current = null;
         int status = 0;
         try {
-            apacheSlave.begin();
-            liteSlave = current = new Mixed(args[0], args[1], false);
-            liteSlave.begin();
-            liteSlave.run();
-            current = apacheSlave;
-            apacheSlave.run();
+            // Apache's slaves take a minute to copy the tables, so they start first and are checked last.
+            for (boolean liteIsMaster : new boolean[] {true, false}) {
+                for (boolean isSecured : new boolean[] {true, false}) {
+                    pairs.push(current = new Mixed(args[0], args[1], liteIsMaster, isSecured));
+                    if (isSecured) {
+                        current.beginSecured();
+                    } else {
+                        current.begin();
+                    }
+                }
+            }
+            while (!pairs.isEmpty()) {
+                current = pairs.peek();
+                if (current.signer != null) {
+                    current.runSecured();
+                } else {
+                    current.run();
+                }
+                pairs.pop().close();
+            }
         } catch (Throwable e) {
             status = 1;
             e.printStackTrace();
-            current.showLogs();
+            if (current != null) {
+                current.showLogs();
+            }
         }
-        apacheSlave.close();
-        if (liteSlave != null) {
-            liteSlave.close();
+        for (Mixed pair : pairs) {
+            pair.close();
         }
         System.exit(status);
     }
@@ -98,7 +120,7 @@ public final class Mixed extends Scene {
     }
 
     private String pair() {
-        return name(true) + " master, " + name(false) + " slave";
+        return name(true) + " master, " + name(false) + " slave" + (signer == null ? "" : ", with ACL");
     }
 
     private void tell(String text) {
@@ -123,6 +145,29 @@ public final class Mixed extends Scene {
         sendKinds();
         commit("Plain", 7);
         tell("all sends are acknowledged by both");
+    }
+
+    /** Starts a pair with ACL 2.0 on, and gives the master something to replicate. */
+    private void beginSecured() throws Exception {
+        startNamesrv();
+        master = startBroker(true);
+        slave = startBroker(false);
+        awaitBoth();
+        createTables();
+        raw(masterPort, RequestCode.UPDATE_CONSUMER_OFFSET, null, "consumerGroup", NEW_GROUP, "topic", "Created", "queueId", "0", "commitOffset", "0");
+        raw(masterPort, RequestCode.SEND_MESSAGE_V2, "signed", "a", "mixed_producer", "b", "Created", "c", "TBW102", "d", "4", "e", "0", "f", "0",
+            "g", "1", "h", "0");
+        tell("a send is acknowledged by both");
+    }
+
+    private void runSecured() throws Exception {
+        await("the slave has the master's log", () -> differentLog() == null);
+        await("the slave has the master's tables", () -> differentTables() == null);
+        for (int port : new int[] {masterPort, slavePort}) {
+            RemotingCommand unsigned = RemotingCommand.createRequestCommand(RequestCode.GET_ALL_TOPIC_CONFIG, null);
+            check(RAW.invokeSync("127.0.0.1:" + port, unsigned, 20_000).getCode() == 16, "port " + port + " serves an unsigned request");
+        }
+        tell("the slave has copied log and tables with its inner credentials, and both deny an unsigned request");
     }
 
     private void run() throws Exception {
@@ -506,6 +551,9 @@ public final class Mixed extends Scene {
         if (body != null) {
             request.setBody(body.getBytes(StandardCharsets.UTF_8));
         }
+        if (signer != null) {
+            signer.doBeforeRequest("127.0.0.1:" + port, request);
+        }
         RemotingCommand answer = RAW.invokeSync("127.0.0.1:" + port, request, 20_000);
         check(answer.getCode() == 0, "request " + code + ": " + answer);
         return answer;
@@ -521,7 +569,7 @@ public final class Mixed extends Scene {
         Path file = home("namesrv").resolve("namesrv.properties");
         Files.writeString(file, String.join("\n", "listenPort=" + namesrv, "bindAddress=127.0.0.1",
             "kvConfigPath=" + work.resolve("namesrv/kvConfig.json"), "configStorePath=" + work.resolve("namesrv/saved.properties"), ""));
-        start("namesrv", !liteIsMaster, "namesrv", "org.apache.rocketmq.namesrv.NamesrvStartup", "-Xmx64m", file);
+        start("namesrv", !liteIsMaster || signer != null, "namesrv", "org.apache.rocketmq.namesrv.NamesrvStartup", "-Xmx64m", file);
         await("the NameServer answers", () -> !isFree(namesrv) && call(namesrv, RequestCode.GET_BROKER_CLUSTER_INFO) != null);
     }
 
@@ -535,7 +583,8 @@ public final class Mixed extends Scene {
             "namesrvAddr=127.0.0.1:" + namesrv, "bindAddress=127.0.0.1", "brokerIP1=127.0.0.1", "brokerIP2=127.0.0.1",
             "listenPort=" + port, "haListenPort=" + (port + 1), "registerNameServerPeriod=10000", "flushConsumerOffsetInterval=500",
             "storePathRootDir=" + store(isMaster), "storePathCommitLog=" + store(isMaster).resolve("commitlog"), "diskMaxUsedSpaceRatio=95",
-            "mappedFileSizeCommitLog=" + FILE_BYTES, "mappedFileSizeConsumeQueue=2000", "maxHashSlotNum=1000", "maxIndexNum=4000", ""));
+            "mappedFileSizeCommitLog=" + FILE_BYTES, "mappedFileSizeConsumeQueue=2000", "maxHashSlotNum=1000", "maxIndexNum=4000",
+            signer == null ? "" : String.join("\n", ACL_KEYS), ""));
         Process process = start(name, isMaster == liteIsMaster, "broker", "org.apache.rocketmq.broker.BrokerStartup", "-Xmx400m", file);
         await(name + " is registered", () -> {
             check(process.isAlive(), "the " + name + " has ended");
@@ -576,7 +625,7 @@ public final class Mixed extends Scene {
             await(what, LIMIT_SECONDS, condition);
         } catch (AssertionError e) {
             String found = Files.isDirectory(store(false)) && master != null && master.isAlive() && slave != null && slave.isAlive()
-                ? "; " + differentLog() + "; " + differentQueues() + "; " + differentTables() : "";
+                ? "; " + differentLog() + (signer == null ? "; " + differentQueues() : "") + "; " + differentTables() : "";
             throw new AssertionError(pair() + ": " + e.getMessage() + found, e.getCause());
         }
     }
