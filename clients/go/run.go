@@ -35,6 +35,7 @@ func lease(request string) (*Server, error) {
 	}
 	s := &response.Server.Server
 	s.lease, s.env = connection, response.Server.Env
+	s.Token, s.AccessKey, s.SecretKey = s.env["RMQ_LITE_WEB_TOKEN"], s.env["ROCKETMQ_ACCESS_KEY"], s.env["ROCKETMQ_SECRET_KEY"]
 	return s, nil
 }
 

@@ -41,6 +41,10 @@ type Server struct {
 	Web     string // URL of the console and the HTTP interface
 	Token   string // the server's --web-token, for changes from another machine; RMQ_LITE_WEB_TOKEN unless set
 
+	// The first user of a secured server, for the clients under test. Without a token, HTTP calls sign in as this user.
+	AccessKey string
+	SecretKey string
+
 	command *exec.Cmd
 	stop    context.CancelFunc
 	log     bytes.Buffer // complete when the process has ended
@@ -56,17 +60,31 @@ const installHint = "Install it with `cargo install --locked --path <checkout of
 // StartServer starts a server on free ports whose data go with it. It runs until [Server.Stop], or until ctx is done, and
 // takes the flags of `rmq-lite start`, such as "--slave".
 func StartServer(ctx context.Context, flags ...string) (*Server, error) {
+	return startServer(ctx, flags, nil)
+}
+
+// startServer adds the variables of access control to the server's environment.
+func startServer(ctx context.Context, flags, variables []string) (*Server, error) {
+	var token string
+	if len(variables) > 0 || hasFlag(flags, "--user") || hasFlag(flags, "--acl") {
+		var err error
+		if token, err = webToken(); err != nil {
+			return nil, err
+		}
+		variables = append(variables, "RMQ_LITE_WEB_TOKEN="+token)
+	}
 	binary, label, err := findExecutable()
 	if err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(ctx)
-	s := &Server{command: exec.CommandContext(ctx, binary, startArguments(flags)...), stop: stop}
+	s := &Server{Token: token, command: exec.CommandContext(ctx, binary, startArguments(flags)...), stop: stop}
+	s.command.Env = append(os.Environ(), variables...)
 	if hasFlag(flags, "--log") || os.Getenv("RMQ_LITE_LOG") != "" {
 		s.command.Stderr = io.MultiWriter(&s.log, os.Stderr)
 	} else {
 		s.command.Stderr = &s.log
-		s.command.Env = append(os.Environ(), "RMQ_LITE_LOG=error")
+		s.command.Env = append(s.command.Env, "RMQ_LITE_LOG=error")
 	}
 	s.command.WaitDelay = 10 * time.Second
 	output, err := s.command.StdoutPipe()
@@ -186,6 +204,8 @@ func (s *Server) Call(ctx context.Context, method, path string, question, answer
 	}
 	if token != "" {
 		request.Header.Set("Authorization", "Bearer "+token)
+	} else if s.SecretKey != "" {
+		request.SetBasicAuth(s.AccessKey, s.SecretKey)
 	}
 	response, err := client.Do(request)
 	if err != nil {

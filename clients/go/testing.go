@@ -19,7 +19,7 @@ type TestServer struct {
 }
 
 // Start starts a server for this test and stops it after the test. It takes the flags of `rmq-lite start`. Without flags,
-// under `rmq-lite run` with --seed, --fault or --keep-on-fail, it is a copy of the server of `run`.
+// under `rmq-lite run` with --seed, --fault, --keep-on-fail or access control, it is a copy of the server of `run`.
 func Start(t testing.TB, flags ...string) *TestServer {
 	t.Helper()
 	if len(flags) > 0 {
@@ -127,6 +127,9 @@ func Connect(t testing.TB) *TestServer {
 		Broker:  os.Getenv("RMQ_LITE_BROKER"),
 		GRPC:    os.Getenv("ROCKETMQ_ENDPOINTS"),
 		Web:     os.Getenv("RMQ_LITE_WEB"),
+
+		AccessKey: os.Getenv("ROCKETMQ_ACCESS_KEY"),
+		SecretKey: os.Getenv("ROCKETMQ_SECRET_KEY"),
 	}
 	if s.Web == "" {
 		t.Fatal("RMQ_LITE_WEB is not set: set it, or run the tests with `rmq-lite run -- go test ./...`")

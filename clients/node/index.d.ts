@@ -14,9 +14,11 @@ export class RmqLite implements AsyncDisposable {
   static joinOrStart(): Promise<RmqLite>;
   /**
    * Starts a server on free ports that keeps nothing; `rmq-lite start --help` explains the flags. Without flags, under
-   * `rmq-lite run` with `--seed`, `--fault` or `--keep-on-fail`, it is a copy of the server of `run`.
+   * `rmq-lite run` with `--seed`, `--fault`, `--keep-on-fail` or access control, it is a copy of the server of `run`.
    */
   static start(...flags: string[]): Promise<RmqLite>;
+  /** Like `start`, with access control. The library's own calls count as those of a Super user. */
+  static startSecured(security: Security, ...flags: string[]): Promise<RmqLite>;
   /** Uses a server that runs elsewhere, such as a service container, by its console's URL. `close` leaves it running. */
   static attach(web: string, options?: AttachOptions): RmqLite;
   /** Uses the server that `RMQ_LITE_WEB` names: that of `rmq-lite run`, or one that runs elsewhere. */
@@ -39,6 +41,10 @@ export class RmqLite implements AsyncDisposable {
   readonly web: string;
   /** The server's `--web-token`, which it requires for changes from other machines; `RMQ_LITE_WEB_TOKEN` by default. */
   token: string | undefined;
+  /** The name of a secured server's first user, for the clients under test. */
+  accessKey: string | undefined;
+  /** That user's secret. */
+  secretKey: string | undefined;
   /** The server's time. */
   readonly clock: Clock;
   /** Failures on demand. */
@@ -64,8 +70,22 @@ export class RmqLite implements AsyncDisposable {
   export(): Promise<string>;
   /** Returns what looks wrong with clients, topics and groups, each with its remedy. */
   doctor(): Promise<Finding[]>;
+  /**
+   * Creates or replaces a Normal user with the actions in `allow`, such as `{ 'Topic:orders': ['Pub'] }`. The user survives
+   * `reset`, unless the seed has users.
+   */
+  createUser(name: string, secret: string, allow?: Record<string, Action[]>): Promise<void>;
   /** Makes any call of the HTTP interface, such as `request('GET', '/topics')`; text and bytes are sent as they are. */
   request(method: string, path: string, body?: unknown): Promise<any>;
+}
+
+export type Action = 'Pub' | 'Sub' | 'Create' | 'Update' | 'Delete' | 'Get' | 'List' | 'All';
+
+export interface Security {
+  /** Secrets by user name. The first user is a Super user, unless the ACL file defines it. */
+  users?: Record<string, string>;
+  /** An ACL file, as for `--acl`. */
+  acl?: string | URL;
 }
 
 export interface AttachOptions {

@@ -11,6 +11,7 @@ import { text } from 'node:stream/consumers';
 import { getSystemErrorMap, types } from 'node:util';
 import bundled from './bundled.cjs';
 import { lease, reportFailed } from './run.js';
+import { clientVariables, serverVariables } from './security.js';
 
 // Most pieces of evidence of one kind that an error shows, and most characters of each.
 const [SHOWN_MAX, WIDTH_MAX] = [5, 500];
@@ -37,6 +38,8 @@ export class RmqLite {
     this.grpc = env.ROCKETMQ_ENDPOINTS;
     this.web = env.RMQ_LITE_WEB;
     this.token = env.RMQ_LITE_WEB_TOKEN || globalThis.process.env.RMQ_LITE_WEB_TOKEN;
+    this.accessKey = env.ROCKETMQ_ACCESS_KEY;
+    this.secretKey = env.ROCKETMQ_SECRET_KEY;
     this.clock = new Clock(this);
     this.faults = new Faults(this);
     this.#process = process;
@@ -57,7 +60,16 @@ export class RmqLite {
 
   static async start(...flags) {
     const separate = flags.length === 0 && await lease('separate');
-    if (separate) return RmqLite.#leased(separate);
+    return separate ? RmqLite.#leased(separate) : await RmqLite.#launch({}, flags);
+  }
+
+  static async startSecured(security, ...flags) {
+    if (security?.acl || Object.keys(security?.users ?? {}).length > 0) return await RmqLite.#launch(security, flags);
+    throw new TypeError('a secured server needs `users` or `acl`');
+  }
+
+  static async #launch(security, flags) {
+    const variables = serverVariables(flags, security);
     const named = process.env.RMQ_LITE_BIN;
     const binary = named || bundled.bundledBinary() || 'rmq-lite';
     const label = named ? `${binary} (from RMQ_LITE_BIN)` : binary;
@@ -65,7 +77,7 @@ export class RmqLite {
     try {
       server = spawn(binary, ['start', ...defaultFlags(flags), ...flags], {
         stdio: ['pipe', 'pipe', 'inherit'],
-        env: { RMQ_LITE_LOG: 'error', ...process.env },
+        env: { RMQ_LITE_LOG: 'error', ...process.env, ...variables },
         // Ctrl-C is for the tests, which may still need the server to end well.
         detached: true,
         windowsHide: true,
@@ -82,7 +94,7 @@ export class RmqLite {
     if (env) {
       // A test process that forgets the server can end, and the server with it.
       server.unref();
-      return new RmqLite(env, server, ended);
+      return new RmqLite(clientVariables(env, security, variables.RMQ_LITE_WEB_TOKEN), server, ended);
     }
     server.stdin.destroy();
     if (ready) {
@@ -187,11 +199,22 @@ export class RmqLite {
     return (await this.request('GET', '/doctor')).findings;
   }
 
+  async createUser(name, secret, allow = {}) {
+    const path = `/acl/users/${encodeURIComponent(name)}`;
+    // If the user exists and cannot be deleted, the next call fails.
+    await this.request('DELETE', path).catch(() => {});
+    await this.request('POST', '/acl/users', { name, password: secret });
+    const policies = Object.entries(allow).map(([resource, actions]) => ({ resource, actions }));
+    if (policies.length > 0) await this.request('POST', `${path}/policies`, { policies });
+  }
+
   async request(method, path, body) {
     if (!this.web) throw new Error('this server has no HTTP API: start it without --headless');
     const { protocol, origin, pathname } = consoleUrl(this.web);
+    const basic = this.secretKey && `Basic ${Buffer.from(`${this.accessKey}:${this.secretKey}`).toString('base64')}`;
     // Node.js writes each character of a header as one byte, unless the body is a string.
-    const authorization = this.token && { Authorization: Buffer.from(`Bearer ${this.token}`).toString('latin1') };
+    const credentials = this.token ? Buffer.from(`Bearer ${this.token}`).toString('latin1') : basic;
+    const authorization = credentials && { Authorization: credentials };
     // Unlike fetch, this has no time-out of its own and no pool of connections that keeps a test process alive.
     const call = (protocol === 'https:' ? https : http).request(`${origin}${pathname.replace(/\/+$/, '')}/api/v1${path}`, {
       method,

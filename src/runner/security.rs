@@ -46,15 +46,12 @@ fn is_secured(settings: &Settings) -> bool {
     settings.acl().ok().is_none_or(|acl| acl.authenticates)
 }
 
-/// Removes the passwords of stored users and the CA's key from the stopped server's files below `evidence`. A store elsewhere is
+/// Removes the passwords of stored users from the stopped server's files below `evidence`. A store elsewhere is
 /// the user's, and is left alone.
 pub(crate) fn remove_secrets(settings: &Settings, evidence: &Path) -> anyhow::Result<()> {
     let evidence = std::path::absolute(evidence)?;
     let is_inside = |path: &Path| std::path::absolute(path).is_ok_and(|path| path.starts_with(&evidence));
     let remove = || {
-        if is_inside(&settings.data_dir) {
-            remove_directory(&settings.data_dir.join(rmq_lite_tls::authority::DIRECTORY))?;
-        }
         let brokers = settings.further_brokers().map(|further| &further.keys).chain([&settings.broker]);
         for root in brokers.map(|keys| keys.store_root()).filter(|root| is_inside(root)) {
             let users = read_stored(&root.join("config"))?;

@@ -13,12 +13,13 @@ import logging
 import os
 import subprocess
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import SplitResult, quote, urlsplit
 
-from . import _process, _run, types
+from . import _process, _run, _security, types
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -76,6 +77,10 @@ class RmqLite:
         self.web = env.get("RMQ_LITE_WEB", "")
         #: The server's ``--web-token``, which it requires for changes from other machines.
         self.token = env.get("RMQ_LITE_WEB_TOKEN") or os.environ.get("RMQ_LITE_WEB_TOKEN")
+        #: The name of a secured server's first user, for the clients under test.
+        self.access_key = env.get("ROCKETMQ_ACCESS_KEY")
+        #: That user's secret.
+        self.secret_key = env.get("ROCKETMQ_SECRET_KEY")
         #: The server's time.
         self.clock = Clock(self)
         #: Failures on demand.
@@ -103,16 +108,25 @@ class RmqLite:
         return server
 
     @classmethod
-    def start(cls, *flags: str) -> Self:
+    def start(
+        cls, *flags: str, users: Mapping[str, str] | None = None, acl: str | os.PathLike[str] | None = None
+    ) -> Self:
         """Starts a server on free ports that keeps nothing; ``rmq-lite start --help`` explains the flags.
 
-        Without flags, under ``rmq-lite run`` with ``--seed``, ``--fault`` or ``--keep-on-fail``, it is a copy of the
-        server of ``run``.
+        ``users`` (secrets by name) and ``acl`` (an ACL file) turn on access control. The first user is a Super user, unless
+        the file defines it.
+
+        Without arguments, under ``rmq-lite run`` with ``--seed``, ``--fault``, ``--keep-on-fail`` or access control, it is a
+        copy of the server of ``run``.
         """
-        lease = None if flags else _run.lease("separate")
+        variables = _security.server_variables(flags, users or {}, acl)
+        lease = None if flags or variables else _run.lease("separate")
         if lease:
             return cls._leased(lease)
-        return cls(*_process.start(flags))
+        env, process = _process.start(flags, variables)
+        if "RMQ_LITE_WEB_TOKEN" in variables:
+            env["RMQ_LITE_WEB_TOKEN"] = variables["RMQ_LITE_WEB_TOKEN"]
+        return cls(_security.client_variables(env, users or {}), process)
 
     @classmethod
     def attach(cls, web: str, *, namesrv: str = "", grpc: str = "", token: str | None = None) -> Self:
@@ -202,6 +216,20 @@ class RmqLite:
         """Returns what looks wrong with clients, topics and groups, each with its remedy."""
         return self.request("GET", "/doctor")["findings"]
 
+    def create_user(self, name: str, secret: str, allow: Mapping[str, Sequence[str]] | None = None) -> None:
+        """Creates or replaces a Normal user with the actions in ``allow``, such as ``{"Topic:orders": ["Pub"]}``.
+
+        The user survives :meth:`reset`, unless the seed has users.
+        """
+        path = f"/acl/users/{quote(name, safe='')}"
+        # If the user exists and cannot be deleted, the next call fails.
+        with suppress(Refused):
+            self.request("DELETE", path)
+        self.request("POST", "/acl/users", {"name": name, "password": secret})
+        if allow:
+            policies = [{"resource": resource, "actions": actions} for resource, actions in allow.items()]
+            self.request("POST", f"{path}/policies", {"policies": policies})
+
     def request(self, method: str, path: str, body: object = None) -> Any:
         """Makes any call of the HTTP interface, such as ``request("GET", "/topics")``; text and bytes are sent as they are."""
         if not self.web:
@@ -212,6 +240,8 @@ class RmqLite:
         headers = {"Content-Type": b"application/json"}
         if self.token:
             headers["Authorization"] = f"Bearer {self.token}".encode()
+        elif self.access_key and self.secret_key:
+            headers["Authorization"] = b"Basic " + base64.b64encode(f"{self.access_key}:{self.secret_key}".encode())
         if body is not None and not isinstance(body, (str, bytes)):
             body = json.dumps(body, default=_as_json)
         # http.client would encode text as Latin-1.

@@ -7,7 +7,7 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -15,7 +15,7 @@ from pathlib import Path
 _QUOTED_MAX = 200
 
 
-def start(flags: Sequence[str]) -> tuple[dict[str, str], subprocess.Popen[bytes]]:
+def start(flags: Sequence[str], variables: Mapping[str, str]) -> tuple[dict[str, str], subprocess.Popen[bytes]]:
     """Starts a server that runs until :func:`stop` or this process ends. Returns its variables and process."""
     named = os.environ.get("RMQ_LITE_BIN")
     binary = named or _bundled_binary() or "rmq-lite"
@@ -28,7 +28,7 @@ def start(flags: Sequence[str]) -> tuple[dict[str, str], subprocess.Popen[bytes]
             [binary, "start", *_default_flags(flags), *flags],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
-            env={"RMQ_LITE_LOG": "error", **os.environ},
+            env={"RMQ_LITE_LOG": "error", **os.environ, **variables},
             # Ctrl-C is for the tests, which may still need the server to end well.
             start_new_session=True,
             creationflags=creationflags,

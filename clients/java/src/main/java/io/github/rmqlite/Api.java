@@ -34,12 +34,12 @@ final class Api {
     private static final int SHOWN_MAX = 10;
 
     private final String url;
-    private final String token;
+    private final String authorization;
 
-    /** {@code token} is what a server on another machine wants to hear before it changes anything, or null. */
-    Api(String console, String token) {
+    /** {@code authorization} is the value of that header, or null. */
+    Api(String console, String authorization) {
         url = console + "/api/v1/";
-        this.token = token;
+        this.authorization = authorization;
     }
 
     /** Asks and returns the answer, which is JSON; so is {@code body}, or null where there is none. */
@@ -53,8 +53,8 @@ final class Api {
             HttpURLConnection connection = (HttpURLConnection) URI.create(url + path).toURL().openConnection(Proxy.NO_PROXY);
             connection.setRequestMethod(method);
             connection.setRequestProperty("Content-Type", "application/json");
-            if (token != null) {
-                connection.setRequestProperty("Authorization", "Bearer " + token);
+            if (authorization != null) {
+                connection.setRequestProperty("Authorization", authorization);
             }
             // Java sends a request again when the server has closed the connection that it kept for it.
             connection.setRequestProperty("Connection", "close");
@@ -66,7 +66,13 @@ final class Api {
                     out.write(bytes);
                 }
             }
-            boolean done = connection.getResponseCode() == HttpURLConnection.HTTP_OK;
+            int status = connection.getResponseCode();
+            // Java discards the body of this response to a streamed request.
+            if (status == HttpURLConnection.HTTP_UNAUTHORIZED && connection.getErrorStream() == null) {
+                throw new AssertionError("rmq-lite at " + url + " needs valid credentials; pass its --web-token to withToken,"
+                    + " or a user to withUser");
+            }
+            boolean done = status == HttpURLConnection.HTTP_OK;
             try (Scanner answer = new Scanner(done ? connection.getInputStream() : connection.getErrorStream(), "UTF-8")) {
                 String text = answer.useDelimiter("\\A").next();
                 // Java pools the connection unless the response also says "close", which a proxy may omit. This has no

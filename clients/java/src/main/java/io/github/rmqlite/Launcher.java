@@ -16,7 +16,7 @@ final class Launcher implements AutoCloseable {
     final Map<String, String> env;
     private final Process process;
 
-    Launcher(String... flags) {
+    Launcher(Security security, String... flags) {
         String executable = Executable.find();
         boolean isNamed = executable.equals(System.getenv("RMQ_LITE_BIN"));
         String label = isNamed ? executable + " (from RMQ_LITE_BIN)" : executable;
@@ -30,6 +30,8 @@ final class Launcher implements AutoCloseable {
         ProcessBuilder builder = new ProcessBuilder(command).redirectErrorStream(true);
         // Not a flag, so that --log can be one of the caller's.
         builder.environment().putIfAbsent("RMQ_LITE_LOG", "error");
+        Map<String, String> variables = security.serverVariables(flags);
+        builder.environment().putAll(variables);
         try {
             process = builder.start();
         } catch (IOException cause) {
@@ -42,7 +44,7 @@ final class Launcher implements AutoCloseable {
             throw new IllegalStateException("cannot run " + executable + ": add rmq-lite to your PATH, or set"
                 + " RMQ_LITE_BIN to the executable", cause);
         }
-        env = ready(new Scanner(process.getInputStream(), "UTF-8"), label);
+        env = security.clientVariables(ready(new Scanner(process.getInputStream(), "UTF-8"), label), variables);
     }
 
     /** Waits for the line of JSON that tells where the server listens. What it prints later goes to standard error. */

@@ -27,6 +27,8 @@ public final class RmqLite implements AutoCloseable {
     private static final List<String> VARIABLES = Arrays.asList("NAMESRV_ADDR", "ROCKETMQ_NAMESRV_ADDR",
         "ROCKETMQ_NAME_SERVER", "SPRING_CLOUD_STREAM_ROCKETMQ_BINDER_NAME_SERVER", "ROCKETMQ_ENDPOINTS",
         "ROCKETMQ_PRODUCER_ENDPOINTS", "ROCKETMQ_PUSH_CONSUMER_ENDPOINTS", "RMQ_LITE_WEB", "RMQ_LITE_BROKER");
+    /** The variables with the first user of a secured server. */
+    private static final String CREDENTIALS = "RMQ_LITE_USER|(ROCKETMQ|SPRING_CLOUD_STREAM_ROCKETMQ)\\w*_(ACCESS|SECRET)_KEY";
     private static RmqLite shared;
 
     private final Map<String, String> env;
@@ -46,24 +48,41 @@ public final class RmqLite implements AutoCloseable {
                 + " `rmq-lite run -- COMMAND`, and without --headless");
         }
         this.env = new TreeMap<>(env);
-        this.env.keySet().retainAll(VARIABLES);
+        this.env.keySet().removeIf(name -> !VARIABLES.contains(name) && !name.matches(CREDENTIALS));
         this.stop = stop;
         this.timeout = timeout;
         this.token = token;
-        api = new Api(consoleUrl().replaceAll("/+$", ""), token == null || token.isEmpty() ? null : token);
+        api = new Api(consoleUrl().replaceAll("/+$", ""), authorization());
+    }
+
+    private String authorization() {
+        if (token != null && !token.isEmpty()) {
+            return "Bearer " + token;
+        }
+        return secretKey() == null ? null
+            : "Basic " + Base64.getEncoder().encodeToString((accessKey() + ":" + secretKey()).getBytes(UTF_8));
     }
 
     /**
      * Starts an empty server on free ports, with these further flags of {@code rmq-lite start}. Without flags, under
-     * {@code rmq-lite run} with {@code --seed}, {@code --fault} or {@code --keep-on-fail}, it is a copy of the server of
-     * {@code run}.
+     * {@code rmq-lite run} with {@code --seed}, {@code --fault}, {@code --keep-on-fail} or access control, it is a copy of the
+     * server of {@code run}.
      */
     public static RmqLite start(String... flags) {
         Run.Lease lease = flags.length == 0 ? Run.lease("separate") : null;
         if (lease != null) {
             return new RmqLite(lease.env, lease::release, null);
         }
-        Launcher process = new Launcher(flags);
+        return launch(new Security(), flags);
+    }
+
+    /** A server with access control: {@code RmqLite.secured().user("app", "secret").acl(file).start()}. */
+    public static Security secured() {
+        return new Security();
+    }
+
+    static RmqLite launch(Security security, String... flags) {
+        Launcher process = new Launcher(security, flags);
         return new RmqLite(process.env, process::close, null);
     }
 
@@ -74,7 +93,7 @@ public final class RmqLite implements AutoCloseable {
     public static synchronized RmqLite shared() {
         if (shared == null) {
             Run.Lease lease = Run.lease("join");
-            shared = at(lease != null ? lease.env : new Launcher().env);
+            shared = at(lease != null ? lease.env : new Launcher(new Security()).env);
         }
         return shared;
     }
@@ -154,6 +173,10 @@ public final class RmqLite implements AutoCloseable {
     public String grpcEndpoint() { return env.get("ROCKETMQ_ENDPOINTS"); }
     /** Address of the console and the HTTP interface. */
     public String consoleUrl() { return env.get("RMQ_LITE_WEB"); }
+    /** The name of a secured server's first user, for the clients under test; otherwise null. */
+    public String accessKey() { return env.get("ROCKETMQ_ACCESS_KEY"); }
+    /** That user's secret. */
+    public String secretKey() { return env.get("ROCKETMQ_SECRET_KEY"); }
     /** Environment variables by which other programs find the server. */
     public Map<String, String> env() { return Collections.unmodifiableMap(env); }
 
@@ -161,6 +184,44 @@ public final class RmqLite implements AutoCloseable {
     public RmqLite within(Duration time) { return new RmqLite(env, stop, time, token); }
     /** The same server; requests carry this token, the server's {@code --web-token}. */
     public RmqLite withToken(String token) { return new RmqLite(env, stop, timeout, token); }
+
+    /** The same server; requests sign in as this user instead of carrying a token. */
+    public RmqLite withUser(String name, String secret) {
+        Map<String, String> variables = new TreeMap<>(env);
+        variables.keySet().retainAll(VARIABLES);
+        variables.put("ROCKETMQ_ACCESS_KEY", name);
+        variables.put("ROCKETMQ_SECRET_KEY", secret);
+        return new RmqLite(variables, stop, timeout, null);
+    }
+
+    /**
+     * Creates or replaces a Normal user. Each of {@code allowed} is a resource and its actions, such as
+     * {@code "Topic:orders=Pub,Sub"}. The user survives {@link #reset}, unless the seed has users.
+     */
+    public void createUser(String name, String secret, String... allowed) {
+        List<JsonObject> policies = new ArrayList<>();
+        for (String text : allowed) {
+            String[] parts = text.split("=");
+            if (parts.length != 2) {
+                throw new IllegalArgumentException("a permission must look like Topic:orders=Pub,Sub, not \"" + text + "\"");
+            }
+            JsonObject policy = object("actions", parts[1].split(","));
+            policy.addProperty("resource", parts[0]);
+            policies.add(policy);
+        }
+        String path = "acl/users/" + Api.encoded(name);
+        try {
+            api.ask("DELETE", path, null);
+        } catch (AssertionError absent) {
+            // If the user exists and cannot be deleted, the next call fails.
+        }
+        JsonObject user = object("name", name);
+        user.addProperty("password", secret);
+        post("acl/users", user);
+        if (!policies.isEmpty()) {
+            post(path + "/policies", object("policies", policies));
+        }
+    }
 
     /** Sends messages and returns their ids. */
     public List<String> send(NewMessage... messages) {

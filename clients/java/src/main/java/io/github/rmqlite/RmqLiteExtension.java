@@ -85,7 +85,7 @@ public final class RmqLiteExtension
         if (ClassServer.isRequestedBy(annotation)) {
             // Keyed by the class, because a lookup also finds the entries of enclosing classes.
             return store.getOrComputeIfAbsent(testClass, key -> {
-                ClassServer own = ClassServer.acquire(testClass, annotation.flags());
+                ClassServer own = ClassServer.acquire(testClass, annotation);
                 return new Use(own.server, own::release);
             }, Use.class).server;
         }

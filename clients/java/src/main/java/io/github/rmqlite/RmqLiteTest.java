@@ -28,4 +28,13 @@ public @interface RmqLiteTest {
 
     /** Further flags of {@code rmq-lite start}, such as {@code --slave}, for a server of its own. */
     String[] flags() default {};
+
+    /**
+     * Users as {@code NAME:SECRET}, for a server of its own with access control. The first one is a Super user, unless
+     * {@link #acl} defines it; Spring's clients sign as that user.
+     */
+    String[] users() default {};
+
+    /** The path of an ACL file, for a server of its own with access control. */
+    String acl() default "";
 }

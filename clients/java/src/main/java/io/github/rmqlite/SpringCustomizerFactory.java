@@ -117,7 +117,7 @@ final class SpringCustomizerFactory implements ContextCustomizerFactory {
             if (owner == null) {
                 return RmqLite.shared();
             }
-            ClassServer own = ClassServer.acquire(owner, annotationOf(owner).flags());
+            ClassServer own = ClassServer.acquire(owner, annotationOf(owner));
             // Registered first, so destroyed last: the context's clients shut down while the server still runs.
             ((DefaultSingletonBeanRegistry) context.getBeanFactory()).registerDisposableBean(NAME, own::release);
             return own.server;

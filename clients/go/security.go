@@ -1,0 +1,85 @@
+package rmqlite
+
+// Access control of a started server: its users go by environment, where other users of the machine cannot read them.
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"net/url"
+	"os"
+	"strings"
+	"testing"
+)
+
+// User is the access key and the secret key of a client.
+type User struct {
+	Name   string
+	Secret string
+}
+
+// Security turns on access control; it needs Users, ACL or both.
+type Security struct {
+	Users []User // the first is a Super user, unless the ACL file defines it
+	ACL   string // path of an ACL file, as for --acl
+}
+
+// StartSecured is like [Start], with access control. The server's own methods count as those of a Super user.
+func StartSecured(t testing.TB, security Security, flags ...string) *TestServer {
+	t.Helper()
+	s, err := StartSecuredServer(context.Background(), security, flags...)
+	return owned(t, s, err)
+}
+
+// StartSecuredServer is like [StartServer], with access control.
+func StartSecuredServer(ctx context.Context, security Security, flags ...string) (*Server, error) {
+	var lines, variables []string
+	for _, user := range security.Users {
+		if strings.Contains(user.Name, ":") || strings.ContainsAny(user.Name+user.Secret, "\r\n") {
+			return nil, errors.New("a user's name cannot contain a colon, and neither it nor the secret a line break")
+		}
+		lines = append(lines, user.Name+":pass:"+user.Secret)
+	}
+	if len(lines) > 0 {
+		variables = append(variables, "RMQ_LITE_USERS="+strings.Join(lines, "\n"))
+	}
+	if security.ACL != "" {
+		variables = append(variables, "RMQ_LITE_ACL="+security.ACL)
+	}
+	if len(variables) == 0 {
+		return nil, errors.New("a secured server needs Users or an ACL file")
+	}
+	s, err := startServer(ctx, flags, variables)
+	if err == nil && len(security.Users) > 0 {
+		s.AccessKey, s.SecretKey = security.Users[0].Name, security.Users[0].Secret
+	}
+	return s, err
+}
+
+// CreateUser creates or replaces a Normal user with the actions in allow, such as {"Topic:orders": {"Pub"}}. The user survives
+// [TestServer.Reset], unless the seed has users.
+func (s *TestServer) CreateUser(user User, allow map[string][]string) {
+	s.t.Helper()
+	path := "/acl/users/" + url.PathEscape(user.Name)
+	// If the user exists and cannot be deleted, the next call fails.
+	_ = s.Call(context.Background(), "DELETE", path, nil, nil)
+	ask[any](s, "POST", "/acl/users", map[string]any{"name": user.Name, "password": user.Secret})
+	var policies []any
+	for resource, actions := range allow {
+		policies = append(policies, map[string]any{"resource": resource, "actions": actions})
+	}
+	if len(policies) > 0 {
+		ask[any](s, "POST", path+"/policies", map[string]any{"policies": policies})
+	}
+}
+
+// webToken returns the token with which this package's own calls pass a secured server.
+func webToken() (string, error) {
+	if token := os.Getenv("RMQ_LITE_WEB_TOKEN"); token != "" {
+		return token, nil
+	}
+	random := make([]byte, 16)
+	_, err := rand.Read(random)
+	return hex.EncodeToString(random), err
+}

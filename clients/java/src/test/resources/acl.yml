@@ -1,0 +1,4 @@
+users:
+  - name: app
+    policies:
+      - {resource: Topic:orders, actions: [Pub]}
