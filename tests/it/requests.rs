@@ -210,6 +210,8 @@ const NEEDED: &[Row] = &[
         &[],
         &[],
     ),
+    // These name what is missing in Apache's words.
+    (&[3001, 3002, 3003, 3004, 3005, 3006, 3007, 3008, 3009, 3010], &[], &[]),
 ];
 
 fn remark(answer: &Command) -> &str {

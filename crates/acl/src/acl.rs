@@ -198,13 +198,16 @@ impl Acl {
         });
         match configured {
             Ok(configured) => {
-                configured.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-                tracing::info!(users = configured.users.len(), "reloaded the ACL file");
+                configured
+                    .warnings
+                    .iter()
+                    .for_each(|warning| tracing::warn!(target: "rmq_lite::acl", "{warning}"));
+                tracing::info!(target: "rmq_lite::acl", users = configured.users.len(), "reloaded the ACL file");
                 state.file_problem = None;
                 self.publish(rules.next(Arc::new(configured), rules.stored.clone()));
             }
             Err(problem) => {
-                tracing::warn!("{problem}; the previous rules stay in force");
+                tracing::warn!(target: "rmq_lite::acl", "{problem}; the previous rules stay in force");
                 state.file_problem = Some(problem);
             }
         }

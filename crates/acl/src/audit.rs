@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use rmq_lite_protocol::signature::Secret;
 use rmq_lite_text::escape::REDACTED;
 
-use crate::check::Request;
+use crate::denial::Request;
 use crate::denial::{Denial, Reason};
 use crate::policy::{Actions, Kind};
 use crate::rules::Rules;

@@ -5,12 +5,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use rmq_lite_protocol::signature::ACCESS_KEY;
-use rmq_lite_protocol::wire::code::request;
 use rmq_lite_protocol::wire::command::Command;
 use rmq_lite_protocol::wire::fields::shown;
 
 use crate::acl::Acl;
-use crate::denial::{Denial, Reason};
+use crate::denial::{Denial, Reason, Request};
 use crate::permissions::{self, Context, Permission};
 use crate::plain::AddressPattern;
 use crate::policy::Need;
@@ -54,36 +53,6 @@ pub struct Caller<'a> {
     pub proof: Proof<'a>,
     pub source: Source,
     pub request: Request,
-}
-
-/// The type of a request, for white lists and reports.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Request {
-    Remoting(i32),
-    /// A method of the messaging service, such as `SendMessage`.
-    Grpc(&'static str),
-    Http,
-}
-
-impl Request {
-    pub fn name(self) -> String {
-        match self {
-            Self::Remoting(code) => request::name(code).map_or_else(|| code.to_string(), str::to_owned),
-            Self::Grpc(method) => method.to_owned(),
-            Self::Http => "HTTP".to_owned(),
-        }
-    }
-
-    /// Apache lists a gRPC call by the full name of its request message.
-    fn is_in(self, white_list: &[String]) -> bool {
-        white_list.iter().any(|entry| match (self, entry.strip_prefix("apache.rocketmq.v2.")) {
-            (Self::Remoting(code), _) => entry.parse() == Ok(code),
-            (Self::Grpc(method), Some(name)) => {
-                name.strip_suffix("Request").or_else(|| name.strip_suffix("Command")) == Some(method)
-            }
-            _ => false,
-        })
-    }
 }
 
 /// An authenticated caller, with its user as it was at that moment.

@@ -3,12 +3,41 @@
 use std::net::IpAddr;
 use std::ops::Deref;
 
-use rmq_lite_protocol::wire::code::response;
+use rmq_lite_protocol::wire::code::{request, response};
 use rmq_lite_text::escape::shell_word;
 
-use crate::check::Request;
 use crate::policy::{Action, Actions, Decision, Kind, Need, Policy, Resource};
 use crate::rules::Verdict;
+
+/// The type of a request, for white lists and reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Request {
+    Remoting(i32),
+    /// A method of the messaging service, such as `SendMessage`.
+    Grpc(&'static str),
+    Http,
+}
+
+impl Request {
+    pub fn name(self) -> String {
+        match self {
+            Self::Remoting(code) => request::name(code).map_or_else(|| code.to_string(), str::to_owned),
+            Self::Grpc(method) => method.to_owned(),
+            Self::Http => "HTTP".to_owned(),
+        }
+    }
+
+    /// Apache lists a gRPC call by the full name of its request message.
+    pub(crate) fn is_in(self, white_list: &[String]) -> bool {
+        white_list.iter().any(|entry| match (self, entry.strip_prefix("apache.rocketmq.v2.")) {
+            (Self::Remoting(code), _) => entry.parse() == Ok(code),
+            (Self::Grpc(method), Some(name)) => {
+                name.strip_suffix("Request").or_else(|| name.strip_suffix("Command")) == Some(method)
+            }
+            _ => false,
+        })
+    }
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use crate::acl::{Acl, Protection};
 use crate::audit::Repeated;
-use crate::check::Request;
 use crate::denial::Reason;
+use crate::denial::Request;
 use crate::explain::{because, is_white_listed, subject};
 use crate::policy::{Kind, Need};
 use crate::remedy::{Subject, mqadmin, user_option};

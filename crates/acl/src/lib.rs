@@ -16,6 +16,7 @@ pub mod findings;
 mod index;
 pub mod least_privilege;
 pub mod manage;
+mod nodes;
 pub mod permissions;
 pub mod plain;
 pub mod policy;
@@ -31,8 +32,8 @@ pub mod wire;
 
 pub use acl::{Acl, Protection};
 pub use audit::Audit;
-pub use check::{Caller, Identity, Proof, Request, Source};
-pub use denial::Denial;
+pub use check::{Caller, Identity, Proof, Source};
+pub use denial::{Denial, Request};
 pub use policy::{Action, Actions, Decision, Kind, Need, Policy, Resource};
 pub use rmq_lite_protocol::signature::{Credentials, Secret};
 pub use rules::{Origin, Verdict};

@@ -13,7 +13,7 @@ use rmq_lite_protocol::signature::Secret;
 use rmq_lite_text::coded;
 use rmq_lite_text::document::{self, Error, Fields, Node};
 
-use crate::file::{elements, object};
+use crate::nodes::{elements, object};
 use crate::policy::{Action, Actions, Decision, Kind, Need, Policy, PolicyType, Resource};
 use crate::user::{User, UserType};
 
@@ -277,7 +277,7 @@ mod tests {
     fn permissions_of_an_account() {
         let text = "accounts:\n- accessKey: RocketMQ\n  secretKey: 12345678\n  whiteRemoteAddress:\n  \
                     defaultTopicPerm: SUB\n  topicPerms: [a=DENY, b=PUB, c=pub]\n  groupPerms: [g=SUB]\n";
-        let plain = parse(&crate::file::documents(text.as_bytes()).unwrap()).unwrap();
+        let plain = parse(&crate::nodes::documents(text.as_bytes()).unwrap()).unwrap();
         let topic = |name, actions| plain.accounts[0].allows(&Need::topic(name, actions));
         assert!(topic("x", Actions::SUB) && topic("x", Actions::GET) && topic("b", Actions::PUB));
         assert!(topic(TRACE_TOPIC, Actions::PUB) && topic("%RETRY%g", Actions::SUB));

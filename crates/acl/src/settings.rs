@@ -148,7 +148,10 @@ impl Settings {
         if reads_plain {
             settings.plain_directories = directories;
         }
-        settings.read_initial_users(&text)?;
+        match settings.read_initial_users(&text) {
+            Err(error) if !settings.authenticates => settings.warnings.push(error.to_string()),
+            read => read?,
+        }
         for (name, known) in CLASS_KEYS {
             let is_known =
                 |class: &String| class.trim().rsplit('.').next().is_some_and(|it| known.contains(&it));

@@ -205,7 +205,7 @@ fn invalid_settings_are_rejected_without_their_secrets() {
         ("initAuthenticationUser", r#"{"user":"a","password":"hunter2"}"#, "username"),
         ("innerClientAuthenticationCredentials", "hunter2", "accessKey"),
     ] {
-        let error = settings(&[(name, value)], None).unwrap_err();
+        let error = settings(&[(name, value), ("authenticationEnabled", "true")], None).unwrap_err();
         assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
     }
 }
