@@ -315,6 +315,7 @@ impl Broker {
             access,
             store,
         };
+        broker.guard_replication();
         broker.detect_caseless_volume();
         if !broker.is_slave() {
             broker.follow_default_queue_nums();
@@ -693,6 +694,11 @@ impl Service for Broker {
 
     #[inline]
     fn admit(&self, command: &Command, peer: &Peer) -> Result<(), Refusal> {
+        if let Role::Slave(slave) = &self.role
+            && !self.acl().is_enforcing()
+        {
+            slave.check_unprotected(command.code)?;
+        }
         if self.acl().is_active() { self.check_access(command, peer) } else { Ok(()) }
     }
 

@@ -4,7 +4,7 @@
 //! [`slave`] receives a master's log, [`throttle`] lets a user delay replication. These modules touch only the store:
 //! the broker decides which master a slave follows, and copies topics, offsets and the like over the remoting port
 //! (`broker/slave`). Connections are any byte streams, so that tests can use a simulated network. The protocol has no
-//! version, checksum or identities, so only the records themselves can be checked.
+//! version, checksum or identities, so only the records themselves can be checked, and `gate` admits slaves by their address.
 
 use std::io;
 use std::time::Duration;
@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use crate::store::ReplicaError;
 
 pub mod frame;
+pub(crate) mod gate;
 pub mod master;
 pub mod slave;
 pub mod throttle;

@@ -13,6 +13,7 @@ pub(crate) mod repair;
 pub(crate) mod seed;
 pub(crate) mod sizes;
 pub(crate) mod typed_seed;
+pub(crate) mod users;
 
 /// Is told very often what is being done, how many bytes of that are done, and about how many there are.
 pub(crate) type Listener<'a> = &'a dyn Fn(&'static str, u64, u64);

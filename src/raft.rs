@@ -4,13 +4,14 @@
 //! committed end of the log, up to which the store dispatches, the tables, and who may be master. The commit log is the only copy
 //! of the messages; `raft/` beside it says which entry has which bytes. See `docs/adr/0006-automatic-failover.md`.
 //!
-//! From outside to inside: `driver` is the task, with a `link` to each other member over which `frame`s go; `node` runs the
+//! From outside to inside: `driver` is the task, with a `link` to each other member over which `frame`s go after a `handshake`; `node` runs the
 //! library; `log` is its storage, in `files`; `state` is what the entries mean.
 
 mod change_error;
 mod driver;
 mod files;
 mod frame;
+mod handshake;
 mod link;
 mod log;
 mod node;
@@ -21,14 +22,15 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 
+pub(crate) use handshake::Security;
 pub use state::{RowChange, Rows};
 pub use status::{GroupStatus, MemberStatus, PeerStatus, Role, Status};
 
@@ -153,6 +155,8 @@ pub struct Member {
     commands: mpsc::Sender<Command>,
     /// Taken by the task.
     inbox: Mutex<Option<mpsc::Receiver<Command>>>,
+    security: OnceLock<Arc<Security>>,
+    adopts_tables: AtomicBool,
 }
 
 /// Fails if a store's directory is not for a plain broker, or with `member`, not for that member.
@@ -202,7 +206,23 @@ impl Member {
             trouble: Mutex::default(),
         };
         let (commands, inbox) = mpsc::channel(COMMANDS_MAX);
-        Ok(Self { context: Arc::new(context), commands, inbox: Mutex::new(Some(inbox)) })
+        Ok(Self {
+            context: Arc::new(context),
+            commands,
+            inbox: Mutex::new(Some(inbox)),
+            security: OnceLock::new(),
+            adopts_tables: AtomicBool::new(false),
+        })
+    }
+
+    /// Protects the links to other members. Call before [`Member::start`].
+    pub(crate) fn secure(&self, security: Security) {
+        let _ = self.security.set(Arc::new(security));
+    }
+
+    /// Makes a plain master's tables those of a new group even if its log is empty. Call before [`Member::start`].
+    pub(crate) fn adopt_tables(&self) {
+        self.adopts_tables.store(true, Ordering::Relaxed);
     }
 
     /// Takes part in the group until `life` is cancelled; the store must be started. `rows` is called if the directory was a
@@ -223,8 +243,10 @@ impl Member {
         life: &Lifecycle,
     ) -> Result<(), Error> {
         if let Some(inbox) = self.inbox.lock().take() {
-            log::Log::create(&self.context.store, &self.context.options, rows)?;
-            life.spawn("raft", driver::run(self.context.clone(), host, inbox, life.token()));
+            let (adopts, security) =
+                (self.adopts_tables.load(Ordering::Relaxed), self.security.get().cloned());
+            log::Log::create(&self.context.store, &self.context.options, adopts, rows)?;
+            life.spawn("raft", driver::run(self.context.clone(), host, security, inbox, life.token()));
         }
         Ok(())
     }

@@ -21,7 +21,11 @@ use crate::remoting::client::ClientOptions;
 use crate::remoting::{Peer, Refusal};
 use crate::wire::command::Command;
 
+mod forward;
 pub(super) mod handlers;
+pub(crate) mod replicas;
+
+use replicas::Siblings;
 
 pub(crate) const ACL_FILE: &str = "acl.json";
 /// From this size on, reading a body for its topics and groups must not hold up other connections.
@@ -37,6 +41,7 @@ pub(crate) struct SharedAccess {
     /// Whether the NameServer is in this process, and so knows that user.
     pub(crate) has_name_server: bool,
     pub(crate) tls: Arc<ServerTls>,
+    pub(crate) siblings: Arc<Siblings>,
 }
 
 impl SharedAccess {
@@ -48,6 +53,7 @@ impl SharedAccess {
             local: Credentials::new(user::LOCAL_USER, rmq_lite_tls::random_token()),
             has_name_server,
             tls: Arc::default(),
+            siblings: Arc::default(),
         }
     }
 
@@ -57,6 +63,7 @@ impl SharedAccess {
         Access {
             acl,
             tls: self.tls.clone(),
+            siblings: self.siblings.clone(),
             has_name_server: self.has_name_server,
             saved_version: Arc::default(),
         }
@@ -68,6 +75,7 @@ impl SharedAccess {
 pub(crate) struct Access {
     pub(crate) acl: Arc<Acl>,
     tls: Arc<ServerTls>,
+    siblings: Arc<Siblings>,
     has_name_server: bool,
     saved_version: Arc<AtomicU64>,
 }
@@ -150,6 +158,7 @@ impl Access {
         if self.saved_version.load(Ordering::Relaxed) == version {
             return Ok(false);
         }
+        self.siblings.copy_to_slave();
         write_stored(config_dir, &users)?;
         self.saved_version.store(version, Ordering::Relaxed);
         Ok(true)
@@ -204,7 +213,7 @@ impl Broker {
         };
         let is_slow = permission == Permission::Body && command.body.len() >= LARGE_BODY_BYTES;
         let admitted = if is_slow { blocking(admit) } else { admit() };
-        admitted.map(drop).map_err(refusal)
+        admitted.map(|identity| self.admit_slave(command.code, &identity, peer)).map_err(refusal)
     }
 }
 

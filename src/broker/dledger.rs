@@ -10,6 +10,8 @@ mod tables;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rmq_lite_acl::Users;
+
 use super::Broker;
 use crate::lifecycle::Lifecycle;
 use crate::raft::{Member, Role, Rows};
@@ -53,6 +55,8 @@ pub(super) async fn run(broker: Arc<Broker>, member: Arc<Member>, life: Lifecycl
 async fn lead(broker: &Arc<Broker>, member: &Member, term: u64, services: Lifecycle) {
     let Some(rows) = member.rows().await else { return };
     tables::take_over(broker, &rows, None);
+    // Adds this member's initial users, if the group lacks them.
+    broker.acl().replace_stored(Users::clone(&broker.acl().stored().0));
     tables::begin_queues(broker, &rows);
     broker.locks.clear();
     if !member.serve(term, Box::new(tables::Published::new(broker.clone(), rows))).await {
@@ -81,6 +85,16 @@ impl Broker {
     pub fn rows(self: &Arc<Self>) -> Rows {
         self.timers.restore(&self.store, self.clock.now_ms());
         tables::Published::new(self.clone(), Rows::new()).all()
+    }
+
+    /// Undoes a change of users that was not confirmed, if this member has lost its term meanwhile.
+    pub(crate) async fn return_to_users_of_group(&self) {
+        if let Some(member) = self.member().filter(|_| self.is_slave())
+            && let Some(rows) = member.rows().await
+            && member.status().role != Role::Leader
+        {
+            tables::take_over_users(self, &rows);
+        }
     }
 
     /// Prepares the stop of a member: the group gets its last changes, and its own files the group's.

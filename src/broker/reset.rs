@@ -1,4 +1,5 @@
 //! Makes a running broker as good as new, for the next test: no messages, nothing that waits, no progress.
+//! Users and policies stay.
 //!
 //! Clients stay connected and notice nothing, so what they know must stay true. They ask for the next message by its queue
 //! offset; so queues that a connected group reads go on with the next offset, and only the others begin at 0 again. What a

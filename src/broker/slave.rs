@@ -2,13 +2,16 @@
 //!
 //! Flows in: the addresses that a NameServer returns when a slave registers, and over the master's remoting port its
 //! topics (21), consumer offsets (43), delay offsets (45), groups (201), request modes (402) and timer checkpoint (60).
-//! Flows out: those tables, as if they had been changed here. The log itself is copied by [`crate::ha::slave`]. Mirrors
+//! Users and policies are copied by [`users`]. Flows out: those tables, as if they had been changed here. The log itself is copied by [`crate::ha::slave`]. Mirrors
 //! `SlaveSynchronize`, but copies for the first time as soon as the master is known, not after a minute.
 //!
 //! Offsets that groups committed here while the master was away are sent to the master when it is back, unless the
 //! group is further there. Apache loses them.
+//!
+//! A slave that checks no requests itself, and that its master denies, copies no log and serves no messages.
 
 pub(super) mod metadata;
+mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,10 +21,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use self::users::UserCopy;
 use super::{Broker, persist};
 use crate::collect::CollectTree as _;
 use crate::ha::slave::{Replica, dial};
 use crate::lifecycle::Lifecycle;
+use crate::remoting::Refusal;
 use crate::remoting::client::Client;
 use crate::store::{PhysicalOffset, replace};
 use crate::wire::body;
@@ -49,6 +54,22 @@ const MASTERS_OFFSETS_FILE: &str = "masterOffset.json";
 pub(super) const TOPICS_AT_FILE: &str = "topicsCopiedAt.json";
 /// Bytes of a timer checkpoint as Apache writes it.
 const TIMER_CHECKPOINT_BYTES: usize = 56;
+/// Requests whose responses have messages.
+const READS: [i32; 7] = [
+    request::PULL_MESSAGE,
+    request::LITE_PULL_MESSAGE,
+    request::POP_MESSAGE,
+    request::PEEK_MESSAGE,
+    request::QUERY_MESSAGE,
+    request::VIEW_MESSAGE_BY_ID,
+    request::CONSUME_MESSAGE_DIRECTLY,
+];
+/// What the remarks of denials contain under `aclEnable`, where their code is that of any error.
+const PLAIN_DENIALS: [&str; 4] =
+    ["AclException", "No accessKey is configured", "No acl config for", "Check signature failed"];
+/// What to do about a slave without access control whose master has it.
+const UNPROTECTED_REMEDY: &str = "set authenticationEnabled=true and authorizationEnabled=true on this slave, and \
+                                  innerClientAuthenticationCredentials to a Super user of the master";
 
 /// Committed offsets by `topic@group` and queue.
 type Offsets = BTreeMap<String, BTreeMap<i32, i64>>;
@@ -67,6 +88,33 @@ pub(crate) struct Slave {
     /// Whether the last call to the master was answered.
     hears_master: AtomicBool,
     copied: Mutex<Copied>,
+    clearance: watch::Sender<Clearance>,
+    /// The number of the latest request for an early copy, and of the latest one that was served.
+    requested: watch::Sender<u64>,
+    served: watch::Sender<u64>,
+}
+
+/// Whether a slave may have its master's messages.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Clearance {
+    /// The master was not asked yet. Apache's would send its log to anybody.
+    Unknown,
+    Granted,
+    /// The master has access control, and this slave has none.
+    Withheld,
+}
+
+/// Why a connection to the master is given up.
+enum Failure {
+    Lost(String),
+    /// With the master's remark.
+    Denied(String),
+}
+
+impl From<String> for Failure {
+    fn from(why: String) -> Self {
+        Self::Lost(why)
+    }
 }
 
 /// What was copied last.
@@ -91,7 +139,35 @@ impl Slave {
             master: watch::Sender::new(None),
             hears_master: AtomicBool::new(false),
             copied: Mutex::default(),
+            // Without a NameServer there is no master to ask.
+            clearance: watch::Sender::new(if fixed { Clearance::Granted } else { Clearance::Unknown }),
+            requested: watch::Sender::new(0),
+            served: watch::Sender::new(0),
         }
+    }
+
+    /// Copies the tables at once, if the master can be reached.
+    pub(super) async fn copy_now(&self) {
+        if !self.hears_master() {
+            return;
+        }
+        self.requested.send_modify(|number| *number += 1);
+        let (number, mut served) = (*self.requested.borrow(), self.served.subscribe());
+        let _ = tokio::time::timeout(CALL_LIMIT, served.wait_for(|served| *served >= number)).await;
+    }
+
+    /// Checks a request to a slave that has no access control.
+    pub(super) fn check_unprotected(&self, code: i32) -> Result<(), Refusal> {
+        if READS.contains(&code) && *self.clearance.borrow() == Clearance::Withheld {
+            let remark =
+                format!("this slave has no access control, but its master has; {UNPROTECTED_REMEDY}");
+            return Err(Refusal::new(response::NO_PERMISSION, remark));
+        }
+        Ok(())
+    }
+
+    fn set_clearance(&self, now: Clearance) {
+        self.clearance.send_if_modified(|former| std::mem::replace(former, now) != now);
     }
 
     /// Takes over the master's addresses from a NameServer's answer, if it has them.
@@ -136,39 +212,72 @@ impl Slave {
 
     /// Starts following the log and copying the tables.
     pub(super) fn start(self: &Arc<Self>, broker: &Arc<Broker>, life: &Lifecycle) {
-        life.spawn_until_cancelled("follow the master", self.replica.clone().run(dial));
+        broker.siblings().copy_to_slave();
+        life.spawn_until_cancelled("follow the master", follow(broker.clone(), self.clone()));
         life.spawn_until_cancelled("copy from the master", run(broker.clone(), self.clone(), life.clone()));
     }
 }
 
+/// Follows the master's log whenever the slave may have it.
+async fn follow(broker: Arc<Broker>, slave: Arc<Slave>) {
+    let broker = &broker;
+    let connect = |master: String| async move {
+        let Some(beside) = broker.guarded_master_beside() else { return dial(master).await };
+        // Not through an advertised address, behind which the master would see another port.
+        let stream = dial(beside.replication_address.clone()).await?;
+        *broker.siblings().slave_connection.lock() = Some(stream.local_addr()?);
+        Ok(stream)
+    };
+    let mut clearance = slave.clearance.subscribe();
+    while clearance.wait_for(|now| *now == Clearance::Granted).await.is_ok() {
+        let withheld = async { clearance.wait_for(|now| *now == Clearance::Withheld).await.is_ok() };
+        tokio::select! {
+            () = slave.replica.clone().run(connect) => return,
+            _ = withheld => slave.replica.cancelled(),
+        }
+    }
+}
+
 async fn run(broker: Arc<Broker>, slave: Arc<Slave>, life: Lifecycle) {
-    let mut known = slave.master.subscribe();
-    let mut warned = false;
+    let (mut known, mut requested) = (slave.master.subscribe(), slave.requested.subscribe());
+    // The kinds of failure that were logged since the last copy.
+    let mut warned = Vec::new();
     loop {
         let Ok(master) = known.wait_for(Option::is_some).await.map(|master| master.clone()) else { return };
         let master = master.unwrap_or_default();
         known.mark_unchanged();
-        let why = match Client::connect(&master, &broker.clock, &life).await {
+        let options = broker.master_client();
+        let mut users = UserCopy::new(options.credentials.as_ref().map(|own| own.access_key.clone()));
+        let address = broker.guarded_master_beside().map_or(&master, |beside| &beside.address);
+        let failure = match Client::connect_with(address, &options, &broker.clock, &life).await {
             Ok(client) => {
                 let mut first = true;
                 loop {
-                    if let Err(why) = copy(&broker, &slave, &client, first).await {
-                        break why;
+                    let number = *requested.borrow_and_update();
+                    if let Err(failure) = copy(&broker, &slave, &client, &mut users, first).await {
+                        break client.tls_failure().map_or(failure, |why| why.to_owned().into());
                     }
                     if first {
                         tracing::info!(%master, "copied the master's topics, groups and offsets");
                     }
-                    (first, warned) = (false, false);
+                    first = false;
+                    warned.clear();
                     slave.hears_master.store(true, Ordering::Relaxed);
+                    slave.served.send_replace(number);
                     tokio::select! {
                         () = broker.clock.sleep(PERIOD) => {}
-                        () = client.closed() => break "the connection was closed".to_owned(),
-                        _ = known.changed() => break "the master's address changed".to_owned(),
+                        _ = requested.changed() => {}
+                        () = client.closed() => break "the connection was closed".to_owned().into(),
+                        _ = known.changed() => break "the master's address changed".to_owned().into(),
                     }
                 }
             }
-            Err(cause) => cause.to_string(),
+            Err(cause) => cause.to_string().into(),
         };
+        let is_unprotected = !broker.acl().is_enforcing();
+        let was_withheld = *slave.clearance.borrow() == Clearance::Withheld;
+        let is_withheld = is_unprotected && (was_withheld || matches!(failure, Failure::Denied(_)));
+        slave.set_clearance(if is_withheld { Clearance::Withheld } else { Clearance::Granted });
         slave.hears_master.store(false, Ordering::Relaxed);
         if broker.is_stopping() {
             return;
@@ -177,17 +286,39 @@ async fn run(broker: Arc<Broker>, slave: Arc<Slave>, life: Lifecycle) {
         // whose messages are all older was deleted on the master.
         let copied_at = slave.copied.lock().topics_at;
         broker.adopt_topics_of_the_store(copied_at);
-        if !warned {
-            tracing::warn!(%master, "cannot copy metadata from the master; will retry: {why}");
-            warned = true;
+        if !warned.contains(&std::mem::discriminant(&failure)) {
+            warned.push(std::mem::discriminant(&failure));
+            match failure {
+                Failure::Lost(why) => {
+                    tracing::warn!(%master, "cannot copy metadata from the master; will retry: {why}");
+                }
+                Failure::Denied(remark) if is_unprotected => tracing::warn!(
+                    %master,
+                    remark,
+                    "the master has access control and this slave has none, so it copies and serves no messages; \
+                     {UNPROTECTED_REMEDY}"
+                ),
+                Failure::Denied(remark) => tracing::warn!(
+                    %master,
+                    remark,
+                    "the master denied this slave's request; set innerClientAuthenticationCredentials on this slave to \
+                     a Super user of the master"
+                ),
+            }
         }
         broker.clock.sleep(RETRY_PAUSE).await;
     }
 }
 
 /// Copies every table once. A table that the master refuses, or that cannot be read, stays as it is; only a lost
-/// connection ends the round.
-async fn copy(broker: &Broker, slave: &Slave, client: &Client, first: bool) -> Result<(), String> {
+/// connection or a denial of the topics ends the round.
+async fn copy(
+    broker: &Broker,
+    slave: &Slave,
+    client: &Client,
+    users: &mut UserCopy,
+    first: bool,
+) -> Result<(), Failure> {
     let here = broker.store.max_physical_offset();
     // With `haMasterAddress` the log may come from another broker than the one that is asked here.
     if !slave.fixed
@@ -195,7 +326,20 @@ async fn copy(broker: &Broker, slave: &Slave, client: &Client, first: bool) -> R
     {
         slave.replica.master_ends_at(status.master_commit_log_max_offset, here.0);
     }
-    if let Some(table) = ask::<TopicConfigSerializeWrapper>(client, request::GET_ALL_TOPIC_CONFIG).await? {
+    let topics = client.call(Request::new(request::GET_ALL_TOPIC_CONFIG, &NoHeader), CALL_LIMIT).await;
+    let topics = topics.map_err(|cause| cause.to_string())?;
+    let remark = topics.remark.as_deref().unwrap_or_default();
+    if topics.code == response::NO_PERMISSION || PLAIN_DENIALS.iter().any(|denial| remark.contains(denial)) {
+        return Err(Failure::Denied(remark.to_owned()));
+    }
+    // Before the topics, whose messages they protect.
+    users.copy(broker, client).await?;
+    broker.saving.soon();
+    slave.set_clearance(Clearance::Granted);
+    let code = request::GET_ALL_TOPIC_CONFIG;
+    if let Some(table) =
+        accepted(code, topics).and_then(|it| decoded::<TopicConfigSerializeWrapper>(code, &it))
+    {
         let version = table.data_version;
         // Topics may have been adopted here while the master was away.
         if slave.copied.lock().topics.replace(version) != Some(version) || first {
@@ -245,8 +389,6 @@ async fn copy(broker: &Broker, slave: &Slave, client: &Client, first: bool) -> R
     }
     Ok(())
 }
-
-impl Slave {}
 
 /// Takes over the master's offsets. Where a group went further here while the master was away, its offset is sent to
 /// the master. The group is requested first, because that makes the master create an unknown one, if it may.
@@ -351,25 +493,28 @@ fn split(before: &Offsets, mut masters: Offsets, here: &Offsets) -> (Offsets, Ve
 
 /// Asks the master for a table; `None` when it refuses or answers something else.
 async fn ask<T: serde::de::DeserializeOwned>(client: &Client, code: i32) -> Result<Option<T>, String> {
-    let Some(answer) = call(client, Request::new(code, &NoHeader)).await? else { return Ok(None) };
-    match body::decode("the master's metadata", &answer.body) {
-        Ok(table) => Ok(Some(table)),
-        Err(cause) => {
-            tracing::warn!(code, "cannot parse the master's response; keeping the previous copy: {cause}");
-            Ok(None)
-        }
-    }
+    Ok(call(client, Request::new(code, &NoHeader)).await?.and_then(|answer| decoded(code, &answer)))
+}
+
+fn decoded<T: serde::de::DeserializeOwned>(code: i32, answer: &Command) -> Option<T> {
+    let table = body::decode("the master's metadata", &answer.body).inspect_err(|cause| {
+        tracing::warn!(code, "cannot parse the master's response; keeping the previous copy: {cause}");
+    });
+    table.ok()
 }
 
 async fn call(client: &Client, request: Request) -> Result<Option<Command>, String> {
     let code = request.code;
-    let answer = client.call(request, CALL_LIMIT).await.map_err(|cause| cause.to_string())?;
+    Ok(accepted(code, client.call(request, CALL_LIMIT).await.map_err(|cause| cause.to_string())?))
+}
+
+fn accepted(code: i32, answer: Command) -> Option<Command> {
     if answer.code != response::SUCCESS {
         let remark = answer.remark.as_deref().unwrap_or_default();
         tracing::debug!(code, answer = answer.code, remark, "the master rejected the request");
-        return Ok(None);
+        return None;
     }
-    Ok(Some(answer))
+    Some(answer)
 }
 
 #[cfg(test)]

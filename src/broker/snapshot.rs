@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use rmq_lite_acl::{User, Users};
 
 use super::Broker;
 use super::name::{
@@ -60,6 +61,11 @@ pub struct Snapshot {
     pub(crate) has_all_request_modes: bool,
     /// Groups, each with a topic that it may not read.
     pub(crate) forbidden: Vec<(String, String)>,
+    /// The users in force, configured ones included, for an export; or those of a seed file, which replace the stored users
+    /// unless there are none.
+    pub(crate) users: Vec<Arc<User>>,
+    /// The stored users that a restore brings back; `None` for a seed file.
+    pub(crate) stored_users: Option<Arc<Users>>,
 }
 
 /// Says whether snapshots and exports hold a topic's messages: all but the broker's own logs.
@@ -247,6 +253,8 @@ impl Broker {
             request_modes: modes.into_values().flat_map(BTreeMap::into_values).collect(),
             has_all_request_modes: true,
             forbidden,
+            users: self.acl().users().into_iter().map(|(user, _)| user).collect(),
+            stored_users: Some(self.acl().stored().0),
         };
         (snapshot, Cut { end, ranges, halves: still.transactions.undecided(), pops })
     }

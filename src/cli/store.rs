@@ -19,6 +19,7 @@ use crate::broker;
 use crate::clock::Clock;
 use crate::config::keys::{BrokerKeys, Origin, Timings};
 use crate::config::properties;
+use crate::inspect::users::Source;
 use crate::inspect::{Listener, check, export, import, repair, sizes};
 use crate::store::{Error, StoreOptions, offline};
 
@@ -27,6 +28,7 @@ mod text;
 
 const LOG_LENGTH: &str = "mappedFileSizeCommitLog";
 const QUEUE_LENGTH: &str = "mappedFileSizeConsumeQueue";
+const SECRETS: &str = "secrets";
 
 /// What can be done with a store's directory.
 #[derive(Clone, Debug, Subcommand)]
@@ -35,7 +37,7 @@ pub enum StoreArgs {
     Check(CheckArgs),
     /// Print messages, or entries of consume queues or index files
     Dump(dump::DumpArgs),
-    /// Export messages, topics, groups and offsets to one JSON Lines file
+    /// Export messages, topics, groups, offsets and users to one JSON Lines file
     Export(ExportArgs),
     /// Import an exported file into a new or existing store
     Import(ImportArgs),
@@ -75,6 +77,7 @@ pub struct CheckArgs {
 
 /// Flags of `store export`.
 #[derive(Clone, Debug, Default, Args)]
+#[command(arg = secrets_flag())]
 #[command(after_help = "Examples:
   rmq-lite store export -o all.jsonl  # the default server's store
   rmq-lite store export /var/lib/rocketmq/store --topic orders --topic %DLQ%billing -o orders.jsonl")]
@@ -102,6 +105,20 @@ pub struct ImportArgs {
     /// Which store; a directory that is not there or is empty becomes a new storePathRootDir.
     #[command(flatten)]
     pub place: StorePlace,
+}
+
+/// Describes `--secrets`. It is no field of [`ExportArgs`], which other programs build by naming all its fields.
+fn secrets_flag() -> clap::Arg {
+    let help = "Include the users' passwords, in plain text";
+    clap::Arg::new(SECRETS).long(SECRETS).action(clap::ArgAction::SetTrue).help(help)
+}
+
+/// Says whether this process was called as `store export --secrets`.
+fn has_secrets_flag() -> bool {
+    super::command().try_get_matches().is_ok_and(|words| {
+        let export = words.subcommand_matches("store").and_then(|store| store.subcommand_matches("export"));
+        export.is_some_and(|export| export.get_flag(SECRETS))
+    })
 }
 
 /// Runs `rmq-lite store …`.
@@ -262,9 +279,9 @@ fn run_export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
         .prefix(".rmq-lite-export")
         .tempfile_in(folder)
         .with_context(|| format!("cannot write to {}", folder.display()))?;
-    let mut out = BufWriter::new(&mut file);
+    let (mut out, with_passwords) = (BufWriter::new(&mut file), has_secrets_flag());
     let done = with_progress(|listener| {
-        export::export(options, &args.topic, &mut out, Clock::new().now_ms(), listener)
+        export::export(options, &args.topic, with_passwords, &mut out, Clock::new().now_ms(), listener)
     })?;
     out.flush()?;
     drop(out);
@@ -278,6 +295,13 @@ fn run_export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
         done.groups,
         done.offsets
     );
+    match (done.users, with_passwords) {
+        (0, _) => {}
+        (users, true) => println!("exported {users} users with their passwords; keep the file secret"),
+        (users, false) => {
+            println!("exported {users} users without their passwords; `--secrets` includes them")
+        }
+    }
     if done.system > 0 {
         println!(
             "not exported: {} messages in system topics (delays, timers, transactions, traces)",
@@ -303,8 +327,9 @@ fn run_export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
 fn run_import(args: &ImportArgs) -> anyhow::Result<()> {
     let options = args.place.new_store()?;
     let mut file = File::open(&args.file).with_context(|| format!("cannot open {}", args.file.display()))?;
-    let done = with_progress(|listener| import::import(&mut file, &options, listener))
-        .with_context(|| format!("{}", args.file.display()))?;
+    let done =
+        with_progress(|listener| import::import(&mut file, Source::File(&args.file), &options, listener))
+            .with_context(|| format!("{}", args.file.display()))?;
     println!(
         "imported into {}: {} messages, {} new topics, {} new groups, {} new offsets",
         options.root.display(),
@@ -313,6 +338,12 @@ fn run_import(args: &ImportArgs) -> anyhow::Result<()> {
         done.groups,
         done.offsets
     );
+    if done.users > 0 {
+        println!("imported {} new users", done.users);
+    }
+    for warning in &done.warnings {
+        eprintln!("rmq-lite: {warning}");
+    }
     if done.renumbered > 0 {
         println!(
             "the messages in {} queues have new offsets; consumer offsets were adjusted to match",

@@ -12,8 +12,8 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
@@ -22,6 +22,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::frame::{self, BODY_BYTES_MAX, Header, REPORT_BYTES};
+use super::gate::Gate;
 use super::throttle::{Throttle, Throttling};
 use super::{HaOptions, Meter, Trouble, within};
 use crate::clock::Clock;
@@ -149,6 +150,8 @@ pub struct Master {
     slaves: Mutex<Vec<Arc<Slave>>>,
     /// Permits for further connections.
     places: tokio::sync::Semaphore,
+    /// Set if access control is switched on.
+    gate: OnceLock<Gate>,
 }
 
 impl Master {
@@ -170,6 +173,24 @@ impl Master {
             gap_bytes: AtomicI64::new(gap_bytes),
             slaves: Mutex::default(),
             places: tokio::sync::Semaphore::new(SLAVES_MAX),
+            gate: OnceLock::new(),
+        }
+    }
+
+    /// Serves only the slaves that `gate` admits.
+    pub(crate) fn guard(&self, gate: Gate) {
+        let _ = self.gate.set(gate);
+    }
+
+    pub(crate) fn gate(&self) -> Option<&Gate> {
+        self.gate.get()
+    }
+
+    /// Fails if a connection must get nothing more; says whether it needs no further check.
+    async fn admit(&self, address: SocketAddr) -> Result<bool, Trouble> {
+        match self.gate() {
+            Some(gate) => Ok(gate.check(address).await?),
+            None => Ok(true),
         }
     }
 
@@ -259,13 +280,13 @@ impl Master {
             tracing::warn!(%address, "rejected a slave: the limit of {SLAVES_MAX} slaves is reached");
             return;
         };
-        let (trouble, served) = match self.first_report(&mut read, &mut write).await {
-            Ok(transfer) => {
+        let (trouble, served) = match self.first_report(&mut read, &mut write, address).await {
+            Ok((transfer, is_admitted)) => {
                 tracing::info!(%address, from = transfer.sent(), acked = transfer.acked(), "slave connected");
                 let listed = Listed::new(self, Slave { address, transfer, meter: Meter::default() });
                 let ended = tokio::select! {
                     ended = self.hear(&listed.slave, &mut read) => ended,
-                    ended = self.send(&listed.slave, &mut write) => ended,
+                    ended = self.send(&listed.slave, &mut write, is_admitted) => ended,
                 };
                 match ended {
                     Err(trouble) => (trouble, true),
@@ -282,16 +303,18 @@ impl Master {
         }
     }
 
-    /// Waits for a slave's first report, and decides from where to send it the log.
+    /// Waits for a slave's first report, and decides from where to send it the log; also returns the result of [`Master::admit`].
     async fn first_report(
         &self,
         read: &mut (impl AsyncRead + Unpin),
         write: &mut (impl AsyncWrite + Unpin),
-    ) -> Result<Transfer, Trouble> {
+        address: SocketAddr,
+    ) -> Result<(Transfer, bool), Trouble> {
         let reported = self.report(read).await?;
+        let is_admitted = self.admit(address).await?;
         let (min, max) = (self.store.min_physical_offset().0, self.store.max_physical_offset().0);
         match start(reported, min, max) {
-            Start::From(at) => Ok(Transfer::starting_at(at, reported == 0)),
+            Start::From(at) => Ok((Transfer::starting_at(at, reported == 0), is_admitted)),
             Start::Disagree(at) => {
                 self.write(write, at, Bytes::new()).await?;
                 Err(Trouble::Disagrees { reported, min, max })
@@ -321,6 +344,7 @@ impl Master {
         &self,
         slave: &Slave,
         write: &mut (impl AsyncWrite + Unpin),
+        mut is_admitted: bool,
     ) -> Result<Infallible, Trouble> {
         let mut throttled = self.throttle.for_slave();
         // The first heartbeat tells a slave that has nothing to catch up with that it is served.
@@ -345,6 +369,8 @@ impl Master {
                 Err(_) => 0,
             };
             let body = self.store.log_slice(at, bytes).unwrap_or_default();
+            // The first user may have been created meanwhile.
+            is_admitted = is_admitted || self.admit(slave.address).await?;
             // Before the write, because the slave's report may arrive before the write returns.
             slave.transfer.send(body.len());
             slave.meter.add(body.len(), self.clock.now_ms());

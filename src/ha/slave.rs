@@ -273,6 +273,11 @@ impl Replica {
         self.connected.load(Ordering::Relaxed)
     }
 
+    /// Notes that [`Replica::run`] was cancelled.
+    pub(crate) fn cancelled(&self) {
+        self.connected.store(false, Ordering::Relaxed);
+    }
+
     /// Returns the present state.
     pub fn view(&self) -> ReplicaView {
         ReplicaView {

@@ -12,6 +12,7 @@
 //! | `unacknowledged` | `topic`, `group`, `queueId`, `offsets`: messages before that offset which the group has popped and not acknowledged |
 //! | `requestMode` | `topic`, `consumerGroup`, `mode` (`POP` or `PULL`), `popShareQueueNum` |
 //! | `forbidden` | `group`, `topic`: the group may not read the topic |
+//! | `user` | `name`, `type`, `enabled`, `policies`; `password` only on request |
 //! | `message` | `topic`, `queueId`, `queueOffset`, `flag`, `sysFlag`, `bornTimestamp`, `bornHost`, `storeTimestamp`, `reconsumeTimes`, `properties` (pairs of name and value in order), `text` or `body` (base64, as stored); `deliverMs` if it waits for that time, `half` if it waits for its producer's decision |
 //! | `end` | last line: `messages`, `topics`, `groups`, `offsets`: how many there were |
 //!
@@ -27,6 +28,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
+use super::users::UserLine;
+use crate::broker::access::read_stored;
 use crate::broker::name::is_system_topic;
 use crate::broker::offset::REVIVE_GROUP;
 use crate::broker::persist;
@@ -79,6 +82,7 @@ pub(crate) enum Line {
         group: String,
         topic: String,
     },
+    User(#[cfg_attr(test, schemars(with = "UserSchema"))] UserLine),
     Message(MessageLine),
     End {
         messages: u64,
@@ -99,6 +103,22 @@ struct RequestModeSchema {
     mode: String,
     pop_share_queue_num: i32,
     topic: String,
+}
+
+/// A user with its policies.
+#[cfg(test)]
+#[derive(schemars::JsonSchema)]
+#[schemars(inline)]
+#[allow(dead_code)]
+struct UserSchema {
+    name: String,
+    /// Only in an export with `secrets=true`.
+    password: Option<String>,
+    #[schemars(rename = "type", extend("enum" = ["Normal", "Super"]))]
+    user_type: String,
+    enabled: bool,
+    /// As in an ACL file; absent if there are none.
+    policies: Option<Vec<serde_json::Map<String, serde_json::Value>>>,
 }
 
 /// A message in an export.
@@ -158,6 +178,7 @@ pub(crate) struct Exported {
     pub(crate) topics: u64,
     pub(crate) groups: u64,
     pub(crate) offsets: u64,
+    pub(crate) users: u64,
     /// Messages in topics of the system.
     pub(crate) system: u64,
     /// Messages of deleted topics, or with properties that are not text.
@@ -166,10 +187,11 @@ pub(crate) struct Exported {
     pub(crate) bad_bytes: i64,
 }
 
-/// Writes a store's content as lines.
+/// Writes a store's content as lines; with `only`, nothing but these topics and their offsets.
 pub(crate) fn export(
     options: &StoreOptions,
     only: &[String],
+    with_passwords: bool,
     out: &mut impl Write,
     now_ms: i64,
     listener: super::Listener<'_>,
@@ -195,6 +217,10 @@ pub(crate) fn export(
         for config in groups.subscription_group_table.into_values() {
             put_line(out, &Line::Group { config })?;
             done.groups += 1;
+        }
+        for user in read_stored(&config)?.values() {
+            put_line(out, &Line::User(UserLine::of(user, with_passwords)))?;
+            done.users += 1;
         }
     }
     let offsets: ConsumerOffsetSerializeWrapper =

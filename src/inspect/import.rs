@@ -6,8 +6,9 @@
 //! A message keeps its body, born time and host, properties (and so keys and tags), flags and number of tries; it gets
 //! a new store time, physical offset and store host, this machine's. In a new store it also keeps its queue offset if
 //! the file has the queue without a gap; otherwise queue offsets are assigned anew, and the progress of groups moves
-//! with the messages. In a store that has messages, the file's are appended; a topic, group or progress that exists
-//! already stays as it is, except that a topic gets at least as many queues as in the file. A group with
+//! with the messages. In a store that has messages, the file's are appended; a topic, group, user or progress that exists
+//! already stays as it is, except that a topic gets at least as many queues as in the file, and a user without a password
+//! gets the file's. A group with
 //! unacknowledged messages continues at the first of them, so it may get acknowledged ones again.
 
 use std::collections::BTreeMap;
@@ -15,13 +16,18 @@ use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context as _, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use rmq_lite_acl::manage::copies;
+use rmq_lite_acl::{Users, user};
 
 use super::Listener;
 use super::export::{Line, MessageLine, VERSION};
+use super::users::{self, Source};
+use crate::broker::access::{read_stored, write_stored};
 use crate::broker::name::{case, validate_group, validate_kept_topic};
 use crate::broker::persist;
 use crate::broker::snapshot::holds_topic;
@@ -90,6 +96,7 @@ pub(crate) struct Plan {
     unacknowledged: BTreeMap<(String, String, i32), i64>,
     request_modes: Vec<SetMessageRequestModeRequestBody>,
     forbidden: Vec<(String, String)>,
+    users: Users,
     queues: BTreeMap<(String, i32), QueuePart>,
     messages: u64,
     /// Bytes of log that the messages will take, roughly.
@@ -97,7 +104,7 @@ pub(crate) struct Plan {
 }
 
 /// How much was imported.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Imported {
     pub(crate) messages: u64,
     pub(crate) topics: usize,
@@ -105,17 +112,21 @@ pub(crate) struct Imported {
     pub(crate) offsets: usize,
     /// Queues whose messages got other offsets.
     pub(crate) renumbered: usize,
+    pub(crate) users: usize,
+    pub(crate) warnings: Vec<String>,
 }
 
 /// Reads the file twice: to check it, and to put what it holds into the store under `options`.
 pub(crate) fn import(
     file: &mut File,
+    source: Source<'_>,
     options: &StoreOptions,
     listener: Listener<'_>,
 ) -> anyhow::Result<Imported> {
     let body_max = options.max_message_bytes;
     let mut plan = Plan::default();
-    for_each_line(file, body_max, ("checking the file", listener), |line| plan.add(line, body_max))?;
+    for_each_line(file, body_max, ("checking the file", listener), |line| plan.add(line, body_max, source))?;
+    plan.merged_users(options, &mut Imported::default())?;
     if case::is_ignored_in(&options.consume_queue_dir) {
         plan.check_spellings(&options.consume_queue_dir).map_err(anyhow::Error::msg)?;
     }
@@ -178,18 +189,20 @@ fn for_each_line(
 ) -> anyhow::Result<()> {
     file.seek(SeekFrom::Start(0))?;
     let line_max = (body_max / 3 + 1) * 4 + LINE_OVERHEAD;
+    let user_line_max = line_max.max(user::USER_BYTES_MAX + LINE_OVERHEAD);
     let (mut done_bytes, all_bytes) = (0, file.metadata()?.len());
     let mut reader = BufReader::new(file);
     let (mut bytes, mut number, mut ended) = (Vec::new(), 0, false);
     loop {
         bytes.clear();
         number += 1;
-        let read = reader.by_ref().take(line_max as u64 + 1).read_until(b'\n', &mut bytes)?;
+        let read = reader.by_ref().take(user_line_max as u64 + 1).read_until(b'\n', &mut bytes)?;
         done_bytes += read as u64;
         listener(phase, done_bytes, all_bytes);
         if read == 0 {
             break;
         }
+        let line_max = if bytes.starts_with(br#"{"kind":"user""#) { user_line_max } else { line_max };
         ensure!(read <= line_max, "line {number} is longer than {line_max} bytes");
         ensure!(!ended, "unexpected line {number} after the `end` line");
         ensure!(bytes.last() == Some(&b'\n'), "line {number} is truncated; the file is incomplete");
@@ -235,9 +248,10 @@ pub(super) struct Ready {
 }
 
 impl Plan {
-    fn add(&mut self, line: &Line, body_max: usize) -> anyhow::Result<()> {
+    fn add(&mut self, line: &Line, body_max: usize, source: Source<'_>) -> anyhow::Result<()> {
         let entries = self.topics.len() + self.groups.len() + self.offsets.len() + self.queues.len();
         let entries = entries + self.unacknowledged.len() + self.request_modes.len() + self.forbidden.len();
+        let entries = entries + self.users.len();
         ensure!(
             entries < ENTRIES_MAX,
             "the file has more than {ENTRIES_MAX} topics, groups, offsets and queues"
@@ -299,6 +313,13 @@ impl Plan {
                 legal_group(group)?;
                 self.forbidden.push((group.clone(), topic.clone()));
             }
+            Line::User(line) => {
+                let user = Arc::new(line.user(source).map_err(anyhow::Error::msg)?);
+                ensure!(
+                    self.users.insert(user.name.clone(), user.clone()).is_none(),
+                    users::repeated(&user.name)
+                );
+            }
             Line::Message(message) => self.add_message(message, body_max)?,
             Line::End { messages, topics, groups, offsets } => {
                 let said = (*messages, *topics, *groups, *offsets);
@@ -315,6 +336,25 @@ impl Plan {
             }
         }
         Ok(())
+    }
+
+    /// Returns the store's users with those of the file; `None` if the file has none.
+    fn merged_users(&self, options: &StoreOptions, done: &mut Imported) -> anyhow::Result<Option<Users>> {
+        if self.users.is_empty() {
+            return Ok(None);
+        }
+        let (mut merged, mut warnings) = (read_stored(&options.root.join("config"))?, Vec::new());
+        for (name, user) in &self.users {
+            done.users += usize::from(!merged.contains_key(name));
+            let stored = Arc::make_mut(merged.entry(name.clone()).or_insert_with(|| user.clone()));
+            stored.password = stored.password.take().or_else(|| user.password.clone());
+            if stored.password.is_none() {
+                warnings.push(copies::no_password(name));
+            }
+        }
+        user::check_all(&merged).map_err(anyhow::Error::msg)?;
+        done.warnings = copies::shortened(warnings);
+        Ok(Some(merged))
     }
 
     /// Fails if two topics, of the file or of the queues in `dir`, differ only in case.
@@ -472,7 +512,7 @@ fn fill(
     Ok(done)
 }
 
-/// Adds topics, groups and offsets to the files in `config/`.
+/// Adds users, topics, groups and offsets to the files in `config/`.
 fn configure(
     plan: &Plan,
     options: &StoreOptions,
@@ -481,6 +521,9 @@ fn configure(
     done: &mut Imported,
 ) -> anyhow::Result<()> {
     let config = options.root.join("config");
+    if let Some(users) = plan.merged_users(options, done)? {
+        write_stored(&config, &users)?;
+    }
     let path = config.join("topics.json");
     let mut topics: TopicConfigSerializeWrapper = persist::load(&path)?.unwrap_or_default();
     let mut wanted = plan.topics.clone();

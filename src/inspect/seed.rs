@@ -10,10 +10,12 @@ use std::sync::Arc;
 
 use anyhow::ensure;
 use bytes::Bytes;
+use rmq_lite_acl::{Users, user};
 
 use super::export::{Line, MessageLine, VERSION, put_line};
 use super::import::{ADDRESS_FLAGS, Ready, SYS_FLAGS, legal_group, legal_topic, ready};
 use super::typed_seed;
+use super::users::{self, Source, UserLine};
 use crate::broker::group::GROUPS_MAX;
 use crate::broker::name::{
     SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, is_system_group, validate_group, validate_kept_topic,
@@ -43,7 +45,7 @@ const OF_WAITING: [&str; 4] = [REAL_QID, REAL_TOPIC, "TRANSACTION_CHECK_TIMES", 
 /// Properties that `deliverMs` replaces.
 const OF_TIMERS: [&str; 4] = [TIMER_DELAY_MS, TIMER_DELAY_SEC, TIMER_DELIVER_MS, TIMER_OUT_MS];
 
-/// Writes a snapshot as lines; `delay_level_ms` are the delays of the broker's levels.
+/// Writes a snapshot as lines, without passwords; `delay_level_ms` are the delays of the broker's levels.
 pub(crate) fn print(snapshot: &Snapshot, delay_level_ms: &[u64], out: &mut impl Write) -> anyhow::Result<()> {
     let mut printer = Printer::default();
     while !printer.is_done() {
@@ -60,9 +62,14 @@ pub(crate) struct Printer {
     /// Index of the next record.
     next: usize,
     is_done: bool,
+    with_passwords: bool,
 }
 
 impl Printer {
+    pub(crate) fn new(with_passwords: bool) -> Self {
+        Self { with_passwords, ..Self::default() }
+    }
+
     /// Says whether the last line is printed.
     pub(crate) fn is_done(&self) -> bool {
         self.is_done
@@ -76,7 +83,7 @@ impl Printer {
     ) -> anyhow::Result<Vec<u8>> {
         let mut out = Vec::new();
         if self.end.is_none() {
-            self.end = Some(print_tables(snapshot, &mut out)?);
+            self.end = Some(print_tables(snapshot, self.with_passwords, &mut out)?);
         }
         while let Some(bytes) = snapshot.records.get(self.next) {
             if out.len() >= CHUNK_BYTES {
@@ -92,7 +99,7 @@ impl Printer {
 }
 
 /// Writes every line before the messages; returns the file's last line.
-fn print_tables(snapshot: &Snapshot, out: &mut impl Write) -> anyhow::Result<Line> {
+fn print_tables(snapshot: &Snapshot, with_passwords: bool, out: &mut impl Write) -> anyhow::Result<Line> {
     put_line(out, &Line::Begin { version: VERSION, exported_ms: snapshot.taken_ms, root: String::new() })?;
     if snapshot.skew_ms != 0 {
         put_line(out, &Line::Clock { ahead_ms: snapshot.skew_ms })?;
@@ -109,6 +116,9 @@ fn print_tables(snapshot: &Snapshot, out: &mut impl Write) -> anyhow::Result<Lin
             put_line(out, &Line::Group { config: (**config).clone() })?;
             groups += 1;
         }
+    }
+    for user in &snapshot.users {
+        put_line(out, &Line::User(UserLine::of(user, with_passwords)))?;
     }
     for mode in snapshot.request_modes.iter().filter(|mode| is_legal(&mode.topic, &mode.consumer_group)) {
         put_line(out, &Line::RequestMode(mode.clone()))?;
@@ -171,12 +181,13 @@ fn level_due_ms(stored_ms: i64, queue_id: i32, delay_level_ms: &[u64]) -> i64 {
 /// bytes, and `now_ms` the time of a clock that was not advanced.
 pub(crate) fn read(
     bytes: &[u8],
+    source: Source<'_>,
     body_max: usize,
     delay_level_ms: &[u64],
     now_ms: i64,
 ) -> anyhow::Result<(Snapshot, Vec<String>)> {
     let mut seed = Seed { now_ms, body_max, delay_level_ms, ..Seed::default() };
-    let warnings = typed_seed::read(bytes, now_ms, &mut |line| seed.add(line))?;
+    let warnings = typed_seed::read(bytes, source, now_ms, &mut |line| seed.add(line, source))?;
     Ok((seed.snapshot()?, warnings))
 }
 
@@ -196,10 +207,11 @@ struct Seed<'a> {
     unacknowledged: Vec<Unacknowledged>,
     request_modes: Vec<SetMessageRequestModeRequestBody>,
     forbidden: Vec<(String, String)>,
+    users: Users,
 }
 
 impl Seed<'_> {
-    fn add(&mut self, line: Line) -> anyhow::Result<()> {
+    fn add(&mut self, line: Line, source: Source<'_>) -> anyhow::Result<()> {
         // Not `legal_topic`: earlier releases exported the offsets of groups in the broker's own topics, too.
         let legal_pair = |topic: &str, group: &str| {
             validate_kept_topic(topic).map_err(anyhow::Error::msg).and_then(|()| legal_group(group))
@@ -250,6 +262,18 @@ impl Seed<'_> {
                 legal_pair(&topic, &group)?;
                 self.name_group(&group);
                 self.forbidden.push((group, topic));
+            }
+            Line::User(line) => {
+                let user = Arc::new(line.user(source).map_err(anyhow::Error::msg)?);
+                ensure!(
+                    self.users.insert(user.name.clone(), user.clone()).is_none(),
+                    users::repeated(&user.name)
+                );
+                ensure!(
+                    self.users.len() <= user::USERS_MAX,
+                    "a server can have at most {} users",
+                    user::USERS_MAX
+                );
             }
             Line::Message(message) => self.add_message(message)?,
         }
@@ -386,6 +410,7 @@ impl Seed<'_> {
             queues <= ALL_QUEUES_MAX,
             "the topics have {queues} queues in total; a seed file can have at most {ALL_QUEUES_MAX}"
         );
+        user::check_all(&self.users).map_err(anyhow::Error::msg)?;
         Ok(Snapshot {
             taken_ms: self.now_ms + self.skew_ms,
             skew_ms: self.skew_ms,
@@ -397,6 +422,8 @@ impl Seed<'_> {
             request_modes: self.request_modes,
             has_all_request_modes: false,
             forbidden: self.forbidden,
+            users: self.users.into_values().collect(),
+            stored_users: None,
         })
     }
 }
@@ -430,7 +457,7 @@ mod tests {
         let mut before = None;
         for round in 0..3 {
             kit.put("orders", 0, &["of before"], "");
-            let seed = read(text.as_bytes(), 1 << 20, &levels, START_MS).unwrap().0;
+            let seed = read(text.as_bytes(), Source::Request, 1 << 20, &levels, START_MS).unwrap().0;
             kit.broker.restore(&seed).unwrap().delete();
             let (begin, end) = kit.broker.queue_bounds("orders", 0);
             let at = kit.committed_offset("billing", "orders", 0).unwrap().0;
@@ -460,8 +487,9 @@ mod tests {
             ),
             (r#"{"kind": "message", "topic": "TBW102", "text": "x"}"#, "is a system topic"),
         ] {
-            let error =
-                read(format!("\n{line}").as_bytes(), 100, &[], 0).err().map(|error| format!("{error:#}"));
+            let error = read(format!("\n{line}").as_bytes(), Source::Request, 100, &[], 0)
+                .err()
+                .map(|error| format!("{error:#}"));
             assert!(error.as_ref().is_some_and(|error| error.contains(wanted)), "{line}: {error:?}");
         }
     }

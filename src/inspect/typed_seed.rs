@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 
 use super::export::{Line, MessageLine};
+use super::users::{self, Source, UserLine};
 use crate::broker::name::{check_group, check_kept_topic};
 use crate::broker::topic::perm;
 use crate::clock::check_skew_ms;
@@ -23,7 +24,7 @@ use rmq_lite_client::message::{Decision, NEW_TOPIC_QUEUES, NewMessage, valid_nam
 use rmq_lite_text::suggest::nearest;
 use rmq_lite_text::{CodedText, coded};
 
-const SECTIONS: [&str; 4] = ["topics", "groups", "messages", "offsets"];
+const SECTIONS: [&str; 5] = ["topics", "groups", "messages", "offsets", "users"];
 /// Most queues of a topic with plain fields.
 const QUEUES_MAX: i32 = 1_024;
 /// Most warnings of one file; further ones are counted.
@@ -49,25 +50,33 @@ enum Kind {
     Topic,
     Group,
     Offset,
+    User,
     /// A line that exists only in the form of an export.
     Other,
 }
 
 /// The kinds that may be written with plain fields.
-const KINDS: [(&str, Kind); 4] =
-    [("message", Kind::Message), ("topic", Kind::Topic), ("group", Kind::Group), ("offset", Kind::Offset)];
+const KINDS: [(&str, Kind); 5] = [
+    ("message", Kind::Message),
+    ("topic", Kind::Topic),
+    ("group", Kind::Group),
+    ("offset", Kind::Offset),
+    ("user", Kind::User),
+];
 
 /// Passes each line of a seed file to `each`, and returns warnings. Errors, those of `each` too, name the line of the file.
 ///
 /// Delays count from `now_ms` plus the offset of the file's clock.
 pub(crate) fn read(
     bytes: &[u8],
+    source: Source<'_>,
     now_ms: i64,
     each: &mut dyn FnMut(Line) -> anyhow::Result<()>,
 ) -> anyhow::Result<Vec<String>> {
     let text = document::decode(bytes)?;
     let mut seed = Reader {
         each,
+        source,
         now_ms,
         ahead_ms: 0,
         topics: HashMap::new(),
@@ -76,7 +85,11 @@ pub(crate) fn read(
         warnings_left_out: 0,
     };
     let (rest, first_line) = seed.read_export(&text)?;
-    document::read(rest, first_line, &SECTIONS, &mut |item| seed.first_pass(&item))?;
+    let mut is_syntax_error = true;
+    document::read(rest, first_line, &SECTIONS, &mut |item| {
+        seed.first_pass(&item).inspect_err(|_| is_syntax_error = false)
+    })
+    .map_err(|error| if is_syntax_error { users::without_passwords(rest, error) } else { error })?;
     document::read(rest, first_line, &SECTIONS, &mut |item| seed.second_pass(item))?;
     seed.warn_of_misplaced_offsets();
     if seed.warnings_left_out > 0 {
@@ -87,6 +100,7 @@ pub(crate) fn read(
 
 struct Reader<'a> {
     each: &'a mut dyn FnMut(Line) -> anyhow::Result<()>,
+    source: Source<'a>,
     now_ms: i64,
     ahead_ms: i64,
     topics: HashMap<String, Queues>,
@@ -169,6 +183,10 @@ impl Reader<'_> {
         let kind = kind_of(item)?;
         if matches!(kind, Kind::Message | Kind::Offset) {
             return Ok(());
+        }
+        if kind == Kind::User {
+            let user = users::parse(item.node.clone(), self.source)?;
+            return self.emit(item.node.line, Line::User(UserLine::Checked(user)));
         }
         if is_exported(kind, &item.node) {
             self.note(&exported(&item.node)?);
@@ -369,6 +387,7 @@ fn kind_of(item: &Item) -> Result<Kind, Error> {
         (Some("topics"), _) => Kind::Topic,
         (Some("groups"), _) => Kind::Group,
         (Some("offsets"), _) => Kind::Offset,
+        (Some("users"), _) => Kind::User,
         (None, Some(kind)) => kind.text("kind").map(|_| kind.word("kind", &KINDS).unwrap_or(Kind::Other))?,
         _ => Kind::Message,
     })

@@ -10,6 +10,7 @@ use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -20,8 +21,9 @@ use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use super::frame::Frame;
-use super::link::{self, Link};
+use super::frame::{Frame, Hello};
+use super::handshake::{Failure, Security};
+use super::link::{self, Connection, Link, Stream};
 use super::log::DiskWork;
 use super::node::flush_stalled;
 use super::node::{Job, Node, Output};
@@ -38,6 +40,8 @@ const SILENT_TICKS_MAX: u32 = 40;
 const RETRY_TICKS: u32 = 20;
 /// Most connections that others have opened.
 const ACCEPTED_MAX: usize = 4 * MEMBERS_MAX;
+/// Time that TLS and the proofs of a new connection may take.
+const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
 /// Most different refusals that are logged.
 const COMPLAINTS_MAX: usize = 100;
 
@@ -78,6 +82,8 @@ impl Host for Arc<TcpListener> {
 enum Event<S> {
     Accepted(io::Result<(S, String)>),
     Dialed(u64, Option<(S, String)>),
+    /// The end of a handshake, with the member that was dialed and the address.
+    Secured(Option<u64>, String, Result<Connection, Failure>),
 }
 
 /// A node with its connections.
@@ -85,7 +91,10 @@ struct Driver<'a, H: Host> {
     node: Node,
     host: &'a H,
     context: &'a Context,
-    links: Vec<Link<H::Stream>>,
+    security: Option<&'a Arc<Security>>,
+    links: Vec<Link>,
+    /// How many accepted connections are in their handshake, and what ends those.
+    handshakes: (usize, CancellationToken),
     connecting: FuturesUnordered<BoxFuture<'static, Event<H::Stream>>>,
     dialing: BTreeSet<u64>,
     working: &'a mut Working,
@@ -99,6 +108,7 @@ type Working = FuturesUnordered<BoxFuture<'static, (Job, Result<(), store::Error
 pub(super) async fn run<H: Host>(
     context: Arc<Context>,
     host: H,
+    security: Option<Arc<Security>>,
     mut commands: mpsc::Receiver<Command>,
     stop: CancellationToken,
 ) {
@@ -109,7 +119,9 @@ pub(super) async fn run<H: Host>(
                 node: blocking(|| Node::open(context.clone()))?,
                 host: &host,
                 context: &context,
+                security: security.as_ref(),
                 links: Vec::new(),
+                handshakes: (0, CancellationToken::new()),
                 connecting: FuturesUnordered::new(),
                 dialing: BTreeSet::new(),
                 working: &mut working,
@@ -140,6 +152,10 @@ pub(super) async fn run<H: Host>(
         }
     }
     context.tell(|last| Status { role: Role::Away, leader: None, ..last.clone() });
+}
+
+fn unidentified() -> CodedText {
+    coded!("raft-peer-unidentified", "it did not identify itself")
 }
 
 fn fail(context: &Context, cause: &Error) {
@@ -215,7 +231,7 @@ impl<H: Host> Driver<'_, H> {
         for output in self.node.advance()? {
             match output {
                 Output::Send(to, frame) => {
-                    let fits = |link: &&mut Link<_>| {
+                    let fits = |link: &&mut Link| {
                         link.id() == Some(to) && link.dialed.is_none() == frame.is_response()
                     };
                     if let Some(link) = self.links.iter_mut().find(fits) {
@@ -231,13 +247,14 @@ impl<H: Host> Driver<'_, H> {
         Ok(())
     }
 
-    fn close(&mut self, goes: impl Fn(&Link<H::Stream>) -> bool) {
+    fn close(&mut self, goes: impl Fn(&Link) -> bool) {
         self.links.iter_mut().for_each(|link| link.is_closed |= goes(link));
     }
 
     fn connected(&mut self, event: Event<H::Stream>) {
         let (connection, dialed) = match event {
             Event::Dialed(id, connection) => (connection, self.dialing.take(&id)),
+            Event::Secured(dialed, address, secured) => return self.secured(dialed, address, secured),
             Event::Accepted(connection) => {
                 // An error is usually a lack of descriptors: accepting again at once would spin.
                 let pause = self.context.options.tick * u32::from(connection.is_err());
@@ -250,8 +267,71 @@ impl<H: Host> Driver<'_, H> {
                 (connection.ok(), None)
             }
         };
-        if let Some((stream, address)) = connection {
-            self.links.push(Link::new(stream, address, dialed, self.node.hello()));
+        let Some((stream, address)) = connection else { return };
+        match self.security {
+            Some(security) => self.secure(security.clone(), Box::new(stream), address, dialed),
+            None => self.links.push(Link::new(
+                Connection::plain(Box::new(stream)),
+                address,
+                dialed,
+                self.node.hello(),
+            )),
+        }
+    }
+
+    /// Starts the handshake of a new connection.
+    fn secure(
+        &mut self,
+        security: Arc<Security>,
+        stream: Box<dyn Stream>,
+        address: String,
+        dialed: Option<u64>,
+    ) {
+        let cancel = if let Some(id) = dialed {
+            self.dialing.insert(id);
+            CancellationToken::new()
+        } else {
+            // Connections that stay silent must not keep members out.
+            if self.handshakes.0 >= ACCEPTED_MAX {
+                std::mem::take(&mut self.handshakes.1).cancel();
+            }
+            self.handshakes.0 += 1;
+            self.handshakes.1.clone()
+        };
+        let own = (self.node.hello(), self.context.options.group.own.name.clone());
+        self.connecting.push(Box::pin(async move {
+            let opened = tokio::time::timeout(HANDSHAKE_LIMIT, security.open(stream, own, dialed));
+            let secured = cancel.run_until_cancelled(opened).await.and_then(Result::ok);
+            Event::Secured(dialed, address, secured.unwrap_or(Err(Failure::Closed)))
+        }));
+    }
+
+    fn secured(&mut self, dialed: Option<u64>, address: String, secured: Result<Connection, Failure>) {
+        self.handshakes.0 -= usize::from(dialed.is_none());
+        match secured {
+            Ok(connection) => {
+                dialed.inspect(|id| _ = self.dialing.remove(id));
+                self.links.push(Link::new(connection, address, dialed, self.node.hello()));
+            }
+            Err(failure) => {
+                if let Failure::Rejected(why) = failure {
+                    self.complain(&address, &why);
+                }
+                if let Some(id) = dialed {
+                    // Handshakes are too expensive to repeat at every tick.
+                    let pause = tokio::time::sleep(self.context.options.tick * PING_TICKS);
+                    self.connecting.push(pause.map(move |()| Event::Dialed(id, None)).boxed());
+                }
+            }
+        }
+    }
+
+    /// Fails if a link's other side has not proved to be the member that it says it is, although it must.
+    fn check_proof(&self, link: &Link, other: &Hello) -> Result<(), CodedText> {
+        match (self.security, link.proved) {
+            (Some(security), None) => security.check_unproved(other.id),
+            (_, Some(id)) if id != other.id => Err(unidentified()),
+            _ => Ok(()),
         }
     }
 
@@ -262,7 +342,8 @@ impl<H: Host> Driver<'_, H> {
             match (link.next_frame(), link.id(), link.dialed) {
                 (Ok(None), ..) => break,
                 (Ok(Some(Frame::Hello(other))), None, dialed) => {
-                    match link::check(&self.node.hello(), &other, dialed) {
+                    let checked = link::check(&self.node.hello(), &other, dialed);
+                    match checked.and_then(|()| self.check_proof(&self.links[at], &other)) {
                         Ok(()) => {
                             self.node.connected(&other, dialed.is_some())?;
                             self.close(|former| former.id() == Some(other.id) && former.dialed == dialed);
@@ -272,9 +353,7 @@ impl<H: Host> Driver<'_, H> {
                     }
                 }
                 (Ok(Some(frame)), Some(from), _) => self.node.receive(from, frame)?,
-                (Ok(Some(_)), None, _) => {
-                    self.refuse(at, &coded!("raft-peer-unidentified", "it did not identify itself"));
-                }
+                (Ok(Some(_)), None, _) => self.refuse(at, &unidentified()),
                 (Err(why), ..) => self.refuse(at, &why),
             }
         }
@@ -282,14 +361,13 @@ impl<H: Host> Driver<'_, H> {
     }
 
     fn refuse(&mut self, at: usize, why: &CodedText) {
-        let link = &mut self.links[at];
-        link.is_closed = true;
-        let trouble = coded!(
-            "raft-peer-rejected",
-            "rejected the peer at {address}: {cause}",
-            address = link.address,
-            cause = why
-        );
+        self.links[at].is_closed = true;
+        self.complain(&self.links[at].address.clone(), why);
+    }
+
+    fn complain(&mut self, address: &str, why: &CodedText) {
+        let trouble =
+            coded!("raft-peer-rejected", "rejected the peer at {address}: {cause}", address, cause = why);
         if self.complaints.len() < COMPLAINTS_MAX && self.complaints.insert(why.to_string()) {
             tracing::warn!(member = self.context.options.group.own.name, "{trouble}");
         }
@@ -300,6 +378,13 @@ impl<H: Host> Driver<'_, H> {
 
     fn tick(&mut self) -> Result<(), Error> {
         self.ticks = self.ticks.wrapping_add(1);
+        // A changed ACL file may have brought the first user.
+        for at in 0..self.links.len() {
+            let link = &self.links[at];
+            if let Some(Err(why)) = link.other.as_ref().map(|other| self.check_proof(link, other)) {
+                self.refuse(at, &why);
+            }
+        }
         for link in &mut self.links {
             link.silent_ticks += 1;
             link.is_closed |= link.silent_ticks > SILENT_TICKS_MAX as usize;

@@ -8,6 +8,8 @@
 //!
 //! Each of these is a length and a CRC-32 (four bytes each, big-endian) and a Protocol Buffer. The journal ends before the first
 //! record that is not whole. Nothing in it is overwritten: a later record says that entries are cut.
+//!
+//! The tables include users' passwords, so only the owner may read the directory.
 
 use std::fs::File;
 use std::io;
@@ -232,6 +234,18 @@ impl Journal {
             disk.sync(file).map_err(store::Error::io("flush", &self.dir))?;
         }
         if self.former.is_some() { disk.sync_dir(&self.dir) } else { Ok(()) }
+    }
+}
+
+/// Takes a directory and all that it holds away from other users. Files that are created later get its permissions.
+pub(super) fn make_private(path: &Path) {
+    if let Err(cause) = crate::os::make_private(path) {
+        tracing::warn!("cannot make {} readable only by its owner: {cause}", path.display());
+    }
+    for entry in std::fs::read_dir(path).into_iter().flatten().flatten() {
+        if entry.file_type().is_ok_and(|kind| !kind.is_symlink()) {
+            make_private(&entry.path());
+        }
     }
 }
 

@@ -14,6 +14,10 @@ use rmq_lite_text::{CodedText, coded};
 
 /// The first bytes of a connection; the last one is the version.
 pub(super) const PREFACE: &[u8; 8] = b"RMQRAFT1";
+/// The first bytes of a member that authenticates before it sends [`PREFACE`].
+pub(super) const AUTHENTICATING: &[u8; 8] = b"RMQRAFTA";
+/// The first byte of a member that uses TLS.
+pub(super) const TLS_HANDSHAKE: u8 = 0x16;
 /// Longest frame before the other side has said who it is.
 pub(super) const HELLO_BYTES_MAX: usize = 4_096;
 /// Longest frame after that: the longest record, or all tables.

@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use bytes::{Buf as _, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 
-use super::frame::{FRAME_BYTES_MAX, Frame, HELLO_BYTES_MAX, Hello, PREFACE};
+use super::frame::{AUTHENTICATING, FRAME_BYTES_MAX, Frame, HELLO_BYTES_MAX, Hello, PREFACE, TLS_HANDSHAKE};
 use rmq_lite_text::{CodedText, coded};
 
 /// Room for one read.
@@ -18,9 +18,31 @@ const READ_BYTES: usize = 64 << 10;
 /// Bytes that may wait for a member that does not read, beside the newest frame.
 const UNSENT_BYTES_MAX: usize = 128 << 20;
 
+/// A socket, perhaps with TLS, or a simulated one.
+pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+/// A stream that is ready for frames.
+pub(super) struct Connection {
+    pub stream: Box<dyn Stream>,
+    /// The member that has proved to be at the other end.
+    pub proved: Option<u64>,
+    /// Whether the other side's [`PREFACE`] was read already.
+    pub has_preface: bool,
+}
+
+impl Connection {
+    pub(super) fn plain(stream: Box<dyn Stream>) -> Self {
+        Self { stream, proved: None, has_preface: false }
+    }
+}
+
 /// A connection with another member, or with somebody who has not said yet who they are.
-pub(super) struct Link<S> {
-    stream: S,
+pub(super) struct Link {
+    stream: Box<dyn Stream>,
+    /// See [`Connection::proved`].
+    pub proved: Option<u64>,
     /// Of the other side, for people.
     pub address: String,
     /// The member that was dialed; `None` if the other side has.
@@ -35,18 +57,20 @@ pub(super) struct Link<S> {
     write: BytesMut,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
-    pub(super) fn new(stream: S, address: String, dialed: Option<u64>, own: Hello) -> Self {
+impl Link {
+    pub(super) fn new(connection: Connection, address: String, dialed: Option<u64>, own: Hello) -> Self {
+        let Connection { stream, proved, has_preface } = connection;
         let (read, mut write) = (BytesMut::new(), BytesMut::from(&PREFACE[..]));
         Frame::Hello(own).write_to(&mut write);
         Self {
             stream,
+            proved,
             address,
             dialed,
             other: None,
             silent_ticks: 0,
             is_closed: false,
-            has_preface: false,
+            has_preface,
             read,
             write,
         }
@@ -88,6 +112,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
         {
             self.write.advance(written);
         }
+        // TLS keeps what the socket did not take.
+        let _ = Pin::new(&mut self.stream).poll_flush(context)?;
         if self.read.capacity() - self.read.len() < READ_BYTES / 2 {
             self.read.reserve(READ_BYTES);
         }
@@ -109,8 +135,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
 }
 
 /// Names who begins with these bytes.
-fn stranger(first: [u8; 8]) -> CodedText {
+pub(super) fn stranger(first: [u8; 8]) -> CodedText {
     match first {
+        _ if first == *AUTHENTICATING => coded!(
+            "raft-peer-authenticates",
+            "it has access control, but this member has not; turn it on or off for all members"
+        ),
+        [TLS_HANDSHAKE, ..] => coded!(
+            "raft-peer-uses-tls",
+            "it uses TLS, but this member does not; give all members the same `--tls` mode and certificates"
+        ),
         [word @ .., _] if PREFACE.starts_with(&word) => {
             coded!("raft-peer-version-differs", "it runs an rmq-lite version with a different Raft protocol")
         }

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use prost::Message as _;
 
-use super::files::{Found, Journal, Record, Snapshot, Vote};
+use super::files::{self, Found, Journal, Record, Snapshot, Vote};
 use super::state::{ADOPTED_INDEX, FIRST_TERM, MemberChange, Payload, Rows, State, deletion_of, row_of};
 use super::{DIRECTORY, Error, RaftOptions};
 use crate::lifecycle::blocking;
@@ -101,19 +101,22 @@ pub(super) fn checksum_before(store: &MessageStore, end: i64) -> Option<u32> {
 }
 
 impl Log {
-    /// Makes `raft/` unless it is there. The messages of a plain master, with `rows` as its tables, become the group's first state.
+    /// Makes `raft/` unless it is there. The messages of a plain master, with `rows` as its tables, become the group's first state;
+    /// with `adopts_tables` also if there are no messages.
     pub(super) fn create(
         store: &MessageStore,
         options: &RaftOptions,
+        adopts_tables: bool,
         rows: impl FnOnce() -> Rows,
     ) -> Result<(), Error> {
         let dir = store.options().root.join(DIRECTORY);
         if Found::read(&dir)?.is_some() {
+            files::make_private(&dir);
             return Ok(());
         }
         let mut state = State::empty(options.first_members());
         let log_end = store.max_physical_offset().0;
-        if log_end > 0 {
+        if log_end > 0 || adopts_tables {
             store.flush_all()?;
             state = State { index: ADOPTED_INDEX, rows_index: ADOPTED_INDEX, log_end, rows: rows(), ..state };
             state.rows.extend(store.deletions().iter().map(row_of));
@@ -122,6 +125,7 @@ impl Log {
             state.identity = checksum << 32 | u64::from(crc32fast::hash(&state.encode_to_vec())) | 1;
         }
         Vote { term: FIRST_TERM, ..Vote::default() }.save(store.disk(), &dir)?;
+        files::make_private(&dir);
         Ok(Snapshot { owner: options.owner(), state, position: 0 }.save(store.disk(), &dir)?)
     }
 

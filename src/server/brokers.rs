@@ -18,6 +18,7 @@ use super::seed_file::SeedFile;
 use super::{REGISTER_LIMIT, StartError, server_stopping};
 use crate::broker::Broker;
 use crate::broker::access::check_name_server_access;
+use crate::broker::access::replicas::Sibling;
 use crate::broker::reset::Kept;
 use crate::broker::snapshot::{Replacement, Snapshot};
 use crate::faults::{Fault, Faults};
@@ -494,5 +495,10 @@ pub(super) async fn build_brokers(
         let slot = BrokerSlot::new(shared.clone(), keys, config_file, port, faults, sockets);
         slots.push(Box::pin(slot).await?);
     }
+    let sibling = |slot: &Arc<BrokerSlot>| {
+        let [address, _, replication_address] = slot.addresses();
+        Sibling { acl: slot.acl().clone(), address, replication_address }
+    };
+    shared.access.siblings.set(slots.iter().map(sibling).collect(), settings.members.is_some());
     Ok(slots)
 }

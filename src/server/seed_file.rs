@@ -10,6 +10,7 @@ use crate::broker::snapshot::Snapshot;
 use crate::clock::Clock;
 use crate::config::Settings;
 use crate::inspect::seed;
+use crate::inspect::users::Source;
 
 /// The log target of a seed file's warnings. The command line prints them itself, whatever the log level is.
 pub(crate) const SEED_WARNINGS: &str = "rmq_lite::server::seed_file::warnings";
@@ -35,8 +36,9 @@ impl SeedFile {
         let bytes = std::fs::read(path).map_err(|cause| failed(cause.to_string()))?;
         let (body_max, levels) =
             (settings.broker.max_message_size as usize, settings.broker.delay_levels_ms());
-        let (snapshot, warnings) = seed::read(&bytes, body_max, &levels, clock.unskewed_ms())
-            .map_err(|cause| failed(format!("{cause:#}")))?;
+        let (snapshot, warnings) =
+            seed::read(&bytes, Source::File(path), body_max, &levels, clock.unskewed_ms())
+                .map_err(|cause| failed(format!("{cause:#}")))?;
         let warnings: Vec<_> =
             warnings.iter().map(|warning| format!("{}: {warning}", path.display())).collect();
         for warning in &warnings {
@@ -49,11 +51,17 @@ impl SeedFile {
     pub(super) fn parse(&self, broker: &Broker, keeps_clock: bool) -> Result<Snapshot, CodedText> {
         let (options, clock) = (broker.store().options(), broker.clock());
         let now_ms = if keeps_clock { clock.now_ms() - self.skew_ms } else { clock.unskewed_ms() };
-        seed::read(&self.bytes, options.max_message_bytes, &options.message_delay_level_ms, now_ms)
-            .map(|(snapshot, _)| snapshot)
-            .map_err(|cause| {
-                let (path, cause) = (self.path.display().to_string(), format!("{cause:#}"));
-                coded!("seed-reload-failed", "cannot reload the seed file {path}: {cause}", path, cause)
-            })
+        seed::read(
+            &self.bytes,
+            Source::File(&self.path),
+            options.max_message_bytes,
+            &options.message_delay_level_ms,
+            now_ms,
+        )
+        .map(|(snapshot, _)| snapshot)
+        .map_err(|cause| {
+            let (path, cause) = (self.path.display().to_string(), format!("{cause:#}"));
+            coded!("seed-reload-failed", "cannot reload the seed file {path}: {cause}", path, cause)
+        })
     }
 }

@@ -12,6 +12,8 @@ use crate::policy::{Policy, PolicyType, Resource};
 use crate::rules::{Definition, Origin};
 use crate::user::{self, User, UserType};
 
+pub mod copies;
+
 /// A change of one user.
 #[derive(Clone, Debug)]
 pub enum Change {

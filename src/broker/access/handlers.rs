@@ -11,14 +11,15 @@ use rmq_lite_acl::{Caller, Identity, Proof, Request, Resource, User};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{refusal, source_of};
+use super::{forward, refusal, source_of};
 use crate::broker::Broker;
 use crate::header;
+use crate::lifecycle::blocking;
 use crate::remoting::{Answer, Call, Outcome, Refusal};
 use crate::wire::code::{request, response};
-use crate::wire::command::Reply;
+use crate::wire::command::{self, Reply};
 use crate::wire::fastjson;
-use crate::wire::fields::ByteString;
+use crate::wire::fields::{ByteString, FieldList};
 
 header! {
     /// The fields of all ten requests.
@@ -31,6 +32,8 @@ header! {
         "resource" => resource: Option<ByteString>,
         "subjectFilter" => subject_filter: Option<ByteString>,
         "resourceFilter" => resource_filter: Option<ByteString>,
+        /// Set by a Raft follower, so that a change is passed on only once.
+        "rmqLiteForwarded" => forwarded: Option<ByteString>,
     }
 }
 
@@ -42,16 +45,55 @@ pub(in crate::broker) fn change(broker: &Arc<Broker>, call: AuthCall) -> Outcome
     Outcome::later(async move {
         let (name, change) = requested(&call)?;
         let by_super = caller(&broker, &call)?.is_super();
-        let changed = crate::lifecycle::blocking(|| broker.acl().change(&name, change, by_super));
-        changed.map_err(|rejection| match rejection {
+        let request = request::name(call.code);
+        if broker.member().is_some() && broker.is_slave() {
+            if call.header.forwarded.is_some() {
+                return Err(broker.not_leader().into());
+            }
+            broker.acl().check_rank(&name, &change, by_super).map_err(rejected)?;
+            tracing::info!(request, user = name, peer = %call.peer.address(), "forwarding a change to the Raft leader");
+            return forward::to_leader(&broker, forwarded(&call)).await;
+        }
+        broker.check_members_have_secret().map_err(|cause| Refusal::new(response::SYSTEM_ERROR, cause))?;
+        apply(&broker, &name, change, by_super).await.map_err(|rejection| match rejection {
             Rejection::UnknownSubject(_) if call.code == request::AUTH_DELETE_ACL => no_subject(),
             rejection => rejected(rejection),
         })?;
-        let request = request::name(call.code);
         tracing::info!(request, user = name, peer = %call.peer.address(), "access control changed");
-        broker.acl_saved().await.map_err(|cause| Refusal::new(response::SYSTEM_ERROR, cause))?;
+        if let Err(cause) = broker.acl_saved().await {
+            broker.return_to_users_of_group().await;
+            return Err(Refusal::new(response::SYSTEM_ERROR, cause));
+        }
+        if broker.slave().is_some() {
+            tracing::info!(
+                "this broker is a slave; its master's users replace the change unless it gets it too"
+            );
+        }
         Ok(Reply::success())
     })
+}
+
+/// Tools send a change to every broker of a cluster, so a slave or a Raft leader may have it already.
+async fn apply(broker: &Broker, name: &str, change: Change, by_super: bool) -> Result<(), Rejection> {
+    let (acl, slave) = (broker.acl(), broker.slave());
+    if slave.is_none() && broker.member().is_none() {
+        return blocking(|| acl.change(name, change, by_super));
+    }
+    let changed = blocking(|| acl.change_again(name, change.clone(), by_super));
+    let Some(slave) = slave.filter(|_| changed.is_err()) else { return changed };
+    // The change may build on one that only the master has so far.
+    slave.copy_now().await;
+    blocking(|| acl.change_again(name, change, by_super))
+}
+
+/// Returns a change as a follower sends it to its leader.
+fn forwarded(call: &AuthCall) -> command::Request {
+    let AuthRequestHeader { username, subject, policy_type, resource, .. } = &call.header;
+    let fields =
+        [("username", username), ("subject", subject), ("policyType", policy_type), ("resource", resource)];
+    let fields = fields.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?)));
+    let fields = FieldList::of(fields.chain([("rmqLiteForwarded", "true")]));
+    command::Request { code: call.code, fields, body: call.body.clone() }
 }
 
 /// Returns the user that a request changes, and the change.
@@ -150,7 +192,7 @@ fn subject(text: Option<&str>) -> Result<&str, Refusal> {
 fn body<T: DeserializeOwned>(call: &AuthCall, what: &str) -> Result<T, Refusal> {
     let problem = if call.body.is_empty() { "null" } else { "not valid JSON of the expected form" };
     let invalid = |_| Refusal::new(response::SYSTEM_ERROR, format!("The body of {what} is {problem}"));
-    crate::lifecycle::blocking(|| fastjson::from_client(&call.body)).map_err(invalid)
+    blocking(|| fastjson::from_client(&call.body)).map_err(invalid)
 }
 
 fn no_subject() -> Refusal {

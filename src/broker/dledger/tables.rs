@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use rmq_lite_acl::{User, Users, user};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -26,6 +27,8 @@ const FORBIDDEN: &str = "forbidden/";
 const OFFSETS: &str = "offset/";
 const REQUEST_MODES: &str = "mode/";
 const ORDERS: &str = "order/";
+/// The stored users, with their passwords and policies.
+const USERS: &str = "user/";
 /// Where queues go on whose messages have all left the log; a member that came later has no other trace of them.
 const QUEUE_ENDS: &str = "end/";
 /// These two have one row, without a name.
@@ -41,6 +44,8 @@ pub(super) struct Published {
     rows: Rows,
     changes: Vec<RowChange>,
     versions: Versions,
+    /// The users as they were last published.
+    users: Arc<Users>,
     /// The first timer that may wait, and when that was found out.
     first_timer: Option<(i64, u64)>,
 }
@@ -56,6 +61,7 @@ struct Versions {
     log_min: Option<PhysicalOffset>,
     groups: Option<DataVersion>,
     modes: Option<u64>,
+    users: Option<u64>,
 }
 
 /// Notes a version, and says whether it is another one.
@@ -106,6 +112,7 @@ impl Tables for Published {
         if is_new(&mut self.versions.modes, broker.pop.modes.version()) {
             self.replace(REQUEST_MODES, broker.pop.modes.snapshot().message_request_mode_map);
         }
+        self.publish_users(&broker);
         (log_end, std::mem::take(&mut self.changes))
     }
 }
@@ -113,7 +120,14 @@ impl Tables for Published {
 impl Published {
     /// Begins with the rows that the group has.
     pub(super) fn new(broker: Arc<Broker>, rows: Rows) -> Self {
-        Self { broker, rows, changes: Vec::new(), versions: Versions::default(), first_timer: None }
+        Self {
+            broker,
+            rows,
+            changes: Vec::new(),
+            versions: Versions::default(),
+            users: Arc::default(),
+            first_timer: None,
+        }
     }
 
     /// Returns every row as it is now.
@@ -157,24 +171,43 @@ impl Published {
         self.replace(TOPICS, topics);
     }
 
-    /// Publishes those of these rows that differ.
-    fn put<T: Serialize>(&mut self, table: &str, rows: impl IntoIterator<Item = (String, T)>) {
-        for (name, value) in rows {
-            let (key, value) = (format!("{table}{name}"), fastjson::to_string(&value));
-            if self.rows.get(&key) != Some(&value) {
-                self.rows.insert(key.clone(), value.clone());
-                self.changes.push(RowChange { key, value: Some(value) });
-            }
+    fn publish_users(&mut self, broker: &Broker) {
+        let (users, version) = broker.acl().stored();
+        if !is_new(&mut self.versions.users, version) {
+            return;
+        }
+        self.retain(USERS, &|name| users.contains_key(name));
+        let former = std::mem::replace(&mut self.users, users.clone());
+        for (name, user) in users.iter().filter(|(name, user)| former.get(*name) != Some(user)) {
+            self.put_text(format!("{USERS}{name}"), serde_json::to_string(&**user).unwrap_or_default());
         }
     }
 
-    /// Does the same, and removes the table's other rows.
+    /// Publishes those of these rows that differ.
+    fn put<T: Serialize>(&mut self, table: &str, rows: impl IntoIterator<Item = (String, T)>) {
+        for (name, value) in rows {
+            self.put_text(format!("{table}{name}"), fastjson::to_string(&value));
+        }
+    }
+
+    fn put_text(&mut self, key: String, value: String) {
+        if self.rows.get(&key) != Some(&value) {
+            self.rows.insert(key.clone(), value.clone());
+            self.changes.push(RowChange { key, value: Some(value) });
+        }
+    }
+
+    /// Like [`Published::put`], and removes the table's other rows.
     fn replace<T: Serialize>(&mut self, table: &str, rows: BTreeMap<String, T>) {
-        let gone = of_table(&self.rows, table).filter(|(name, _)| !rows.contains_key(*name));
+        self.retain(table, &|name| rows.contains_key(name));
+        self.put(table, rows);
+    }
+
+    fn retain(&mut self, table: &str, is_kept: &dyn Fn(&str) -> bool) {
+        let gone = of_table(&self.rows, table).filter(|(name, _)| !is_kept(name));
         for key in gone.map(|(name, _)| format!("{table}{name}")).collect::<Vec<_>>() {
             self.remove(key);
         }
-        self.put(table, rows);
     }
 
     fn remove(&mut self, key: String) {
@@ -218,6 +251,10 @@ pub(super) fn take_over(broker: &Broker, rows: &Rows, before: Option<&Rows>) {
         return;
     }
     let differs = |table| before.is_none_or(|before| of_table(before, table).ne(of_table(rows, table)));
+    // First, because they protect the rest.
+    if differs(USERS) || before.is_some_and(Rows::is_empty) {
+        take_over_users(broker, rows);
+    }
     let now_ms = broker.clock.now_ms();
     // From empty rows nothing was taken over, so the tables may have entries of their own.
     let added = |table| added_since(before.filter(|before| !before.is_empty())?, rows, table);
@@ -268,6 +305,18 @@ pub(super) fn take_over(broker: &Broker, rows: &Rows, before: Option<&Rows>) {
         let progress: TimerProgress = read(rows, TIMERS).remove("").unwrap_or_default();
         broker.timers.replace(progress, &broker.store, now_ms);
     }
+    broker.saving.soon();
+}
+
+/// Makes the broker's stored users those of `rows`.
+pub(super) fn take_over_users(broker: &Broker, rows: &Rows) {
+    let row = |(name, value): (&str, &String)| {
+        // The parser's message may quote a password.
+        let unreadable =
+            |_: &_| tracing::error!(name, "skipped an unreadable user in the replicated metadata");
+        serde_json::from_str::<User>(value).inspect_err(unreadable).ok()
+    };
+    broker.acl().follow_group(user::table(of_table(rows, USERS).filter_map(row)));
     broker.saving.soon();
 }
 

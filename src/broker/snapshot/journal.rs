@@ -1,8 +1,9 @@
 //! The journal of a reset or restore: a file that holds the whole [`Replacement`] until all of it is on the disk.
 //!
-//! A replacement changes the commit log, the queues, the clock and seven configuration files. The journal appears in one
+//! A replacement changes the commit log, the queues, the clock and the configuration files. The journal appears in one
 //! rename before the first change and is removed after the last, so a start that finds it repeats the replacement. The
 //! file has one line of JSON, followed by the snapshot's records in the commit log's format. Other brokers ignore it.
+//! If it holds users, only its owner can read it.
 
 use std::collections::{BTreeMap, HashSet};
 use std::io::{self, BufWriter, Write as _};
@@ -10,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use rmq_lite_acl::{User, user};
 use serde::{Deserialize, Serialize};
 
 use super::{Replacement, Snapshot, Unacknowledged};
@@ -46,6 +48,11 @@ struct Tables {
     request_modes: Vec<SetMessageRequestModeRequestBody>,
     has_all_request_modes: bool,
     forbidden: Vec<(String, String)>,
+    /// Those of a seed file. A snapshot's include configured users, which are never written.
+    #[serde(default)]
+    users: Vec<User>,
+    #[serde(default)]
+    stored_users: Option<Vec<User>>,
 }
 
 /// Returns where the journal of a store is.
@@ -57,9 +64,13 @@ pub(super) fn path(store: &MessageStore) -> PathBuf {
 pub(super) fn write(store: &MessageStore, replacement: &Replacement) -> Result<(), Error> {
     let (path, disk) = (path(store), store.disk());
     let partial = partial(&path);
-    let written = disk.create(&partial, 0).and_then(|file| {
+    let header = header(replacement);
+    let has_users = |it: &Tables| it.users.iter().chain(it.stored_users.iter().flatten()).next().is_some();
+    let created =
+        if header.snapshot.as_ref().is_some_and(has_users) { create_private(&partial) } else { Ok(()) };
+    let written = created.and_then(|()| disk.create(&partial, 0)).and_then(|file| {
         let mut out = BufWriter::with_capacity(1 << 16, &file);
-        serde_json::to_writer(&mut out, &header(replacement))?;
+        serde_json::to_writer(&mut out, &header)?;
         out.write_all(b"\n")?;
         for record in replacement.snapshot.iter().flat_map(|snapshot| &snapshot.records) {
             out.write_all(record)?;
@@ -93,11 +104,19 @@ pub(super) fn read(store: &MessageStore) -> Result<Option<Replacement>, Error> {
     }
 }
 
+fn create_private(path: &Path) -> io::Result<()> {
+    let _ = crate::os::remove_file(path);
+    let mut options = std::fs::File::options();
+    crate::os::set_mode(options.write(true).create_new(true), 0o600);
+    options.open(path).map(drop)
+}
+
 fn partial(path: &Path) -> PathBuf {
     path.with_extension("partial")
 }
 
 fn header(replacement: &Replacement) -> Header {
+    let copy = |user: &Arc<User>| User::clone(user);
     let tables = |snapshot: &Snapshot| Tables {
         taken_ms: snapshot.taken_ms,
         skew_ms: snapshot.skew_ms,
@@ -109,6 +128,8 @@ fn header(replacement: &Replacement) -> Header {
         request_modes: snapshot.request_modes.clone(),
         has_all_request_modes: snapshot.has_all_request_modes,
         forbidden: snapshot.forbidden.clone(),
+        users: snapshot.users.iter().filter(|_| snapshot.stored_users.is_none()).map(copy).collect(),
+        stored_users: snapshot.stored_users.as_ref().map(|users| users.values().map(copy).collect()),
     };
     Header {
         format: FORMAT.to_owned(),
@@ -142,6 +163,8 @@ fn parse(bytes: &Bytes) -> io::Result<Replacement> {
         request_modes: tables.request_modes,
         has_all_request_modes: tables.has_all_request_modes,
         forbidden: tables.forbidden,
+        users: tables.users.into_iter().map(Arc::new).collect(),
+        stored_users: tables.stored_users.map(|users| Arc::new(user::table(users))),
     });
     let kept = [(header.keeps_topics, Kept::Topics), (header.keeps_groups, Kept::Groups)];
     Ok(Replacement {

@@ -20,6 +20,7 @@ use crate::broker::topic::queue_ids;
 use crate::store::{self, Leftovers, NewMessage, PutError, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::{MessageRecord, property_name};
+use rmq_lite_acl::Users;
 use rmq_lite_text::{CodedText, coded};
 
 /// Translates the queue offsets of a snapshot into those that its messages get now.
@@ -148,6 +149,7 @@ impl Broker {
                 if self.topics.ignores_case() {
                     self.delete_other_spellings(&topics, snapshot);
                 }
+                self.restore_users(snapshot);
                 self.restore_configuration(snapshot, &replacement.kept);
                 self.restore_messages(snapshot)?;
                 self.events.observe_from(self.store.max_physical_offset());
@@ -186,6 +188,22 @@ impl Broker {
     /// Removes the journal of a replacement that has changed nothing.
     pub(crate) fn cancel_replacement(&self) -> Result<(), store::Error> {
         journal::remove(&self.store)
+    }
+
+    fn restore_users(&self, snapshot: &Snapshot) {
+        let stored = match &snapshot.stored_users {
+            Some(stored) => Users::clone(stored),
+            None if snapshot.users.is_empty() => return,
+            None => {
+                let seeded = self.acl().seeded(&snapshot.users);
+                seeded.warnings.iter().for_each(|warning| tracing::warn!("seed file: {warning}"));
+                seeded.stored
+            }
+        };
+        if let Err(cause) = self.acl().load(stored) {
+            tracing::error!("cannot restore the users, so the previous ones stay: {cause}");
+        }
+        self.siblings().copy_to_slave();
     }
 
     fn restore_configuration(&self, snapshot: &Snapshot, kept: &[Kept]) {

@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::Check;
+use crate::broker::access::{ACL_FILE, read_stored};
 use crate::broker::name::SCHEDULE_TOPIC;
+use crate::broker::persist::PersistError;
 use crate::collect::CollectTree as _;
 use crate::store::Error;
 use crate::store::offline::list;
@@ -36,7 +38,9 @@ impl Check<'_> {
             .collect();
         paths.sort_unstable();
         for path in paths {
-            if path.extension().is_some_and(|extension| extension == "json")
+            if path.ends_with(ACL_FILE) {
+                self.users(&dir);
+            } else if path.extension().is_some_and(|extension| extension == "json")
                 && let Err(problem) = read_json::<Value>(&path)
             {
                 let backup = with_suffix(&path, ".bak");
@@ -65,6 +69,20 @@ impl Check<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Reads the stored users as a start does.
+    fn users(&mut self, dir: &Path) {
+        let problem = match read_stored(dir) {
+            Ok(users) => rmq_lite_acl::user::check_all(&users).err().map(String::from),
+            Err(PersistError::Io { cause, .. }) => Some(cause.to_string()),
+            Err(cause) => Some(cause.to_string()),
+        };
+        if let Some(problem) = problem {
+            let what = "the stored users are unreadable; the server will not start until the file is repaired, or \
+                        deleted with all its users";
+            self.report.differs(&dir.join(ACL_FILE), None, what, "JSON with a list of users", problem);
+        }
     }
 
     /// Compares committed offsets with the ends of the queues.

@@ -51,7 +51,7 @@ fn with_config(options: &StoreOptions) {
 
 fn exported(options: &StoreOptions) -> (File, String) {
     let mut bytes = Vec::new();
-    export(options, &[], &mut bytes, 7, UNWATCHED).unwrap();
+    export(options, &[], false, &mut bytes, 7, UNWATCHED).unwrap();
     let text = String::from_utf8(bytes).unwrap();
     (file(&text), text)
 }
@@ -71,8 +71,11 @@ fn a_new_store_is_the_same() {
     assert_eq!(text.lines().count(), 1 + 2 + 1 + 2 + 300 + 1);
     let to = tempfile::tempdir().unwrap();
     let fresh = kit::options(&to.path().join("store/broker"));
-    let done = import(&mut file, &fresh, UNWATCHED).unwrap();
-    assert_eq!(done, Imported { messages: 300, topics: 2, groups: 1, offsets: 2, renumbered: 0 });
+    let done = import(&mut file, Source::Request, &fresh, UNWATCHED).unwrap();
+    assert_eq!(
+        done,
+        Imported { messages: 300, topics: 2, groups: 1, offsets: 2, renumbered: 0, ..Imported::default() }
+    );
     for (topic, queue_id) in [("Orders", 0), ("Orders", 1), ("Bills", 0), ("Bills", 1)] {
         let (old, new) = (served(&options, topic, queue_id), served(&fresh, topic, queue_id));
         assert_eq!((old.len(), &old), (75, &new), "{topic} {queue_id}");
@@ -99,7 +102,7 @@ fn a_log_of_its_own_directory() {
         let to = tempfile::tempdir().unwrap();
         let fresh =
             StoreOptions { commit_log_dir: to.path().join(place), ..kit::options(&to.path().join("store")) };
-        assert_eq!(import(&mut file, &fresh, UNWATCHED).unwrap().messages, 300);
+        assert_eq!(import(&mut file, Source::Request, &fresh, UNWATCHED).unwrap().messages, 300);
         assert!(served(&fresh, "Orders", 0) == served(&options, "Orders", 0), "{place}");
         assert!(!fresh.root.join("commitlog").exists(), "{place}");
     }
@@ -119,8 +122,11 @@ fn names_that_a_broker_keeps() {
     let text = text.replace(r#""topic":"Bills""#, r#""topic":"%RETRY%g+Bills""#);
     let to = tempfile::tempdir().unwrap();
     let fresh = kit::options(&to.path().join("store"));
-    let done = import(&mut file(&text), &fresh, UNWATCHED).unwrap();
-    assert_eq!(done, Imported { messages: 300, topics: 2, groups: 1, offsets: 2, renumbered: 0 });
+    let done = import(&mut file(&text), Source::Request, &fresh, UNWATCHED).unwrap();
+    assert_eq!(
+        done,
+        Imported { messages: 300, topics: 2, groups: 1, offsets: 2, renumbered: 0, ..Imported::default() }
+    );
     assert_eq!(served(&fresh, "%RETRY%g+Bills", 0).len(), 75);
 }
 
@@ -132,7 +138,7 @@ fn an_existing_store_gets_more() {
     with_config(&options);
     let (mut file, _) = exported(&options);
     let (_to, other) = kit::made();
-    let done = import(&mut file, &other, UNWATCHED).unwrap();
+    let done = import(&mut file, Source::Request, &other, UNWATCHED).unwrap();
     assert_eq!((done.messages, done.renumbered), (300, 4));
     let all = served(&other, "Orders", 0);
     let offsets: Vec<_> = all.iter().map(|message| message.0).collect();
@@ -176,7 +182,7 @@ fn offsets_are_kept_where_they_can_be() {
     });
     let to = tempfile::tempdir().unwrap();
     let fresh = kit::options(&to.path().join("store"));
-    let done = import(&mut file(&text), &fresh, UNWATCHED).unwrap();
+    let done = import(&mut file(&text), Source::Request, &fresh, UNWATCHED).unwrap();
     assert_eq!(done.renumbered, 1);
     let first: Vec<_> = served(&fresh, "Orders", 0).iter().map(|message| message.0).collect();
     assert_eq!(first, (60..75).collect::<Vec<_>>());
@@ -230,7 +236,8 @@ fn hostile_files_change_nothing() {
     for (text, words) in cases {
         let to = tempfile::tempdir().unwrap();
         let fresh = kit::options(&to.path().join("store"));
-        let refused = format!("{:#}", import(&mut file(&text), &fresh, UNWATCHED).unwrap_err());
+        let refused =
+            format!("{:#}", import(&mut file(&text), Source::Request, &fresh, UNWATCHED).unwrap_err());
         assert!(refused.contains(words), "{words}: {refused}");
         assert_eq!(std::fs::read_dir(to.path()).unwrap().count(), 0, "{words}");
     }

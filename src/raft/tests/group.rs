@@ -78,7 +78,7 @@ impl Group {
                 Some(open(place.dir.path(), place.disk.clone(), (at, 3), self.flush, self.random.next())?);
         }
         let context = self.member(at).context.clone();
-        Log::create(&context.store, &context.options, Rows::new)?;
+        Log::create(&context.store, &context.options, false, Rows::new)?;
         self.places[at].node = Some(Node::open(context)?);
         self.connect(at);
         Ok(())

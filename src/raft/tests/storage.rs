@@ -15,7 +15,7 @@ fn answers_as_the_librarys_own() {
         println!("seed {seed}");
         let (dir, mut random) = (scratch(), Random(seed));
         let context = open(dir.path(), Arc::new(Disk), (0, 3), FlushDiskType::Sync, seed).unwrap().context;
-        Log::create(&context.store, &context.options, Rows::new).unwrap();
+        Log::create(&context.store, &context.options, false, Rows::new).unwrap();
         let reopen = || Log::open(context.store.clone(), context.options.clone()).unwrap();
         let (mut ours, model, mut term) = (reopen(), MemStorage::new(), 2);
         model.wl().apply_snapshot(ours.snapshot(0, 0).unwrap()).unwrap();

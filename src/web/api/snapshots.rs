@@ -14,7 +14,7 @@ use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::extract::{InPath, JsonBody};
+use super::extract::{InPath, InQuery, JsonBody};
 use super::request_body::unreadable;
 use super::resource::JSON;
 use super::{JsonResult, Removed, Resource, Shared, running_broker};
@@ -22,6 +22,7 @@ use crate::broker::Broker;
 use crate::broker::snapshot::{MESSAGES_MAX, SNAPSHOTS_MAX, Snapshot};
 use crate::inspect::export::Line;
 use crate::inspect::seed;
+use crate::inspect::users::Source;
 use crate::lifecycle::spawn_blocking;
 use crate::web::{AppState, read, unavailable};
 use rmq_lite_admin::Problem;
@@ -43,7 +44,7 @@ pub(super) fn resource() -> Resource {
         .on(
             Method::POST,
             "/snapshot",
-            "Saves a named snapshot of the topics, groups, messages (including delayed and half messages) \
+            "Saves a named snapshot of the topics, groups, stored users, messages (including delayed and half messages) \
              and offsets. It is kept until the broker stops",
             take,
         )
@@ -72,7 +73,8 @@ pub(super) fn resource() -> Resource {
             Method::GET,
             "/export",
             "Exports the server's state as a file for `/seed` and `rmq-lite start --seed`. `rmq-lite \
-             store import` also reads it, but skips delayed and half messages. Large exports are \
+             store import` also reads it, but skips delayed and half messages. Users have no passwords unless \
+             `secrets` is true. Large exports are \
              streamed, at most 16 at a time",
             export,
         )
@@ -238,16 +240,30 @@ async fn load_seed(
     let broker = running_broker(&state)?;
     let seed = read(move || {
         let (options, now_ms) = (broker.store().options(), broker.clock().unskewed_ms());
-        (seed::read(&body, options.max_message_bytes, &options.message_delay_level_ms, now_ms), permit)
+        let (body_max, levels) = (options.max_message_bytes, &options.message_delay_level_ms);
+        let seed = seed::read(&body, Source::Request, body_max, levels, now_ms);
+        let of_users =
+            seed.as_ref().map(|(seed, _)| broker.acl().seeded(&seed.users).warnings).unwrap_or_default();
+        (seed, of_users, permit)
     });
-    let (seed, _permit) = seed.await?;
-    let (seed, warnings) = seed.map_err(|cause| {
+    let (seed, of_users, _permit) = seed.await?;
+    let (seed, mut warnings) = seed.map_err(|cause| {
         Problem::bad_request(coded!("invalid-seed-file", "{cause}", cause = format!("{cause:#}")))
     })?;
     for warning in &warnings {
         tracing::warn!("seed file: {warning}");
     }
+    // The restore logs these.
+    warnings.extend(of_users);
     replace_state(&state, Arc::new(seed), warnings).await
+}
+
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct ExportQuery {
+    /// Whether to include the users' passwords, in plain text.
+    #[serde(default)]
+    secrets: bool,
 }
 
 /// An export that is being sent. It holds no lock of the broker, and its messages stay in the commit log's files.
@@ -270,7 +286,11 @@ impl Export {
     }
 }
 
-async fn export(State(state): Shared, Extension(permits): Extension<Permits>) -> Result<Response, Problem> {
+async fn export(
+    State(state): Shared,
+    Extension(permits): Extension<Permits>,
+    InQuery(query): InQuery<ExportQuery>,
+) -> Result<Response, Problem> {
     let busy = || {
         unavailable(coded!(
             "too-many-exports",
@@ -289,7 +309,7 @@ async fn export(State(state): Shared, Extension(permits): Extension<Permits>) ->
         Ok(Export {
             snapshot,
             delay_level_ms,
-            printer: seed::Printer::default(),
+            printer: seed::Printer::new(query.secrets),
             _permits: [permit, messages],
         })
     });

@@ -118,16 +118,18 @@ async fn change(state: &AppState, caller: Caller, name: String, change: Change) 
         );
         return Err(Problem::new(StatusCode::CONFLICT, text));
     }
+    broker.check_members_have_secret().map_err(|text| Problem::new(StatusCode::CONFLICT, text))?;
     let (acl, by) = (broker.acl().clone(), caller.name().map(str::to_owned));
     let user = read(move || users::apply(&acl, &caller, &name, change)).await??;
     tracing::info!(user = user.name, by, "access control changed through the HTTP API");
-    broker.acl_saved().await.map_err(|cause| {
+    if let Err(cause) = broker.acl_saved().await {
+        broker.return_to_users_of_group().await;
         let text = coded!(
             "users-not-saved",
             "the change is in force but was not saved, so it may be lost: {cause}",
             cause
         );
-        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, text)
-    })?;
+        return Err(Problem::new(StatusCode::INTERNAL_SERVER_ERROR, text));
+    }
     Ok(Json(user))
 }

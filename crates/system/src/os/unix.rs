@@ -40,6 +40,14 @@ pub fn set_mode(options: &mut OpenOptions, mode: u32) {
     options.mode(mode);
 }
 
+/// Takes all permissions for a file or directory away from its group and others.
+#[doc(hidden)]
+pub fn make_private(path: &Path) -> io::Result<()> {
+    let mode = fs::metadata(path)?.permissions().mode();
+    let private = mode & !0o077;
+    if private == mode { Ok(()) } else { fs::set_permissions(path, fs::Permissions::from_mode(private)) }
+}
+
 /// Sets the length of a file; new bytes take no space.
 pub fn set_sparse_len(file: &File, bytes: u64) -> io::Result<()> {
     file.set_len(bytes)

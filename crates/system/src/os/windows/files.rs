@@ -72,6 +72,11 @@ pub fn create_dirs(dir: &Path, _mode: u32) -> io::Result<()> {
 
 pub fn set_mode(_options: &mut OpenOptions, _mode: u32) {}
 
+#[doc(hidden)]
+pub fn make_private(_path: &Path) -> io::Result<()> {
+    Ok(())
+}
+
 pub fn set_sparse_len(file: &File, bytes: u64) -> io::Result<()> {
     /// Below this length a file has no room for a hole.
     const SPARSE_UNIT_BYTES: u64 = 64 << 10;
