@@ -13,15 +13,27 @@ const LIMIT_MS = 15_000;
 /** The same for one that waits for a client. */
 const WAIT_LIMIT_MS = 25_000;
 
-/** Where the token is kept that a server may want from other machines, until the window is closed. */
+/** Where the `--web-token` is kept, until the window is closed. */
 const TOKEN = 'token';
+/** Where the token of a user's session is kept, for all tabs. Unlike a cookie, it reaches no other port of this host. */
+const SESSION = 'session';
+/** The pause before a broken stream of events is opened again. */
+const RECONNECT_MS = 1000;
+
+/** The name of the event that tells the page that something was changed from here. */
+export const CHANGED = 'changed';
+/** The name of the event that asks for a sign-in. Its `detail` is the code of the server's 401. */
+export const SIGNED_OUT = 'signed-out';
+
+const token = () => sessionStorage.getItem(TOKEN) ?? localStorage.getItem(SESSION);
+export const hasToken = () => token() !== null;
 
 /** What the server answers instead of doing what it was asked for. */
 class Refusal extends Error {
-  /** @param {number} status @param {string} message fit for a person */
-  constructor(status, message) {
+  /** @param {string} code @param {string} message fit for a person */
+  constructor(code, message) {
     super(message);
-    this.status = status;
+    this.code = code;
   }
 }
 
@@ -33,39 +45,108 @@ class Refusal extends Error {
  * @returns {Promise<T>}
  */
 async function ask(path, how) {
-  return (await request(path, how)).json();
+  return (await request(`/api/v1/${path}`, how)).json();
 }
 
-/** Returns an answer that is no refusal. @param {string} path @param {RequestInit} how */
-async function request(path, how) {
+/** Returns an answer that is no refusal. @param {string} url @param {RequestInit} how */
+async function request(url, how) {
+  const sent = token();
+  const headers = {...sent && {Authorization: `Bearer ${sent}`}, ...how.headers};
   // A browser words its own errors in English.
-  const answer = await fetch(`/api/v1/${path}`, how).catch((cause) => { throw new DOMException(say`The server is not responding`, cause.name); });
+  const answer = await fetch(url, {...how, headers}).catch((cause) => { throw new DOMException(say`The server is not responding`, cause.name); });
   if (answer.ok) return answer;
   const problem = await answer.json().catch(() => ({}));
-  throw new Refusal(answer.status, problem.detail ? sayCoded(problem) : say`the server responded with status ${answer.status}`);
+  if (['sign-in-required', 'token-invalid', 'read-token-required'].includes(problem.code) && sent === token()) forgetToken(problem.code);
+  throw new Refusal(problem.code, problem.detail ? sayCoded(problem) : say`the server responded with status ${answer.status}`);
+}
+
+/** @param {string} code */
+function forgetToken(code) {
+  sessionStorage.removeItem(TOKEN);
+  localStorage.removeItem(SESSION);
+  document.dispatchEvent(new CustomEvent(SIGNED_OUT, {detail: code}));
 }
 
 /** @template T @param {string} path @returns {Promise<T>} */
-const read = (path) => ask(path, {signal: AbortSignal.timeout(LIMIT_MS), cache: 'no-store'});
-
-/** The name of the event that tells the page that something was changed from here. */
-export const CHANGED = 'changed';
+export const read = (path) => ask(path, {signal: AbortSignal.timeout(LIMIT_MS), cache: 'no-store'});
 
 /** @template T @param {string} method @param {string} path @param {object} [wish] @returns {Promise<T>} */
-async function change(method, path, wish) {
-  const token = sessionStorage.getItem(TOKEN);
-  const headers = {'Content-Type': 'application/json', ...token && {Authorization: `Bearer ${token}`}};
+export async function change(method, path, wish) {
   try {
-    const answer = await ask(path, {method, headers, body: wish && JSON.stringify(wish)});
+    const answer = await ask(path, {method, headers: {'Content-Type': 'application/json'}, body: wish && JSON.stringify(wish)});
     document.dispatchEvent(new Event(CHANGED));
     return answer;
   } catch (cause) {
-    if (!(cause instanceof Refusal) || cause.status !== 401) throw cause;
+    if (!(cause instanceof Refusal) || cause.code !== 'token-required') throw cause;
     const said = prompt(cause.message);
     if (!said) throw cause;
     sessionStorage.setItem(TOKEN, said);
     return change(method, path, wish);
   }
+}
+
+/** @param {string} name @param {string} password */
+export async function signIn(name, password) {
+  const session = /** @type {import('./api-types.js').NewSession} */ (await change('POST', 'session', {name, password}));
+  localStorage.setItem(SESSION, session.token);
+}
+
+/** Keeps a `--web-token` if the server accepts it. @param {string} given */
+export async function useToken(given) {
+  await ask('cluster', {headers: {Authorization: `Bearer ${given}`}});
+  sessionStorage.setItem(TOKEN, given);
+}
+
+/** The token is forgotten even if the server does not respond. */
+export const signOut = () => ask('session', {method: 'DELETE', signal: AbortSignal.timeout(LIMIT_MS)}).finally(() => forgetToken('sign-in-required'));
+
+/** @param {string} url */
+export const file = async (url) => (await request(url, {})).blob();
+
+/** Calls `tell` with each line of a response. @param {Response} answer @param {(line: string) => void} tell */
+async function eachLine(answer, tell) {
+  const reader = answer.body?.pipeThrough(new TextDecoderStream()).getReader();
+  for (let rest = ''; reader;) {
+    const {done, value} = await reader.read();
+    if (done) return;
+    const lines = (rest + value).split('\n');
+    rest = lines.pop() ?? '';
+    lines.forEach(tell);
+  }
+}
+
+/** Opens a stream of events. An `EventSource` cannot send a token, so with one an object takes its place that has the part which
+ * this console uses; its `error` event has the server's refusal as `data`. @param {string} path @returns {EventSource} */
+export function events(path) {
+  if (!hasToken()) return new EventSource(`/api/v1/${path}`);
+  const closing = new AbortController();
+  const source = /** @type {any} */ (Object.assign(new EventTarget(), {close: () => closing.abort()}));
+  const emit = (/** @type {string} */ type, data = '') => {
+    if (closing.signal.aborted) return;
+    const event = new MessageEvent(type, {data});
+    source[`on${type}`]?.(event);
+    source.dispatchEvent(event);
+  };
+  /** @type {Record<string, string>} */
+  let fields = {id: ''};
+  const take = (/** @type {string} */ line) => {
+    const [, name, value] = /^(\w+): ?(.*)/s.exec(line) ?? [];
+    if (name) fields[name] = value;
+    if (line) return;
+    if (fields.data) emit(fields.event ?? 'message', fields.data);
+    fields = {id: fields.id};
+  };
+  const connect = async () => {
+    const failure = await request(`/api/v1/${path}`, {signal: closing.signal, headers: {'Last-Event-ID': fields.id}}).then((answer) => {
+      emit('open');
+      fields = {id: fields.id};
+      return eachLine(answer, take);
+    }).catch((cause) => cause);
+    emit('error', failure instanceof Refusal ? failure.message : '');
+    if (!(failure instanceof Refusal) && !closing.signal.aborted) setTimeout(connect, RECONNECT_MS);
+  };
+  connect();
+  return source;
 }
 
 /** @param {string} name */
@@ -200,13 +281,5 @@ export const removeFault = (name) => change('DELETE', `faults/${part(name)}`);
 /** Calls `tell` with each request that clients make, and with each answer, until `signal` ends it.
  * @param {(line: RecordedRequest | RecordedAnswer | LostLines) => void} tell @param {AbortSignal} signal */
 export async function requests(tell, signal) {
-  const answer = await request('requests', {signal});
-  const reader = answer.body?.pipeThrough(new TextDecoderStream()).getReader();
-  for (let rest = ''; reader;) {
-    const {done, value} = await reader.read();
-    if (done) return;
-    const lines = (rest + value).split('\n');
-    rest = lines.pop() ?? '';
-    lines.filter(Boolean).forEach((line) => tell(JSON.parse(line)));
-  }
+  await eachLine(await request('/api/v1/requests', {signal}), (line) => line && tell(JSON.parse(line)));
 }

@@ -2,6 +2,7 @@
 
 import {render} from 'preact';
 import {useEffect, useLayoutEffect, useRef, useState} from 'preact/hooks';
+import {SIGNED_OUT} from './api.js';
 import {alertsOf, Brokers, NoBroker} from './brokers.js';
 import {ClientsPage} from './clients.js';
 import {clientAddress, Connect, grpcAddress} from './connect.js';
@@ -11,11 +12,12 @@ import {Hold} from './hold.js';
 import {LabPage} from './lab.js';
 import {LessonLink, LessonPage} from './lessons.js';
 import {LettersPage} from './letters.js';
-import {LiveContext, useLive} from './live.js';
+import {LiveContext, useFresh, useLive} from './live.js';
 import {MessagesPage} from './messages.js';
-import {Dialog, html} from './parts.js';
+import {Dialog, html, Nothing} from './parts.js';
 import {FindPage, isUnused, ListPage, Outside, OverviewPage} from './overview.js';
 import {currentRoute, to, useRoute} from './route.js';
+import {AccessNotice, ApiLink, NeedsCluster, seesCluster, SignedIn, SignIn} from './session.js';
 import {TailPage} from './tail.js';
 import {TopicPage} from './topics.js';
 import {WaitingPage} from './waiting.js';
@@ -28,12 +30,14 @@ import {language, say, sayCoded, translate} from './words.js';
 /** The pages that have a link in the frame, each with the key that leads there after `g`. @returns {[string, string, string][]} */
 const places = () => [['', 'o', say`Overview`], ['topics', 't', say`Topics`], ['groups', 'g', say`Groups`], ['messages', 'm', say`Messages`],
   ['letters', 'd', say`Dead letters`], ['live', 'e', say`Live`], ['waiting', 'w', say`Delays and transactions`], ['clients', 'c', say`Clients`], ['lab', 'l', say`Lab`],
-  ['lessons', 's', say`Lessons`]];
+  ['access', 'a', say`Access`], ['lessons', 's', say`Lessons`]];
 
 /** The pages that only a server has, not a cluster elsewhere. */
-const OF_A_SERVER = ['live', 'waiting', 'clients', 'lab', 'lessons'];
+const OF_A_SERVER = ['live', 'waiting', 'clients', 'lab', 'access', 'lessons'];
+/** The pages that need the permission Get on the cluster. */
+const OF_THE_CLUSTER = ['clients', 'lab', 'lessons'];
 /** The pages that work while no broker runs. */
-const WITHOUT_A_BROKER = ['', 'lab', 'lessons'];
+const WITHOUT_A_BROKER = ['', 'lab', 'access', 'lessons'];
 
 const root = document.documentElement;
 
@@ -88,6 +92,18 @@ function Search() {
     <kbd aria-hidden="true">/</kbd></label>`;
 }
 
+/** Replaces the console with the sign-in form while the server wants credentials, so that no data of the former user remain. */
+function Root() {
+  const [code, setCode] = useState('');
+  useLayoutEffect(() => {
+    const ask = (/** @type {Event} */ event) => setCode((before) => before || /** @type {CustomEvent} */ (event).detail);
+    document.addEventListener(SIGNED_OUT, ask);
+    return () => document.removeEventListener(SIGNED_OUT, ask);
+  }, []);
+  if (!code) return html`<${App} />`;
+  return html`<header><${Brand} /><div class="tools"><${LanguageButton} /><${ThemeButton} /></div></header><${SignIn} code=${code} onDone=${() => setCode('')} />`;
+}
+
 function App() {
   const live = useLive();
   const route = useRoute();
@@ -127,12 +143,14 @@ function App() {
     <main class=${error ? 'stale' : ''}>
       ${error && html`<p class="banner bad" role="alert">${say`${error}. The data below is out of date. Retrying…`}</p>`}
       <${Hold}>${refusal && html`<p class="banner bad" role="alert">${server.cluster ? refusal : say`The broker is rejecting messages: ${refusal}`}</p>`}<//>
+      <${AccessNotice} access=${overview.access} page=${route.page} />
       <${Page} route=${route} live=${live} overview=${overview} />
     </main>
     ${dialog === 'help' && html`<${Help} onClose=${close} />`}
     ${dialog === 'connect' && html`<${Dialog} title=${say`Connect`} onClose=${close}><${Connect} overview=${overview} />
       <p class="choices"><button type="button" class="plain" onClick=${close}>${say`Close`}</button></p><//>`}
-    <footer><span>rmq-lite ${server.version}</span> ${!server.cluster && html`<a href="/api/v1/openapi.json">API</a> <a href="/metrics">${say`Metrics`}</a>`}
+    <footer><span>rmq-lite ${server.version}</span> ${!server.cluster && html`<${ApiLink} href="/api/v1/openapi.json" name="openapi.json">API<//>
+      ${seesCluster(overview) && html`<${ApiLink} href="/metrics" name="metrics.txt">${say`Metrics`}<//>`}`}
       <button type="button" class="link" onClick=${() => setDialog('help')}>${say`Keyboard shortcuts`}</button>
       ${broker && html`<span>${broker.store.path}</span>`}</footer><//>`;
 }
@@ -147,6 +165,8 @@ function Page({route: {page, name, query}, live, overview}) {
   if (page === 'messages') return html`<${MessagesPage} id=${name} query=${query} live=${live} />`;
   if (page === 'find' && name.trim()) return html`<${FindPage} text=${name.trim()} live=${live} />`;
   if (overview.server.cluster && OF_A_SERVER.includes(page)) return html`<${Outside} />`;
+  if (!seesCluster(overview) && OF_THE_CLUSTER.includes(page)) return html`<${NeedsCluster} title=${places().find(([one]) => one === page)?.[2]} />`;
+  if (page === 'access') return html`<${Access} name=${name} overview=${overview} />`;
   if (page === 'live') return html`<${TailPage} key=${query.get('topic')} topic=${query.get('topic') ?? ''} live=${live} />`;
   if (page === 'waiting') return html`<${WaitingPage} query=${query} live=${live} />`;
   if (page === 'clients') return html`<${ClientsPage} live=${live} />`;
@@ -154,6 +174,14 @@ function Page({route: {page, name, query}, live, overview}) {
   if (page === 'lessons') return html`<${LessonPage} name=${name} />`;
   return html`<${OverviewPage} live=${live} overview=${overview} />`;
 }
+
+/** Loads the Access page's code, which most servers never need. @param {{name: string, overview: Overview}} props */
+function Access(props) {
+  const {value, error} = useFresh(() => import('./access/page.js'), null);
+  return value ? html`<${value.AccessPage} ...${props} />` : html`<${Nothing} error=${error && say`The server is not responding`} />`;
+}
+
+const LanguageButton = () => html`<button type="button" class="plain" lang=${language === 'zh' ? 'en' : 'zh-CN'} onClick=${translate}>${language === 'zh' ? 'English' : '中文'}</button>`;
 
 const Brand = () => html`<a class="brand" href=${to('')}><img src="/icon.svg" alt="" width="28" height="28" /><h1>rmq-lite</h1></a>`;
 
@@ -175,9 +203,10 @@ function Header({live: {error, now}, overview, page, onConnect}) {
       ${!error && broker && broker.started_ms !== null && html`<span class="quiet up">${say`up ${span(now - broker.started_ms)}`}</span>`}
     </div>
     <div class="tools">
-      ${!server.cluster && page !== 'lessons' && html`<${LessonLink} />`}
+      ${!server.cluster && page !== 'lessons' && seesCluster(overview) && html`<${LessonLink} />`}
       ${onConnect && html`<button type="button" class="plain" onClick=${onConnect}>${say`Connect`}</button>`}
-      <button type="button" class="plain" lang=${language === 'zh' ? 'en' : 'zh-CN'} onClick=${translate}>${language === 'zh' ? 'English' : '中文'}</button>
+      <${SignedIn} access=${overview.access} />
+      <${LanguageButton} />
       <${ThemeButton} />
     </div>
   </header>`;
@@ -195,4 +224,4 @@ const Help = ({onClose}) => html`<${Dialog} title=${say`Keyboard shortcuts`} onC
 
 const place = document.getElementById('app');
 place?.replaceChildren();
-if (place) render(html`<${App} />`, place);
+if (place) render(html`<${Root} />`, place);

@@ -80,7 +80,7 @@ export function Connect({overview}) {
   return html`<dl class="addresses">
       ${namesrv && html`<div><dt><b>NameServer</b> ${say`Java, Spring, Go and mqadmin (remoting protocol)`}</dt><dd><${Copy} text=${`NAMESRV_ADDR=${forShell(namesrv)}`} /></dd></div>`}
       ${grpc && html`<div><dt><b>gRPC</b> ${say`Python, Node.js and other 5.x gRPC clients`}</dt><dd><${Copy} text=${`ROCKETMQ_ENDPOINTS=${forShell(grpc)}`} /></dd></div>`}
-    </dl><${Tabs} label=${say`Client`} id="client" texts=${texts} />`;
+    </dl>${overview.access?.protection === 'on' && html`<p class="below">${say`Access control is on: also give the client a user's name as its access key, and the password as its secret key.`}</p>`}<${Tabs} label=${say`Client`} id="client" texts=${texts} />`;
 }
 
 /** The first thing that a new user sees. @param {{overview: Overview}} props */
@@ -93,6 +93,7 @@ export const Welcome = ({overview}) => html`<section class="connect" aria-labell
 /** An empty state with a command to try; without a command, the NameServer's address.
  * @param {{overview: Overview | null, command?: string, children?: any}} props */
 export function NothingYet({overview, command, children}) {
+  if (overview?.access?.restricted) return html`<${Nothing}>${say`There is nothing here that user "${overview.access.user}" may see.`}<//>`;
   const address = overview && clientAddress(overview);
   return html`<${Nothing}><span>${children}</span>${address && html`<span class="next">${say`Try:`}
     <${Copy} text=${command ? `rmq-lite ${command} -n ${forShell(address)}` : `NAMESRV_ADDR=${forShell(address)}`} /></span>`}<//>`;

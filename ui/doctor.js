@@ -1,9 +1,11 @@
 // The doctor's findings, each with links to its objects and to its fix. Shows nothing without findings; notes stay folded.
 
+import {useContext} from 'preact/hooks';
 import * as api from './api.js';
-import {useFresh} from './live.js';
+import {LiveContext, useFresh} from './live.js';
 import {Badge, Folded, html, Problem, report, useAction} from './parts.js';
 import {to} from './route.js';
+import {seesCluster} from './session.js';
 import {NewRows, useSteady} from './steady.js';
 import {say, sayCoded} from './words.js';
 
@@ -39,6 +41,7 @@ const connectedClients = () => [[say`View clients`, to('clients')]];
 
 /** The links that help to fix each kind of finding. Other kinds need a change in the client. @type {Record<string, (evidence: Evidence) => Link[]>} */
 const FIXES = {
+  'access-denied': ({user}) => [[say`View policies`, to('access', user)]],
   'client-id-shared': connectedClients,
   'client-clock-ahead': connectedClients,
   'ordered-queue-blocked': unblock,
@@ -76,7 +79,8 @@ function withKeys(findings) {
 
 /** @param {{topic?: string, group?: string}} props with one of these, only the findings about that object */
 export function Doctor({topic, group}) {
-  const {value, again} = useFresh(api.doctor, null, '', 'findings');
+  const mayAsk = seesCluster(useContext(LiveContext).overview);
+  const {value, again} = useFresh(async () => (mayAsk ? api.doctor() : null), mayAsk, '', 'findings');
   const isWanted = (/** @type {Finding} */ finding) =>
     (!topic || objectsOf(finding).topics.includes(topic)) && (!group || objectsOf(finding).groups.includes(group));
   const steady = useSteady(withKeys((value?.findings ?? []).filter(isWanted)), (row) => row.key);

@@ -44,7 +44,7 @@ function useSlide() {
   const visible = useVisible();
   useEffect(() => {
     if (!visible) return undefined;
-    const events = new EventSource('/api/v1/lesson');
+    const events = api.events('lesson');
     let timer = 0;
     events.onmessage = ({data}) => {
       setSlide(JSON.parse(data));

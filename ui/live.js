@@ -53,7 +53,7 @@ export function useLive() {
       if (document.hidden) close();
       if (document.hidden || source) return;
       stream.since = performance.now();
-      source = new EventSource('/api/v1/events?changes=true');
+      source = api.events('events?changes=true');
       let isFirst = true;
       source.addEventListener('changed', ({data}) => {
         const changed = /** @type {Changed} */ (JSON.parse(data));

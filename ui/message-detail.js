@@ -10,6 +10,7 @@ import {useFresh} from './live.js';
 import {nameOf} from './message-table.js';
 import {Copy, Facts, html, Nothing, Panel, Problem, Tabs} from './parts.js';
 import {to} from './route.js';
+import {ApiLink} from './session.js';
 import {ownProperties, Send} from './send.js';
 import {GroupStates, State, Steps} from './timeline.js';
 import {say} from './words.js';
@@ -56,7 +57,7 @@ function Parts({message, overview, now}) {
       [say`Born time`, clock(message.born_ms, now)], [say`Store time`, clock(message.stored_ms, now)],
       [say`Failed attempts`, message.reconsume_times > 0 ? count(message.reconsume_times) : ''],
       [say`Offset message ID`, html`<${Copy} text=${message.offset_id} />${!overview?.server.cluster
-        && html` <a class="under" href=${api.record(id)} download>${say`Download the raw record`}</a>`}`],
+        && html` <${ApiLink} class="under" href=${api.record(id)} name=${`${message.offset_id}.record`} download>${say`Download the raw record`}<//>`}`],
     ]} /><h3>${say`Properties`}</h3><${Facts} facts=${Object.entries(message.properties)} /><//>
     <${Panel} id="code" title=${say`Code to send this message`}><${Tabs} id="same" label=${say`Client`} texts=${snippets(message, overview)} /><//>`;
 }
@@ -73,7 +74,7 @@ function snippets(message, overview) {
   const [name, text, label] = [topic, body, tag].map((part) => JSON.stringify(part ?? ''));
   const request = JSON.stringify({topic, body, body_encoding, tag: tag ?? undefined, keys, properties: Object.fromEntries(own)});
   /** @type {[string, string]} */
-  const curl = ['curl', `curl ${location.origin}/api/v1/messages -H 'Content-Type: application/json' -d ${quoted(request)}`];
+  const curl = ['curl', `curl ${overview?.access?.user ? `-u ${quoted(overview.access.user)} ` : ''}${location.origin}/api/v1/messages -H 'Content-Type: application/json' -d ${quoted(request)}`];
   // The other snippets only handle text.
   if (body_encoding !== 'text') return [curl];
   return [

@@ -13,6 +13,7 @@ import {DeadLetterQueues} from './letters.js';
 import {NEWS_MS, useFresh} from './live.js';
 import {Badge, html, Narrow, Nothing, Panel, Tile} from './parts.js';
 import {to} from './route.js';
+import {seesCluster} from './session.js';
 import {NewRows, useSteady} from './steady.js';
 import {GroupStates, Steps} from './timeline.js';
 import {Topics} from './topics.js';
@@ -22,7 +23,7 @@ import {say} from './words.js';
 /** @typedef {import('./live.js').Live} Live */
 
 /** Says whether the server is ready and has no topics or groups yet. @param {Overview} overview */
-export const isUnused = (overview) => overview.broker !== null && overview.totals.topics + overview.totals.groups === 0
+export const isUnused = (overview) => overview.broker !== null && !overview.access?.restricted && overview.totals.topics + overview.totals.groups === 0
   && !brokerAlerts(overview).some(({tone}) => tone === 'bad');
 
 /** Explains why a remote cluster shows less than a server's own console. */
@@ -38,7 +39,7 @@ export function OverviewPage({live, overview}) {
   return html`<${Hold}>${broker ? html`<${Glance} live=${live} overview=${overview} />` : !isServer && html`<${NoBroker} overview=${overview} />`}
       ${server.cluster ? html`<${Outside} />` : isServer && showsDetails && html`<${Doctor} key=${`${problems} ${overview.totals.groups_blocked}`} />`}
       ${isNew && html`<${Welcome} overview=${overview} />`}<//>
-    ${!isNew && (broker || isServer) && html`<div class="block"><${History} /></div>`}
+    ${!isNew && (broker || isServer) && seesCluster(overview) && html`<div class="block"><${History} /></div>`}
     <${Hold}>${(showsDetails || local.length > 1 || overview.brokers.length > 1) && html`<div class="panels even"><${Brokers} overview=${overview} />${isServer && html`<${Recently} live=${live} />`}</div>`}<//>
     ${broker && html`<${Lists} live=${live} part="" />`}`;
 }
@@ -104,12 +105,14 @@ function Glance({live: {rates}, overview}) {
   const {store} = broker;
   const groups = blocked > 0 ? (blocked === 1 ? say`1 group blocked` : say`${count(blocked)} groups blocked`)
     : waiting === 0 ? say`all caught up` : waiting === 1 ? say`in 1 group` : say`in ${count(waiting)} groups`;
+  const pending = html`<${Tile} label=${say`Pending`} value=${brief(outstanding)} tone=${blocked > 0 ? 'bad' : unhealthy > 0 && outstanding > 0 ? 'warn' : ''}
+    note=${failed > 0 ? say`${groups}, ${brief(failed)} retrying` : groups} />`;
+  if (!seesCluster(overview)) return html`<div class="tiles"><${Tile} label=${say`Messages`} value=${brief(stored)} />${pending}</div>`;
   return html`<div class="tiles">
     <${Tile} label=${say`In`} value=${`${rate(rates.in)}/s`} note=${say`${brief(broker.messages_in)} since start`} />
     <${Tile} label=${say`Out`} value=${`${rate(rates.out)}/s`} note=${say`${brief(broker.messages_out)} since start`} />
     <${Tile} label=${say`Messages`} value=${brief(stored)} note=${say`commit log ${bytes(store.log_bytes)}`} />
-    <${Tile} label=${say`Pending`} value=${brief(outstanding)} tone=${blocked > 0 ? 'bad' : unhealthy > 0 && outstanding > 0 ? 'warn' : ''}
-      note=${failed > 0 ? say`${groups}, ${brief(failed)} retrying` : groups} />
+    ${pending}
     <${Tile} broad label=${say`Clients`} value=${count(broker.producers + broker.consumers)}
       note=${say`${count(broker.producers)} producing, ${count(broker.consumers)} consuming`} />
     <${Replication} overview=${overview} />

@@ -176,12 +176,17 @@ const row = (values) => `${values.map((value) => {
 
 /** Saves things as a file: a line of JSON each, or with `.csv` a row each. @param {string} name @param {object[]} things */
 export function save(name, things) {
-  const link = document.createElement('a');
   const [type, lines] = name.endsWith('.csv')
     // Without the mark at the beginning some spreadsheets take the text for another encoding.
     ? ['text/csv', ['\uFEFF', row(Object.keys(things[0] ?? {})), ...things.map((thing) => row(Object.values(thing)))]]
     : ['application/jsonl', things.map((thing) => `${JSON.stringify(thing)}\n`)];
-  link.href = URL.createObjectURL(new Blob(lines, {type}));
+  saveFile(name, new Blob(lines, {type}));
+}
+
+/** @param {string} name @param {Blob} content */
+export function saveFile(name, content) {
+  const link = document.createElement('a');
+  link.href = URL.createObjectURL(content);
   link.download = name;
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);

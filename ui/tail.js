@@ -1,11 +1,11 @@
 // The Live page: the events of all topics, groups, clients and transactions, as they happen.
 
 import {useEffect, useState} from 'preact/hooks';
-import {query} from './api.js';
+import {events, query} from './api.js';
 import {NothingYet} from './connect.js';
 import {bytes, clock} from './format.js';
 import {openRow} from './message-table.js';
-import {Badge, html, Narrow, Nothing, Panel} from './parts.js';
+import {Badge, html, Narrow, Nothing, Panel, Problem} from './parts.js';
 import {to} from './route.js';
 import {NewRows, useSteady} from './steady.js';
 import {about, named, TONES} from './timeline.js';
@@ -31,6 +31,7 @@ export function TailPage({topic, live: {overview, now}}) {
   const [filter, setFilter] = useState('');
   const [isPaused, setPaused] = useState(false);
   const [isConnected, setConnected] = useState(false);
+  const [problem, setProblem] = useState('');
   const [hasGap, setGap] = useState(false);
   const [lines, setLines] = useState(/** @type {Line[]} */ ([]));
   useEffect(() => {
@@ -38,9 +39,12 @@ export function TailPage({topic, live: {overview, now}}) {
     let received = [];
     let serial = 0;
     // The browser reconnects a broken stream by itself, after the last event that it has.
-    const source = new EventSource(`/api/v1/events?${query({sample: 'true', preview: 'true', topic})}`);
+    const source = events(`events?${query({sample: 'true', preview: 'true', topic})}`);
     source.onopen = () => setConnected(true);
-    source.onerror = () => setConnected(false);
+    source.onerror = (event) => {
+      setConnected(false);
+      setProblem(/** @type {MessageEvent} */ (event).data ?? '');
+    };
     source.onmessage = ({data}) => { if (data) received = [{...JSON.parse(data), serial: serial += 1}, ...received.slice(0, LINES_MAX)]; };
     source.addEventListener('gap', () => setGap(true));
     const timer = setInterval(() => {
@@ -61,7 +65,7 @@ export function TailPage({topic, live: {overview, now}}) {
     <div class="filter"><${Narrow} label=${say`Topic`} placeholder=${say`All topics`} value=${topic}
         onText=${(/** @type {string} */ other) => { location.hash = to('live', '', {topic: other}); }} />
       <${Narrow} atOnce label=${say`Filter events`} value=${filter} onText=${setFilter} /></div>
-    <div class="rows" ...${props}><${NewRows} count=${added} isAtLeast=${added === matching.length && lines.length === LINES_MAX} onClick=${release} />
+    <${Problem} problem=${problem} /><div class="rows" ...${props}><${NewRows} count=${added} isAtLeast=${added === matching.length && lines.length === LINES_MAX} onClick=${release} />
     ${rows.length === 0 && !topic && !filter ? html`<${NothingYet} overview=${overview} command="send my-topic hello">${say`No events yet.`}<//>`
       : rows.length === 0 ? html`<${Nothing}>${filter ? say`No events match.` : say`No events yet.`}<//>` : html`<table class="main listed lines cards">
       <thead><tr><th scope="col" class="at">${say`Time`}</th><th scope="col" class="event">${say`Event`}</th><th scope="col" class="topic">${say`Topic`}</th>

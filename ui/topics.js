@@ -14,6 +14,7 @@ import {useFresh, useRate} from './live.js';
 import {Badge, Dialog, html, Nothing, Panel, Problem, report, Sure, typed, useAction} from './parts.js';
 import {to} from './route.js';
 import {Send} from './send.js';
+import {seesCluster} from './session.js';
 import {NewRows, useSteady} from './steady.js';
 import {say} from './words.js';
 
@@ -35,7 +36,7 @@ export function Topics({filter, live: {overview, rates, now}}) {
     {label: say`Lag`, sort: 'lag', title: say`The largest lag among the topic's consumer groups`,
       cell: (topic) => html`<${Lag} value=${topic.lag} unknown=${topic.group_count ? say`Unknown` : say`No consumer groups`} />`},
     // No further response arrives to say that the traffic has ended.
-    {label: say`In/s`, sort: 'rate', wide: true, title: say`Messages stored per second`, cell: (topic) => html`<${Quiet} value=${rates.in && topic.rate} text=${rate} />`},
+    {label: say`In/s`, sort: 'rate', wide: true, title: say`Messages stored per second`, cell: (topic) => html`<${Quiet} value=${seesCluster(overview) ? rates.in && topic.rate : topic.rate} text=${rate} />`},
     {label: say`Messages`, sort: 'messages', title: say`Messages that are still stored`, cell: (topic) => html`<${Quiet} value=${topic.messages} text=${count} />`},
     {label: say`Last message`, sort: 'last_stored_ms', wide: true, cell: (topic) => html`<${LastMessage} of=${topic} now=${now} />`},
   ];

@@ -35,8 +35,9 @@ export function WaitingPage({query, live: {overview, now}}) {
 /** @param {HalfMessage | DelayedMessage} message */
 const nameOf = ({keys, id}) => keys || id;
 
-/** The server's total ignores the topic filter. @param {{total: number} | null} page @param {string} topic */
-const tally = (page, topic) => page && (topic ? say`${count(page.total)} in all topics` : count(page.total));
+/** The server's total ignores the topic filter and the user's policies.
+ * @param {{total: number} | null} page @param {string} topic @param {import('./api-types.js').Overview | null} overview */
+const tally = (page, topic, overview) => page && (topic || overview?.access?.restricted ? say`${count(page.total)} in all topics` : count(page.total));
 
 /** @param {ListProps} props */
 function HalfMessages({query, confirm, isFrozen, overview, now}) {
@@ -70,7 +71,7 @@ function HalfMessages({query, confirm, isFrozen, overview, now}) {
       <td class="actions">${button(say`Check now`, isOver || half.parked, () => check(half))}
         ${button(say`Commit`, isOver, () => commit(half))}${button(say`Roll back`, isOver, () => rollBack(half), 'danger')}</td></tr>`;
   };
-  return html`<${Panel} id="halves" title=${say`Half messages`} tally=${tally(page.value, part.topic)}><${Problem} problem=${problem} />
+  return html`<${Panel} id="halves" title=${say`Half messages`} tally=${tally(page.value, part.topic, overview)}><${Problem} problem=${problem} />
     <${Rows} steady=${steady} page=${page} isFiltered=${!!(part.topic || part.after)} heads=${[say`Producer group`]} row=${row} overview=${overview} flag="--transaction pending"
       none=${say`No half messages are waiting for a commit or rollback.`} /><${Pages} query=${query} name="halves" next=${page.value?.next} /><//>`;
 }
@@ -109,7 +110,7 @@ function DelayedMessages({query, confirm, isFrozen, overview, now}) {
       <td class="actions">${button(say`Advance clock`, isOver, () => advance(one))}
         ${button(say`Deliver now`, isFixed, () => deliver(one))}${button(say`Cancel`, isFixed, () => cancel(one), 'danger')}</td></tr>`;
   };
-  return html`<${Panel} id="delayed" title=${say`Delayed messages and retries`} tally=${tally(page.value, part.topic)}>
+  return html`<${Panel} id="delayed" title=${say`Delayed messages and retries`} tally=${tally(page.value, part.topic, overview)}>
     <${Rows} steady=${steady} page=${page} isFiltered=${!!(part.topic || part.after)} heads=${[say`Reason`, say`Due`]} row=${row} overview=${overview} flag="--delay 10m"
       none=${say`No delayed messages or retries.`} /><${Pages} query=${query} name="delayed" next=${page.value?.next} /><//>`;
 }

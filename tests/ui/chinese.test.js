@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import {readFileSync} from 'node:fs';
 import {test} from 'node:test';
+import {access} from '../../ui/chinese-access.js';
 import {admin} from '../../ui/chinese-admin.js';
 import {api} from '../../ui/chinese-api.js';
 import {broker} from '../../ui/chinese-broker.js';
@@ -13,7 +14,7 @@ import {begin, change, client, complaints, end, open, outside, panel, press, sto
 /** Codes that only programs and the terminal see. */
 const UNSHOWN = [/^(await|expect|idle|snapshot|seed)-/];
 
-const catalogs = [admin, api, broker, doctor];
+const catalogs = [access, admin, api, broker, doctor];
 const chinese = Object.assign({}, ...catalogs);
 /** The English templates by code; tests/it/error_codes.rs keeps the page up to date. */
 const english = new Map([...readFileSync(new URL('../../docs/reference/error-codes.md', import.meta.url), 'utf8')

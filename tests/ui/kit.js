@@ -46,8 +46,8 @@ export async function stop() {
 }
 
 /** Starts `rmq-lite console -n` for the server until a test ends; returns its origin. */
-export function outside(test) {
-  const child = spawn(BIN, ['console', '-n', ports.namesrv, '--port', '0'], {stdio: ['ignore', 'pipe', 'inherit']});
+export function outside(test, ...flags) {
+  const child = spawn(BIN, ['console', '-n', ports.namesrv, '--port', '0', ...flags], {stdio: ['ignore', 'pipe', 'inherit']});
   test.after(() => child.kill('SIGTERM'));
   return new Promise((resolve) => child.stdout.once('data', (bytes) => resolve(/http:\S+/.exec(bytes)[0])));
 }
@@ -92,7 +92,7 @@ export async function open({hash = '', width, scheme, language, origin = ports.w
   page.on('console', (line) => { if (line.type() === 'error' && !/status of 4\d\d/.test(line.text())) complaints.push(line.text()); });
   if (process.env.UI_FROM_DISK) await page.route(/\.(js|css)$/, (route) => route.fulfill({path: UI.pathname + new URL(route.request().url()).pathname}));
   await page.goto(`${origin}/${hash}`);
-  await page.locator('nav').waitFor();
+  await page.locator('nav, .sign-in').waitFor();
   return page;
 }
 
@@ -194,9 +194,9 @@ export async function inspect(page, name) {
   return [...cut, ...(await judge(page)).map(({id, nodes}) => `${id}: ${nodes[0].html}`)].map((fault) => `${name}: ${fault}`);
 }
 
-/** Returns the bytes of all files of the page as the server has them, plain and by gzip. */
+/** Returns the bytes of the page's files as the server has them, plain and by gzip. The Access page's are left out: only that page loads them. */
 export async function weight() {
-  const names = (await readdir(UI, {recursive: true})).filter((name) => /\.(js|css|html|svg)$/.test(name));
+  const names = (await readdir(UI, {recursive: true})).filter((name) => /\.(js|css|html|svg)$/.test(name) && !name.startsWith('access'));
   const files = await Promise.all(names.map(async (name) => Buffer.from(await (await fetch(`${ports.web}/${name}`)).arrayBuffer())));
   const sum = (all) => all.reduce((bytes, file) => bytes + file.length, 0);
   return {plain: sum(files), packed: sum(files.map((file) => gzipSync(file)))};

@@ -59,6 +59,7 @@ else
     part frame
     part messages
     part topics
+    part access
     part chinese
     part size
     part lessons

@@ -36,6 +36,6 @@ pub use check::{Caller, Identity, Proof, Source};
 pub use denial::{Denial, Request};
 pub use policy::{Action, Actions, Decision, Kind, Need, Policy, Resource};
 pub use rmq_lite_protocol::signature::{Credentials, Secret};
-pub use rules::{Origin, Verdict};
+pub use rules::{Origin, UserVersion, Verdict};
 pub use settings::Settings;
 pub use user::{User, Users};

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::manage::Rejection;
 use crate::policy::{Action, Decision, Network, Policy, PolicyType, Resource};
-pub use crate::rules::UserVersion;
 use crate::user::{User, UserType};
 
 const SUBJECT_PREFIX: &str = "User:";

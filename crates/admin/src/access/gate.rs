@@ -151,7 +151,10 @@ impl Gate {
         password: &str,
         address: IpAddr,
     ) -> Result<SignedIn, Problem> {
-        let check = || identify(acl, name, Proof::Password(password), address);
+        // A denial would put the name into the log.
+        let is_token =
+            self.web_token.as_ref().is_some_and(|token| token.matches(name)) && acl.user(name).is_none();
+        let check = || if is_token { None } else { identify(acl, name, Proof::Password(password), address) };
         let user = match name {
             // Its secret cannot be guessed, and commands on this machine must not be locked out.
             LOCAL_USER => check(),

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use rmq_lite_acl::wire::UserVersion;
-use rmq_lite_acl::{Acl, Action, Actions, Identity, Kind, Need, Protection, Secret};
+use rmq_lite_acl::{Acl, Action, Actions, Identity, Kind, Need, Protection, Secret, UserVersion};
 use rmq_lite_protocol::name::dlq_topic;
 use rmq_lite_protocol::wire::fields::shorten;
 use rmq_lite_protocol::wire::message::MessageRecord;

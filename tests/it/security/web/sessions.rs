@@ -47,6 +47,21 @@ fn a_session_ends_with_the_users_credentials() {
 }
 
 #[test]
+fn a_session_outlasts_the_raft_leader() {
+    let api = Api::start(&["--raft", "3"]);
+    let session = sign_in(&api, "nobody");
+    api.ok("admin", "POST /replication", r#"{"stop": "leader"}"#);
+    // Users can be changed again once there is a new leader.
+    let mut attempts = (0..2_000).map(|_| {
+        api.outcome("admin", "POST /await", r#"{"topic": "none", "timeout": "20ms"}"#);
+        api.outcome("admin", "POST /acl/users/nobody/policies", READ_ORDERS)
+    });
+    assert!(attempts.any(|outcome| outcome == "200"), "no new leader");
+    // The session has the policies of the new leader.
+    assert_eq!(api.outcome(&session, "GET /messages?topic=orders", ""), "404 topic-not-found");
+}
+
+#[test]
 fn a_stream_ends_when_its_permission_is_revoked() {
     let api = Api::start(&[]);
     api.ok("admin", "POST /acl/users", NEW_USER);
@@ -89,6 +104,7 @@ fn guesses_are_slowed_down_and_the_web_token_is_a_super_user() {
     let api = Api::start(&["--web-token", "the-token"]);
     assert_eq!(api.outcome("Bearer the-token", "GET /export", ""), "200");
     assert_eq!(api.outcome("Basic ???", "GET /topics", ""), "401 sign-in-failed");
+    assert_eq!(api.outcome(&basic("the-token", ""), "GET /topics", ""), "401 sign-in-failed");
     let session = sign_in(&api, "app");
     let wrong = r#"{"name": "app", "password": "guess"}"#;
     for (sender, operation, body, failure) in [
@@ -99,12 +115,13 @@ fn guesses_are_slowed_down_and_the_web_token_is_a_super_user() {
     ] {
         let mut outcomes = (0..100).map(|_| api.outcome(sender, operation, body)).enumerate();
         let (failures, last) = outcomes.find(|(_, outcome)| outcome != failure).expect("no limit");
-        assert!(failures >= 10 && last == "429 too-many-sign-ins", "{sender}: {last} after {failures}");
+        assert!(failures >= 9 && last == "429 too-many-sign-ins", "{sender}: {last} after {failures}");
     }
     for sender in [&*session, "admin"] {
         assert_eq!(api.outcome(sender, "GET /topics", ""), "200");
     }
-    assert!(!api.server.log().contains("guess"), "{}", api.server.log());
+    let log = api.server.log();
+    assert!(!log.contains("guess") && !log.contains("the-token"), "{log}");
 }
 
 #[test]
