@@ -72,6 +72,7 @@ impl Broker {
         self.pop.clear();
         self.events.clear();
         self.doctor.clear();
+        self.acl().audit().clear_denials();
         self.offsets.clear(goes_on, |topic, queue_id| store.min_offset_in_queue(topic, queue_id));
         if !kept.contains(&Kept::Topics) {
             for topic in self.topics.forget(&goes_on) {

@@ -65,6 +65,8 @@ pub struct Identity {
     is_unchecked: bool,
     /// Whether the caller may do everything without being a Super user.
     is_trusted: bool,
+    /// Whether the name is only claimed, because the request is on `authenticationWhitelist`.
+    is_unproved: bool,
     address: IpAddr,
     request: Request,
 }
@@ -84,7 +86,13 @@ impl Identity {
 
     /// Says whether the caller may manage Super users and see passwords.
     pub fn is_super(&self) -> bool {
-        self.is_trusted || self.user().is_some_and(|user| user.is_super() && user.enabled)
+        self.is_trusted
+            || self.user().is_some_and(|user| !self.is_unproved && user.is_super() && user.enabled)
+    }
+
+    /// Says whether the caller may see a user's password.
+    pub fn sees_password_of(&self, name: &str) -> bool {
+        self.is_super() || !self.is_unproved && self.name() == Some(name)
     }
 
     /// Decides without reporting a denial, for example to filter a list.
@@ -149,6 +157,7 @@ impl Acl {
             claimed_name: name.filter(|_| member.is_none()).map(|name| shown(name).to_owned()),
             is_unchecked,
             is_trusted,
+            is_unproved: false,
             address,
             request,
         };
@@ -167,7 +176,7 @@ impl Acl {
         let is_unchecked =
             !self.settings.authorizes || request.is_in(&self.settings.authorization_white_list);
         if request.is_in(&self.settings.authentication_white_list) {
-            return Ok(identity(is_unchecked, false));
+            return Ok(Identity { is_unproved: true, ..identity(is_unchecked, false) });
         }
         let member = member.ok_or(if name.is_some() { Reason::UnknownUser } else { Reason::Unsigned })?;
         if !member.user.enabled {

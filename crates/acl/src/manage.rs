@@ -55,6 +55,7 @@ pub enum Rejection {
     InvalidResource,
     NoActions,
     AnyAction,
+    EmptySourceIp,
     InvalidSourceIp,
     InvalidDecision,
     /// A limit is exceeded, or a flag or file defines what was to be changed.
@@ -74,6 +75,7 @@ impl Rejection {
             Self::InvalidResource => "The resource is null.",
             Self::NoActions => "The actions is empty.",
             Self::AnyAction => "The actions can not be Any.",
+            Self::EmptySourceIp => "The source ip is empty.",
             Self::InvalidSourceIp => "The source ip is invalid.",
             Self::InvalidDecision => "The decision is null or illegal.",
             Self::UnknownSubject(name) => &format!("The subject of User:{name} is not exist."),

@@ -130,6 +130,9 @@ impl PolicyEntryInfo {
         if actions.is_empty() {
             return Err(Rejection::NoActions);
         }
+        if self.source_ips.iter().flatten().any(|text| text.trim().is_empty()) {
+            return Err(Rejection::EmptySourceIp);
+        }
         let networks = self.source_ips.iter().flatten().map(|text| Network::parse(text));
         let source_ips = networks.collect::<Option<_>>().ok_or(Rejection::InvalidSourceIp)?;
         let decision = Decision::parse(&self.decision).ok_or(Rejection::InvalidDecision)?;

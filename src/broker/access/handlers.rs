@@ -101,6 +101,9 @@ fn requested(call: &AuthCall) -> Result<(String, Change), Refusal> {
     let header = &call.header;
     Ok(match call.code {
         request::AUTH_CREATE_USER | request::AUTH_UPDATE_USER => {
+            if header.username.as_ref().is_some_and(|name| !name.is_empty() && name.trim().is_empty()) {
+                return Err(Refusal::new(response::NO_PERMISSION, "username can not be blank"));
+            }
             let (name, info) = (username(header)?, body::<UserInfo>(call, "user")?);
             let (user_type, enabled) = (info.parsed_type(), info.parsed_status().map_err(rejected)?);
             let attributes = Attributes { password: info.password, user_type, enabled };
@@ -118,6 +121,9 @@ fn requested(call: &AuthCall) -> Result<(String, Change), Refusal> {
         }
         _ => {
             let info = body::<AclInfo>(call, "acl")?;
+            if info.policies.is_empty() {
+                return Err(Refusal::new(response::SYSTEM_ERROR, "The body of acl is null"));
+            }
             let name =
                 subject(Some(&*info.subject).filter(|it| !it.is_empty()).or(header.subject.as_deref()))?;
             (name.to_owned(), Change::PutPolicies(info.parsed_policies().map_err(rejected)?))
@@ -171,7 +177,7 @@ fn caller(broker: &Broker, call: &AuthCall) -> Result<Identity, Refusal> {
 }
 
 fn user_info(user: &User, caller: &Identity) -> UserInfo {
-    UserInfo::of(user, caller.is_super() || caller.name() == Some(&user.name))
+    UserInfo::of(user, caller.sees_password_of(&user.name))
 }
 
 fn given(field: Option<&ByteString>) -> Option<&str> {

@@ -119,7 +119,8 @@ impl Broker {
     /// gives it nothing.
     pub(in crate::broker) fn master_client(&self) -> ClientOptions {
         let acl = self.acl();
-        let credentials = match self.guarded_master_beside() {
+        // Also without access control, so that `acl record` does not take its requests for an application's.
+        let credentials = match self.siblings().master_of(acl) {
             Some(_) => Some(acl.local_credentials()),
             None => acl.slave_credentials().filter(|_| acl.is_enforcing()),
         };

@@ -223,13 +223,16 @@ async fn apaches_keys_work_as_written() {
         ("authenticationEnabled", "true"),
         ("authorizationEnabled", "true"),
         ("authenticationMetadataProvider", provider),
-        ("authenticationWhitelist", "28, apache.rocketmq.v2.HeartbeatRequest"),
+        ("authenticationWhitelist", "28, 3004, apache.rocketmq.v2.HeartbeatRequest"),
         ("authorizationWhitelist", "28"),
         ("initAuthenticationUser", r#"{"username":"admin","password":"admin-secret"}"#),
     ];
     let (rig, _directory) = start(None, &keys).await;
     assert_eq!(rig.ask(send("t")).await.code, 16);
     assert_eq!(rig.ask(request(request::GET_BROKER_RUNTIME_INFO, &[])).await.code, 0);
+    let claimed = [("AccessKey", "admin"), ("username", "admin")];
+    let user = rig.ask(request(request::AUTH_GET_USER, &claimed)).await;
+    assert_eq!(&user.body[..], br#"{"userStatus":"enable","userType":"Super","username":"admin"}"#);
     let configuration = ask(&rig, "admin", request(request::GET_BROKER_CONFIG, &[])).await;
     let text = String::from_utf8_lossy(&configuration.body);
     assert!(text.contains("authenticationEnabled=true") && !text.contains("admin-secret"));
