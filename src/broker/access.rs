@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use rmq_lite_acl::permissions::{self, Context, Permission};
-use rmq_lite_acl::settings::SettingsError;
+use rmq_lite_acl::settings::{SettingsError, is_access_key};
 use rmq_lite_acl::{Acl, Audit, Credentials, Denial, Settings, Source, User, Users, user};
 use rmq_lite_text::CodedText;
 use rmq_lite_tls::ServerTls;
@@ -15,10 +15,12 @@ use serde::{Deserialize, Serialize};
 use super::Broker;
 use super::persist::PersistError;
 use crate::clock::Clock;
+use crate::config::properties;
 use crate::lifecycle::blocking;
 use crate::os;
 use crate::remoting::client::ClientOptions;
 use crate::remoting::{Peer, Refusal};
+use crate::wire::code::{request, response};
 use crate::wire::command::Command;
 
 mod forward;
@@ -213,8 +215,25 @@ impl Broker {
         };
         let is_slow = permission == Permission::Body && command.body.len() >= LARGE_BODY_BYTES;
         let admitted = if is_slow { blocking(admit) } else { admit() };
-        admitted.map(|identity| self.admit_slave(command.code, &identity, peer)).map_err(refusal)
+        let identity = admitted.map_err(refusal)?;
+        if command.code == request::UPDATE_BROKER_CONFIG
+            && !identity.is_super()
+            && changes_access(&command.body)
+        {
+            return Err(Refusal::new(
+                response::NO_PERMISSION,
+                "only a Super user may change the keys of access control",
+            ));
+        }
+        self.admit_slave(command.code, &identity, peer);
+        Ok(())
     }
+}
+
+/// Says whether a change of the configuration could create a Super user, or turn the check off.
+fn changes_access(body: &[u8]) -> bool {
+    let parsed = blocking(|| properties::parse(body));
+    parsed.is_ok_and(|parsed| parsed.entries.iter().any(|entry| is_access_key(&entry.key)))
 }
 
 /// Checks a request to the NameServer of this process.

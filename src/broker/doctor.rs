@@ -67,6 +67,8 @@ static KINDS: [Kind; 42] = [
     error("wrong-port", connections::wrong_port).in_memory(),
     error("broker-out-of-reach", connections::broker_out_of_reach).in_memory(),
     of_access("acl-unprotected", Severity::Warning),
+    of_access("acl-off", Severity::Warning),
+    of_access("acl-white-listed", Severity::Warning),
     of_access("acl-file-invalid", Severity::Warning),
     of_access("credentials-missing", Severity::Warning),
     of_access("credentials-swapped", Severity::Warning),

@@ -19,7 +19,9 @@ pub(super) fn entries(acl: &Acl, tls: &ServerTls) -> impl Iterator<Item = (Strin
 
 pub(crate) fn of_acl(acl: &Acl) -> Option<String> {
     match acl.protection() {
-        Protection::Off => None,
+        Protection::Off => {
+            (!acl.stored().0.is_empty()).then(|| "off, although the store has users".to_owned())
+        }
         Protection::NoUsers => Some(UNPROTECTED.to_owned()),
         Protection::On => {
             let users = acl.users().len();
@@ -28,7 +30,15 @@ pub(crate) fn of_acl(acl: &Acl) -> Option<String> {
             } else {
                 "; policies are not applied without authorizationEnabled"
             };
-            Some(format!("on, {users} user{}{scope}", if users == 1 { "" } else { "s" }))
+            let settings = acl.settings();
+            let exempt = if acl.exempts_loopback() {
+                "; a white list exempts requests from this machine"
+            } else if settings.authentication_white_list.len() + settings.authorization_white_list.len() > 0 {
+                "; a white list exempts some types of requests"
+            } else {
+                ""
+            };
+            Some(format!("on, {users} user{}{scope}{exempt}", if users == 1 { "" } else { "s" }))
         }
     }
 }

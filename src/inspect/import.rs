@@ -21,8 +21,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use rmq_lite_acl::manage::copies;
-use rmq_lite_acl::{Users, user};
+use rmq_lite_acl::{Users, copies, user};
 
 use super::Listener;
 use super::export::{Line, MessageLine, VERSION};

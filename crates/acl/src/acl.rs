@@ -1,6 +1,6 @@
 //! [`Acl`]: one broker's users, and how they are loaded, replaced and reloaded. `check.rs` and `manage.rs` add its other methods.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -86,6 +86,15 @@ impl Acl {
             (true, false) => Protection::NoUsers,
             (false, false) => Protection::Off,
         }
+    }
+
+    /// Says whether a white list of a 4.x file exempts requests from this machine.
+    pub fn exempts_loopback(&self) -> bool {
+        let rules = self.rules.load();
+        let accounts = rules.configured.users.values().filter_map(|definition| definition.account.as_ref());
+        let mut patterns =
+            accounts.flat_map(|account| &account.white_list).chain(&rules.configured.white_list);
+        patterns.any(|it| it.contains(Ipv4Addr::LOCALHOST.into()) || it.contains(Ipv6Addr::LOCALHOST.into()))
     }
 
     /// Returns the credentials that only this process and commands on its machine know.

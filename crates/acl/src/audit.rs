@@ -75,7 +75,11 @@ impl Audit {
             let (count, first_ms) = (repeated.count + 1, repeated.first_ms);
             *repeated = Repeated { denial, count, first_ms, last_ms: now_ms, password };
         } else if denials.by_cause.len() < DENIALS_MAX {
-            let fix = denial.allowing_policy().map(|policy| format!("; it needs the policy \"{policy}\""));
+            let is_ambiguous = denial.need().is_some_and(|need| need.actions.is_ambiguous());
+            let producers = if is_ambiguous { ", or Pub if it is a producer" } else { "" };
+            let fix = denial
+                .allowing_policy()
+                .map(|policy| format!("; it needs the policy \"{policy}\"{producers}"));
             let (request, from, fix) = (denial.request.name(), denial.address, fix.unwrap_or_default());
             let summary = denial.summary();
             tracing::warn!(target: "rmq_lite::acl", request, %from, "access denied: {summary}{fix}");

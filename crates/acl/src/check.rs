@@ -86,8 +86,12 @@ impl Identity {
 
     /// Says whether the caller may manage Super users and see passwords.
     pub fn is_super(&self) -> bool {
-        self.is_trusted
-            || self.user().is_some_and(|user| !self.is_unproved && user.is_super() && user.enabled)
+        let is_super = |member: &Arc<Member>| {
+            member.user.is_super()
+                && member.user.enabled
+                && member.account.as_ref().is_none_or(|it| it.is_unrestricted())
+        };
+        self.is_trusted || !self.is_unproved && self.member.as_ref().is_some_and(is_super)
     }
 
     /// Says whether the caller may see a user's password.

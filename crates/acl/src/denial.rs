@@ -143,7 +143,7 @@ impl Denial {
             "*" => Resource::AnyOf(need.kind),
             name => Resource::Literal(need.kind, name.to_owned()),
         };
-        Some(Policy::new(resource, need.actions.iter().take(1).collect(), Decision::Allow))
+        Some(Policy::new(resource, Vec::from_iter(need.actions.suggested()), Decision::Allow))
     }
 
     /// Says what happened, for the log.

@@ -18,6 +18,7 @@
 use std::io::Read as _;
 use std::path::Path;
 
+use rmq_lite_protocol::name::RETRY_PREFIX;
 use rmq_lite_protocol::signature::Secret;
 use rmq_lite_text::document::{self, Content, Error, Node};
 use rmq_lite_text::{CodedText, coded};
@@ -25,7 +26,7 @@ use rmq_lite_text::{CodedText, coded};
 pub use crate::nodes::{documents, without_source};
 use crate::nodes::{elements, object};
 use crate::plain::{self, Plain};
-use crate::policy::{Action, Decision, Network, Policy, PolicyType, Resource};
+use crate::policy::{Action, Decision, Kind, Network, Policy, PolicyType, Resource};
 use crate::user::{self, User, UserType, Users};
 
 /// Limit of an ACL file, and of a file with a password.
@@ -102,6 +103,11 @@ pub fn parse(bytes: &[u8], secrets: Secrets<'_>) -> Result<Contents, Error> {
         }
         for node in nodes {
             let user = parse_user(node, secrets)?;
+            node.get("policies")
+                .or_else(|| node.get("policy"))
+                .map_or(&[][..], elements)
+                .iter()
+                .try_for_each(check_resources)?;
             if users.contains_key(&user.name) {
                 let name = user.name;
                 return Err(node.error(coded!(
@@ -190,6 +196,16 @@ fn parse_policies(node: &Node) -> Result<Vec<Policy>, Error> {
         }
         Ok(words)
     };
+    // An empty value, as an unset template variable leaves it, must not turn into the default that allows.
+    for name in ["decision", "sourceIps"].into_iter().filter(|name| fields.has(name)) {
+        if fields.get(name).is_none_or(|value| value.as_text().is_some_and(|text| text.trim().is_empty())) {
+            return Err(node.error(coded!(
+                "acl-value-empty",
+                "`{name}` has no value; give it one, or remove it",
+                name
+            )));
+        }
+    }
     let mut actions = Vec::new();
     for word in required("actions")? {
         let action = word.word("actions", Action::WORDS)?;
@@ -223,6 +239,30 @@ fn parse_policies(node: &Node) -> Result<Vec<Policy>, Error> {
         })
     };
     required("resources")?.iter().map(policy).collect()
+}
+
+/// Rejects resources that Apache accepts, but that cover more or less than they seem to.
+fn check_resources(policy: &Node) -> Result<(), Error> {
+    let denies =
+        policy.get("decision").and_then(Node::as_text).and_then(Decision::parse) == Some(Decision::Deny);
+    let Some(resources) = policy.get("resources").or_else(|| policy.get("resource")) else { return Ok(()) };
+    for word in words(resources, "resources")? {
+        let text = word.text("resources")?;
+        let (kind, name) = text.split_once(':').unwrap_or_default();
+        if name.trim_end_matches('*').contains('*') {
+            return Err(
+                word.expected("resources", coded!("acl-wildcard-expected", "a name with * only at its end"))
+            );
+        }
+        if denies && (Kind::parse(kind) == Some(Kind::Namespace) || name.trim().starts_with(RETRY_PREFIX)) {
+            return Err(word.error(coded!(
+                "acl-deny-without-effect",
+                "no request needs {resource}, so denying it has no effect; deny Group:NAME for retries, or a prefix such as Topic:NAMESPACE%*",
+                resource = document::shown(text)
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Splits a list, or a text with commas as mqadmin takes it, into single values.
@@ -283,6 +323,13 @@ mod tests {
         assert!(policy("{resource: Topic:t, actions: Pub, sourceIps: 10.0.0.*}").contains("CIDR"));
         assert!(policy("{resource: [Topic:t, Topic:t], actions: Pub}").contains("two policies for Topic:t"));
         assert!(policy("{resource: Topic:t, actions: Pub, decison: Deny}").contains("decision"));
+        assert!(policy("{resource: Topic:t, actions: Pub, decision: }").contains("`decision` has no value"));
+        assert!(
+            policy("{resource: Topic:t, actions: Pub, sourceIps: ''}").contains("`sourceIps` has no value")
+        );
+        assert!(policy("{resource: 'Topic:*_dev*', actions: Pub}").contains("only at its end"));
+        assert!(policy("{resource: 'Topic:%RETRY%g', actions: Sub, decision: Deny}").contains("no effect"));
+        assert_eq!(users("# old line ends\rusers:\r- name: a\r").unwrap().len(), 1);
         assert!(users("users: [{name: a}, {name: a}]").unwrap_err().contains("defined twice"));
     }
 

@@ -84,7 +84,35 @@ impl Acl {
             remedy: coded!("remedy-acl-fix-file", "fix the file; the server reloads it when it changes"),
             evidence: json!({"problem": problem}),
         });
-        unprotected.into_iter().chain(invalid).collect()
+        let exempt = self.exempts_loopback().then(|| Finding {
+            id: "acl-white-listed",
+            subject: access_control(),
+            detail: coded!(
+                "acl-white-listed",
+                "a white list includes this machine, so its requests skip the check and a test here proves nothing"
+            ),
+            remedy: coded!(
+                "remedy-acl-white-list",
+                "remove 127.0.0.1 from `globalWhiteRemoteAddresses` and `whiteRemoteAddress`"
+            ),
+            evidence: json!({}),
+        });
+        let count = self.stored().0.len();
+        let off = (self.protection() == Protection::Off && count > 0).then(|| Finding {
+            id: "acl-off",
+            subject: access_control(),
+            detail: coded!(
+                "acl-off",
+                "access control is off although users are stored, so the server allows every request; stored users: {count}",
+                count
+            ),
+            remedy: coded!(
+                "remedy-acl-turn-on",
+                "start the server with `--user NAME:SECRET`, `--acl FILE` or `authorizationEnabled=true`"
+            ),
+            evidence: json!({"users": count}),
+        });
+        unprotected.into_iter().chain(invalid).chain(exempt).chain(off).collect()
     }
 }
 

@@ -9,6 +9,7 @@
 mod acl;
 pub mod audit;
 mod check;
+pub mod copies;
 pub mod denial;
 pub mod explain;
 pub mod file;

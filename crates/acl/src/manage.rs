@@ -12,8 +12,6 @@ use crate::policy::{Policy, PolicyType, Resource};
 use crate::rules::{Definition, Origin};
 use crate::user::{self, User, UserType};
 
-pub mod copies;
-
 /// A change of one user.
 #[derive(Clone, Debug)]
 pub enum Change {
@@ -101,11 +99,16 @@ impl Acl {
             check_not_configured(&change, definition)?;
         }
         // For a configured user, only what its definition leaves open is stored.
-        let addition = || definition.map(|_| User::new(name, None, UserType::Normal));
+        let addition = || definition.map(|_| User::addition(name, None));
         let stored = rules.stored.get(name).map(|user| User::clone(user)).or_else(addition);
         let unknown_subject = || Rejection::UnknownSubject(name.to_owned());
         let changed = match change {
-            Change::Create(_) if current.is_some() => return Err(Rejection::UserExists),
+            // What is left of a configured user does not block its name.
+            Change::Create(_)
+                if current.is_some_and(|it| definition.is_some() || it.password.is_some() || it.enabled) =>
+            {
+                return Err(Rejection::UserExists);
+            }
             Change::Create(attributes) => {
                 let user = attributes.applied(User::new(name, None, UserType::Normal));
                 user.password.as_ref().ok_or(Rejection::BlankPassword)?;
@@ -163,7 +166,7 @@ fn is_selected(policy: &Policy, which: Option<&(PolicyType, Resource)>) -> bool 
     })
 }
 
-fn check_rank(change: &Change, current: Option<&User>, by_super: bool) -> Result<(), Rejection> {
+pub(crate) fn check_rank(change: &Change, current: Option<&User>, by_super: bool) -> Result<(), Rejection> {
     let promotes = |attributes: &Attributes| attributes.user_type == Some(UserType::Super);
     let (verb, is_stored) = match change {
         _ if by_super => return Ok(()),

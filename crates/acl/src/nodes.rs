@@ -5,7 +5,8 @@ use rmq_lite_text::{CodedText, coded};
 
 /// Parses the syntax of a file with secrets.
 pub fn documents(bytes: &[u8]) -> Result<Vec<Node>, Error> {
-    let mut documents = document::items(bytes, &[]).map_err(without_source)?;
+    let text = document::decode(bytes)?.replace("\r\n", "\n").replace('\r', "\n");
+    let mut documents = document::items(text.as_bytes(), &[]).map_err(without_source)?;
     documents.retain(|document| !document.is_null());
     Ok(documents)
 }

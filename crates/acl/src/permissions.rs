@@ -17,7 +17,8 @@ use rmq_lite_protocol::wire::body::topic::CreateTopicListRequestBody;
 use rmq_lite_protocol::wire::code::request::*;
 use rmq_lite_protocol::wire::command::Command;
 use rmq_lite_protocol::wire::fastjson;
-use rmq_lite_protocol::wire::message::{MessageRecord, parse_offset_message_id};
+use rmq_lite_protocol::wire::message::property_name::TIMER_DEL_UNIQKEY;
+use rmq_lite_protocol::wire::message::{MessageRecord, parse_offset_message_id, property};
 use serde::de::DeserializeOwned;
 
 use crate::denial::Denial;
@@ -202,10 +203,11 @@ pub fn each_need(
         Permission::List(kinds) => {
             kinds.iter().try_for_each(|&kind| visit(Need { kind, name: "*", actions: Actions::LIST }))
         }
-        Permission::Send => {
-            let mut topics = command.fields.iter().filter(|(name, _)| matches!(*name, "b" | "topic"));
-            topics.try_for_each(|(_, topic)| visit(sending_to(topic)))
-        }
+        Permission::Send => command.fields.iter().try_for_each(|(name, value)| match name {
+            "b" | "topic" => visit(sending_to(value)),
+            "i" | "properties" => cancelled_topic(value).map_or(Ok(()), |topic| visit(sending_to(topic))),
+            _ => Ok(()),
+        }),
         Permission::Named(actions) => named(command, actions, visit),
         Permission::Pop => {
             let field = |name| command.fields.get(name).unwrap_or_default();
@@ -231,6 +233,12 @@ pub fn each_need(
 /// Returns what a send to a topic needs.
 pub fn sending_to(topic: &str) -> Need<'_> {
     Need::topic(topic, if topic.starts_with(RETRY_PREFIX) { SUB } else { PUB })
+}
+
+/// Returns the topic whose scheduled message a send with these properties cancels. A key without a topic matches in all topics.
+pub fn cancelled_topic(properties: &str) -> Option<&str> {
+    let key = properties.contains(TIMER_DEL_UNIQKEY).then(|| property(properties, TIMER_DEL_UNIQKEY))??;
+    Some(key.split_once('+').map_or("*", |(topic, _)| topic))
 }
 
 /// Visits the topic of a stored message. For one that waits in a system topic, that is the topic to which it was sent.

@@ -50,12 +50,21 @@ struct Permissions {
 }
 
 impl Account {
+    /// The listed permissions of an `admin` account still apply.
+    pub(crate) fn is_unrestricted(&self) -> bool {
+        self.is_admin && self.topics.listed.is_empty() && self.groups.listed.is_empty()
+    }
+
     pub(crate) fn allows(&self, need: &Need<'_>) -> bool {
-        if self.is_admin && self.topics.listed.is_empty() && self.groups.listed.is_empty() {
+        if self.is_unrestricted() {
             return true;
         }
+        // 4.x checks only the signature of a trace or a reply.
+        let is_reply = need.name.ends_with("_REPLY_TOPIC") && !self.topics.listed.contains_key(need.name);
         let permissions = match need.kind {
-            Kind::Topic if need.name == TRACE_TOPIC && need.actions.meets(Actions::PUB) => return true,
+            Kind::Topic if (need.name == TRACE_TOPIC || is_reply) && need.actions.meets(Actions::PUB) => {
+                return true;
+            }
             Kind::Topic => &self.topics,
             Kind::Group => &self.groups,
             Kind::Cluster | Kind::Namespace => return self.is_admin || need.actions.meets(Actions::GET),
@@ -100,7 +109,9 @@ pub(crate) fn parse(documents: &[Node]) -> Result<Plain, Error> {
     let mut plain = Plain::default();
     for document in documents {
         let what = coded!("acl-a-plain-file", "a plain_acl.yml");
-        let fields = object(document, what, &[&["accounts"], &[WHITE_LIST], &["dataVersion"]])?;
+        let known: [&[_]; 3] = [&["accounts"], &[WHITE_LIST], &["dataVersion"]];
+        let document = &without_unknown(document, &known, &mut plain.warnings);
+        let fields = object(document, what, &known)?;
         plain.white_list.extend(patterns(&fields, WHITE_LIST)?);
         for node in fields.get("accounts").map_or(&[][..], elements) {
             let account = parse_account(node, &mut plain.warnings)?;
@@ -108,6 +119,23 @@ pub(crate) fn parse(documents: &[Node]) -> Result<Plain, Error> {
         }
     }
     Ok(plain)
+}
+
+/// Drops the fields that 4.x ignores. A misspelled `topicPerms` or `groupPerms` stays an error, since it may hold a DENY.
+fn without_unknown(node: &Node, known: &[&[&str]], warnings: &mut Vec<String>) -> Node {
+    let is_unknown = |name: &str| {
+        let is_known = known.iter().any(|names| document::same_name(names[0], name));
+        !is_known && name.chars().all(|c| c.is_ascii_alphabetic()) && !name.to_lowercase().contains("perm")
+    };
+    let mut node = node.clone();
+    for field in node.take_fields(is_unknown) {
+        warnings.push(format!(
+            "line {}: the unknown field `{}` is ignored",
+            field.line,
+            document::shown(&field.name)
+        ));
+    }
+    node
 }
 
 fn parse_account(node: &Node, warnings: &mut Vec<String>) -> Result<Account, Error> {
@@ -121,6 +149,7 @@ fn parse_account(node: &Node, warnings: &mut Vec<String>) -> Result<Account, Err
         &["topicPerms"],
         &["groupPerms"],
     ];
+    let node = &without_unknown(node, &known, warnings);
     let fields = object(node, coded!("acl-an-account", "an account"), &known)?;
     let (access_key, secret_key) = (fields.required_text("accessKey")?, fields.required_text("secretKey")?);
     if access_key.chars().count() <= KEY_CHARS_MIN || secret_key.chars().count() <= KEY_CHARS_MIN {
@@ -276,13 +305,14 @@ mod tests {
     #[test]
     fn permissions_of_an_account() {
         let text = "accounts:\n- accessKey: RocketMQ\n  secretKey: 12345678\n  whiteRemoteAddress:\n  \
-                    defaultTopicPerm: SUB\n  topicPerms: [a=DENY, b=PUB, c=pub]\n  groupPerms: [g=SUB]\n";
+                    remark: ops\n  defaultTopicPerm: SUB\n  topicPerms: [a=DENY, b=PUB, c=pub]\n  groupPerms: [g=SUB]\n";
         let plain = parse(&crate::nodes::documents(text.as_bytes()).unwrap()).unwrap();
         let topic = |name, actions| plain.accounts[0].allows(&Need::topic(name, actions));
         assert!(topic("x", Actions::SUB) && topic("x", Actions::GET) && topic("b", Actions::PUB));
         assert!(topic(TRACE_TOPIC, Actions::PUB) && topic("%RETRY%g", Actions::SUB));
         assert!(!topic("b", Actions::SUB) && !topic("a", Actions::GET) && !topic("c", Actions::PUB));
+        assert!(topic("DefaultCluster_REPLY_TOPIC", Actions::PUB));
         assert!(!topic("x", Actions::CREATE) && !topic("%RETRY%h", Actions::SUB));
-        assert_eq!(plain.warnings.len(), 1);
+        assert_eq!(plain.warnings.len(), 2);
     }
 }

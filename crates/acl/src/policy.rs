@@ -83,6 +83,16 @@ impl Actions {
         self.0 & other.0 != 0
     }
 
+    /// Returns the action to suggest for a need. A route lookup takes `Pub` or `Sub`, of which `Sub` does less harm.
+    pub fn suggested(self) -> Option<Action> {
+        if self.meets(Self::SUB) { Some(Action::Sub) } else { self.iter().next() }
+    }
+
+    /// Says whether these are the actions of a route lookup, which does not show if the client sends or consumes.
+    pub fn is_ambiguous(self) -> bool {
+        self.meets(Self::PUB) && self.meets(Self::SUB)
+    }
+
     /// Returns the actions, those of clients first.
     pub fn iter(self) -> impl Iterator<Item = Action> {
         Action::WORDS.iter().map(|(_, action)| *action).filter(move |action| self.meets(Self::of(*action)))

@@ -31,6 +31,18 @@ impl Subject<'_> {
 
     /// Says how to allow what the user's policies deny.
     pub(crate) fn allow(&self, need: &Need<'_>, from: IpAddr) -> CodedText {
+        let remedy = self.allow_suggested(need, from);
+        if !need.actions.is_ambiguous() {
+            return remedy;
+        }
+        coded!(
+            "remedy-acl-consumer-or-producer",
+            "for a consumer: {remedy}; a producer needs Pub instead of Sub",
+            remedy
+        )
+    }
+
+    fn allow_suggested(&self, need: &Need<'_>, from: IpAddr) -> CodedText {
         let all = (need.name == "*" && need.actions == Actions::LIST).then_some(Resource::AnyOf(need.kind));
         let Some(resource) = literal(need.kind, need.name).or(all) else {
             return coded!("remedy-acl-fix-name", "no policy can name exactly this resource; check the name");
@@ -39,10 +51,22 @@ impl Subject<'_> {
         if let (Some(_), Some(path)) = (&self.member.account, &path) {
             return self.allow_account(need, path);
         }
-        let wanted = Policy::new(resource, need.actions.iter().take(1).collect(), Decision::Allow);
+        let wanted = Policy::new(resource, Vec::from_iter(need.actions.suggested()), Decision::Allow);
         let existing = self.member.user.policies.iter().find(|policy| policy.has_place_of(&wanted));
         let (policy, effect) = match existing {
-            Some(allow) if allow.decision == Decision::Allow => (widened(allow, need, from), replaces(allow)),
+            Some(allow) if allow.decision == Decision::Allow => {
+                let policy = widened(allow, need, from);
+                if policy.source_ips != allow.source_ips && policy.actions.len() > 1 {
+                    let effect = coded!(
+                        "acl-widens-policy",
+                        "; it replaces \"{policy}\", and allows all its actions from all its addresses",
+                        policy = allow.to_string()
+                    );
+                    (policy, effect)
+                } else {
+                    (policy, replaces(allow))
+                }
+            }
             Some(deny) => self.instead_of(deny, wanted, need, from),
             None => match self.member.verdict(need, from) {
                 Verdict::Policy(deny) => {
@@ -131,7 +155,7 @@ impl Subject<'_> {
     /// A listed permission of a 4.x account replaces its default, so the line keeps what either grants now.
     fn allow_account(&self, need: &Need<'_>, path: &str) -> CodedText {
         let account = &self.member.user.name;
-        let needed = [Actions::PUB, Actions::SUB].into_iter().find(|action| need.actions.meets(*action));
+        let needed = [Actions::SUB, Actions::PUB].into_iter().find(|action| need.actions.meets(*action));
         let needed = needed.or(need.actions.meets(Actions::GET).then_some(Actions::SUB));
         let Some((needed, (granted, _))) = needed.zip(self.account_permission(need)) else {
             return coded!(
@@ -194,7 +218,7 @@ fn widened(allow: &Policy, need: &Need<'_>, from: IpAddr) -> Policy {
         policy.source_ips.extend(Network::parse(&from.to_string()));
     }
     if !policy.applies(need.actions, from) {
-        policy.actions.extend(need.actions.iter().take(1));
+        policy.actions.extend(need.actions.suggested());
     }
     policy
 }

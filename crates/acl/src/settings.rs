@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use rmq_lite_protocol::signature::{Credentials, Secret};
+use rmq_lite_protocol::wire::fastjson;
 use rmq_lite_text::document;
-use serde::Deserialize;
+use serde_json::Value;
 
 use crate::file::{self, Contents, SecretSource};
 use crate::plain::Plain;
@@ -42,6 +43,13 @@ const CLASS_KEYS: [(&str, &[&str]); 6] = [
     ("authorizationStrategy", &["StatelessAuthorizationStrategy", "StatefulAuthorizationStrategy"]),
 ];
 
+/// Says whether a key of the broker's configuration decides who has access, or where the stored users are.
+pub fn is_access_key(key: &str) -> bool {
+    ["acl", "auth", "initAuth", "innerClientAuth", "migrateAuth", "storePathRootDir", "useTLS"]
+        .iter()
+        .any(|start| key.starts_with(start))
+}
+
 /// A flag, key or file that cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot use {subject}: {problem}")]
@@ -70,6 +78,8 @@ pub struct Settings {
     pub authorization_white_list: Vec<String>,
     /// The users of `--user`, in their order.
     pub flag_users: Vec<Credentials>,
+    /// Whether the first of them is a Super user. Decided once, so that removing it from the file does not promote it.
+    pub(crate) first_is_super: bool,
     /// The file of `--acl`.
     pub file: Option<PathBuf>,
     /// Directories that may hold `plain_acl.yml` and `acl/`; the first one that does counts.
@@ -100,6 +110,7 @@ impl Settings {
             authentication_white_list: list(text("authenticationWhitelist")),
             authorization_white_list: list(text("authorizationWhitelist")),
             file: variable(FILE_VARIABLE).filter(|path| !path.is_empty()).map(PathBuf::from),
+            first_is_super: true,
             cluster: text("brokerClusterName").unwrap_or_default(),
             ..Self::default()
         };
@@ -163,40 +174,50 @@ impl Settings {
             }
         }
         settings.configured = Arc::new(settings.read_users()?);
+        let first =
+            settings.flag_users.first().and_then(|first| settings.configured.users.get(&first.access_key));
+        settings.first_is_super = first.is_some_and(|first| first.origin == Origin::Flag);
         settings.warnings.extend(settings.configured.warnings.iter().cloned());
         Ok(settings)
     }
 
     fn read_initial_users(&mut self, text: Lookup<'_>) -> Result<(), SettingsError> {
-        #[derive(Deserialize)]
-        struct Initial {
-            username: String,
-            password: Secret,
+        self.inner_credentials =
+            self.read_initial_user(text, "innerClientAuthenticationCredentials", ["accessKey", "secretKey"])?;
+        self.read_initial_user(text, "initAuthenticationUser", ["username", "password"]).map(drop)
+    }
+
+    /// Reads a key whose value is a JSON object with these two fields. If they are blank, the key counts as not set.
+    fn read_initial_user(
+        &mut self,
+        text: Lookup<'_>,
+        key: &str,
+        fields: [&str; 2],
+    ) -> Result<Option<Credentials>, SettingsError> {
+        let Some(json) = text(key) else { return Ok(None) };
+        let expected = || invalid(key, format!(r#"expected {{"{}":"…","{}":"…"}}"#, fields[0], fields[1]));
+        let object: serde_json::Map<String, Value> =
+            fastjson::from_slice(json.as_bytes()).map_err(|_| expected())?;
+        let [name, secret] = fields.map(|field| match object.get(field) {
+            Some(Value::String(text)) => text.clone(),
+            Some(Value::Number(number)) => number.to_string(),
+            _ => String::new(),
+        });
+        if object
+            .values()
+            .all(|value| value.is_null() || value.as_str().is_some_and(|text| text.trim().is_empty()))
+        {
+            self.warnings.push(format!("{key} is blank, and defines no user"));
+            return Ok(None);
         }
-        let mut add = |key: &str, name: &str, password: &Secret| {
-            let user = User::new(name, Some(password.clone()), UserType::Super);
-            user.check().map_err(|problem| invalid(key, problem))?;
-            self.initial_users.insert(0, user);
-            Ok(())
-        };
-        let parse = |json: String| {
-            rmq_lite_protocol::wire::fastjson::from_slice::<serde_json::Value>(json.as_bytes())
-        };
-        let key = "innerClientAuthenticationCredentials";
-        if let Some(json) = text(key).map(parse) {
-            let inner: Option<Credentials> = json.ok().and_then(|json| serde_json::from_value(json).ok());
-            let inner = inner.ok_or_else(|| invalid(key, r#"expected {"accessKey":"…","secretKey":"…"}"#))?;
-            add(key, &inner.access_key, &inner.secret_key)?;
-            self.inner_credentials = Some(inner);
+        if name.is_empty() || secret.is_empty() {
+            return Err(expected());
         }
-        let key = "initAuthenticationUser";
-        if let Some(json) = text(key).map(parse) {
-            let initial: Option<Initial> = json.ok().and_then(|json| serde_json::from_value(json).ok());
-            let initial =
-                initial.ok_or_else(|| invalid(key, r#"expected {"username":"…","password":"…"}"#))?;
-            add(key, &initial.username, &initial.password)?;
-        }
-        Ok(())
+        let credentials = Credentials::new(name, secret);
+        let user = User::new(&*credentials.access_key, Some(credentials.secret_key.clone()), UserType::Super);
+        user.check().map_err(|problem| invalid(key, problem))?;
+        self.initial_users.insert(0, user);
+        Ok(Some(credentials))
     }
 
     /// Reads the files, and adds the users of `--user`. The first of those is a Super user, unless a file defines it.
@@ -207,7 +228,7 @@ impl Settings {
             read_file(path, &mut configured)?;
         }
         for (at, Credentials { access_key, secret_key }) in self.flag_users.iter().enumerate() {
-            let user_type = if at == 0 { UserType::Super } else { UserType::Normal };
+            let user_type = if at == 0 && self.first_is_super { UserType::Super } else { UserType::Normal };
             let definition = configured.define(User::new(access_key, None, user_type), Origin::Flag, None);
             Arc::make_mut(&mut definition.user).password = Some(secret_key.clone());
         }

@@ -209,3 +209,76 @@ fn invalid_settings_are_rejected_without_their_secrets() {
         assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
     }
 }
+
+#[test]
+fn removing_a_user_from_the_file_revokes_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("acl.yml");
+    std::fs::write(&path, "users: [{name: app}, {name: second}, {name: other}]").unwrap();
+    let acl = acl(&[("RMQ_LITE_ACL", path.to_str().unwrap()), ("RMQ_LITE_USERS", "app:p")]);
+    acl.change("second", Change::Update(password("q")), true).unwrap();
+    acl.change("second", allow("Topic:orders"), true).unwrap();
+    assert_eq!(send(&acl, "second:q"), Ok(()));
+    rewrite(&acl, &path, "users: [{name: other}]");
+    assert!(send(&acl, "app:p").unwrap_err().ends_with("no matched policies."));
+    assert_eq!(send(&acl, "second:q").unwrap_err(), "User:second is disabled.");
+}
+
+#[test]
+fn initial_users_may_be_blank_or_have_a_numeric_password() {
+    let on = ("authenticationEnabled", "true");
+    let blank = [
+        on,
+        ("initAuthenticationUser", r#"{"username":"","password":""}"#),
+        ("innerClientAuthenticationCredentials", "{}"),
+    ];
+    assert_eq!(acl(&blank).protection(), Protection::NoUsers);
+    assert_eq!(
+        send(
+            &acl(&[on, ("initAuthenticationUser", r#"{"username":"a","password":12345678}"#)]),
+            "a:12345678"
+        ),
+        Ok(())
+    );
+}
+
+#[test]
+fn the_doctor_reports_what_leaves_requests_unchecked() {
+    let ids = |acl: &Acl| acl.findings(9).iter().map(|finding| finding.id).collect::<Vec<_>>();
+    let off = acl(&[]);
+    off.change("a", Change::Create(password("p")), true).unwrap();
+    assert_eq!(ids(&off), ["acl-off"]);
+
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("plain_acl.yml");
+    std::fs::write(&path, PLAIN.replace("10.10.*.*", "127.0.0.1")).unwrap();
+    assert_eq!(ids(&acl(&[("RMQ_LITE_ACL", path.to_str().unwrap())])), ["acl-white-listed"]);
+}
+
+#[test]
+fn a_route_lookup_is_not_taken_for_a_send() {
+    let acl = acl(&[("RMQ_LITE_USERS", "admin:1\napp:2")]);
+    let request = Request::Grpc("QueryRoute");
+    let caller = Caller { name: Some("app"), proof: Proof::Earlier, source: ip("127.0.0.1").into(), request };
+    let need = Need::topic("orders", Actions::PUB.or(Actions::SUB));
+    acl.authorize(&acl.authenticate(&caller).unwrap(), &need).unwrap_err();
+    let remedy = acl.findings(9)[0].remedy.to_string();
+    assert!(
+        remedy.contains("-a Sub ") && remedy.ends_with("a producer needs Pub instead of Sub"),
+        "{remedy}"
+    );
+}
+
+#[test]
+fn an_admin_account_with_listed_permissions_is_no_super_user() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("plain_acl.yml");
+    std::fs::write(&path, format!("{PLAIN}  admin: true\n")).unwrap();
+    let acl = acl(&[("RMQ_LITE_ACL", path.to_str().unwrap())]);
+    let (name, source) = (Some("RocketMQ"), ip("127.0.0.1").into());
+    assert!(
+        !acl.authenticate(&Caller { name, proof: Proof::Earlier, source, request: Request::Http })
+            .unwrap()
+            .is_super()
+    );
+}

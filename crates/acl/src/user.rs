@@ -48,6 +48,11 @@ impl User {
         Self { name: name.into(), password, user_type, enabled: true, policies: Vec::new() }
     }
 
+    /// Makes what the store adds to a configured user. It is disabled, so that it grants nothing once the definition is gone.
+    pub(crate) fn addition(name: impl Into<String>, password: Option<Secret>) -> Self {
+        Self { enabled: false, ..Self::new(name, password, UserType::Normal) }
+    }
+
     pub fn is_super(&self) -> bool {
         self.user_type == UserType::Super
     }

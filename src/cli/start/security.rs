@@ -16,8 +16,10 @@ pub(super) fn advice(acl: &Acl, has_grpc: bool) -> Vec<String> {
     let (name, intro) = match settings.flag_users.first() {
         Some(user) => {
             let name = escape::line(&user.access_key);
+            let is_super = acl.user(&user.access_key).is_some_and(|(user, _)| user.is_super());
+            let rank = if is_super { ", a Super user" } else { "" };
             let intro = format!(
-                "Clients sign in as \"{name}\". SECRET is the one given with `--user`; `rmq-lite env` prints it."
+                "Clients sign in as \"{name}\"{rank}. SECRET is the one given with `--user`; `rmq-lite env` prints it."
             );
             (serde_json::Value::from(&*name).to_string(), intro)
         }

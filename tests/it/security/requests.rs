@@ -151,6 +151,7 @@ async fn an_allowed_name_gives_no_access_to_other_topics() {
     let heartbeat = json!({"clientID": "c", "consumerDataSet": [{"groupName": "pullers", "subscriptionDataSet": [{"topic": "payments"}]}]});
     for request in [
         two_names,
+        send_request("orders", 0, "TIMER_DEL_UNIQKEY\u{1}payments+K1\u{2}").with_body("body"),
         request(request::VIEW_MESSAGE_BY_ID, &[("topic", "orders"), ("offset", "0")]),
         request(
             request::CONSUMER_SEND_MSG_BACK,
@@ -202,6 +203,9 @@ async fn users_and_policies_take_effect_on_an_open_connection() {
         body(ask(&rig, "operator", request(request::AUTH_GET_ACL, &[("subject", "User:new")])).await),
         acl
     );
+
+    let turn_off = request(request::UPDATE_BROKER_CONFIG, &[]).with_body("authenticationEnabled=false");
+    assert_eq!(ask(&rig, "operator", turn_off).await.code, response::NO_PERMISSION);
 
     let get = || request(request::AUTH_GET_USER, &[("username", "new")]);
     assert_eq!(body(ask(&rig, "admin", get()).await)["password"], "new-secret");

@@ -6,8 +6,8 @@ use rmq_lite_protocol::signature::Credentials;
 use rmq_lite_text::CodedText;
 use rmq_lite_text::document::shown;
 
-use super::{Change, Rejection};
 use crate::acl::Acl;
+use crate::manage::{self, Change, Rejection};
 use crate::user::{self, User, UserType, Users};
 use crate::wire::{AclInfo, UserInfo, user_of};
 
@@ -54,7 +54,7 @@ impl Acl {
 
     /// Fails if only a Super user may make this change, and the caller is none.
     pub fn check_rank(&self, name: &str, change: &Change, by_super: bool) -> Result<(), Rejection> {
-        super::check_rank(change, self.user(name).as_ref().map(|(user, _)| &**user), by_super)
+        manage::check_rank(change, self.user(name).as_ref().map(|(user, _)| &**user), by_super)
     }
 
     /// Like [`Acl::change`], for a change that replication may have brought already.
@@ -163,7 +163,7 @@ impl Acl {
                 .retain(|policy| !definition.user.policies.iter().any(|own| own.has_place_of(policy)));
             let password = user.password.filter(|_| definition.user.password.is_none());
             let adds = definition.account.is_none() && (password.is_some() || !user.policies.is_empty());
-            adds.then(|| User { policies: user.policies, ..User::new(user.name, password, UserType::Normal) })
+            adds.then(|| User { policies: user.policies, ..User::addition(user.name, password) })
         };
         user::table(users.into_iter().filter_map(addition))
     }
