@@ -58,7 +58,7 @@ const LOGGED_MAX: usize = 1_000;
 const EDITS_MAX: usize = 2;
 
 /// Everything that is looked for, the worst first.
-static KINDS: [Kind; 42] = [
+static KINDS: [Kind; 44] = [
     error("master-down", brokers::of_process),
     error("raft-no-leader", brokers::of_process),
     error("subscriptions-differ", members::subscriptions_differ).in_memory(),
