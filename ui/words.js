@@ -1,7 +1,6 @@
 // The console's language. English texts are written where they are used; `chinese.js` has their translations.
 
 import {chinese} from './chinese.js';
-import {access} from './chinese-access.js';
 import {admin} from './chinese-admin.js';
 import {api} from './chinese-api.js';
 import {broker} from './chinese-broker.js';
@@ -16,7 +15,7 @@ export const language = (new URLSearchParams(location.search).get('lang') || loc
 document.documentElement.lang = language === 'zh' ? 'zh-CN' : 'en';
 
 /** Translates an error, a finding or another sentence of the server. */
-export const sayCoded = translator(language === 'zh' ? {...access, ...admin, ...api, ...broker, ...doctor} : {});
+export const sayCoded = translator(language === 'zh' ? {...(await import('./access/sentences.js')).access, ...admin, ...api, ...broker, ...doctor} : {});
 
 /** Reloads the page in a language, without changing the user's stored choice. @param {'en' | 'zh'} wanted */
 export function showIn(wanted) {

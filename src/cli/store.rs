@@ -299,7 +299,7 @@ fn run_export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
         (0, _) => {}
         (users, true) => println!("exported {users} users with their passwords; keep the file secret"),
         (users, false) => {
-            println!("exported {users} users without their passwords; `--secrets` includes them")
+            println!("exported {users} users without their passwords; `--secrets` includes them");
         }
     }
     if done.system > 0 {

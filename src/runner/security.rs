@@ -53,7 +53,7 @@ pub(crate) fn remove_secrets(settings: &Settings, evidence: &Path) -> anyhow::Re
     let is_inside = |path: &Path| std::path::absolute(path).is_ok_and(|path| path.starts_with(&evidence));
     let remove = || {
         let brokers = settings.further_brokers().map(|further| &further.keys).chain([&settings.broker]);
-        for root in brokers.map(|keys| keys.store_root()).filter(|root| is_inside(root)) {
+        for root in brokers.map(crate::config::keys::BrokerKeys::store_root).filter(|root| is_inside(root)) {
             let users = read_stored(&root.join("config"))?;
             if !users.is_empty() {
                 let users = users.values().map(|user| User { password: None, ..User::clone(user) });

@@ -235,10 +235,17 @@ pub fn sending_to(topic: &str) -> Need<'_> {
     Need::topic(topic, if topic.starts_with(RETRY_PREFIX) { SUB } else { PUB })
 }
 
-/// Returns the topic whose scheduled message a send with these properties cancels. A key without a topic matches in all topics.
-pub fn cancelled_topic(properties: &str) -> Option<&str> {
-    let key = properties.contains(TIMER_DEL_UNIQKEY).then(|| property(properties, TIMER_DEL_UNIQKEY))??;
-    Some(key.split_once('+').map_or("*", |(topic, _)| topic))
+/// Returns the topic whose scheduled message a send with these properties cancels.
+fn cancelled_topic(properties: &str) -> Option<&str> {
+    properties
+        .contains(TIMER_DEL_UNIQKEY)
+        .then(|| property(properties, TIMER_DEL_UNIQKEY))?
+        .map(topic_of_timer_key)
+}
+
+/// Returns the topic in a value of `TIMER_DEL_UNIQKEY`. A key without one matches in all topics.
+pub fn topic_of_timer_key(key: &str) -> &str {
+    key.split_once('+').map_or("*", |(topic, _)| topic)
 }
 
 /// Visits the topic of a stored message. For one that waits in a system topic, that is the topic to which it was sent.
@@ -279,7 +286,7 @@ fn named(command: &Command, actions: Actions, visit: Visit<'_>) -> Result<(), De
                     visit(Need::group(value, actions))?;
                 }
                 ("filterGroups", false) => {
-                    list(',').try_for_each(|group| visit(Need::group(group, actions)))?
+                    list(',').try_for_each(|group| visit(Need::group(group, actions)))?;
                 }
                 _ => {}
             }

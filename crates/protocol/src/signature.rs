@@ -213,7 +213,7 @@ mod tests {
         assert!(!key.verify(&Command { body: "bodY".into(), ..command.clone() }));
         let with = |extra: (&'static str, &'static str), version| {
             let fields = Fields::from_pairs(command.fields.iter().chain([extra]));
-            key.verify(&Command { fields, version, ..command.clone() })
+            key.verify(&Command { version, fields, ..command.clone() })
         };
         assert!(!with(("a", "9"), 479) && !with(("c", "9"), 479) && !with((SIGNATURE, ""), 479));
         assert!(with((UNSIGNED_FIELD, "true"), V4_9_3) && !with((UNSIGNED_FIELD, "true"), 409));

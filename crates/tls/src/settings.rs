@@ -239,9 +239,9 @@ impl Settings {
 
     /// A protocol version is turned off by excluding all its cipher suites.
     fn read_suites(&mut self, keys: &Keys) -> Result<(), Error> {
+        type NameOf = fn(SupportedCipherSuite) -> String;
         let all = rustls::crypto::ring::ALL_CIPHER_SUITES;
-        let names: [(&str, fn(SupportedCipherSuite) -> String); 2] =
-            [("tls.protocols", java_version), ("tls.ciphers", java_suite)];
+        let names: [(&str, NameOf); 2] = [("tls.protocols", java_version), ("tls.ciphers", java_suite)];
         for (key, name_of) in names {
             let Some(wanted) = keys.get(key) else { continue };
             let wanted: Vec<&str> = list(wanted).collect();

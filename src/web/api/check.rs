@@ -9,10 +9,11 @@ use axum::http::{Method, StatusCode};
 use axum::middleware::{self, Next};
 use axum::response::Response;
 use axum::routing::MethodRouter;
-use rmq_lite_acl::permissions::sending_to;
+use rmq_lite_acl::permissions::{sending_to, topic_of_timer_key};
 use rmq_lite_acl::{Actions, Need};
 use rmq_lite_admin::access::Principal;
 use rmq_lite_admin::{Problem, parse_messages};
+use rmq_lite_protocol::wire::message::property_name::TIMER_DEL_UNIQKEY;
 use rmq_lite_text::coded;
 use serde::Deserialize;
 
@@ -138,7 +139,11 @@ fn require(
         Permission::History => principal.require_topic(named.topic()).and_then(|()| named_group()),
         Permission::Send => parse_messages(body)?
             .iter()
-            .try_for_each(|message| principal.require(&sending_to(&message.topic))),
+            .flat_map(|message| {
+                let cancelled = message.properties.get(TIMER_DEL_UNIQKEY).map(|key| topic_of_timer_key(key));
+                std::iter::once(&*message.topic).chain(cancelled)
+            })
+            .try_for_each(|topic| principal.require(&sending_to(topic))),
         Permission::Consume => on_group(path.group(), Actions::SUB),
         Permission::ResetOffsets if named.dry_run => {
             principal.require_group(path.group()).and_then(|()| principal.require_topic(named.topic()))

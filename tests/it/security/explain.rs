@@ -341,7 +341,9 @@ fn exported(response: &Value) -> String {
 
 fn assert_no_secret(path: &Path) {
     if path.is_dir() {
-        std::fs::read_dir(path).unwrap().for_each(|entry| assert_no_secret(&entry.unwrap().path()));
+        for entry in std::fs::read_dir(path).unwrap() {
+            assert_no_secret(&entry.unwrap().path());
+        }
     } else if path.metadata().unwrap().len() < 1 << 20 {
         let text = String::from_utf8_lossy(&std::fs::read(path).unwrap()).into_owned();
         assert!(!text.contains("-secret") && !text.contains("PRIVATE KEY"), "{}", path.display());

@@ -84,7 +84,7 @@ impl<'a> Tail<'a> {
             match (self.open(&topic, last).await, self.warn) {
                 (Ok(readers), _) => self.readers.extend(readers),
                 (Err(cause), Some(warn)) if !is_denial(&cause) => {
-                    warn(&format!("skipped topic \"{topic}\": {cause:#}"))
+                    warn(&format!("skipped topic \"{topic}\": {cause:#}"));
                 }
                 (Err(cause), _) => return Err(cause),
             }

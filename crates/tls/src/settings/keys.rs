@@ -175,7 +175,7 @@ impl Keys {
         match self.get(CERTIFICATE) {
             Some(own) if own == certificate => {}
             Some(_) => {
-                warnings.push(format!("tlsCertPath is ignored, because all ports serve {CERTIFICATE}"))
+                warnings.push(format!("tlsCertPath is ignored, because all ports serve {CERTIFICATE}"));
             }
             None => {
                 let key = key.unwrap_or_else(|| format!("{home}/conf/tls/rocketmq.key"));

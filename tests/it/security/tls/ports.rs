@@ -98,7 +98,7 @@ async fn plaintext_is_never_executed_when_tls_is_enforced() {
         for (body_bytes, is_oneway) in [(4, false), (4, true), (100_000, false)] {
             let mut bytes = BytesMut::from(header);
             (0..3).for_each(|opaque| {
-                send().with_body("x".repeat(body_bytes)).encode(opaque, is_oneway, &mut bytes)
+                send().with_body("x".repeat(body_bytes)).encode(opaque, is_oneway, &mut bytes);
             });
             exchange(plain(&broker).await, &bytes).await;
         }

@@ -1,4 +1,4 @@
-// The codes of access control, in Chinese. `sentences.js` describes the entries.
+// The codes of access control, in Chinese. `../sentences.js` describes the entries.
 
 /** @type {Record<string, string>} */
 export const access = {
