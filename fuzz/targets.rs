@@ -30,7 +30,11 @@ use rmq_lite_acl::user::{User, UserType};
 use rmq_lite_acl::wire::{AclInfo, UserInfo, user_of};
 use rmq_lite_acl::{Actions, Kind};
 use rmq_lite_protocol::signature::{Credentials, GrpcAuthorization, Key, SIGNATURE, Secret};
+use rmq_lite_tls::certificate;
 use serde_json::Value;
+use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
+use tokio_rustls::rustls::server::ParsedCertificate;
 
 /// Longest frame that is taken here.
 const FRAME_LIMIT: usize = 64 << 10;
@@ -387,4 +391,19 @@ pub fn grpc_authorization(data: &[u8]) {
     let again = GrpcAuthorization::parse(&header).unwrap();
     assert_eq!(again.access_key, Some(name));
     assert!(key.verify_grpc(text, again.signature));
+}
+
+/// A certificate in DER, as any TLS client may send it. Where rustls reads it too, both find the same key.
+pub fn certificate(data: &[u8]) {
+    let Ok(fields) = certificate::Fields::parse(data) else { return };
+    let start = UnixTime::since_unix_epoch(fields.not_before.unix_duration());
+    assert_eq!(fields.check_validity(start).is_ok(), fields.not_before <= fields.not_after);
+    assert!(fields.is_for_servers() || data.windows(3).any(|part| part == [0x55, 0x1d, 0x25]));
+    let algorithms = ring::default_provider().signature_verification_algorithms.all;
+    let _ = (fields.has_key(data), fields.is_issued_by(&fields, algorithms));
+    assert!(!fields.has_signed(data, &[], algorithms));
+    if let Ok(parsed) = ParsedCertificate::try_from(&CertificateDer::from(data)) {
+        assert!(!fields.is_version_1);
+        assert_eq!(fields.public_key_info, &*parsed.subject_public_key_info());
+    }
 }

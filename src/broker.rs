@@ -699,7 +699,11 @@ impl Service for Broker {
         {
             slave.check_unprotected(command.code)?;
         }
-        if self.acl().is_active() { self.check_access(command, peer) } else { Ok(()) }
+        if self.acl().is_active() {
+            return self.check_access(command, peer);
+        }
+        self.admit_slave(command, false, peer);
+        Ok(())
     }
 
     fn answered(&self, opaque: i32, heard_ns: u64, answer: &Answer, peer: &Peer) {

@@ -32,6 +32,9 @@ use replicas::Siblings;
 pub(crate) const ACL_FILE: &str = "acl.json";
 /// From this size on, reading a body for its topics and groups must not hold up other connections.
 const LARGE_BODY_BYTES: usize = 32 << 10;
+/// What the remarks of denials contain under `aclEnable`, where their code is that of any error.
+const PLAIN_DENIALS: [&str; 4] =
+    ["AclException", "No accessKey is configured", "No acl config for", "Check signature failed"];
 
 /// What the brokers of one process have in common.
 #[derive(Clone)]
@@ -172,6 +175,12 @@ pub(crate) fn source_of(peer: &Peer) -> Source {
     Source { connected: peer.socket_address().ip(), claimed: peer.address().ip() }
 }
 
+/// Says whether another server's access control has denied a request.
+pub(super) fn is_denial(response: &Command) -> bool {
+    let remark = response.remark.as_deref().unwrap_or_default();
+    response.code == response::NO_PERMISSION || PLAIN_DENIALS.iter().any(|denial| remark.contains(denial))
+}
+
 pub(crate) fn refusal(denial: Denial) -> Refusal {
     Refusal::new(denial.code(), denial.remark())
 }
@@ -214,6 +223,7 @@ impl Broker {
             self.with_acl_context(|context| self.acl().admit(command, source_of(peer), permission, context))
         };
         let is_slow = permission == Permission::Body && command.body.len() >= LARGE_BODY_BYTES;
+        let is_enforcing = self.acl().is_enforcing();
         let admitted = if is_slow { blocking(admit) } else { admit() };
         let identity = admitted.map_err(refusal)?;
         if command.code == request::UPDATE_BROKER_CONFIG
@@ -225,7 +235,10 @@ impl Broker {
                 "only a Super user may change the keys of access control",
             ));
         }
-        self.admit_slave(command.code, &identity, peer);
+        // The log has every topic's messages.
+        if identity.is_super() {
+            self.admit_slave(command, is_enforcing, peer);
+        }
         Ok(())
     }
 }

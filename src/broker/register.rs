@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::Broker;
+use super::access::is_denial;
 use crate::collect::CollectTree as _;
 use crate::faults::{Event, FaultPoint};
 use crate::lifecycle::Lifecycle;
@@ -309,5 +310,13 @@ async fn register(
         }
         return Ok(());
     }
-    Err(format!("code {}, {}", answer.code, answer.remark.as_deref().unwrap_or("no remark")))
+    let (code, remark) = (answer.code, answer.remark.as_deref().unwrap_or("no remark"));
+    if is_denial(&answer) {
+        return Err(format!(
+            "code {code}, {}; give this broker a Super user of that server with `--user` or \
+             innerClientAuthenticationCredentials",
+            remark.trim_end_matches('.')
+        ));
+    }
+    Err(format!("code {code}, {remark}"))
 }

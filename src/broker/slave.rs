@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use self::users::UserCopy;
+use super::access::is_denial;
 use super::{Broker, persist};
 use crate::collect::CollectTree as _;
 use crate::ha::slave::{Replica, dial};
@@ -64,9 +65,6 @@ const READS: [i32; 7] = [
     request::VIEW_MESSAGE_BY_ID,
     request::CONSUME_MESSAGE_DIRECTLY,
 ];
-/// What the remarks of denials contain under `aclEnable`, where their code is that of any error.
-const PLAIN_DENIALS: [&str; 4] =
-    ["AclException", "No accessKey is configured", "No acl config for", "Check signature failed"];
 /// What to do about a slave without access control whose master has it.
 const UNPROTECTED_REMEDY: &str = "set authenticationEnabled=true and authorizationEnabled=true on this slave, and \
                                   innerClientAuthenticationCredentials to a Super user of the master";
@@ -328,9 +326,8 @@ async fn copy(
     }
     let topics = client.call(Request::new(request::GET_ALL_TOPIC_CONFIG, &NoHeader), CALL_LIMIT).await;
     let topics = topics.map_err(|cause| cause.to_string())?;
-    let remark = topics.remark.as_deref().unwrap_or_default();
-    if topics.code == response::NO_PERMISSION || PLAIN_DENIALS.iter().any(|denial| remark.contains(denial)) {
-        return Err(Failure::Denied(remark.to_owned()));
+    if is_denial(&topics) {
+        return Err(Failure::Denied(topics.remark.as_deref().unwrap_or_default().to_owned()));
     }
     // Before the topics, whose messages they protect.
     users.copy(broker, client).await?;

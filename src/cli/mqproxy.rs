@@ -14,6 +14,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::args::BrokerArgs;
+use super::security_flags;
 use super::start::log_to;
 use crate::broker::GRPC_PORT_KEY;
 use crate::clock::Clock;
@@ -25,12 +26,13 @@ use crate::wire::code::request;
 use crate::wire::command::Request;
 use crate::wire::fastjson;
 use crate::wire::fields::NoHeader;
+use rmq_lite_acl::settings::{FILE_VARIABLE, PROXIES_VARIABLE, USERS_VARIABLE};
 use rmq_lite_client::Cluster;
 use rmq_lite_tls::{Protocol, ServerTls};
 
 mod tls;
 
-use tls::Stream;
+use tls::{Accepted, Stream};
 
 /// How long a client waits for a broker that is not there yet: containers start in any order.
 const SEARCH_LIMIT_MS: i64 = 10_000;
@@ -50,6 +52,7 @@ pub(super) async fn mqproxy(args: BrokerArgs) -> anyhow::Result<ExitCode> {
     let mut warnings = Vec::new();
     let file = args.proxy_config.as_deref().map(|path| proxy_file::read(path, &mut warnings)).transpose()?;
     let file = file.unwrap_or_default();
+    check_access_settings(&args, &mut warnings)?;
     for warning in warnings {
         eprintln!("rmq-lite: {warning}");
     }
@@ -99,15 +102,41 @@ pub(super) async fn mqproxy(args: BrokerArgs) -> anyhow::Result<ExitCode> {
     }
 }
 
+/// Only brokers check requests. Apache's proxy does it itself, so its settings must not seem to protect anything here.
+fn check_access_settings(args: &BrokerArgs, warnings: &mut Vec<String>) -> anyhow::Result<()> {
+    const REASON: &str = "mqproxy in cluster mode checks no requests itself";
+    let is_given =
+        |name| security_flags::variables().iter().any(|(known, value)| known == name && !value.is_empty());
+    for (variable, flag) in [(FILE_VARIABLE, "--acl"), (PROXIES_VARIABLE, "--trusted-proxy")] {
+        if is_given(variable) {
+            bail!("cannot use `{flag}` ({variable}): {REASON}; pass it to the brokers");
+        }
+    }
+    if is_given(USERS_VARIABLE) {
+        warnings.push(format!(
+            "`--user` only signs the proxy's own requests: {REASON}; pass it to the brokers too"
+        ));
+    }
+    let in_file = args.proxy_config.as_deref().map(proxy_file::access_keys).transpose()?.unwrap_or_default();
+    let in_file = in_file.iter().map(|(key, value, _)| (*key, value));
+    for (key, value) in in_file.chain(args.set.iter().map(|(key, value)| (key.as_str(), value))) {
+        let is_set = !["", "false"].contains(&value.trim());
+        if is_set && ["acl", "auth", "initAuth"].iter().any(|start| key.starts_with(start)) {
+            warnings.push(format!("{key} has no effect: {REASON}; set it on the brokers"));
+        }
+    }
+    Ok(())
+}
+
 impl Served {
     async fn pass_on(&self, client: TcpStream, remote: SocketAddr) -> anyhow::Result<()> {
         let (clock, local) = (Clock::new(), client.local_addr()?);
         client.set_nodelay(true)?;
         let accepted = match &self.tls {
             Some(server) => Box::pin(tls::accept(server, client, remote)).await,
-            None => Some((Box::new(client) as Box<dyn Stream>, remote)),
+            None => Some(Accepted { stream: Box::new(client), claimed: remote, is_encrypted: false }),
         };
-        let Some((mut client, claimed)) = accepted else { return Ok(()) };
+        let Some(Accepted { stream: mut client, claimed, is_encrypted }) = accepted else { return Ok(()) };
         let until_ms = clock.now_ms() + SEARCH_LIMIT_MS;
         let mut broker = loop {
             match self.connect().await {
@@ -121,13 +150,18 @@ impl Served {
         for source in std::iter::once(remote).chain(Some(claimed).filter(|claimed| *claimed != remote)) {
             broker.write_all(ppp::v1::Addresses::from((source, local)).to_string().as_bytes()).await?;
         }
-        let mut broker: Box<dyn Stream> = match self.tls.as_ref().and_then(|server| server.client()) {
-            Some(own) => {
-                let address = broker.peer_addr()?.to_string();
-                Box::new(Box::pin(own.connect(&address, broker, Protocol::Http2)).await?)
-            }
-            None => Box::new(broker),
-        };
+        let mut broker: Box<dyn Stream> =
+            match self.tls.as_ref().and_then(|server| server.relay_client(is_encrypted)) {
+                Some(own) => {
+                    let address = broker.peer_addr()?.to_string();
+                    let encrypted = Box::pin(own.connect(&address, broker, Protocol::Http2)).await;
+                    Box::new(
+                        encrypted
+                            .context("cannot use TLS to the broker (for plaintext, set tls.enable=false)")?,
+                    )
+                }
+                None => Box::new(broker),
+            };
         // Whoever ends the connection, and how, is nothing to tell of.
         let _ = tokio::io::copy_bidirectional(&mut client, &mut broker).await;
         Ok(())

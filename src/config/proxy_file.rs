@@ -44,7 +44,7 @@ pub fn read(path: &Path, warnings: &mut Vec<String>) -> Result<ProxyFile, Settin
 }
 
 /// Returns the keys of access control, each with its value and line. In local mode they apply to the whole broker.
-pub(super) fn access_keys(path: &Path) -> Result<Vec<(&'static str, String, usize)>, SettingsError> {
+pub(crate) fn access_keys(path: &Path) -> Result<Vec<(&'static str, String, usize)>, SettingsError> {
     let access_key = |Field { name, value, line }: Field| {
         let key = PROXY_KEYS.into_iter().find(|key| *key == name && !value.is_null())?;
         Some((key, value.as_text().map_or_else(|| value.to_json(), str::to_owned), line))

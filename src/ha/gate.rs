@@ -1,7 +1,8 @@
-//! Decides who gets the log of a broker with access control.
+//! Decides who gets the log of a broker that has access control or restricts its clients with TLS.
 //!
-//! The replication protocol has no credentials. But a slave also copies its master's tables, with signed requests, so the address of
-//! such a request may connect for a while. Any process at that address may, and a connection that was admitted stays open.
+//! The replication protocol has neither credentials nor TLS. But a slave also copies its master's tables, with requests that pass
+//! those checks, so the address of such a request may connect for a while. Any process at that address may, and a connection that
+//! was admitted stays open.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -27,25 +28,36 @@ pub(crate) type OwnConnection = Arc<Mutex<Option<SocketAddr>>>;
 
 pub(crate) struct Gate {
     acl: Arc<Acl>,
+    /// Whether TLS restricts the broker's clients, so that the gate is closed even without users.
+    has_tls: bool,
     clock: Clock,
     own: OwnConnection,
-    /// Until when, by [`Clock::elapsed_ns`].
-    admitted: Mutex<HashMap<IpAddr, u64>>,
+    /// Until when, by [`Clock::elapsed_ns`]; by address, and by whether access control checked the request.
+    admitted: Mutex<HashMap<(IpAddr, bool), u64>>,
     changed: Notify,
     logged: Mutex<HashSet<IpAddr>>,
 }
 
 impl Gate {
-    pub(crate) fn new(acl: Arc<Acl>, clock: Clock, own: OwnConnection) -> Self {
-        Self { acl, clock, own, admitted: Mutex::default(), changed: Notify::new(), logged: Mutex::default() }
+    pub(crate) fn new(acl: Arc<Acl>, has_tls: bool, clock: Clock, own: OwnConnection) -> Self {
+        Self {
+            acl,
+            has_tls,
+            clock,
+            own,
+            admitted: Mutex::default(),
+            changed: Notify::new(),
+            logged: Mutex::default(),
+        }
     }
 
-    /// Admits the address of a slave's authorized request.
-    pub(crate) fn admit(&self, address: IpAddr) {
+    /// Admits the address of a slave's request. One that access control has not checked counts only until there is a user.
+    pub(crate) fn admit(&self, address: IpAddr, is_authorized: bool) {
+        let key = (address.to_canonical(), is_authorized);
         let (now_ns, mut admitted) = (self.clock.elapsed_ns(), self.admitted.lock());
         admitted.retain(|_, until_ns| now_ns < *until_ns);
-        if admitted.len() < ADDRESSES_MAX || admitted.contains_key(&address.to_canonical()) {
-            admitted.insert(address.to_canonical(), now_ns + ADMITTED_NS);
+        if admitted.len() < ADDRESSES_MAX || admitted.contains_key(&key) {
+            admitted.insert(key, now_ns + ADMITTED_NS);
         }
         self.changed.notify_waiters();
     }
@@ -57,29 +69,34 @@ impl Gate {
         if self.own.lock().take_if(is_own).is_some() {
             return Ok(true);
         }
-        if !self.acl.is_enforcing() {
+        let has_users = self.acl.is_enforcing();
+        if !has_users && !self.has_tls {
             return Ok(false);
         }
+        let key = (address, has_users);
         let admitted = async {
             loop {
                 let changed = self.changed.notified();
-                if self.admitted.lock().get(&address).is_some_and(|until| self.clock.elapsed_ns() < *until) {
+                if self.admitted.lock().get(&key).is_some_and(|until| self.clock.elapsed_ns() < *until) {
                     return;
                 }
                 changed.await;
             }
         };
         if tokio::time::timeout(WAIT_LIMIT, admitted).await.is_ok() {
-            return Ok(true);
+            return Ok(has_users || !self.acl.settings().authenticates);
         }
         let mut logged = self.logged.lock();
         if logged.len() < ADDRESSES_MAX && logged.insert(address) {
-            tracing::warn!(
-                %address,
-                "rejected a connection to the replication port: no Super user at this address has requested the \
-                 master's metadata yet; give the slave this master's NameServer and set its \
-                 innerClientAuthenticationCredentials to a Super user (4.x: add it to globalWhiteRemoteAddresses)"
-            );
+            let why = if has_users {
+                "no Super user at this address has requested the master's metadata yet; give the slave this master's \
+                 NameServer and set its innerClientAuthenticationCredentials to a Super user (4.x: add it to \
+                 globalWhiteRemoteAddresses)"
+            } else {
+                "no slave at this address has requested the master's metadata yet; give the slave this master's \
+                 NameServer, tls.enable=true and, if the master requires one, a client certificate"
+            };
+            tracing::warn!(%address, "rejected a connection to the replication port: {why}");
         }
         Err(io::Error::new(io::ErrorKind::PermissionDenied, "it is not authorized"))
     }

@@ -150,7 +150,7 @@ pub struct Master {
     slaves: Mutex<Vec<Arc<Slave>>>,
     /// Permits for further connections.
     places: tokio::sync::Semaphore,
-    /// Set if access control is switched on.
+    /// Set if access control is switched on, or TLS restricts the clients.
     gate: OnceLock<Gate>,
 }
 

@@ -46,5 +46,6 @@ replayed!(
     acl_resource,
     acl_body,
     signed_frame,
-    grpc_authorization
+    grpc_authorization,
+    certificate
 );

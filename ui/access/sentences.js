@@ -26,6 +26,7 @@ export const access = {
   'acl-request-word-invalid': '`{field}` 不能是“{value}”；请使用 {known} 之一',
   'acl-too-large': '最多允许 {users} 个用户，用户和策略共 {bytes} 字节',
   'acl-user-too-large': '用户“{name}”的策略超过 {max} 字节；请使用 Topic:order* 这样的前缀',
+  'export-secrets-unprotected': '访问控制未开启，因此服务不导出已存储用户的密码；请用 `--user` 重启，或停止服务后运行 `rmq-lite store export --secrets`',
   'password-blank': '密码不能为空或全是空白',
   'policy-address-invalid': '“{address}”不是 IP 地址或 10.0.0.0/8 这样的 CIDR 网段',
   'policy-not-found': '用户“{name}”没有这条策略',

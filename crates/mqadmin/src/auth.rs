@@ -272,14 +272,25 @@ async fn copy_users(tool: &Tool) -> anyhow::Result<()> {
     if names.is_empty() {
         users = read(tool, from, request_with(request::AUTH_LIST_USER, &[])).await?.unwrap_or_default();
     }
+    let mut without_password = Vec::new();
     for user in users {
         let name = user.username.as_deref().unwrap_or_default();
+        if user.password.is_none() {
+            without_password.push(format!("{name:?}"));
+            continue;
+        }
         let exists = read::<UserInfo>(tool, to, about_user(request::AUTH_GET_USER, name)).await?.is_some();
         let code = if exists { request::AUTH_UPDATE_USER } else { request::AUTH_CREATE_USER };
         let copied = tool.cluster.ask(to, with_json(about_user(code, name), &user)).await;
         copied.with_context(|| format!("cannot copy user \"{name}\""))?;
         print_line(format_args!("copy user of {name} from {from} to {to} success."))?;
     }
+    ensure!(
+        without_password.is_empty(),
+        "cannot copy user {}, because {from} returned no password; turn on access control there and pass a Super user \
+         with `--user`, or use `createUser`",
+        without_password.join(", ")
+    );
     ensure!(missing.is_empty(), "{from} has no user {}", missing.join(", "));
     Ok(())
 }

@@ -9,14 +9,20 @@ use rustls::pki_types::{SignatureVerificationAlgorithm, UnixTime};
 
 /// The first byte of the optional version.
 const VERSION_TAG: u8 = 0xa0;
+/// The first byte of the optional extensions.
+const EXTENSIONS_TAG: u8 = 0xa3;
+/// Object identifiers, in DER.
+const EXTENDED_KEY_USAGE: &[u8] = &[6, 3, 0x55, 0x1d, 0x25];
+const ANY_USAGE: &[u8] = &[6, 4, 0x55, 0x1d, 0x25, 0];
+const SERVER_AUTH: &[u8] = &[6, 8, 0x2b, 6, 1, 5, 5, 7, 3, 1];
 
 /// Parts of a certificate, in DER.
-pub(crate) struct Fields<'a> {
-    pub(crate) is_version_1: bool,
-    pub(crate) subject: &'a [u8],
-    pub(crate) not_before: DateTime,
-    pub(crate) not_after: DateTime,
-    pub(crate) public_key_info: &'a [u8],
+pub struct Fields<'a> {
+    pub is_version_1: bool,
+    pub subject: &'a [u8],
+    pub not_before: DateTime,
+    pub not_after: DateTime,
+    pub public_key_info: &'a [u8],
     issuer: &'a [u8],
     signed: &'a [u8],
     signature_algorithm: &'a [u8],
@@ -24,7 +30,7 @@ pub(crate) struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    pub(crate) fn parse(certificate: &'a [u8]) -> Result<Self, CertificateError> {
+    pub fn parse(certificate: &'a [u8]) -> Result<Self, CertificateError> {
         Self::decode(certificate).map_err(|_| CertificateError::BadEncoding)
     }
 
@@ -54,7 +60,7 @@ impl<'a> Fields<'a> {
         })
     }
 
-    pub(crate) fn check_validity(&self, now: UnixTime) -> Result<(), CertificateError> {
+    pub fn check_validity(&self, now: UnixTime) -> Result<(), CertificateError> {
         if now.as_secs() < self.not_before.unix_duration().as_secs() {
             return Err(CertificateError::NotValidYet);
         }
@@ -64,13 +70,24 @@ impl<'a> Fields<'a> {
         Ok(())
     }
 
+    /// Says whether no extended key usage keeps a server from presenting the certificate.
+    pub fn is_for_servers(&self) -> bool {
+        let extensions = elements(self.signed).find(|field| field.first() == Some(&EXTENSIONS_TAG));
+        let mut extensions = extensions.into_iter().flat_map(elements).flat_map(elements);
+        let usages = extensions.find(|extension| elements(extension).next() == Some(EXTENDED_KEY_USAGE));
+        // The extension ends with an octet string that holds the list.
+        usages.and_then(|extension| elements(extension).last()).is_none_or(|value| {
+            elements(value).flat_map(elements).any(|usage| [SERVER_AUTH, ANY_USAGE].contains(&usage))
+        })
+    }
+
     /// Says whether the certificate is for the key with this `SubjectPublicKeyInfo`.
-    pub(crate) fn has_key(&self, public_key_info: &[u8]) -> bool {
+    pub fn has_key(&self, public_key_info: &[u8]) -> bool {
         matches!((split_key(self.public_key_info), split_key(public_key_info)), (Ok((_, own)), Ok((_, other))) if own == other)
     }
 
     /// Says whether the certificate's key signed `message` with one of `algorithms`.
-    pub(crate) fn has_signed(
+    pub fn has_signed(
         &self,
         message: &[u8],
         signature: &[u8],
@@ -83,7 +100,7 @@ impl<'a> Fields<'a> {
         })
     }
 
-    pub(crate) fn is_issued_by(
+    pub fn is_issued_by(
         &self,
         issuer: &Fields<'_>,
         algorithms: &[&dyn SignatureVerificationAlgorithm],
@@ -96,6 +113,12 @@ impl<'a> Fields<'a> {
 
 fn contents(sequence: &[u8]) -> der::Result<SliceReader<'_>> {
     SliceReader::new(AnyRef::from_der(sequence)?.value())
+}
+
+/// Returns the values inside a value, up to the first that is invalid.
+fn elements(value: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut reader = contents(value).ok();
+    std::iter::from_fn(move || reader.as_mut()?.tlv_bytes().ok())
 }
 
 fn time(encoded: &[u8]) -> der::Result<DateTime> {

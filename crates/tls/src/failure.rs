@@ -120,7 +120,8 @@ pub(crate) fn of_peer(error: io::Error) -> io::Error {
             "renew the certificate, or check the clocks"
         }
         Some(_) => {
-            "give all members the same `--tls-cert`, or server certificates from the CA in `--tls-client-ca`"
+            "give all members the same `--tls-cert`, or server certificates from the CA in tls.client.trustCertPath \
+             or, without that key, in `--tls-client-ca`"
         }
     };
     io::Error::new(io::ErrorKind::PermissionDenied, format!("{error}; {remedy}"))

@@ -4,7 +4,8 @@
 //! configures every port of a server. [`ClientTls`] is the other end.
 
 pub mod authority;
-mod certificate;
+#[doc(hidden)] // public for fuzzing
+pub mod certificate;
 mod client;
 mod error;
 mod failure;

@@ -54,6 +54,12 @@ impl PairFiles {
             bad_key(format!("it is damaged or of an unsupported type; {supported}"))
         })?;
         let fields = Fields::parse(&chain[0]).map_err(|_| bad_certificate(damaged()))?;
+        if let Some(before) = chain.iter().position(|issuer| Fields::parse(issuer).is_err()) {
+            let number = before + 1;
+            return Err(bad_certificate(format!(
+                "certificate {number} in it is damaged; replace or remove it"
+            )));
+        }
         if !key.public_key().is_some_and(|public| fields.has_key(&public)) {
             return Err(bad_key(format!(
                 "it does not match the certificate {}; give the key of the first certificate in that file",

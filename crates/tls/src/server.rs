@@ -8,6 +8,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -23,6 +24,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
 
 use crate::authority::{self, Authority, RENEW_AFTER};
+use crate::certificate::Fields;
 use crate::client::{ClientTls, Protocol};
 use crate::error::Error;
 use crate::failure::{self, HANDSHAKE_LIMIT};
@@ -82,7 +84,7 @@ impl ServerTls {
                 .transpose()
         };
         let sources = Sources {
-            pair: pair(settings.pair.clone())?,
+            pair: settings.pair.clone().map(served_pair).transpose()?,
             client_ca: authorities(settings.client_ca.clone())?,
             outgoing_pair: pair(settings.outgoing_pair.clone())?,
             outgoing_ca: authorities(settings.outgoing_ca.clone())?,
@@ -145,6 +147,12 @@ impl ServerTls {
     /// Returns the TLS of the server's own remoting calls; `None` if they are plaintext.
     pub fn client(&self) -> Option<ClientTls> {
         self.settings.encrypts_outgoing.then(|| self.active().outgoing.clone())
+    }
+
+    /// Returns the TLS with which a proxy relays a client's connection to a broker; `None` for plaintext.
+    pub fn relay_client(&self, is_encrypted: bool) -> Option<ClientTls> {
+        let encrypts = self.settings.encrypts_outgoing || is_encrypted && self.settings.encrypts_relayed;
+        encrypts.then(|| self.active().outgoing.clone())
     }
 
     /// Encrypts a link to a Raft peer. With `verifies`, the peer must have this server's certificate, or a server
@@ -281,15 +289,14 @@ impl ServerTls {
                 .issue("localhost", &self.all_hosts()),
         };
         let identity = sources.outgoing_pair.as_ref().map_or(&pair, |pair| &pair.value).clone();
-        let trust = |files: &[&Option<Watched<Certificates>>]| {
-            let mut authorities: Certificates =
-                files.iter().copied().flatten().flat_map(|file| file.value.iter().cloned()).collect();
+        let trust = |file: Option<&Watched<Certificates>>| {
+            let mut authorities = file.map(|file| file.value.clone()).unwrap_or_default();
             authorities.extend(sources.authority.as_ref().map(|authority| authority.certificate.clone()));
             Trust::new(authorities, vec![pair.cert[0].clone(), identity.cert[0].clone()])
         };
         let clients = (self.settings.client_auth != ClientAuth::None).then(|| Verifier {
             is_optional: self.settings.client_auth == ClientAuth::Optional,
-            ..Verifier::new(sources.client_ca.is_some().then(|| trust(&[&sources.client_ca])))
+            ..Verifier::new(sources.client_ca.is_some().then(|| trust(sources.client_ca.as_ref())))
         });
         let config = self.server_config(&pair, clients);
         let active = Arc::new(Active {
@@ -299,11 +306,12 @@ impl ServerTls {
                 Arc::new(config)
             }),
             outgoing: ClientTls {
-                trust: sources.outgoing_ca.is_some().then(|| trust(&[&sources.outgoing_ca])),
+                trust: sources.outgoing_ca.is_some().then(|| trust(sources.outgoing_ca.as_ref())),
                 identity: Some(identity.clone()),
                 checks_host: false,
             },
-            peers: trust(&[&sources.client_ca, &sources.outgoing_ca]),
+            // A client's certificate without an extended key usage passes as a server's, so prefer the CA for servers.
+            peers: trust(sources.outgoing_ca.as_ref().or(sources.client_ca.as_ref())),
             pair: pair.clone(),
             renew_at_secs: UnixTime::now().as_secs() + RENEW_AFTER.as_secs(),
         });
@@ -351,6 +359,25 @@ impl ServerTls {
         config.send_tls13_tickets = 0;
         config
     }
+}
+
+/// Loads the server's pair. Clients that verify nothing accept a client's certificate, so a server may start with one, but it
+/// never replaces a server's.
+fn served_pair(files: PairFiles) -> Result<Watched<Arc<CertifiedKey>>, Error> {
+    const PROBLEM: &str = "it is not for servers, so clients that verify it fail; use one with the extended key usage serverAuth";
+    let (paths, was_for_servers) = (files.paths(), AtomicBool::new(false));
+    let load = move || {
+        let pair = files.load()?;
+        if Fields::parse(&pair.cert[0]).is_ok_and(|fields| fields.is_for_servers()) {
+            was_for_servers.store(true, Ordering::Relaxed);
+        } else if was_for_servers.load(Ordering::Relaxed) {
+            return Err(Error::file("certificate", &files.certificate, PROBLEM));
+        } else {
+            tracing::warn!(target: "rmq_lite::tls", "serving the TLS certificate {}, but {PROBLEM}", files.certificate.display());
+        }
+        Ok(pair)
+    };
+    Watched::new(paths, Box::new(load))
 }
 
 /// Returns bytes that only the two ends of this link share (RFC 9266).

@@ -65,6 +65,8 @@ pub struct Settings {
     pub mode: Mode,
     /// Whether the server's own calls use TLS.
     pub encrypts_outgoing: bool,
+    /// Whether a proxy uses TLS to the broker for the clients that use it.
+    pub(crate) encrypts_relayed: bool,
     /// Settings that are ignored or probably mistaken.
     pub warnings: Vec<String>,
     pub(crate) pair: Option<PairFiles>,
@@ -82,9 +84,29 @@ pub struct Settings {
 impl Settings {
     /// Reads the flags, the keys and `tls.config.file`, but no certificate or key.
     pub fn resolve(sources: &Sources<'_>) -> Result<Self, Error> {
+        Self::resolve_as(sources, false)
+    }
+
+    /// Like [`Self::resolve`], for a proxy that relays its clients' connections to a broker.
+    pub fn resolve_for_proxy(sources: &Sources<'_>) -> Result<Self, Error> {
+        Self::resolve_as(sources, true)
+    }
+
+    fn resolve_as(sources: &Sources<'_>, is_proxy: bool) -> Result<Self, Error> {
+        let mut warnings = Vec::new();
+        let keys = Keys::collect(sources, &mut warnings)?;
+        Self::read(sources, &keys, warnings, is_proxy)
+            .map_err(|error| Error { subject: keys.with_origin(&error.subject), ..error })
+    }
+
+    fn read(
+        sources: &Sources<'_>,
+        keys: &Keys,
+        warnings: Vec<String>,
+        is_proxy: bool,
+    ) -> Result<Self, Error> {
         let flag = |name: &str| (sources.variable)(name).filter(|value| !value.is_empty());
-        let mut settings = Self::default();
-        let keys = Keys::collect(sources, &mut settings.warnings)?;
+        let mut settings = Self { warnings, ..Self::default() };
         settings.mode = match (flag(MODE_VARIABLE), keys.get("tls.server.mode")) {
             (Some(mode), _) => parse_mode("`--tls`", &mode)?,
             (None, Some(mode)) => parse_mode("tls.server.mode", mode)?,
@@ -101,12 +123,14 @@ impl Settings {
                 "tls.enable is ignored, because the broker could not reach the NameServer in its process",
             );
         }
-        settings.read_pair(&flag, &keys)?;
-        settings.read_client_auth(flag(CLIENT_CA_VARIABLE), &keys)?;
+        settings.read_pair(&flag, keys)?;
+        settings.read_client_auth(flag(CLIENT_CA_VARIABLE), keys)?;
         settings.read_names(&flag(NAMES_VARIABLE).unwrap_or_default())?;
-        settings.read_suites(&keys)?;
-        if settings.encrypts_outgoing {
-            settings.read_outgoing(&keys)?;
+        settings.read_suites(keys)?;
+        settings.encrypts_relayed =
+            is_proxy && settings.shapes_handshakes() && keys.flag("tls.enable") != Some(false);
+        if settings.encrypts_outgoing || settings.encrypts_relayed {
+            settings.read_outgoing(keys)?;
         }
         if settings.mode == Mode::Disabled && settings.shapes_handshakes() {
             let (encrypts_outgoing, Self { warnings, outgoing_pair, outgoing_ca, .. }) =

@@ -1,6 +1,7 @@
 //! The requests 3001 to 3010, which manage users and policies. Mirrors `AdminBrokerProcessor`.
 //!
-//! Only a Super user gets the passwords of others. Apache sends them to everybody who may read the cluster.
+//! Only a Super user gets the passwords of others, and nobody gets any while access control is not enforced. Apache sends them
+//! to everybody who may read the cluster.
 
 use std::sync::Arc;
 
@@ -134,7 +135,7 @@ fn requested(call: &AuthCall) -> Result<(String, Change), Refusal> {
 /// AUTH_GET_USER (3004).
 pub(in crate::broker) fn get_user(broker: &Arc<Broker>, call: AuthCall) -> Answer {
     let (name, caller) = (username(&call.header)?, caller(broker, &call)?);
-    Ok(reply(broker.acl().user(name).map(|(user, _)| user_info(&user, &caller))))
+    Ok(reply(broker.acl().user(name).map(|(user, _)| user_info(broker, &user, &caller))))
 }
 
 /// AUTH_LIST_USER (3005).
@@ -142,7 +143,7 @@ pub(in crate::broker) fn list_user(broker: &Arc<Broker>, call: AuthCall) -> Answ
     let (filter, caller) = (given(call.header.filter.as_ref()).unwrap_or_default(), caller(broker, &call)?);
     let users = broker.acl().users();
     let users = users.iter().filter(|(user, _)| user.name.contains(filter));
-    Ok(list(users.map(|(user, _)| user_info(user, &caller)).collect()))
+    Ok(list(users.map(|(user, _)| user_info(broker, user, &caller)).collect()))
 }
 
 /// AUTH_GET_ACL (3009).
@@ -176,8 +177,8 @@ fn caller(broker: &Broker, call: &AuthCall) -> Result<Identity, Refusal> {
         .map_err(refusal)
 }
 
-fn user_info(user: &User, caller: &Identity) -> UserInfo {
-    UserInfo::of(user, caller.sees_password_of(&user.name))
+fn user_info(broker: &Broker, user: &User, caller: &Identity) -> UserInfo {
+    UserInfo::of(user, broker.acl().is_enforcing() && caller.sees_password_of(&user.name))
 }
 
 fn given(field: Option<&ByteString>) -> Option<&str> {

@@ -4,7 +4,8 @@
 use std::sync::{Arc, OnceLock};
 
 use rmq_lite_acl::user::LOCAL_USER;
-use rmq_lite_acl::{Acl, Credentials, Identity, Protection};
+use rmq_lite_acl::{Acl, Credentials, Protection};
+use rmq_lite_protocol::signature::ACCESS_KEY;
 use rmq_lite_text::{CodedText, coded};
 
 use crate::broker::Broker;
@@ -13,6 +14,7 @@ use crate::raft::Security;
 use crate::remoting::Peer;
 use crate::remoting::client::ClientOptions;
 use crate::wire::code::request;
+use crate::wire::command::Command;
 
 /// The requests that only slaves send, rmq-lite's and Apache's.
 const OF_SLAVES: [i32; 2] = [request::GET_ALL_DELAY_OFFSET, request::GET_TIMER_CHECK_POINT];
@@ -75,8 +77,13 @@ impl Broker {
         let (acl, siblings) = (self.acl().clone(), self.access.siblings.clone());
         let authenticates = acl.settings().authenticates;
         let Some(member) = self.member() else {
-            if authenticates {
-                self.ha.guard(Gate::new(acl, self.clock.clone(), siblings.slave_connection.clone()));
+            if authenticates || self.has_restrictive_tls() {
+                self.ha.guard(Gate::new(
+                    acl,
+                    self.has_restrictive_tls(),
+                    self.clock.clone(),
+                    siblings.slave_connection.clone(),
+                ));
             }
             return;
         };
@@ -92,17 +99,19 @@ impl Broker {
         }
     }
 
-    /// Opens the replication port to the address of an authorized request, if it is a slave's. The log has every topic's messages,
-    /// so only a Super user's request counts. The slave in this process is admitted by its connection instead.
+    fn has_restrictive_tls(&self) -> bool {
+        self.tls().is_enforcing() || self.tls().settings().requires_client_certificates()
+    }
+
+    /// Opens the replication port to the address of a request, if it is a slave's. `is_authorized` says whether access control
+    /// has checked it. The slave in this process is admitted by its connection instead.
     #[inline]
-    pub(super) fn admit_slave(&self, code: i32, identity: &Identity, peer: &Peer) {
-        if OF_SLAVES.contains(&code)
-            && self.acl().is_enforcing()
-            && identity.is_super()
-            && identity.name() != Some(LOCAL_USER)
+    pub(in crate::broker) fn admit_slave(&self, command: &Command, is_authorized: bool, peer: &Peer) {
+        if OF_SLAVES.contains(&command.code)
+            && command.fields.get(ACCESS_KEY) != Some(LOCAL_USER)
             && let Some(gate) = self.ha.gate()
         {
-            gate.admit(peer.socket_address().ip());
+            gate.admit(peer.socket_address().ip(), is_authorized);
         }
     }
 
@@ -110,9 +119,11 @@ impl Broker {
         &self.access.siblings
     }
 
-    /// Returns this slave's master, if that is in this process and access control is switched on.
+    /// Returns this slave's master, if that is in this process and guards its replication port.
     pub(in crate::broker) fn guarded_master_beside(&self) -> Option<&Sibling> {
-        self.siblings().master_of(self.acl()).filter(|_| self.acl().settings().authenticates)
+        self.siblings()
+            .master_of(self.acl())
+            .filter(|_| self.acl().settings().authenticates || self.has_restrictive_tls())
     }
 
     /// Returns how a slave connects to its master. A slave that checks nothing itself does not sign, so that a protected master

@@ -1,7 +1,7 @@
 //! TLS for `mqproxy` in cluster mode.
 //!
 //! Without TLS settings, a client's TLS passes through to the broker. With them it ends here, and the connection to the broker is
-//! encrypted like the proxy's other calls.
+//! encrypted if the client's is, or if the proxy's other calls are.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub(super) fn start(args: &BrokerArgs, life: &Lifecycle) -> anyhow::Result<Optio
         pairs.iter().rfind(|(known, _)| known == name).map(|(_, value)| value.clone())
     };
     let proxy_keys = args.proxy_config.as_deref().map(proxy_file::tls_keys).transpose()?;
-    let settings = Settings::resolve(&Sources {
+    let settings = Settings::resolve_for_proxy(&Sources {
         variable: &|name| last(security_flags::variables(), name).or_else(|| std::env::var(name).ok()),
         key: &|key| last(&args.set, key),
         proxy_key: &|key| proxy_keys.as_ref()?.get(key).cloned(),
@@ -57,19 +57,28 @@ pub(super) fn start(args: &BrokerArgs, life: &Lifecycle) -> anyhow::Result<Optio
     Ok(Some(tls))
 }
 
-/// Ends a client's TLS. Returns its stream and the address in a load balancer's header, or `None` if it is rejected or gone.
+/// A client's connection.
+pub(super) struct Accepted {
+    pub(super) stream: Box<dyn Stream>,
+    /// The address in a load balancer's header, or else the client's.
+    pub(super) claimed: SocketAddr,
+    /// Whether the proxy has ended its TLS.
+    pub(super) is_encrypted: bool,
+}
+
+/// Ends a client's TLS. Returns `None` if the client is rejected or gone.
 pub(super) async fn accept(
     tls: &ServerTls,
     mut stream: TcpStream,
     mut remote: SocketAddr,
-) -> Option<(Box<dyn Stream>, SocketAddr)> {
+) -> Option<Accepted> {
     let first = first_bytes(&mut stream, &mut remote, &|_| false);
     let first = tokio::time::timeout(OPENING_LIMIT, first).await.ok()?.ok()?;
     if *first.first()? == HANDSHAKE {
         let handshake =
             TlsAcceptor::from(tls.config(Protocol::Http2, remote).ok()?).accept(Begun { first, stream });
         return match tokio::time::timeout(OPENING_LIMIT, handshake).await.ok()? {
-            Ok(stream) => Some((Box::new(stream), remote)),
+            Ok(stream) => Some(Accepted { stream: Box::new(stream), claimed: remote, is_encrypted: true }),
             Err(cause) => {
                 tls.log_failure(&cause, remote);
                 None
@@ -82,5 +91,5 @@ pub(super) async fn accept(
         let _ = stream.write_all(&go_away(TLS_REQUIRED)).await;
         return None;
     }
-    Some((Box::new(Begun { first, stream }), remote))
+    Some(Accepted { stream: Box::new(Begun { first, stream }), claimed: remote, is_encrypted: false })
 }

@@ -303,6 +303,14 @@ async fn export(
     let permit = permits.exports.clone().try_acquire_owned().map_err(|_| busy())?;
     let messages = permits.exported_messages.clone();
     let export = permits.snapshot(&state, move |broker, snapshot| {
+        if query.secrets && !broker.acl().is_enforcing() && !snapshot.users.is_empty() {
+            let text = coded!(
+                "export-secrets-unprotected",
+                "access control is off, so the server does not export its stored users' passwords; restart it with \
+                 `--user`, or stop it and run `rmq-lite store export --secrets`"
+            );
+            return Err(Problem::new(StatusCode::CONFLICT, text));
+        }
         let count = snapshot.messages().min(EXPORTED_MESSAGES_MAX) as u32;
         let messages = messages.try_acquire_many_owned(count).map_err(|_| busy())?;
         let delay_level_ms = broker.store().options().message_delay_level_ms.clone();

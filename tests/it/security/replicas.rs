@@ -15,6 +15,7 @@ use rmq_lite_acl::Credentials;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+use crate::cli::Home;
 use crate::kit::{LIMIT, pull_request, request, send_request};
 
 mod raft;
@@ -165,7 +166,13 @@ struct Process(std::process::Child, String);
 impl Process {
     fn start(dir: &Path) -> Self {
         let mut command = program(&["start", "--free-ports", "--json", "--user", ADMIN.1, "--data-dir"]);
-        let child = command.arg(dir).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        command.arg(dir);
+        Self::of(command)
+    }
+
+    /// Runs a command with `--json`, and waits until it is ready.
+    fn of(mut command: std::process::Command) -> Self {
+        let child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let (mut process, mut ready) = (Self(child, String::new()), String::new());
         std::io::BufReader::new(process.0.stdout.as_mut().unwrap()).read_line(&mut ready).unwrap();
         serde_json::from_str::<Value>(&ready).unwrap()["broker"].as_str().unwrap().clone_into(&mut process.1);
@@ -193,4 +200,30 @@ async fn acknowledged_changes_survive_a_kill() {
     let file = dir.path().join("broker/config/acl.json");
     assert_private(&file);
     assert!(!std::fs::read_to_string(file).unwrap().contains("admin-secret"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn server_without_access_control_withholds_stored_passwords() {
+    let dir = directory();
+    let [server, other] = [
+        start(choices(dir.path(), &[], &[])).await,
+        start(choices(&dir.path().join("other"), &[], &[])).await,
+    ];
+    assert_eq!(http(&server, "GET", "/export?secrets=true", "").await.0, 200);
+    done(address(&server), create_user("app", "Normal")).await;
+    for code in [request::AUTH_GET_USER, request::AUTH_LIST_USER] {
+        let body = call(address(&server), "app", request(code, &[("username", "app")])).await.body;
+        let body = String::from_utf8_lossy(&body);
+        assert!(body.contains("app") && !body.contains("password"), "{body}");
+    }
+    let (status, problem) = http(&server, "GET", "/export?secrets=true", "").await;
+    assert!(status == 409 && problem.contains("store export --secrets"), "{problem}");
+    assert_eq!(http(&server, "GET", "/export", "").await.0, 200);
+
+    let copy = format!("rmq-lite mqadmin copyUser -f {} -t {}", address(&server), address(&other));
+    let refused = Home::new().refuses(&copy);
+    assert!(refused.contains("cannot copy user \"app\"") && refused.contains("no password"), "{refused}");
+    assert!(done(address(&other), request(request::AUTH_LIST_USER, &[])).await.body.is_empty());
+    server.stop().await;
+    other.stop().await;
 }

@@ -2,6 +2,6 @@
 
 mod commands;
 mod files;
-mod kit;
+pub(super) mod kit;
 mod ports;
 mod settings;

@@ -1,9 +1,11 @@
 //! [`Keys`]: collects Apache's `tls.*` keys from the places where people put them.
 //!
 //! From the weakest source to the strongest: `-D` options in [`JAVA_VARIABLES`], the file `tls.config.file`, the server's
-//! configuration. `rmq-proxy.json` gives the certificate if none of these does.
+//! configuration. `rmq-proxy.json` gives the certificate if none of these does. A server with both roles takes no `-D` options:
+//! it often inherits them from a client's JVM.
 
 use std::collections::HashMap;
+use std::io::ErrorKind;
 use std::path::Path;
 
 use rmq_lite_protocol::properties;
@@ -63,21 +65,40 @@ pub struct Sources<'a> {
     pub key: Lookup<'a>,
     /// The keys of `rmq-proxy.json`.
     pub proxy_key: Lookup<'a>,
-    /// Whether NameServer and broker share the process. Otherwise it stands in for one of Apache's, and reads its default file.
+    /// Whether NameServer and broker share the process. Otherwise it stands in for one of Apache's, and reads its Java options
+    /// and its default file.
     pub has_both_roles: bool,
 }
 
 /// The keys that are in effect.
 #[derive(Default)]
-pub(super) struct Keys(HashMap<&'static str, String>);
+pub(super) struct Keys {
+    values: HashMap<&'static str, String>,
+    /// The variable, or the file and line, of each key that is not from the server's configuration.
+    origins: HashMap<&'static str, String>,
+}
 
 impl Keys {
     pub(super) fn collect(sources: &Sources<'_>, warnings: &mut Vec<String>) -> Result<Self, Error> {
         let mut keys = Self::default();
         for variable in JAVA_VARIABLES {
-            keys.add_options(variable, &(sources.variable)(variable).unwrap_or_default(), warnings);
+            for (name, value) in properties_in(&(sources.variable)(variable).unwrap_or_default()) {
+                if !sources.has_both_roles {
+                    keys.add(variable, name, value, warnings);
+                } else if let Some(key) =
+                    KEYS.into_iter().find(|key| *key == name && key.starts_with("tls.server."))
+                {
+                    warnings.push(format!(
+                        "{variable}: {key} is ignored, because only `namesrv`, `broker` and `mqproxy` read Java options; \
+                         use `--set`"
+                    ));
+                }
+            }
         }
-        match (sources.key)(FILE).or_else(|| keys.0.get(FILE).cloned()).filter(|path| !path.is_empty()) {
+        if (sources.key)(FILE).is_some() {
+            keys.origins.remove(FILE);
+        }
+        match (sources.key)(FILE).or_else(|| keys.values.get(FILE).cloned()).filter(|path| !path.is_empty()) {
             Some(path) => keys.add_file(Path::new(&path), warnings)?,
             None if !sources.has_both_roles && Path::new(DEFAULT_FILE).is_file() => {
                 keys.add_file(Path::new(DEFAULT_FILE), warnings)?;
@@ -85,9 +106,12 @@ impl Keys {
             None => {}
         }
         if (sources.key)("useTLS").is_some_and(|value| value == "true") {
-            keys.0.insert(ENABLE, "true".to_owned());
+            keys.values.insert(ENABLE, "true".to_owned());
         }
-        keys.0.extend(KEYS.into_iter().filter_map(|key| Some((key, (sources.key)(key)?))));
+        for (key, value) in KEYS.into_iter().filter_map(|key| Some((key, (sources.key)(key)?))) {
+            keys.origins.remove(key);
+            keys.values.insert(key, value);
+        }
         if keys.flag(TEST_MODE) != Some(false) {
             keys.apply_test_mode(warnings);
         }
@@ -97,7 +121,8 @@ impl Keys {
 
     pub(super) fn get(&self, key: &str) -> Option<&str> {
         // Spaces around a password are part of it.
-        let value = self.0.get(key).map(|value| if key.ends_with("Password") { value } else { value.trim() });
+        let value =
+            self.values.get(key).map(|value| if key.ends_with("Password") { value } else { value.trim() });
         value.filter(|value| !value.is_empty())
     }
 
@@ -106,9 +131,17 @@ impl Keys {
         self.get(key).map(|value| value.eq_ignore_ascii_case("true"))
     }
 
+    /// Adds a key's origin to its name; returns any other text as it is.
+    pub(super) fn with_origin(&self, key: &str) -> String {
+        self.origins.get(key).map_or_else(|| key.to_owned(), |origin| format!("{key} (from {origin})"))
+    }
+
     fn add(&mut self, origin: &str, name: &str, value: &str, warnings: &mut Vec<String>) {
         match KEYS.into_iter().find(|key| *key == name) {
-            Some(key) => drop(self.0.insert(key, value.to_owned())),
+            Some(key) => {
+                self.values.insert(key, value.to_owned());
+                self.origins.insert(key, origin.to_owned());
+            }
             None if name == GUIDE_MODE => {
                 warnings.push(format!("{origin}: {name} has no effect, as in Apache RocketMQ; use {MODE}"));
             }
@@ -120,18 +153,18 @@ impl Keys {
         }
     }
 
-    fn add_options(&mut self, variable: &str, options: &str, warnings: &mut Vec<String>) {
-        for option in options.split_whitespace() {
-            if let Some((name, value)) = unquoted(option).strip_prefix("-D").and_then(|it| it.split_once('='))
-            {
-                self.add(variable, name, unquoted(value), warnings);
-            }
-        }
-    }
-
     fn add_file(&mut self, path: &Path, warnings: &mut Vec<String>) -> Result<(), Error> {
-        let bad = |problem: String| Error::file("configuration", path, problem);
-        let bytes = pem::read(path).map_err(|cause| bad(format!("{cause}; check {FILE}")))?;
+        let key = self.with_origin(FILE);
+        let bad = |problem: String| Error::file("configuration", path, format!("{problem}; check {key}"));
+        let bytes = match pem::read(path) {
+            Err(cause) if cause.kind() == ErrorKind::NotFound => {
+                let path = path.display();
+                warnings
+                    .push(format!("{key} is ignored, as in Apache RocketMQ, because {path} does not exist"));
+                return Ok(());
+            }
+            read => read.map_err(|cause| bad(cause.to_string()))?,
+        };
         let file = properties::parse(&bytes).map_err(|cause| bad(cause.to_string()))?;
         for entry in file.effective() {
             let origin = format!("{}:{}", path.display(), entry.line);
@@ -150,7 +183,7 @@ impl Keys {
         let is_ignored =
             |key: &&str| *key != MODE && (key.starts_with("tls.server.") || key.starts_with("tls.client."));
         let ignored: Vec<&str> =
-            KEYS.into_iter().filter(is_ignored).filter(|key| self.0.remove(key).is_some()).collect();
+            KEYS.into_iter().filter(is_ignored).filter(|key| self.values.remove(key).is_some()).collect();
         if !ignored.is_empty() {
             warnings.push(format!(
                 "ignoring {}, as Apache RocketMQ does in test mode; set {TEST_MODE}=false",
@@ -179,7 +212,7 @@ impl Keys {
             }
             None => {
                 let key = key.unwrap_or_else(|| format!("{home}/conf/tls/rocketmq.key"));
-                self.0.extend([
+                self.values.extend([
                     (CERTIFICATE, certificate),
                     (KEY, key),
                     (PASSWORD, password.unwrap_or_default()),
@@ -187,6 +220,13 @@ impl Keys {
             }
         }
     }
+}
+
+/// Returns the names and values of the `-D` options.
+fn properties_in(options: &str) -> impl Iterator<Item = (&str, &str)> {
+    let properties =
+        options.split_whitespace().filter_map(|option| unquoted(option).strip_prefix("-D")?.split_once('='));
+    properties.map(|(name, value)| (name, unquoted(value)))
 }
 
 fn unquoted(text: &str) -> &str {

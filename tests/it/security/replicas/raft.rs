@@ -128,6 +128,51 @@ async fn users_reach_all_members_and_the_next_leader() {
     journals.chain([raft.join("snapshot"), raft.clone()]).for_each(|path| assert_private(&path));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(target_os = "macos", ignore = "macOS has only one loopback address")]
+async fn acknowledged_user_survives_a_kill_of_the_leader() {
+    let (Pair { dir, namesrv, hosts: [first, second] }, home) = (Pair::new().await, Home::new());
+    let third = format!("{first}0");
+    let peers = format!("n0-{first}:14921;n1-{second}:14921;n2-{third}:14921");
+    let mut members = Vec::new();
+    for (name, host) in [("n0", &first), ("n1", &second), ("n2", &third)] {
+        let words =
+            ["broker", "--json", "--user", ADMIN.1, "--name", name, "--bind", host, "-n", namesrv.namesrv()];
+        let mut command = home.called(Path::new(env!("CARGO_BIN_EXE_rmq-lite")), &words);
+        let root = dir.path().join(name).display().to_string();
+        let keys = [
+            ("enableDLegerCommitLog", "true"),
+            ("dLegerPeers", &peers),
+            ("dLegerSelfId", name),
+            ("brokerName", "broker-a"),
+            ("brokerIP1", host),
+            ("listenPort", "0"),
+            ("storePathRootDir", &root),
+        ];
+        for (key, value) in choices(dir.path(), &[], &keys).set {
+            command.args(["--set", &format!("{key}={value}")]);
+        }
+        members.push(Process::of(command));
+    }
+    let leader_of = async |members: &[Process]| {
+        let found = async {
+            for at in (0..members.len()).cycle() {
+                if call(&members[at].1, "admin", send()).await.code == response::SUCCESS {
+                    return at;
+                }
+            }
+            unreachable!("the cycle has no end")
+        };
+        tokio::time::timeout(LIMIT, found).await.expect("a member leads")
+    };
+    let killed = members.remove(leader_of(&members).await);
+    add_reader(&killed.1, "app").await;
+    drop(killed);
+    assert!(may_read(&members[leader_of(&members).await].1, "app").await);
+    drop(members);
+    namesrv.stop().await;
+}
+
 /// Also when the master never stored a message, and whichever member would have been elected.
 #[tokio::test(flavor = "multi_thread")]
 async fn plain_masters_users_reach_new_members() {

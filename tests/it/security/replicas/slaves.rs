@@ -3,6 +3,7 @@
 use tokio::net::TcpStream;
 
 use super::*;
+use crate::security::tls::kit::{self as tls, Pki};
 
 const SLAVE: [(&str, &str); 3] = [("brokerRole", "SLAVE"), ("brokerId", "1"), ("slaveReadEnable", "true")];
 const INNER: (&str, &str) =
@@ -135,6 +136,76 @@ async fn first_user_ends_an_open_replication_connection() {
     done(address(&server), send()).await;
     assert!(!rest_of(stream).await.windows(4).any(|part| part == b"body"));
     until("the slave has the message", async || pull(slave, "admin").await == response::SUCCESS).await;
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tls_without_users_gives_the_log_only_to_slaves() {
+    let (dir, pki) = (directory(), Pki::new());
+    let variables = [tls::ENFORCING, (tls::CLIENT_CA, &pki.ca)];
+    let master = start(Choices { slave: true, ..choices(dir.path(), &variables, &[]) }).await;
+    let pair = pki.client("slave");
+    let client = tls::client_tls(None, Some(&pair));
+    let has_message = async |slave: &str| {
+        tls::call(slave, Some(&client), pull_request("T", 0, 0, "*", 0)).await.unwrap().code
+            == response::SUCCESS
+    };
+    assert_eq!(tls::call(address(&master), Some(&client), send()).await.unwrap().code, response::SUCCESS);
+    let beside = master.endpoints().slave.as_deref().unwrap();
+    until("the slave has the message", async || has_message(beside).await).await;
+
+    for tls in [None, Some(tls::client_tls(None, None))] {
+        let tables =
+            tls::call(address(&master), tls.as_ref(), request(request::GET_ALL_DELAY_OFFSET, &[])).await;
+        assert!(!tables.is_ok_and(|response| response.code == response::SUCCESS));
+    }
+    assert!(follow_log(&master).await.read_u8().await.is_err());
+
+    let keys = [
+        ("tls.enable", "true"),
+        ("tls.test.mode.enable", "false"),
+        ("tls.client.certPath", &pair.certificate),
+        ("tls.client.keyPath", &pair.key),
+    ];
+    let slave = start_slave(dir.path(), &master, &keys).await;
+    until("the separate slave has the message", async || has_message(address(&slave)).await).await;
+    slave.stop().await;
+    master.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn first_user_ends_an_admission_by_tls() {
+    let dir = directory();
+    let server = start(choices(dir.path(), &[tls::ENFORCING], &SWITCHES)).await;
+    let client = tls::client_tls(None, None);
+    let done = async |request| {
+        assert_eq!(tls::call(address(&server), Some(&client), request).await.unwrap().code, 0)
+    };
+    done(request(request::GET_ALL_DELAY_OFFSET, &[])).await;
+    let mut stream = follow_log(&server).await;
+    stream.read_exact(&mut [0; 12]).await.unwrap();
+    done(create_user("admin", "Super")).await;
+    done(Credentials::new("admin", "admin-secret").sign(send())).await;
+    assert!(!rest_of(stream).await.windows(4).any(|part| part == b"body"));
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn denied_registration_is_logged_with_the_remedy() {
+    let dir = directory();
+    let server = start(choices(dir.path(), &[ADMIN], &[])).await;
+    let root = format!("storePathRootDir={}", dir.path().join("second").display());
+    let words =
+        ["broker", "--bind", "127.0.0.1", "--set", "listenPort=0", "--set", &root, "-n", server.namesrv()];
+    let home = Home::new();
+    let mut command = home.called(Path::new(env!("CARGO_BIN_EXE_rmq-lite")), &words);
+    let mut broker =
+        Process(command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap(), String::new());
+    let mut log = std::io::BufReader::new(broker.0.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let line = tokio::task::spawn_blocking(move || log.find(|line| line.contains("cannot register")));
+    let line = tokio::time::timeout(LIMIT, line).await.unwrap().unwrap().unwrap();
+    assert!(line.contains("`--user` or innerClientAuthenticationCredentials"), "{line}");
+    drop(broker);
     server.stop().await;
 }
 

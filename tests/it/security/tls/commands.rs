@@ -60,8 +60,12 @@ fn a_bad_pair_stops_the_start_before_anything_is_written() {
         old.certificate, old.key
     );
     std::fs::write(home.path("tls.properties"), keys.replace('\\', "/")).unwrap();
-    let line = "JAVA_OPT_EXT=-Dtls.config.file=tls.properties rmq-lite start --free-ports --data-dir data";
-    assert_has(&home.refuses(line), &["old.crt: it expired at 2001"]);
+    for line in [
+        "JAVA_OPT_EXT=-Dtls.config.file=tls.properties rmq-lite namesrv --port 0",
+        "rmq-lite start --free-ports --data-dir data --set tls.config.file=tls.properties",
+    ] {
+        assert_has(&home.refuses(line), &["old.crt: it expired at 2001"]);
+    }
     assert!(!home.path("data").exists());
 }
 
@@ -172,4 +176,63 @@ async fn mqproxy_ends_tls_and_presents_its_certificate_to_the_broker() {
     assert!(Grpc::connect(address).await.send(message("orders", "2", "plaintext")).await.is_err());
     let stored = its_home.says("rmq-lite tail orders");
     assert!(stored.contains("encrypted") && !stored.contains("plaintext"), "{stored}");
+}
+
+/// Starts `mqproxy` in cluster mode; returns it with its address.
+#[cfg(unix)]
+async fn start_mqproxy(home: &Home, words: &[&str]) -> (tokio::process::Child, String) {
+    use std::process::Stdio;
+
+    use tokio::io::{AsyncBufReadExt as _, BufReader};
+
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_rmq-lite"), home.path("mqproxy")).unwrap();
+    let words = [&["--bind", "127.0.0.1", "--grpc-port", "0"], words].concat();
+    let mut command = tokio::process::Command::from(home.called(&home.path("mqproxy"), &words));
+    let mut proxy = command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+    let mut first_line = String::new();
+    BufReader::new(proxy.stdout.as_mut().unwrap()).read_line(&mut first_line).await.unwrap();
+    (proxy, first_line.split(' ').next().unwrap().to_owned())
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn mqproxy_uses_tls_to_the_broker_if_its_client_does() {
+    use super::kit::{encrypted, grpc_over};
+    use crate::grpc_limits::client::{Grpc, message};
+
+    let pki = Pki::new();
+    let pair = pki.server("proxy");
+    for (mode, keys) in [("enforcing", &[][..]), ("disabled", &["--set", "tls.enable=false"])] {
+        let home = Home::new();
+        let server = home.start(&["--tls", mode]);
+        home.says("rmq-lite topic create orders");
+        let words = ["-n", server.text("namesrv"), "--tls-cert", &pair.certificate, "--tls-key", &pair.key];
+        let (_proxy, address) = start_mqproxy(&home, &[&words[..], keys].concat()).await;
+        let stream =
+            encrypted(&address, &client_tls(Some(&pki.ca), None), rmq_lite_tls::Protocol::Http2).await;
+        grpc_over(stream).await.send(message("orders", "1", "encrypted")).await.unwrap();
+        let plaintext = Grpc::connect(&address).await.send(message("orders", "2", "plaintext")).await;
+        assert_eq!(plaintext.is_ok(), mode == "disabled");
+    }
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn mqproxy_says_that_it_checks_no_requests() {
+    let home = Home::new();
+    let server = home.start(&[]);
+    let config = r#"{"authenticationEnabled": true, "authorizationEnabled": false}"#;
+    std::fs::write(home.path("rmq-proxy.json"), config).unwrap();
+    let words = ["-n", server.text("namesrv"), "-pc", "rmq-proxy.json", "--user", "app:s3cret"];
+    let (mut proxy, _) = start_mqproxy(&home, &words).await;
+    proxy.start_kill().unwrap();
+    let log = String::from_utf8(proxy.wait_with_output().await.unwrap().stderr).unwrap();
+    assert_has(&log, &["authenticationEnabled has no effect", "on the brokers", "`--user` only signs"]);
+    assert!(!log.contains("authorizationEnabled") && !log.contains("s3cret"), "{log}");
+    // The port is taken, so a proxy that accepts the flag fails too, for another reason.
+    let port = server.text("namesrv").rsplit(':').next().unwrap();
+    for flag in ["--acl acl.yml", "--trusted-proxy 127.0.0.1"] {
+        let refused = home.refuses(&format!("./mqproxy --bind 127.0.0.1 --grpc-port {port} {flag}"));
+        assert_has(&refused, &["checks no requests itself; pass it to the brokers"]);
+    }
 }

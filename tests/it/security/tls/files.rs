@@ -184,6 +184,24 @@ async fn only_a_whole_and_valid_pair_replaces_the_working_one() {
     assert_eq!(handshake(&server, &client).await, Some(next.der()));
 }
 
+#[tokio::test]
+async fn neither_a_damaged_chain_nor_a_clients_pair_replaces_the_working_one() {
+    let pki = Pki::new();
+    let (served, next, mistaken) = (pki.server("served"), pki.unrestricted("next"), pki.client("mistaken"));
+    let (server, first) = (load(pki.directory(), &served.flags()).unwrap(), served.der());
+    let serves = async |pair: &Pair, issuers: &str| {
+        std::fs::write(&served.certificate, std::fs::read_to_string(&pair.certificate).unwrap() + issuers)
+            .unwrap();
+        std::fs::copy(&pair.key, &served.key).unwrap();
+        (0..3).for_each(|_| server.reload());
+        handshake(&server, &client_tls(None, None)).await.unwrap()
+    };
+    assert_eq!(serves(&next, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n").await, first);
+    assert_has(&load(pki.directory(), &served.flags()).err().unwrap(), &["certificate 2 in it is damaged"]);
+    assert_eq!(serves(&mistaken, "").await, first);
+    assert_eq!(serves(&next, &std::fs::read_to_string(&pki.ca).unwrap()).await, next.der());
+}
+
 #[test]
 fn concurrent_creators_get_the_same_ca() {
     let (directory, barrier) = (tempfile::tempdir().unwrap(), Barrier::new(8));
@@ -229,4 +247,19 @@ async fn raft_peers_need_a_trusted_server_certificate() {
     assert!(!link(&application, &one, true).await);
     assert!(!link(&stranger, &one, true).await && !link(&one, &stranger, true).await);
     assert!(link(&stranger, &one, false).await);
+
+    // With a CA for servers, the clients' CA admits no peer.
+    let member = |pair: &Pair| {
+        let keys = [
+            ENFORCING,
+            (CLIENT_CA, &pki.ca),
+            ("tls.test.mode.enable", "false"),
+            ("tls.client.authServer", "true"),
+            ("tls.client.trustCertPath", &other.ca),
+        ];
+        load(pki.directory(), &[&pair.flags()[..], &keys].concat()).unwrap()
+    };
+    let (one, two) = (member(&other.server("one")), member(&other.server("two")));
+    assert!(link(&one, &two, true).await);
+    assert!(!link(&member(&pki.unrestricted("application")), &one, true).await);
 }

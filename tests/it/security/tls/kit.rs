@@ -81,9 +81,23 @@ impl Pki {
     }
 
     pub fn issue(&self, name: &str, usage: ExtendedKeyUsagePurpose, years: std::ops::Range<i32>) -> Pair {
+        self.issue_for(name, vec![usage], years)
+    }
+
+    /// Returns a pair without an extended key usage, which servers and clients can both present.
+    pub fn unrestricted(&self, name: &str) -> Pair {
+        self.issue_for(name, Vec::new(), 2000..4000)
+    }
+
+    fn issue_for(
+        &self,
+        name: &str,
+        usages: Vec<ExtendedKeyUsagePurpose>,
+        years: std::ops::Range<i32>,
+    ) -> Pair {
         let hosts = ["localhost", "127.0.0.1", "mq.example.com"].map(str::to_owned);
         let (mut parameters, key) = (CertificateParams::new(hosts).unwrap(), KeyPair::generate().unwrap());
-        parameters.extended_key_usages = vec![usage];
+        parameters.extended_key_usages = usages;
         parameters.not_before = rcgen::date_time_ymd(years.start, 1, 1);
         parameters.not_after = rcgen::date_time_ymd(years.end, 1, 1);
         let certificate = parameters.signed_by(&key, &self.issuer).unwrap();
@@ -116,9 +130,18 @@ pub fn assert_has(text: &str, parts: &[&str]) {
 
 /// Resolves variables, keys (`tls.…`) and the proxy's keys from one list.
 pub fn resolve(pairs: Pairs<'_>) -> Result<rmq_lite_tls::Settings, String> {
+    resolve_as(pairs, true)
+}
+
+/// The same for a broker or a NameServer alone.
+pub fn resolve_alone(pairs: Pairs<'_>) -> Result<rmq_lite_tls::Settings, String> {
+    resolve_as(pairs, false)
+}
+
+fn resolve_as(pairs: Pairs<'_>, has_both_roles: bool) -> Result<rmq_lite_tls::Settings, String> {
     let find =
         |name: &str| pairs.iter().rfind(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
-    let sources = Sources { variable: &find, key: &find, proxy_key: &find, has_both_roles: true };
+    let sources = Sources { variable: &find, key: &find, proxy_key: &find, has_both_roles };
     rmq_lite_tls::Settings::resolve(&sources).map_err(|error| error.to_string())
 }
 

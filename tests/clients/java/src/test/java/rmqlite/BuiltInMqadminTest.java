@@ -251,12 +251,22 @@ class BuiltInMqadminTest extends ClientTest {
         changes("createAcl -c DefaultCluster -s User:shop -r Topic:order*,Group:billing -a Pub,Sub -d Allow", "listAcl -b BROKER", "Topic:order*");
         changes("updateAcl -b BROKER -s User:shop -r Group:billing -a Sub -d Deny -i 10.0.0.0/8", "getAcl -c DefaultCluster -s User:shop", "10.0.0.0/8");
         String other = closing(Server.own()).broker();
-        changes("copyUser -f BROKER -t " + other, "getUser -u shop -b " + other, "secret");
+        copyUser(other);
         changes("copyAcl -f BROKER -t " + other, "listAcl -b " + other, "Group:billing");
         same("deleteAcl -b BROKER -s User:shop -r Group:billing");
         ours("deleteUser -b BROKER -u shop");
         assertFalse(apaches("listUser -b BROKER").contains("shop"));
         same("deleteUser -b BROKER -u shop");
+    }
+
+    /** Only a broker with access control returns passwords, so the user comes from one. */
+    private void copyUser(String to) throws Exception {
+        Server secured = closing(Server.own("--user", "admin:admin-secret", "--user", "shop:secret", "--web-token", "token-of-the-tests"));
+        String copy = "copyUser -u shop -f " + secured.broker() + " -t " + to;
+        String copied = ours(copy + " --user admin:admin-secret");
+        String seen = same("getUser -u shop -b " + to, UnaryOperator.identity());
+        checks.add(() -> assertTrue(seen.contains("shop"), copy + " has no effect: " + seen));
+        compare(copy, copied, normal(Mqadmin.runSigned(server, SecuredTest.as("admin"), words(copy)).output), ANY_ORDER);
     }
 
     private void servers() throws Exception {
