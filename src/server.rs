@@ -33,7 +33,7 @@ use crate::{raft, store};
 mod broker_slot;
 mod brokers;
 mod clock_advance;
-mod credentials;
+pub(crate) mod credentials;
 mod ports;
 mod seed_file;
 mod tls;

@@ -26,6 +26,8 @@ use crate::server::{Endpoints, Server};
 const SERVER_FILE: &str = "server.json";
 /// The file beside it while the server starts, with the progress of the start.
 const STARTING_FILE: &str = "starting.json";
+/// The data directory of the server of `run`, which may have no name, for the commands that it runs.
+pub(crate) const RUN_DIRECTORY_VARIABLE: &str = "RMQ_LITE_RUN_DATA_DIR";
 /// Attempts to make a directory that other servers may be removing.
 const MAKE_TRIES: usize = 10;
 /// Variables that name directories which the user has made, and keeps.
@@ -269,10 +271,14 @@ pub(crate) fn all() -> Vec<PathBuf> {
     found
 }
 
-/// Returns the running servers that have a name, and the one in `RMQ_LITE_DATA_DIR`.
+/// Returns the running servers that have a name, the one in `RMQ_LITE_DATA_DIR`, and that of an enclosing `run`.
 pub(crate) fn running() -> impl Iterator<Item = ServerFile> {
-    let unnamed = std::env::var_os("RMQ_LITE_DATA_DIR").filter(|path| !path.is_empty()).map(PathBuf::from);
-    unnamed.into_iter().chain(all()).filter_map(|directory| find(&directory).ok())
+    let unnamed = ["RMQ_LITE_DATA_DIR", RUN_DIRECTORY_VARIABLE].into_iter().filter_map(std::env::var_os);
+    unnamed
+        .filter(|path| !path.is_empty())
+        .map(PathBuf::from)
+        .chain(all())
+        .filter_map(|directory| find(&directory).ok())
 }
 
 fn find_starting(directory: &Path) -> Option<Starting> {

@@ -34,7 +34,7 @@ func lease(request string) (*Server, error) {
 		return nil, connection.Close()
 	}
 	s := &response.Server.Server
-	s.lease, s.env = connection, response.Server.Env
+	s.lease, s.env, s.ca = connection, response.Server.Env, response.Server.Env[caVariable]
 	s.Token, s.AccessKey, s.SecretKey = s.env["RMQ_LITE_WEB_TOKEN"], s.env["ROCKETMQ_ACCESS_KEY"], s.env["ROCKETMQ_SECRET_KEY"]
 	return s, nil
 }

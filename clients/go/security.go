@@ -5,13 +5,20 @@ package rmqlite
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
+	"net/http"
 	"net/url"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
+
+const caVariable = "RMQ_LITE_TLS_CA"
 
 // User is the access key and the secret key of a client.
 type User struct {
@@ -50,11 +57,41 @@ func StartSecuredServer(ctx context.Context, security Security, flags ...string)
 	if len(variables) == 0 {
 		return nil, errors.New("a secured server needs Users or an ACL file")
 	}
-	s, err := startServer(ctx, flags, variables)
-	if err == nil && len(security.Users) > 0 {
-		s.AccessKey, s.SecretKey = security.Users[0].Name, security.Users[0].Secret
+	return startServer(ctx, flags, variables)
+}
+
+// readSecurity takes the CA and the first user from the line that a server prints when it is ready. Only the server file has
+// the secret.
+func (s *Server) readSecurity(line []byte) {
+	var ready struct {
+		Env     map[string]string
+		DataDir string `json:"data_dir"`
 	}
-	return s, err
+	if json.Unmarshal(line, &ready) == nil && ready.Env["ROCKETMQ_ACCESS_KEY"] != "" {
+		if file, err := os.ReadFile(filepath.Join(ready.DataDir, "server.json")); err == nil {
+			_ = json.Unmarshal(file, &ready)
+		}
+	}
+	s.AccessKey, s.SecretKey, s.ca = ready.Env["ROCKETMQ_ACCESS_KEY"], ready.Env["ROCKETMQ_SECRET_KEY"], ready.Env[caVariable]
+}
+
+// httpClient returns a client that trusts the server's own CA, or the one in RMQ_LITE_TLS_CA.
+func (s *Server) httpClient() (*http.Client, error) {
+	path := s.ca
+	if path == "" {
+		path = os.Getenv(caVariable)
+	}
+	if path == "" || !strings.HasPrefix(s.Web, "https:") {
+		return &client, nil
+	}
+	pem, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(pem)
+	config := &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
+	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: config}}, nil
 }
 
 // CreateUser creates or replaces a Normal user with the actions in allow, such as {"Topic:orders": {"Pub"}}. The user survives

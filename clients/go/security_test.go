@@ -45,3 +45,9 @@ func TestSecuredServer(t *testing.T) {
 		t.Fatalf("%v: %s", err, output)
 	}
 }
+
+func TestSecurityFlags(t *testing.T) {
+	rmq := rmqlite.Start(t, "--user", "app:pass:s", "--tls", "enforcing")
+	equal(t, "credentials", "app:s", rmq.AccessKey+":"+rmq.SecretKey)
+	rmq.Reset()
+}

@@ -45,6 +45,8 @@ type Server struct {
 	AccessKey string
 	SecretKey string
 
+	ca string // path of the CA of a server that enforces TLS
+
 	command *exec.Cmd
 	stop    context.CancelFunc
 	log     bytes.Buffer // complete when the process has ended
@@ -115,6 +117,7 @@ func startServer(ctx context.Context, flags, variables []string) (*Server, error
 		}
 		return nil, fmt.Errorf("rmq-lite did not start: %s: %w", label, err)
 	}
+	s.readSecurity(line)
 	return s, nil
 }
 
@@ -207,7 +210,11 @@ func (s *Server) Call(ctx context.Context, method, path string, question, answer
 	} else if s.SecretKey != "" {
 		request.SetBasicAuth(s.AccessKey, s.SecretKey)
 	}
-	response, err := client.Do(request)
+	sender, err := s.httpClient()
+	if err != nil {
+		return err
+	}
+	response, err := sender.Do(request)
 	if err != nil {
 		return err
 	}

@@ -90,11 +90,10 @@ export class RmqLite {
       throw cannotRun(label, named, cause);
     });
     const ready = await Promise.race([firstLine(server.stdout), ended.then(() => '')]);
-    const env = parseEnv(ready);
-    if (env) {
+    if (parseEnv(ready)) {
       // A test process that forgets the server can end, and the server with it.
       server.unref();
-      return new RmqLite(clientVariables(env, security, variables.RMQ_LITE_WEB_TOKEN), server, ended);
+      return new RmqLite(clientVariables(JSON.parse(ready), variables.RMQ_LITE_WEB_TOKEN), server, ended);
     }
     server.stdin.destroy();
     if (ready) {
@@ -215,10 +214,12 @@ export class RmqLite {
     // Node.js writes each character of a header as one byte, unless the body is a string.
     const credentials = this.token ? Buffer.from(`Bearer ${this.token}`).toString('latin1') : basic;
     const authorization = credentials && { Authorization: credentials };
+    const ca = protocol === 'https:' && (this.env.RMQ_LITE_TLS_CA || process.env.RMQ_LITE_TLS_CA);
     // Unlike fetch, this has no time-out of its own and no pool of connections that keeps a test process alive.
     const call = (protocol === 'https:' ? https : http).request(`${origin}${pathname.replace(/\/+$/, '')}/api/v1${path}`, {
       method,
       agent: false,
+      ca: ca ? await readFile(ca) : undefined,
       headers: { 'Content-Type': 'application/json', ...authorization },
     });
     const content = typeof body === 'string' || types.isUint8Array(body) ? body : body && JSON.stringify(body, asJson);

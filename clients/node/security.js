@@ -1,5 +1,7 @@
 // Access control of a started server: its users go by environment, where other users of the machine cannot read them.
 import { randomBytes } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /** @import { Security } from './index.js' */
@@ -26,20 +28,13 @@ export function serverVariables(flags, { users = {}, acl }) {
 }
 
 /**
- * Adds what the server does not print to the variables for clients: the token, and the first user's secret.
- * @param {Record<string, string>} env
- * @param {Security} security
+ * Adds what the server does not print to the variables for clients: the token, and the first user's secret from its file.
+ * @param {{ env: Record<string, string>, data_dir: string }} ready
  * @param {string | undefined} token
  * @returns {Record<string, string>}
  */
-export function clientVariables(env, { users = {} }, token) {
-  /** @type {Record<string, string>} */
-  const all = { ...env };
-  if (token) all.RMQ_LITE_WEB_TOKEN = token;
-  const name = env.ROCKETMQ_ACCESS_KEY;
-  if (!Object.hasOwn(users, name)) return all;
-  for (const key of Object.keys(env).filter(it => it.endsWith('_ACCESS_KEY'))) {
-    all[key.replace(/_ACCESS_KEY$/, '_SECRET_KEY')] = users[name];
-  }
-  return { ...all, RMQ_LITE_USER: `${name}:pass:${users[name]}` };
+export function clientVariables({ env, data_dir }, token) {
+  const file = env.ROCKETMQ_ACCESS_KEY && join(data_dir, 'server.json');
+  const all = file && existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')).env : env;
+  return token ? { ...all, RMQ_LITE_WEB_TOKEN: token } : all;
 }

@@ -3,7 +3,7 @@
 //! The user's own credentials win. Without them, a server on this machine gets those in its server file, and no other address does.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use rmq_lite_acl::settings::{USERS_VARIABLE, parse_credentials};
@@ -28,7 +28,13 @@ fn install_with(
     directory: Option<PathBuf>,
     own: Option<Arc<ServerTls>>,
 ) -> anyhow::Result<()> {
-    let tls = sign_in.tls()?;
+    sign_in.check_tls()?;
+    access::on_unverified(|web| {
+        eprintln!(
+            "rmq-lite: sending credentials to {web} without verifying its certificate; add `--tls-ca FILE` to verify it"
+        );
+    });
+    let tls = OnceLock::new();
     let user = sign_in.user.as_ref().map(|user| (user.credentials.clone(), user.origin));
     // The server whose NameServer was used last. Only its routes can have the addresses that it advertises.
     let route_source = Mutex::new(None);
@@ -41,7 +47,13 @@ fn install_with(
             Some((listed(&server, address).or(advertised.cloned())?, server))
         });
         let Some((listed, server)) = found else {
-            let tls = own.as_ref().and_then(|own| own.client()).or_else(|| tls.clone());
+            let tls = match own.as_ref().and_then(|own| own.client()) {
+                None => tls
+                    .get_or_init(|| sign_in.tls().map_err(|cause| format!("{cause:#}")))
+                    .clone()
+                    .map_err(anyhow::Error::msg)?,
+                own => own,
+            };
             return Ok(Access { address: address.to_owned(), credentials: user.clone(), tls });
         };
         if server.endpoints.namesrv.as_ref() == Some(&listed) {

@@ -86,7 +86,7 @@ async fn on_running_server(args: &RecordArgs, target: &Target) -> anyhow::Result
         return Ok(finish(args, recording.finish().await, None, None));
     }
     eprintln!("rmq-lite: recording on the running server at {web}");
-    let status = child::run(&args.command, &env, stdout_of(args), &mut signals).await?;
+    let status = child::run(&args.command, &env, &[], stdout_of(args), &mut signals).await?;
     let gap = std::env::var_os(protocol::VARIABLE).map(|_| UNDER_RUN);
     Ok(finish(args, recording.finish().await, Some(status), gap))
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use futures_util::future::try_join_all;
+use rmq_lite_acl::recording::Lookup;
 use rmq_lite_client::access::Access;
 use rmq_lite_client::denial::unless_failed;
 use rmq_lite_client::{Cluster, http};
@@ -17,7 +18,6 @@ use crate::broker::{CONSOLE_PORT_KEY, GRPC_PORT_KEY};
 use crate::server::{self, Endpoints};
 use crate::wire::body::kv::KVTable;
 use crate::wire::code::request;
-use crate::wire::fields::NoHeader;
 
 /// Time that a broker, or a console that the user did not name, has to respond.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -122,7 +122,7 @@ async fn registered(name_servers: &str) -> anyhow::Result<Vec<RegisteredBroker>>
         for (id, address) in members.broker_addrs {
             let name = name.clone();
             requests.push(async move {
-                let response = cluster.read(&address, request::GET_BROKER_RUNTIME_INFO, &NoHeader);
+                let response = cluster.read(&address, request::GET_BROKER_RUNTIME_INFO, &Lookup);
                 let runtime = tokio::time::timeout(TIMEOUT, response).await;
                 let runtime = runtime.map_or(Ok(None), unless_failed)?.unwrap_or_default();
                 Ok(RegisteredBroker { name, id, address, runtime })

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use rmq_lite_acl::recording::Lookup;
 use rmq_lite_client::access::connect;
 use rmq_lite_client::denial::is_denial;
 
@@ -22,7 +23,6 @@ use crate::wire::body::kv::KVTable;
 use crate::wire::code::{request, response};
 use crate::wire::command::{Command, Request};
 use crate::wire::fastjson;
-use crate::wire::fields::NoHeader;
 use crate::wire::header::route::GetRouteInfoRequestHeader;
 
 /// Limit of one question.
@@ -258,7 +258,7 @@ async fn runtime_info(server: &FoundServer, clock: &Clock) -> anyhow::Result<KVT
             Err(_) if brokers.peek().is_some() || !runtime.table.is_empty() => continue,
             client => client.with_context(|| format!("the broker at {address} is down"))?,
         };
-        let answer = call(&client, Request::new(request::GET_BROKER_RUNTIME_INFO, &NoHeader)).await?;
+        let answer = call(&client, Request::new(request::GET_BROKER_RUNTIME_INFO, &Lookup)).await?;
         if answer.code != response::SUCCESS {
             bail!("the broker rejected the status request: {}", answer.remark.as_deref().unwrap_or_default());
         }

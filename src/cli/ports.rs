@@ -118,7 +118,7 @@ async fn diagnose_one(address: &str) -> Diagnosis {
         return if is_broker { wrong(Port::Broker, None) } else { Diagnosis::Unremarkable };
     }
     // The handshake may have failed, and a NameServer responds to plaintext HTTP/2 too.
-    if Access::to(address).is_ok_and(|access| access.tls.is_some()) {
+    if Access::to(address).ok().is_none_or(|access| access.tls.is_some()) {
         return Diagnosis::Unremarkable;
     }
     let web = format!("http://{address}");

@@ -19,6 +19,7 @@ use crate::runner::pool::{self, Lease, Pool};
 use crate::runner::recorder::Recorder;
 use crate::runner::small_store::SmallStore;
 use crate::runner::{github, junit, report, security, seed, stderr};
+use crate::server_file::RUN_DIRECTORY_VARIABLE;
 use crate::testing::protocol;
 use crate::web::api::{FaultRequest, read_faults};
 
@@ -62,11 +63,14 @@ async fn try_run(
         let control = Control::bind(&pool, &failures).await?;
         let mut env = pool.endpoints(&Lease::Own).env;
         env.insert(protocol::VARIABLE.to_owned(), control.address());
+        let data_dir = std::path::absolute(&running.endpoints().data_dir)?;
+        env.insert(RUN_DIRECTORY_VARIABLE.to_owned(), data_dir.to_string_lossy().into_owned());
         let over = CancellationToken::new();
         let command = async {
             let _cancels = over.clone().drop_guard();
             let stdout = recorder.map_or(Stdout::Inherited, |recorder| recorder.stdout);
-            child::run(&args.command, &env, stdout, &mut signals).await
+            child::run(&args.command, &env, &security::variables_of_outer_server(), stdout, &mut signals)
+                .await
         };
         tokio::join!(command, control.serve(&over)).0
     };

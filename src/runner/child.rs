@@ -16,15 +16,20 @@ pub(crate) enum Stdout {
     ToStderr,
 }
 
-/// Runs the command to its end, with `env` added to its environment.
+/// Runs the command to its end, with `unset` removed from its environment and then `env` added.
 pub(crate) async fn run(
     command: &[OsString],
     env: &BTreeMap<String, String>,
+    unset: &[String],
     stdout: Stdout,
     signals: &mut Signals,
 ) -> anyhow::Result<ExitStatus> {
     let (program, arguments) = command.split_first().context("no command was given")?;
-    let child = tokio::process::Command::new(os::find_program(program))
+    let mut child = tokio::process::Command::new(os::find_program(program));
+    for name in unset {
+        child.env_remove(name);
+    }
+    let child = child
         .args(arguments)
         .envs(env)
         .stdout(match stdout {

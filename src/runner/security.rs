@@ -1,4 +1,4 @@
-//! Access control under `run`: a token for the test libraries, and evidence without secrets.
+//! Access control under `run`: a token for the test libraries, no variables of another server, and evidence without secrets.
 
 use std::io;
 use std::path::Path;
@@ -6,9 +6,11 @@ use std::path::Path;
 use anyhow::Context as _;
 use rmq_lite_acl::settings::{FILE_VARIABLE, USERS_VARIABLE};
 use rmq_lite_acl::{User, user};
+use rmq_lite_tls::settings::{CA_VARIABLE, ENABLED_VARIABLE};
 
-use crate::broker::access::{read_stored, write_stored};
+use crate::broker::access::{ACL_FILE, read_stored, write_stored};
 use crate::config::{Settings, WebChanges};
+use crate::server::credentials;
 
 const TOKEN_VARIABLE: &str = "RMQ_LITE_WEB_TOKEN";
 
@@ -41,6 +43,16 @@ pub(crate) fn start_variables(settings: &Settings) -> Vec<(String, String)> {
         .collect()
 }
 
+/// Returns the names of the credentials and TLS variables that an enclosing `run` or `rmq-lite env` has set for its own server.
+/// Those that the user has set for the command are not among them.
+pub(crate) fn variables_of_outer_server() -> Vec<String> {
+    let mut names = credentials::inherited_variables();
+    if ["RMQ_LITE_BROKER", ENABLED_VARIABLE].iter().all(|name| std::env::var_os(name).is_some()) {
+        names.extend([ENABLED_VARIABLE, CA_VARIABLE].map(str::to_owned));
+    }
+    names
+}
+
 /// Invalid settings count as secured; the start reports them.
 fn is_secured(settings: &Settings) -> bool {
     settings.acl().ok().is_none_or(|acl| acl.authenticates)
@@ -58,7 +70,9 @@ pub(crate) fn remove_secrets(settings: &Settings, evidence: &Path) -> anyhow::Re
             if !users.is_empty() {
                 let users = users.values().map(|user| User { password: None, ..User::clone(user) });
                 write_stored(&root.join("config"), &user::table(users))?;
-                // A Raft member's journal has the passwords too.
+            }
+            // A Raft member's journal has the passwords too, also those of deleted users.
+            if is_secured(settings) || root.join("config").join(ACL_FILE).exists() {
                 remove_directory(&root.join(crate::raft::DIRECTORY))?;
             }
         }

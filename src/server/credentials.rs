@@ -32,6 +32,23 @@ pub(super) fn add_variables(env: &mut BTreeMap<String, String>, user: &Credentia
     }
 }
 
+/// Returns the names of the variables in this process's environment that [`add_variables`] has set for some server.
+#[cfg(feature = "cli")]
+pub(crate) fn inherited_variables() -> Vec<String> {
+    let access_keys = PREFIXES.map(|prefix| std::env::var(format!("{prefix}_ACCESS_KEY")).ok());
+    // A person sets a few of them, and a server all.
+    let Some(name) = access_keys[0].as_ref().filter(|_| access_keys.iter().all(|key| *key == access_keys[0]))
+    else {
+        return Vec::new();
+    };
+    let mut variables = BTreeMap::new();
+    add_variables(&mut variables, &Credentials::new(name, ""));
+    if !std::env::var(USER_VARIABLE).is_ok_and(|user| user.split(':').next() == Some(name)) {
+        variables.remove(USER_VARIABLE);
+    }
+    variables.into_keys().collect()
+}
+
 impl Endpoints {
     /// Returns a copy for output that may end up in a log.
     pub(crate) fn without_secrets(&self) -> Self {

@@ -128,6 +128,7 @@ const SET: &[(&[&str], &str)] = &[
         &["RMQ_LITE_RUN"],
         "Only from `run`: the address at which the test libraries request servers and report failed tests",
     ),
+    (&["RMQ_LITE_RUN_DATA_DIR"], "Only from `run`: the data directory in which commands find its server"),
 ];
 
 /// Escapes help text for a table cell, outside its code spans.

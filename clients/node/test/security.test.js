@@ -30,3 +30,10 @@ test('a secured server hands out credentials', async t => {
   const run = ['run', '--user', 'app:s', '--acl', acl, '--', process.execPath, '--input-type=module', '-e', inner];
   assert.equal(execFileSync(binary, run, { encoding: 'utf8' }), 's\n');
 });
+
+test('security flags work like the options', async t => {
+  const rmq = await RmqLite.start('--user', 'app:pass:s', '--tls', 'enforcing');
+  t.after(() => rmq.close());
+  assert.deepEqual([rmq.accessKey, rmq.secretKey, rmq.env.ROCKETMQ_PRODUCER_SECRET_KEY], ['app', 's', 's']);
+  await rmq.reset();
+});

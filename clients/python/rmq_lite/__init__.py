@@ -11,6 +11,7 @@ import http.client
 import json
 import logging
 import os
+import ssl
 import subprocess
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -126,7 +127,7 @@ class RmqLite:
         env, process = _process.start(flags, variables)
         if "RMQ_LITE_WEB_TOKEN" in variables:
             env["RMQ_LITE_WEB_TOKEN"] = variables["RMQ_LITE_WEB_TOKEN"]
-        return cls(_security.client_variables(env, users or {}), process)
+        return cls(env, process)
 
     @classmethod
     def attach(cls, web: str, *, namesrv: str = "", grpc: str = "", token: str | None = None) -> Self:
@@ -236,7 +237,11 @@ class RmqLite:
             raise RuntimeError("this server has no HTTP API: start it without --headless")
         url = _console_url(self.web)
         # Unlike urllib, this asks no proxy that the environment names.
-        connection = (http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection)(url.netloc)
+        connection = http.client.HTTPConnection(url.netloc)
+        if url.scheme == "https":
+            ca = self.env.get("RMQ_LITE_TLS_CA") or os.environ.get("RMQ_LITE_TLS_CA")
+            context = ssl.create_default_context(cafile=ca) if ca else None
+            connection = http.client.HTTPSConnection(url.netloc, context=context)
         headers = {"Content-Type": b"application/json"}
         if self.token:
             headers["Authorization"] = f"Bearer {self.token}".encode()

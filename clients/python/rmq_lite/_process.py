@@ -11,6 +11,8 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from . import _security
+
 # Most characters of unexpected output that an error shows.
 _QUOTED_MAX = 200
 
@@ -47,9 +49,9 @@ def start(flags: Sequence[str], variables: Mapping[str, str]) -> tuple[dict[str,
     with process.stdout as output:
         ready = output.readline()
     with suppress(ValueError, KeyError, TypeError):
-        env = json.loads(ready)["env"]
-        if isinstance(env, dict):
-            return env, process
+        printed = json.loads(ready)
+        if isinstance(printed["env"], dict):
+            return _security.client_variables(printed), process
     process.stdin.close()
     if ready:
         # Another program need not stop when its standard input closes.

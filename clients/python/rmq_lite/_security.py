@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import json
 import os
 import secrets
 from collections.abc import Mapping, Sequence
-
-_ACCESS, _SECRET = "_ACCESS_KEY", "_SECRET_KEY"
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
 
 
 def server_variables(
@@ -25,10 +27,9 @@ def server_variables(
     return variables
 
 
-def client_variables(env: Mapping[str, str], users: Mapping[str, str]) -> dict[str, str]:
-    """Adds the first user's secret, which the server does not print, to the variables for clients."""
-    name = env.get("ROCKETMQ" + _ACCESS, "")
-    if name not in users:
-        return dict(env)
-    keys = {key.removesuffix(_ACCESS) + _SECRET: users[name] for key in env if key.endswith(_ACCESS)}
-    return {**env, **keys, "RMQ_LITE_USER": f"{name}:pass:{users[name]}"}
+def client_variables(ready: Mapping[str, Any]) -> dict[str, str]:
+    """Returns the variables that a server printed, with its first user's secret, which only its server file has."""
+    if "ROCKETMQ_ACCESS_KEY" in ready["env"]:
+        with suppress(OSError):
+            return json.loads(Path(ready["data_dir"], "server.json").read_bytes())["env"]
+    return ready["env"]

@@ -29,3 +29,9 @@ def test_secured_server(tmp_path: Path) -> None:
 
     inner = "from rmq_lite import RmqLite; rmq = RmqLite.join_or_start(); rmq.reset(); assert rmq.secret_key == 's'"
     subprocess.run([BINARY, "run", "--user", "app:s", "--acl", acl, "--", sys.executable, "-c", inner], check=True)
+
+
+def test_security_flags() -> None:
+    with RmqLite.start("--user", "app:pass:s", "--tls", "enforcing") as rmq:
+        assert (rmq.access_key, rmq.secret_key, rmq.env["ROCKETMQ_PRODUCER_SECRET_KEY"]) == ("app", "s", "s")
+        rmq.reset()

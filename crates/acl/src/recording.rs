@@ -2,11 +2,12 @@
 //! Policies for the union let the same requests pass on both. [`RecordedNeeds`] is a recording in the HTTP API.
 
 use rmq_lite_protocol::name::RETRY_PREFIX;
+use rmq_lite_protocol::wire::DecodeError;
 use rmq_lite_protocol::wire::body::heartbeat::{ConsumeFromWhere, ConsumeType, HeartbeatData};
 use rmq_lite_protocol::wire::code::request;
 use rmq_lite_protocol::wire::command::Command;
 use rmq_lite_protocol::wire::fastjson;
-use rmq_lite_protocol::wire::fields::shown;
+use rmq_lite_protocol::wire::fields::{FieldList, Fields, Header, shown};
 use serde::{Deserialize, Serialize};
 
 use crate::acl::Acl;
@@ -23,6 +24,23 @@ const OF_BROKERS: [i32; 4] = [
     request::BROKER_HEARTBEAT,
     request::QUERY_DATA_VERSION,
 ];
+
+/// The field that marks a [`Lookup`].
+const LOOKUP_FIELD: &str = "rmqLiteLookup";
+
+/// The header with which our commands request a broker's runtime info to find a server or check that it is ready. Such a
+/// request is authorized like any other, but is not an application's, so it is not recorded.
+pub struct Lookup;
+
+impl Header for Lookup {
+    fn decode(_: &Fields) -> Result<Self, DecodeError> {
+        Ok(Self)
+    }
+
+    fn encode(&self, fields: &mut FieldList) {
+        fields.push(LOOKUP_FIELD, "true".into());
+    }
+}
 
 impl Acl {
     /// Adds the needs that `each_need` visits to the running recordings. The visit never fails, so all needs of a request
@@ -51,7 +69,9 @@ impl Acl {
         command: &Command,
         context: &Context<'_>,
     ) {
-        if OF_BROKERS.contains(&command.code) {
+        let is_lookup =
+            command.code == request::GET_BROKER_RUNTIME_INFO && command.fields.get(LOOKUP_FIELD).is_some();
+        if is_lookup || OF_BROKERS.contains(&command.code) {
             return;
         }
         self.record(identity, &mut |visit| {

@@ -3,7 +3,7 @@
 //! A command [`install`]s them once, and every [`Cluster`](crate::Cluster) and [`http`](crate::http) request uses them. Servers
 //! and lessons install nothing, so their requests are unsigned and unencrypted whatever the environment says.
 
-use std::sync::OnceLock;
+use std::sync::{Once, OnceLock};
 
 use rmq_lite_protocol::signature::Credentials;
 use rmq_lite_remoting::client::{Client, ClientOptions};
@@ -35,10 +35,23 @@ pub struct Access {
 pub type Resolver = Box<dyn Fn(&str) -> anyhow::Result<Access> + Send + Sync>;
 
 static RESOLVER: OnceLock<Resolver> = OnceLock::new();
+static ON_UNVERIFIED: OnceLock<fn(&str)> = OnceLock::new();
 
 /// Sets the resolver of this process. Only the first call counts.
 pub fn install(resolver: Resolver) {
     let _ = RESOLVER.set(resolver);
+}
+
+/// Sets the function that gets the URL of the first console to which credentials go over TLS without a CA.
+pub fn on_unverified(warn: fn(&str)) {
+    let _ = ON_UNVERIFIED.set(warn);
+}
+
+pub(crate) fn report_unverified(web: &str) {
+    static REPORTED: Once = Once::new();
+    if let Some(warn) = ON_UNVERIFIED.get() {
+        REPORTED.call_once(|| warn(web));
+    }
 }
 
 /// Opens a remoting connection that signs its requests.

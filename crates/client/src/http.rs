@@ -16,6 +16,7 @@ use hyper::client::conn::http1;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use rmq_lite_protocol::signature::Credentials;
 use rmq_lite_system::lifecycle::Lifecycle;
 use rmq_lite_tls::{ClientSettings, ClientTls, Protocol};
 use serde::de::DeserializeOwned;
@@ -23,12 +24,14 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
-use crate::access::{Access, Origin};
+use crate::access::{self, Access, Origin};
 
 /// Limit of one request. A long clock advance responds only after everything due has happened.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Largest response that is read at once.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
+/// The code of the problem with which a server asks for credentials.
+const SIGN_IN_REQUIRED: &str = "sign-in-required";
 
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
@@ -124,28 +127,56 @@ async fn exchange<T: DeserializeOwned>(web: &str, path: &str, call: Call) -> Res
 async fn send(web: &str, path: &str, call: Call) -> Result<(Lifecycle, Incoming), Error> {
     let (scheme, address) =
         web.trim_end_matches('/').split_once("://").unwrap_or(("http", web.trim_end_matches('/')));
-    let access = match &call {
+    let mut access = match &call {
         Call::PostWith(_, access) => Access::clone(access),
         _ => Access::to(address).map_err(|cause| Error::Transport(cause.into()))?,
     };
-    let stream = connect(web, &access, scheme == "https").await?;
+    if access.tls.is_none() && scheme == "https" {
+        access.tls = Some(ClientTls::new(&ClientSettings::default()).map_err(transport)?);
+    }
+    let token = std::env::var("RMQ_LITE_WEB_TOKEN").ok().map(|token| format!("Bearer {token}"));
+    let (first, on_demand) = match &access.credentials {
+        _ if matches!(call, Call::Probe) => (None, None),
+        None => (token, None),
+        // These may be an application's keys for another cluster, so the token wins, and only a server that asks gets them.
+        Some((_, Origin::Environment)) if token.is_some() => (token, None),
+        Some((user, Origin::Environment)) => (None, Some(basic(user))),
+        Some((user, _)) => (Some(basic(user)), None),
+    };
+    let (method, body) = match call {
+        Call::Get | Call::Probe => (Method::GET, Bytes::new()),
+        Call::Post(body) | Call::PostWith(body, _) => (Method::POST, body.into()),
+    };
+    let request = |authorization: Option<String>| {
+        let request = Request::builder().method(&method).uri(path).header(HOST, address);
+        let mut request = request.header(CONTENT_TYPE, "application/json");
+        if let Some(authorization) = authorization {
+            request = request.header(AUTHORIZATION, authorization);
+        }
+        request.body(Full::new(body.clone())).map_err(transport)
+    };
+    match send_once(web, &access, request(first)?).await {
+        Err(Error::Rejected { code, .. }) if code == SIGN_IN_REQUIRED && on_demand.is_some() => {}
+        result => return result,
+    }
+    send_once(web, &access, request(on_demand)?).await
+}
+
+async fn send_once(
+    web: &str,
+    access: &Access,
+    request: Request<Full<Bytes>>,
+) -> Result<(Lifecycle, Incoming), Error> {
+    let stream = connect(web, access).await?;
+    if request.headers().contains_key(AUTHORIZATION) && access.tls.as_ref().is_some_and(ClientTls::lacks_ca) {
+        access::report_unverified(web);
+    }
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(transport)?;
     let life = Lifecycle::new();
     life.spawn_until_cancelled("http", async move {
         // The request fails with the same error.
         let _ = connection.await;
     });
-    let authorization = authorization(&access).filter(|_| !matches!(call, Call::Probe));
-    let (method, body) = match call {
-        Call::Get | Call::Probe => (Method::GET, Vec::new()),
-        Call::Post(body) | Call::PostWith(body, _) => (Method::POST, body),
-    };
-    let request = Request::builder().method(method).uri(path).header(HOST, address);
-    let mut request = request.header(CONTENT_TYPE, "application/json");
-    if let Some(authorization) = authorization {
-        request = request.header(AUTHORIZATION, authorization);
-    }
-    let request = request.body(Full::new(Bytes::from(body))).map_err(transport)?;
     let response = sender.send_request(request).await.map_err(|cause| {
         let io = std::error::Error::source(&cause).and_then(|source| source.downcast_ref());
         io.and_then(rmq_lite_tls::explain)
@@ -157,14 +188,10 @@ async fn send(web: &str, path: &str, call: Call) -> Result<(Lifecycle, Incoming)
     Ok((life, response.into_body()))
 }
 
-async fn connect(web: &str, access: &Access, is_https: bool) -> Result<Box<dyn Stream>, Error> {
+async fn connect(web: &str, access: &Access) -> Result<Box<dyn Stream>, Error> {
     let stream = TcpStream::connect(&access.address).await;
     let stream = stream.map_err(|source| Error::Connect { web: web.to_owned(), source })?;
-    let tls = match &access.tls {
-        Some(tls) => tls.clone(),
-        None if is_https => ClientTls::new(&ClientSettings::default()).map_err(transport)?,
-        None => return Ok(Box::new(stream)),
-    };
+    let Some(tls) = &access.tls else { return Ok(Box::new(stream)) };
     match tls.connect(&access.address, stream, Protocol::Http1).await {
         Ok(stream) => Ok(Box::new(stream)),
         Err(cause) => {
@@ -173,16 +200,8 @@ async fn connect(web: &str, access: &Access, is_https: bool) -> Result<Box<dyn S
     }
 }
 
-/// Returns the `Authorization` header. Credentials in the environment may be meant for an application, so the token wins over them.
-fn authorization(access: &Access) -> Option<String> {
-    match (&access.credentials, std::env::var("RMQ_LITE_WEB_TOKEN")) {
-        (None | Some((_, Origin::Environment)), Ok(token)) => Some(format!("Bearer {token}")),
-        (Some((user, _)), _) => Some(format!(
-            "Basic {}",
-            STANDARD.encode(format!("{}:{}", user.access_key, user.secret_key.expose()))
-        )),
-        (None, Err(_)) => None,
-    }
+fn basic(user: &Credentials) -> String {
+    format!("Basic {}", STANDARD.encode(format!("{}:{}", user.access_key, user.secret_key.expose())))
 }
 
 async fn rejection(web: &str, response: Response<Incoming>) -> Error {

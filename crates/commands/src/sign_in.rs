@@ -71,7 +71,11 @@ impl SignIn {
     pub fn with_apache_settings(mut self) -> anyhow::Result<Self> {
         if let (None, Some(home)) = (&self.user, variable("ROCKETMQ_HOME")) {
             let path = Path::new(&home).join("conf").join("tools.yml");
-            let credentials = tools_file(&path).with_context(|| format!("cannot use {}", path.display()))?;
+            let credentials = tools_file(&path).unwrap_or_else(|cause| {
+                // Apache's tools go on unsigned too.
+                eprintln!("rmq-lite: ignoring {}: {cause:#}", path.display());
+                None
+            });
             let source = path.display().to_string();
             self.user =
                 credentials.map(|credentials| GivenUser { credentials, origin: Origin::Environment, source });
@@ -90,7 +94,26 @@ impl SignIn {
 
     /// Returns the TLS client for a server elsewhere.
     pub fn tls(&self) -> anyhow::Result<Option<ClientTls>> {
-        Ok(self.tls.as_ref().map(ClientTls::new).transpose()?)
+        let Some(settings) = &self.tls else { return Ok(None) };
+        ClientTls::new(settings).map(Some).map_err(|cause| {
+            let is_about = |path: &str| {
+                settings.ca.as_deref() == Some(Path::new(path)) && cause.to_string().contains(path)
+            };
+            if variable(CA_VARIABLE).is_some_and(|path| is_about(&path)) {
+                anyhow!("{cause}; correct or unset {CA_VARIABLE}")
+            } else {
+                cause.into()
+            }
+        })
+    }
+
+    /// Fails if files that were given for this command are unusable. Those of variables alone may be left over from another
+    /// server, and are loaded only when a connection needs them.
+    pub fn check_tls(&self) -> anyhow::Result<()> {
+        if self.insists_on_tls && self.has_own_certificates {
+            self.tls()?;
+        }
+        Ok(())
     }
 
     /// Returns the TLS client for the server on this machine that has this data directory.

@@ -92,6 +92,11 @@ impl ClientTls {
         Ok(Self { trust: None, identity, checks_host: false })
     }
 
+    /// Says whether the client trusts any certificate of a host that a person chose.
+    pub fn lacks_ca(&self) -> bool {
+        self.checks_host && self.trust.is_none()
+    }
+
     /// Performs the handshake on a stream that is connected to `address`, a `host:port`.
     pub async fn connect(
         &self,

@@ -241,6 +241,18 @@ fn a_recording_without_a_command_ends_with_ctrl_c() {
     );
 }
 
+#[test]
+fn a_recording_has_no_lookups_of_our_commands() {
+    let (its_home, home) = (Home::new(), Home::new());
+    let server = its_home.start(&["--log", "off"]);
+    let record = format!("rmq-lite acl record --format yaml --web {} --", server.text("web"));
+    let script =
+        "rmq-lite ready && rmq-lite status && rmq-lite clock && rmq-lite send orders x --user shop:s";
+    let file = home.says(&format!("{record} {record} sh -c '{script}'"));
+    let users = "\nusers:\n  - name: shop\n    policies:\n      - {resource: Topic:orders, actions: [Pub]}\n";
+    assert!(file.ends_with(users), "{file}");
+}
+
 /// Starts a recording; returns the status and the connection that keeps it running.
 async fn start_recording(rig: &Rig, id: &str) -> (u16, tokio::io::BufReader<tokio::net::TcpStream>) {
     use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _};
@@ -394,6 +406,19 @@ fn every_server_of_a_secured_run_is_secured() {
         ),
         (0, String::new(), String::new())
     );
+}
+
+#[test]
+fn evidence_has_no_password_of_a_deleted_user() {
+    let home = Home::new();
+    let script = "rmq-lite mqadmin createUser -c DefaultCluster -u eve -p eve-secret && \
+                  rmq-lite mqadmin deleteUser -c DefaultCluster -u eve && exit 7";
+    for flags in ["--user admin:a", ""] {
+        let (code, _, messages) =
+            outcome(&home, &format!("rmq-lite run {flags} --raft 3 --keep-on-fail kept -- sh -c '{script}'"));
+        assert_eq!(code, 7, "{messages}");
+        assert_no_secret(&home.path("kept"));
+    }
 }
 
 #[test]

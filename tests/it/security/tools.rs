@@ -123,6 +123,77 @@ fn local_credentials_go_to_no_other_address() {
 }
 
 #[test]
+fn keys_in_the_environment_go_only_to_a_console_that_asks() {
+    let (its_home, home) = (Home::new(), Home::new());
+    let keys = "ROCKETMQ_ACCESS_KEY=root ROCKETMQ_SECRET_KEY=root-secret";
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut command = home.shell(&format!("{keys} rmq-lite clock --web {}", listener.local_addr().unwrap()));
+    let mut child = command.stderr(Stdio::null()).spawn().unwrap();
+    let lines = BufReader::new(listener.accept().unwrap().0).lines().map(Result::unwrap);
+    let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+    assert!(!head.concat().to_lowercase().contains("authorization"), "{head:?}");
+    child.wait().unwrap();
+
+    let server = start(&its_home, &[]);
+    let web = format!("--web {}", server.text("web"));
+    home.says(&format!("export {keys}; rmq-lite clock {web} && rmq-lite clock advance 1s {web}"));
+    assert_eq!(its_home.says("rmq-lite doctor"), "no problems found\n");
+}
+
+#[test]
+fn a_password_for_an_unverified_console_gets_one_warning() {
+    let (its_home, home) = (Home::new(), Home::new());
+    let server = start(&its_home, &["--tls", "enforcing"]);
+    let ca = format!("--tls-ca '{}'", server.said["env"]["RMQ_LITE_TLS_CA"].as_str().unwrap());
+    let warnings = |home: &Home, flags: &str| {
+        let line = format!("rmq-lite clock advance 1s --web {} {ADMIN} {flags} 2>&1", server.text("web"));
+        home.says(&line).matches("without verifying its certificate").count()
+    };
+    assert_eq!([warnings(&home, ""), warnings(&home, &ca), warnings(&its_home, "")], [1, 0, 0]);
+}
+
+#[test]
+fn a_stale_ca_variable_matters_only_for_a_server_elsewhere() {
+    let home = Home::new();
+    let server = home.start(&[]);
+    let stale = "RMQ_LITE_TLS=true RMQ_LITE_TLS_CA=gone.crt rmq-lite";
+    home.says(&format!("{stale} send orders x && {stale} clock && {stale} topic list --tls"));
+    for (command, flag, address) in [("topic list", "-n", "namesrv"), ("clock", "--web", "web")] {
+        let error = Home::new().refuses(&format!("{stale} {command} {flag} {}", server.text(address)));
+        assert_has(&error, &["gone.crt", "unset RMQ_LITE_TLS_CA"]);
+    }
+    assert_has(&home.refuses("rmq-lite topic list --tls-ca gone.crt"), &["gone.crt"]);
+}
+
+#[test]
+fn commands_find_the_server_of_run_beside_the_default_one() {
+    let home = Home::new();
+    let default = start(&home, &[]);
+    home.says("rmq-lite run --acl acl.yml -- rmq-lite send orders x");
+    home.says("rmq-lite tls ca > default.crt");
+    let script = "rmq-lite send orders x && rmq-lite status && test \"$(rmq-lite tls ca)\" = \"$(cat \"$RMQ_LITE_TLS_CA\")\"";
+    let status =
+        home.says(&format!("rmq-lite run --tls enforcing --tls-client-ca default.crt -- sh -c '{script}'"));
+    assert!(status.contains("https://") && !status.contains(default.text("namesrv")), "{status}");
+}
+
+#[test]
+fn run_drops_the_variables_of_an_outer_server() {
+    let home = Home::new();
+    let outer = "rmq-lite run --user app:app-secret --tls enforcing --";
+    let env = home.says(&format!("{outer} rmq-lite run -- sh -c 'rmq-lite send orders x && env'"));
+    assert!(
+        ["RMQ_LITE_TLS", "RMQ_LITE_USER", "_ACCESS_KEY", "app-secret"].iter().all(|it| !env.contains(it)),
+        "{env}"
+    );
+    assert_has(&home.says(&format!("{outer} rmq-lite run --user b:c -- env")), &["RMQ_LITE_USER=b:c"]);
+    // These are meant for the command.
+    let own =
+        ["RMQ_LITE_USER=a:b", "ROCKETMQ_ACCESS_KEY=a", "ROCKETMQ_SECRET_KEY=b", "RMQ_LITE_TLS_CA=ca.crt"];
+    assert_has(&home.says(&format!("{} rmq-lite run -- env", own.join(" "))), &own);
+}
+
+#[test]
 fn a_server_elsewhere_needs_credentials() {
     let (its_home, home) = (Home::new(), Home::new());
     let server = start(&its_home, &[]);
@@ -294,6 +365,10 @@ fn mqadmin_reads_tools_yml() {
         let error = its_home.refuses(&with(broken));
         assert!(error.contains("tools.yml: ") && !error.contains("hunter2"), "{error}");
     }
+    // A server without access control needs none of it.
+    let _open = its_home.start(&[]);
+    with("accessKey: x\n");
+    assert_has(&its_home.says("ROCKETMQ_HOME=. rmq-lite mqadmin topicList 2>&1"), &["ignoring ", "TBW102"]);
 }
 
 #[test]

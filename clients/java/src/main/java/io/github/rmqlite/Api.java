@@ -11,16 +11,26 @@ import com.google.gson.JsonObject;
 import com.google.gson.JsonParser;
 import com.google.gson.JsonPrimitive;
 import com.google.gson.JsonSerializer;
+import java.io.FileInputStream;
 import java.io.IOException;
+import java.io.InputStream;
 import java.io.OutputStream;
 import java.io.UncheckedIOException;
 import java.net.HttpURLConnection;
 import java.net.Proxy;
 import java.net.URI;
 import java.net.URLEncoder;
+import java.security.GeneralSecurityException;
+import java.security.KeyStore;
+import java.security.cert.Certificate;
+import java.security.cert.CertificateFactory;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Scanner;
+import javax.net.ssl.HttpsURLConnection;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.SSLSocketFactory;
+import javax.net.ssl.TrustManagerFactory;
 
 /** The HTTP interface of one server. A refusal becomes an {@link AssertionError} with its reason and its evidence. */
 final class Api {
@@ -35,11 +45,30 @@ final class Api {
 
     private final String url;
     private final String authorization;
+    private final String ca;
 
-    /** {@code authorization} is the value of that header, or null. */
-    Api(String console, String authorization) {
+    /** {@code authorization} is the value of that header, and {@code ca} the path of the CA to trust; both may be null. */
+    Api(String console, String authorization, String ca) {
         url = console + "/api/v1/";
         this.authorization = authorization;
+        this.ca = ca;
+    }
+
+    private SSLSocketFactory trustingCa() throws IOException {
+        try (InputStream file = new FileInputStream(ca)) {
+            KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
+            store.load(null);
+            for (Certificate certificate : CertificateFactory.getInstance("X.509").generateCertificates(file)) {
+                store.setCertificateEntry("ca" + store.size(), certificate);
+            }
+            TrustManagerFactory trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+            trust.init(store);
+            SSLContext context = SSLContext.getInstance("TLS");
+            context.init(null, trust.getTrustManagers(), null);
+            return context.getSocketFactory();
+        } catch (GeneralSecurityException cause) {
+            throw new IOException("cannot use the CA in " + ca, cause);
+        }
     }
 
     /** Asks and returns the answer, which is JSON; so is {@code body}, or null where there is none. */
@@ -51,6 +80,9 @@ final class Api {
     String text(String method, String path, Object body) {
         try {
             HttpURLConnection connection = (HttpURLConnection) URI.create(url + path).toURL().openConnection(Proxy.NO_PROXY);
+            if (connection instanceof HttpsURLConnection && ca != null && !ca.isEmpty()) {
+                ((HttpsURLConnection) connection).setSSLSocketFactory(trustingCa());
+            }
             connection.setRequestMethod(method);
             connection.setRequestProperty("Content-Type", "application/json");
             if (authorization != null) {

@@ -3,7 +3,10 @@ package io.github.rmqlite;
 import com.google.gson.JsonParseException;
 import java.io.File;
 import java.io.IOException;
+import java.io.Reader;
 import java.io.UncheckedIOException;
+import java.nio.file.Files;
+import java.nio.file.Paths;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -44,7 +47,7 @@ final class Launcher implements AutoCloseable {
             throw new IllegalStateException("cannot run " + executable + ": add rmq-lite to your PATH, or set"
                 + " RMQ_LITE_BIN to the executable", cause);
         }
-        env = security.clientVariables(ready(new Scanner(process.getInputStream(), "UTF-8"), label), variables);
+        env = Security.clientVariables(ready(new Scanner(process.getInputStream(), "UTF-8"), label), variables);
     }
 
     /** Waits for the line of JSON that tells where the server listens. What it prints later goes to standard error. */
@@ -80,7 +83,7 @@ final class Launcher implements AutoCloseable {
     /** Returns the variables in the line that a server prints when it is ready, or null for any other text. */
     private static Map<String, String> parseEnv(String line) {
         try {
-            return Api.GSON.fromJson(line, Ready.class).env;
+            return Api.GSON.fromJson(line, Ready.class).envWithSecret();
         } catch (JsonParseException notReady) {
             return null;
         }
@@ -100,5 +103,18 @@ final class Launcher implements AutoCloseable {
 
     private static final class Ready {
         Map<String, String> env;
+        String dataDir;
+
+        /** Only the server file has the first user's secret. */
+        Map<String, String> envWithSecret() {
+            if (env == null || !env.containsKey("ROCKETMQ_ACCESS_KEY")) {
+                return env;
+            }
+            try (Reader file = Files.newBufferedReader(Paths.get(dataDir, "server.json"))) {
+                return Api.GSON.fromJson(file, Ready.class).env;
+            } catch (IOException elsewhere) {
+                return env;
+            }
+        }
     }
 }

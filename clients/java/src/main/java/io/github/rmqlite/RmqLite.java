@@ -27,6 +27,7 @@ public final class RmqLite implements AutoCloseable {
     private static final List<String> VARIABLES = Arrays.asList("NAMESRV_ADDR", "ROCKETMQ_NAMESRV_ADDR",
         "ROCKETMQ_NAME_SERVER", "SPRING_CLOUD_STREAM_ROCKETMQ_BINDER_NAME_SERVER", "ROCKETMQ_ENDPOINTS",
         "ROCKETMQ_PRODUCER_ENDPOINTS", "ROCKETMQ_PUSH_CONSUMER_ENDPOINTS", "RMQ_LITE_WEB", "RMQ_LITE_BROKER");
+    private static final String CA = "RMQ_LITE_TLS_CA";
     /** The variables with the first user of a secured server. */
     private static final String CREDENTIALS = "RMQ_LITE_USER|(ROCKETMQ|SPRING_CLOUD_STREAM_ROCKETMQ)\\w*_(ACCESS|SECRET)_KEY";
     private static RmqLite shared;
@@ -48,11 +49,11 @@ public final class RmqLite implements AutoCloseable {
                 + " `rmq-lite run -- COMMAND`, and without --headless");
         }
         this.env = new TreeMap<>(env);
-        this.env.keySet().removeIf(name -> !VARIABLES.contains(name) && !name.matches(CREDENTIALS));
+        this.env.keySet().removeIf(name -> !VARIABLES.contains(name) && !name.matches(CREDENTIALS) && !name.equals(CA));
         this.stop = stop;
         this.timeout = timeout;
         this.token = token;
-        api = new Api(consoleUrl().replaceAll("/+$", ""), authorization());
+        api = new Api(consoleUrl().replaceAll("/+$", ""), authorization(), env.getOrDefault(CA, System.getenv(CA)));
     }
 
     private String authorization() {
@@ -188,7 +189,7 @@ public final class RmqLite implements AutoCloseable {
     /** The same server; requests sign in as this user instead of carrying a token. */
     public RmqLite withUser(String name, String secret) {
         Map<String, String> variables = new TreeMap<>(env);
-        variables.keySet().retainAll(VARIABLES);
+        variables.keySet().removeIf(key -> key.matches(CREDENTIALS));
         variables.put("ROCKETMQ_ACCESS_KEY", name);
         variables.put("ROCKETMQ_SECRET_KEY", secret);
         return new RmqLite(variables, stop, timeout, null);

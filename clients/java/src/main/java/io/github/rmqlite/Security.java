@@ -63,16 +63,10 @@ public final class Security {
         return variables;
     }
 
-    /** Adds what the server does not print to the variables for clients: the token, and the first user's secret. */
-    Map<String, String> clientVariables(Map<String, String> printed, Map<String, String> ofServer) {
+    /** Adds the token, which the server does not print, to the variables for clients. */
+    static Map<String, String> clientVariables(Map<String, String> printed, Map<String, String> ofServer) {
         Map<String, String> env = new TreeMap<>(printed);
         env.compute(TOKEN, (key, absent) -> ofServer.get(TOKEN));
-        String name = printed.get("ROCKETMQ_ACCESS_KEY");
-        if (users.containsKey(name)) {
-            env.put("RMQ_LITE_USER", credentials(name));
-            printed.keySet().stream().filter(key -> key.endsWith("_ACCESS_KEY"))
-                .forEach(key -> env.put(key.replace("_ACCESS_KEY", "_SECRET_KEY"), users.get(name)));
-        }
         return env;
     }
 

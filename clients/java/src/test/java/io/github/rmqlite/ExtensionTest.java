@@ -50,7 +50,7 @@ class ExtensionTest {
             @Test
             void flagsReachItsOwnServer(RmqLite rmq) {
                 assertNotEquals(injected.nameServer(), rmq.nameServer());
-                assertTrue(new Api(rmq.consoleUrl(), null).text("GET", "cluster", null).contains("\"nested\""));
+                assertTrue(new Api(rmq.consoleUrl(), null, null).text("GET", "cluster", null).contains("\"nested\""));
                 hasOneMessageOfItsOwn(rmq);
             }
         }

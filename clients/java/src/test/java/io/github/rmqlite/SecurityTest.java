@@ -21,4 +21,12 @@ class SecurityTest {
         assertTrue(assertThrows(AssertionError.class, () -> auditor.send(message("orders", "x"))).getMessage().contains("Topic:orders"));
         assertThrows(AssertionError.class, () -> rmq.withUser("auditor", "old").reset());
     }
+
+    @Test
+    void takesSecurityFlags() {
+        try (RmqLite rmq = RmqLite.start("--user", "app:pass:s", "--tls", "enforcing")) {
+            assertEquals("s", rmq.secretKey());
+            rmq.withUser("app", "s").reset();
+        }
+    }
 }
