@@ -45,7 +45,9 @@ const READ: &[(&[&str], &str)] = &[
     (&["RMQ_LITE_WEB_TOKEN"], "The token that commands send to the HTTP API"),
     (
         &["RMQ_LITE_USER", "ROCKETMQ_ACCESS_KEY", "ROCKETMQ_SECRET_KEY"],
-        "The [credentials](../security.md#commands-and-tests) of commands, unless `--user` is given",
+        "The [credentials](../security.md#commands-and-tests) of commands, unless `--user` is given. `run` and `env` set them for \
+         the first `--user`, and set the two keys for Spring with the prefixes `ROCKETMQ_PRODUCER`, `ROCKETMQ_CONSUMER`, \
+         `ROCKETMQ_PULL_CONSUMER`, `ROCKETMQ_PUSH_CONSUMER`, `ROCKETMQ_SIMPLE_CONSUMER` and `SPRING_CLOUD_STREAM_ROCKETMQ_BINDER`",
     ),
     (
         &[
@@ -55,7 +57,8 @@ const READ: &[(&[&str], &str)] = &[
             "RMQ_LITE_TLS_CLIENT_KEY",
             "RMQ_LITE_TLS_CLIENT_KEY_PASSWORD",
         ],
-        "A command's `--tls`, `--tls-ca`, `--tls-cert` and `--tls-key`, and the password of that key",
+        "A command's `--tls`, `--tls-ca`, `--tls-cert` and `--tls-key`, and the password of that key. `run` and `env` set the first two \
+         under `--tls enforcing`",
     ),
     (&["ROCKETMQ_HOME"], "The directory with `conf/plain_acl.yml`, `conf/tools.yml` and `conf/tls`"),
     (
@@ -102,16 +105,6 @@ const READ: &[(&[&str], &str)] = &[
 
 /// Variables that `env` prints and that `run` sets.
 const SET: &[(&[&str], &str)] = &[
-    (
-        &["RMQ_LITE_USER", "ROCKETMQ_ACCESS_KEY", "ROCKETMQ_SECRET_KEY"],
-        "The credentials of the first `--user`. For Spring, the two keys are also set with the prefixes `ROCKETMQ_PRODUCER`, \
-         `ROCKETMQ_CONSUMER`, `ROCKETMQ_PULL_CONSUMER`, `ROCKETMQ_PUSH_CONSUMER`, `ROCKETMQ_SIMPLE_CONSUMER` and \
-         `SPRING_CLOUD_STREAM_ROCKETMQ_BINDER`",
-    ),
-    (
-        &["RMQ_LITE_TLS", "RMQ_LITE_TLS_CA"],
-        "Under `--tls enforcing`: `true`, and the path of the generated CA",
-    ),
     (&["NAMESRV_ADDR", "ROCKETMQ_NAMESRV_ADDR"], "The NameServer address, for remoting clients"),
     (
         &["ROCKETMQ_NAME_SERVER", "SPRING_CLOUD_STREAM_ROCKETMQ_BINDER_NAME_SERVER"],
