@@ -179,7 +179,7 @@ async fn first_user_ends_an_admission_by_tls() {
     let server = start(choices(dir.path(), &[tls::ENFORCING], &SWITCHES)).await;
     let client = tls::client_tls(None, None);
     let done = async |request| {
-        assert_eq!(tls::call(address(&server), Some(&client), request).await.unwrap().code, 0)
+        assert_eq!(tls::call(address(&server), Some(&client), request).await.unwrap().code, 0);
     };
     done(request(request::GET_ALL_DELAY_OFFSET, &[])).await;
     let mut stream = follow_log(&server).await;
