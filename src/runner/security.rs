@@ -9,6 +9,7 @@ use rmq_lite_acl::{User, user};
 use rmq_lite_tls::settings::{CA_VARIABLE, ENABLED_VARIABLE};
 
 use crate::broker::access::{ACL_FILE, read_stored, write_stored};
+use crate::config::keys::BrokerKeys;
 use crate::config::{Settings, WebChanges};
 use crate::server::credentials;
 
@@ -65,14 +66,18 @@ pub(crate) fn remove_secrets(settings: &Settings, evidence: &Path) -> anyhow::Re
     let is_inside = |path: &Path| std::path::absolute(path).is_ok_and(|path| path.starts_with(&evidence));
     let remove = || {
         let brokers = settings.further_brokers().map(|further| &further.keys).chain([&settings.broker]);
-        for root in brokers.map(crate::config::keys::BrokerKeys::store_root).filter(|root| is_inside(root)) {
+        let roots: Vec<_> = brokers.map(BrokerKeys::store_root).filter(|root| is_inside(root)).collect();
+        // A follower may never have saved a user that its journal has.
+        let had_users =
+            is_secured(settings) || roots.iter().any(|root| root.join("config").join(ACL_FILE).exists());
+        for root in roots {
             let users = read_stored(&root.join("config"))?;
             if !users.is_empty() {
                 let users = users.values().map(|user| User { password: None, ..User::clone(user) });
                 write_stored(&root.join("config"), &user::table(users))?;
             }
             // A Raft member's journal has the passwords too, also those of deleted users.
-            if is_secured(settings) || root.join("config").join(ACL_FILE).exists() {
+            if had_users {
                 remove_directory(&root.join(crate::raft::DIRECTORY))?;
             }
         }

@@ -105,6 +105,16 @@ async fn run(name: &str, examples: &[String]) {
     let further: &[&str] = match name {
         "replication" | "bench" => &["--slave"],
         "raft" => &["--raft", "3"],
+        "mqadmin" => &[
+            "--seed",
+            "seed",
+            "--user",
+            "root:secret",
+            "--set",
+            "authenticationWhitelist=34",
+            "--set",
+            "authorizationWhitelist=34",
+        ],
         _ => &["--seed", "seed"],
     };
     let server = home.start(&[&["--set", "brokerName=broker-a", "--log", "off"], further].concat());

@@ -545,10 +545,12 @@ class MqadminTest extends ClientTest {
                 known += Files.readString(source);
             }
         }
+        // The commands for users and policies are compared with Apache's there, each as the first word of a string.
+        String compared = Files.readString(here.resolve("../../handover/security/Commands.java"));
         List<String> unknown = new ArrayList<>();
         for (var subCommand : Mqadmin.subCommands()) {
             String command = subCommand.commandName();
-            if (!known.contains("\"" + command + "\"") && !known.contains("`" + command + "`")) {
+            if (!known.contains("\"" + command + "\"") && !known.contains("`" + command + "`") && !compared.contains("\"" + command + " ")) {
                 unknown.add(command);
             }
         }
