@@ -218,7 +218,10 @@ class TransactionTest extends ClientTest {
             return LocalTransactionState.COMMIT_MESSAGE;
         }, message -> LocalTransactionState.COMMIT_MESSAGE);
         TransactionMQProducer producer = producer(server, group, ledger);
-        send(producer, message(topic, "before"));
+        var queue = send(producer, message(topic, "before")).getMessageQueue();
+        // The commit is one-way, so the kill could overtake it.
+        Until.holds("the first message is committed", SOON, () -> producer.maxOffset(queue) == 1);
+        ledger.checked.clear();
         send(producer, message(topic, "across"));
         Received received = consume(server, Names.unique("g"), topic, "*");
         received.awaitAll(List.of("before", "across"), CHECKED.plus(HEARTBEAT));
