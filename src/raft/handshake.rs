@@ -7,8 +7,8 @@
 //! | the dialing member | its proof: an HMAC of both challenges, its role, and the TLS session |
 //! | the other member | its own proof if that one is right, or else an empty one |
 //!
-//! Each message after the first eight bytes is a length (four bytes, big-endian) and its content. The secret never travels, and whoever
-//! only connects gets nothing that is derived from it. Without TLS, the frames that follow are neither encrypted nor signed.
+//! Each message after the first eight bytes is a length (four bytes, big-endian) and its content. The secret is never sent, and an
+//! unauthenticated peer gets nothing derived from it. Without TLS, the frames that follow are neither encrypted nor signed.
 
 use std::io;
 use std::sync::Arc;

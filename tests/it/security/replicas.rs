@@ -90,7 +90,7 @@ async fn done(address: &str, request: Request) -> Command {
 /// Tries again and again, a round trip each time.
 async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
     let reached = tokio::time::timeout(LIMIT, async { while !is_so().await {} }).await;
-    assert!(reached.is_ok(), "waited in vain until {what}");
+    assert!(reached.is_ok(), "timed out waiting until {what}");
 }
 
 fn create_user(name: &str, user_type: &str) -> Request {
