@@ -46,7 +46,10 @@ impl Console {
 
     /// Returns the first slide, from the current one on, that satisfies a condition.
     fn slide(&self, is_wanted: impl Fn(&Value) -> bool) -> Value {
-        let lines = self.send("GET /api/v1/lesson", "").lines().take(2_000).map(Result::unwrap);
+        // Keep-alive lines prevent the read timeout.
+        let deadline = std::time::Instant::now() + LIMIT;
+        let lines = self.send("GET /api/v1/lesson", "").lines().map(Result::unwrap);
+        let lines = lines.take_while(|_| std::time::Instant::now() < deadline);
         let mut slides = lines.filter_map(|line| serde_json::from_str(line.strip_prefix("data:")?).ok());
         slides.find(|slide| is_wanted(slide)).unwrap()
     }

@@ -8,6 +8,7 @@
 use std::io::{self, BufRead as _, BufReader, PipeReader, Write as _};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -58,6 +59,8 @@ struct Process {
     child: Child,
     /// Relays the child's slides until it exits.
     relay: JoinHandle<()>,
+    /// Set before the exit is shown. The input of a killed child can stay open longer than its output, and would swallow a request.
+    has_exited: Arc<AtomicBool>,
     /// The most recent `start` request, for a restart after a crash.
     requested: (Lesson, Language),
 }
@@ -81,8 +84,10 @@ impl Launcher {
             .spawn()?;
         self.slides.send_replace(Some(lesson.blank_slide(language)));
         let slides = self.slides.clone();
-        let relay = thread::spawn(move || relay(output, &slides));
-        Ok(Process { child, relay, requested: (lesson, language) })
+        let has_exited = Arc::new(AtomicBool::new(false));
+        let exit_mark = has_exited.clone();
+        let relay = thread::spawn(move || relay(output, &slides, &exit_mark));
+        Ok(Process { child, relay, has_exited, requested: (lesson, language) })
     }
 }
 
@@ -103,13 +108,13 @@ impl Driver for Launcher {
         let mut requested =
             (control.action == Action::Start).then(|| Lesson::requested(control)).transpose()?;
         let mut process = self.process.lock();
-        if let Some(Process { child, requested: latest, .. }) = &mut *process {
+        if let Some(Process { child, has_exited, requested: latest, .. }) = &mut *process {
             *latest = requested.unwrap_or(*latest);
             let name = requested.map(|(lesson, _)| name_of(&lesson));
             let line =
                 serde_json::to_string(&Control { name, ..*control }).expect("a request is always JSON");
-            // Fails if the child has exited.
-            if child.stdin.as_mut().is_some_and(|input| writeln!(input, "{line}").is_ok()) {
+            let input = child.stdin.as_mut().filter(|_| !has_exited.load(Ordering::Acquire));
+            if input.is_some_and(|input| writeln!(input, "{line}").is_ok()) {
                 return Ok(());
             }
             requested = (control.action != Action::Next).then_some(*latest);
@@ -135,7 +140,7 @@ fn reap(process: Option<Process>) {
 }
 
 /// Publishes the child's slides. If it exits with an error or is killed, its last slide stays and says so.
-fn relay(output: PipeReader, slides: &watch::Sender<Option<Slide>>) {
+fn relay(output: PipeReader, slides: &watch::Sender<Option<Slide>>, has_exited: &AtomicBool) {
     let (mut has_finished, mut error) = (false, String::new());
     for line in BufReader::new(output).lines().map_while(Result::ok) {
         match serde_json::from_str::<Option<Slide>>(&line) {
@@ -148,6 +153,7 @@ fn relay(output: PipeReader, slides: &watch::Sender<Option<Slide>>) {
             Err(_) => {}
         }
     }
+    has_exited.store(true, Ordering::Release);
     slides.send_modify(|current| match current {
         Some(slide) if !has_finished || !error.is_empty() => {
             let language = if slide.language == "zh" { Language::Zh } else { Language::En };
