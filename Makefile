@@ -13,10 +13,10 @@ TARGET_DIR := $(abspath $(or $(CARGO_TARGET_DIR),target))
 # BUILD_TARGET=x86_64-unknown-linux-musl builds and tests the static binary of the container image instead.
 BIN = $(TARGET_DIR)/$(if $(BUILD_TARGET),$(BUILD_TARGET)/)$(PROFILE)/rmq-lite
 
-# What `make test-all` adds to `make test`, in two lists that can run side by side: the first mostly waits for Java, and the
-# second mostly compiles.
-WAITING := clients ui libraries packages handover mixed
-COMPILING := portable lints lints-platforms dependencies proto releases image race cargo-install
+# What `make test-all` adds to `make test`, in two lists of about equal duration that can run side by side: the first mostly
+# waits for Java, and the second mostly compiles.
+WAITING := clients ui libraries packages
+COMPILING := portable lints lints-platforms dependencies proto releases image race cargo-install handover mixed
 
 .PHONY: start build test test-all test-platforms check steps format rust scenario $(WAITING) $(COMPILING) dist bench docker clean
 
