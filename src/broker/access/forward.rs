@@ -17,9 +17,16 @@ use crate::wire::fields::NoHeader;
 
 /// Limit of each call; longer than a leader waits for a majority.
 const CALL_LIMIT: Duration = Duration::from_secs(3);
+/// How long a change waits for a leader; longer than an election takes.
+const LEADER_LIMIT: Duration = Duration::from_secs(2);
 
 /// Returns the leader's response to a request.
 pub(super) async fn to_leader(broker: &Broker, request: Request) -> Answer {
+    if let Some(member) = broker.member() {
+        // A group is ready once a majority follows the leader, so this member may not have heard from it yet.
+        let _ = tokio::time::timeout(LEADER_LIMIT, member.watch().wait_for(|status| status.leader.is_some()))
+            .await;
+    }
     let status = broker.member().map(|member| member.status()).unwrap_or_default();
     let Some(leader) = status.leader.filter(|leader| *leader != status.id) else {
         return Err(broker.not_leader().into());

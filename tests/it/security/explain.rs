@@ -411,8 +411,9 @@ fn every_server_of_a_secured_run_is_secured() {
 #[test]
 fn evidence_has_no_password_of_a_deleted_user() {
     let home = Home::new();
-    let script = "rmq-lite mqadmin createUser -c DefaultCluster -u eve -p eve-secret && \
-                  rmq-lite mqadmin deleteUser -c DefaultCluster -u eve && exit 7";
+    // A busy machine can cause an election, during which a change is rejected.
+    let script = "admin() { for try in $(seq 500); do rmq-lite mqadmin \"$@\" -c DefaultCluster -u eve && return; done; exit 1; }; \
+                  admin createUser -p eve-secret && admin deleteUser && exit 7";
     for flags in ["--user admin:a", ""] {
         let (code, _, messages) =
             outcome(&home, &format!("rmq-lite run {flags} --raft 3 --keep-on-fail kept -- sh -c '{script}'"));
