@@ -179,6 +179,7 @@ describe('with users', () => {
     await press(page, 'Delete user');
     await press(dialog, 'Delete user');
     await until('the user is gone', async () => (await admin('GET', 'acl/users')).users.length === 2);
+    await until('the page has left the deleted user', async () => !page.url().includes('eve'));
 
     await visit(page, '#/access/app');
     await page.getByText(/This user is defined in .*acl\.yml/).waitFor();
