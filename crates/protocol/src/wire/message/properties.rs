@@ -50,6 +50,16 @@ pub mod property_name {
     pub const SHARDING_KEY: &str = "__SHARDINGKEY";
     /// `false` when the sender does not wait for disk or slave.
     pub const WAIT: &str = "WAIT";
+    /// The message's priority, in decimal.
+    pub const PRIORITY: &str = "_SYS_MSG_PRIORITY_";
+    /// The name of the message's lite topic.
+    pub const LITE_TOPIC: &str = "__LITE_TOPIC";
+    /// On a POP retry: the group that failed to consume the message.
+    pub const ORIGIN_GROUP: &str = "ORIGIN_GROUP";
+    /// The LMQs that also list the message, separated by commas.
+    pub const INNER_MULTI_DISPATCH: &str = "INNER_MULTI_DISPATCH";
+    /// The message's offset in each of those LMQs, in the same order.
+    pub const INNER_MULTI_QUEUE_OFFSET: &str = "INNER_MULTI_QUEUE_OFFSET";
 }
 
 /// Returns name and value of every property in order; pieces without a name, a separator or a value are
