@@ -32,7 +32,7 @@ use crate::wire::header::topic::{
 use crate::wire::{body, fastjson};
 use rmq_lite_text::{CodedText, coded};
 
-mod attributes;
+pub(crate) mod attributes;
 mod table;
 #[cfg(test)]
 mod tests;

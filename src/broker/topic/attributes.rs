@@ -21,25 +21,44 @@ struct Attribute {
 
 enum Values {
     OneOf(&'static [&'static str]),
-    NumberFrom(i64),
+    Range(i64, i64),
 }
 
-const KNOWN: [Attribute; 4] = [
+const KNOWN: [Attribute; 5] = [
     Attribute { name: "queue.type", changeable: false, values: Values::OneOf(&["BatchCQ", "SimpleCQ"]) },
     Attribute { name: "cleanup.policy", changeable: false, values: Values::OneOf(&["DELETE", "COMPACTION"]) },
     Attribute {
         name: "message.type",
         changeable: true,
-        values: Values::OneOf(&["UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED"]),
+        values: Values::OneOf(&[
+            "UNSPECIFIED",
+            "NORMAL",
+            "FIFO",
+            "DELAY",
+            "TRANSACTION",
+            "PRIORITY",
+            "LITE",
+            "MIXED",
+        ]),
     },
-    Attribute { name: "reserve.time", changeable: true, values: Values::NumberFrom(-1) },
+    Attribute { name: "reserve.time", changeable: true, values: Values::Range(-1, i64::MAX) },
+    // Minutes; at most 30 days.
+    Attribute { name: "lite.topic.expiration", changeable: true, values: Values::Range(-1, 43_200) },
 ];
 
 /// Values that Apache supports and this broker does not, with the reason.
-const UNSERVED: [(&str, &str, &str); 2] = [
-    ("cleanup.policy", "COMPACTION", "compacted topics are not implemented; use DELETE"),
-    ("queue.type", "BatchCQ", "batch consume queues are not implemented; use SimpleCQ"),
-];
+const UNSERVED: [(&str, &str, &str); 1] =
+    [("queue.type", "BatchCQ", "batch consume queues are not implemented; use SimpleCQ")];
+
+/// Returns whether a topic has `cleanup.policy=COMPACTION`.
+pub fn is_compacted(attributes: &Attributes) -> bool {
+    attributes.get("cleanup.policy").is_some_and(|policy| policy == "COMPACTION")
+}
+
+/// Returns `lite.topic.expiration` in minutes; `None` if the topic's lite topics never expire.
+pub fn lite_expiration_minutes(attributes: &Attributes) -> Option<i64> {
+    attributes.get("lite.topic.expiration")?.parse().ok().filter(|minutes| *minutes > 0)
+}
 
 /// Reads `+name=value,-name` into changes whose keys keep their sign.
 pub fn parse_changes(text: &str) -> Result<Attributes, String> {
@@ -138,12 +157,14 @@ fn verify(attribute: &Attribute, value: &str) -> Result<(), CodedText> {
             "value is not in set: [{values}]",
             values = values.join(", ")
         )),
-        Values::NumberFrom(min) if value.parse::<i64>().is_ok_and(|number| number >= min) => Ok(()),
-        Values::NumberFrom(min) => Err(coded!(
+        Values::Range(min, max) if value.parse::<i64>().is_ok_and(|number| (min..=max).contains(&number)) => {
+            Ok(())
+        }
+        Values::Range(min, max) => Err(coded!(
             "topic-attribute-value-out-of-range",
             "value is not in range({min}, {max})",
             min,
-            max = i64::MAX.to_string()
+            max = max.to_string()
         )),
     }
 }
@@ -208,13 +229,14 @@ mod tests {
                 None,
                 "+message.type",
                 "fifo",
-                "value is not in set: [UNSPECIFIED, NORMAL, FIFO, DELAY, TRANSACTION, MIXED]",
+                "value is not in set: [UNSPECIFIED, NORMAL, FIFO, DELAY, TRANSACTION, PRIORITY, LITE, MIXED]",
             ),
+            (None, "+lite.topic.expiration", "43201", "value is not in range(-1, 43200)"),
             (
-                None,
+                Some(&fifo),
                 "+cleanup.policy",
                 "COMPACTION",
-                "cleanup.policy=COMPACTION is not supported: compacted topics are not implemented; use DELETE",
+                "attempt to update an unchangeable attribute. key: cleanup.policy",
             ),
             (
                 None,

@@ -2,7 +2,8 @@
 //! and AuthConfig of 5.3.3, with the left-overs of older and the additions of newer versions.
 //!
 //! A line under `fields` reads: Rust field, type, default of 5.3.3, default under fast timings, limit, Java key,
-//! whether a running broker follows a change, effect, help. Keys under `named` work but have no field. Keys under `texts` never have an effect here: Java key,
+//! whether a running broker follows a change, effect, help. Keys under `internal` work, and only this crate sees
+//! their fields. Keys under `named` work but have no field. Keys under `texts` never have an effect here: Java key,
 //! type, default, reason. They are checked, kept and reported like the others.
 
 use super::table::key_table;
@@ -46,6 +47,12 @@ const METRICS: &str = "metrics are always served at /metrics on the console port
 const BITMAP: &str = "consume queues use no bitmaps or extension files";
 const COLD: &str = "cold data flow control is not supported";
 const ROCKSDB: &str = "queues and configuration are stored in files, not in RocksDB";
+const COMPACTION: &str = "compacted topics are stored in the commit log and have no files of their own";
+const LITE_EVENTS: &str =
+    "lite consumers are served directly from the backlog, without event lists or periodic scans";
+const INDEX: &str = "only messageIndexEnable determines whether messages are indexed";
+const RECALL_KEY: &str = "recalled timers are recognized in the formats of both 5.3 and 5.4";
+const DELETE_RATE: &str = "lists of topics and groups are deleted without a rate limit";
 const ENDED: &str = "commits and rollbacks are recorded immediately";
 const OWN_BROKER: &str = "it tunes an implementation detail of Apache's broker";
 const OWN_STORE: &str = "it tunes an implementation detail of Apache's store";
@@ -55,20 +62,18 @@ const CONTROLLER: &str = "controller mode is not supported";
 const RAFT: &str =
     "a Raft group stores its messages in the normal commit log and always replicates them in batches";
 const ACTING: &str = "a slave never acts as the master";
-const COMPACTION: &str = "compacted topics are not supported";
-const LMQ: &str = "light message queues (MQTT) are not supported";
 const CRC: &str = "message properties have no separate checksum";
 const CONTAINER: &str = "broker containers are not supported";
 const DISCOVERY: &str = "NameServer addresses come only from namesrvAddr";
 const REGISTER: &str = "every registration includes all topics";
 pub(super) const PLACES: &str = "no installation directory is used";
-const NEWER: &str = "it was added after RocketMQ 5.3.3";
 const OLDER: &str = "RocketMQ removed it before 5.3";
 
 const PORT: Limit = Limit::Range(0, 65_535);
 const POSITIVE: Limit = Limit::Range(1, i32::MAX as i64);
 const POSITIVE_LONG: Limit = Limit::Range(1, i64::MAX);
 const NATURAL: Limit = Limit::Range(0, i32::MAX as i64);
+const NATURAL_LONG: Limit = Limit::Range(0, i64::MAX);
 const RATIO: Limit = Limit::Range(0, 100);
 const NOT_EMPTY: Limit = Limit::Rule("a non-empty string", |text| !text.is_empty());
 const HOURS: Limit = Limit::Rule("hours from 00 to 23 separated by `;`", are_hours);
@@ -288,6 +293,32 @@ key_table! {
              uses 1, so it waits for no slave)";
             min_in_sync_replicas: i32 = 1, limit POSITIVE, "minInSyncReplicas", live, idle(REPLICATION), "minimum number of in-sync replicas for a send to be accepted";
             total_replicas: i32 = 1, limit POSITIVE, "totalReplicas", restart, idle(REPLICATION), "number of replicas in the broker group";
+        }
+        internal {
+            // Priority messages.
+            priority_order_asc: bool = true, "priorityOrderAsc", live, "a higher number is a higher priority; if false, priority 0 is delivered first";
+            pop_from_retry_probability_for_priority: i32 = 0, limit NATURAL, "popFromRetryProbabilityForPriority", live, "percentage of POP requests in priority order that read the retry topic first";
+            use_separate_retry_queue: bool = false, "useSeparateRetryQueue", live, "gives a POP retry topic as many queues as its topic, so that retries keep their priority among themselves";
+
+            // Lite topics and light message queues (LMQ).
+            enable_lmq: bool = false, "enableLmq", restart, "enables light message queues, which lite topics need; both work without it except with `--strict`";
+            enable_multi_dispatch: bool = false, "enableMultiDispatch", restart, "adds a message to the light message queues that it names; works without it except with `--strict`";
+            enable_lmq_quota: bool = false, "enableLmqQuota", live, "rejects a send that would exceed maxLmqConsumeQueueNum";
+            max_lmq_consume_queue_num: i32 = 20_000, limit NATURAL, "maxLmqConsumeQueueNum", live, "maximum number of lite topics and other light message queues, if enableLmqQuota is on";
+            min_lite_ttl: i64 = 900_000, limit NATURAL_LONG, "minLiteTTl", live, "minimum milliseconds after its last message before a lite topic expires";
+            lite_ttl_check_interval: i64 = 120_000, limit POSITIVE_LONG, "liteTtlCheckInterval", live, "milliseconds between checks for expired lite topics";
+            lite_subscription_check_timeout_mills: i64 = 180_000, limit POSITIVE_LONG, "liteSubscriptionCheckTimeoutMills", live, "milliseconds without an update before a client loses its lite subscriptions";
+            max_lite_subscription_count: i64 = 100_000, limit NATURAL_LONG, "maxLiteSubscriptionCount", live, "maximum number of lite subscriptions, counted as pairs of client and lite topic";
+
+            // Compacted topics.
+            enable_compaction: bool = true, "enableCompaction", live, "compacts topics that have `cleanup.policy=COMPACTION`";
+            compaction_schedule_internal: i32 = 900_000, limit POSITIVE, "compactionScheduleInternal", live, "milliseconds between compactions";
+
+            // Other keys of 5.4 and 5.5.
+            use_message_filter_for_notification: bool = true, "useMessageFilterForNotification", live, "applies the consumer's tag filter to NOTIFICATION requests";
+            max_message_filter_num_for_notification: i32 = 64, limit NATURAL, "maxMessageFilterNumForNotification", live, "backlog from which a NOTIFICATION request reports messages without filtering them";
+            enable_split_metadata: bool = true, "enableSplitMetadata", live, "returns topics and groups in pages to clients that request pages";
+            split_metadata_size: i32 = 2_000, limit POSITIVE, "splitMetadataSize", live, "maximum number of topics or groups in one page";
         }
         named {
             "useTLS": bool = false, "use TLS for the broker's own calls, like tls.enable";
@@ -593,10 +624,8 @@ key_table! {
             "enableBatchPush": bool = false, RAFT;
             "compactionMappedFileSize": i32 = 104_857_600, COMPACTION;
             "compactionCqMappedFileSize": i32 = 10_485_760, COMPACTION;
-            "compactionScheduleInternal": i32 = 900_000, COMPACTION;
             "maxOffsetMapSize": i32 = 104_857_600, COMPACTION;
             "compactionThreadNum": i32 = 6, COMPACTION;
-            "enableCompaction": bool = true, COMPACTION;
             "useReentrantLockWhenPutMessage": bool = true, LOCKS;
             "topicQueueLockNum": i32 = 32, LOCKS;
             "spinLockCollisionRetreatOptimalDegree": i32 = 1000, LOCKS;
@@ -609,31 +638,83 @@ key_table! {
             "maxChecksumRange": i64 = 1_073_741_824, REPLICATION;
             "replicasPerDiskPartition": i32 = 1, REPLICATION;
             "maxSlaveResendLength": i64 = 268_435_456, REPLICATION;
-            "enableLmq": bool = false, LMQ;
-            "enableMultiDispatch": bool = false, LMQ;
-            "maxLmqConsumeQueueNum": i32 = 20_000, LMQ;
             "enabledAppendPropCRC": bool = false, CRC;
             "forceVerifyPropCRC": bool = false, CRC;
-            "combineAssignOffsetCQType": Option<String> = None, NEWER;
-            "combineCQEnableCheckSelf": Option<bool> = None, NEWER;
-            "combineCQLoadingCQTypes": Option<String> = None, NEWER;
-            "combineCQMaxExtraSearchCommitLogFiles": Option<i32> = None, NEWER;
-            "combineCQPreferCQType": Option<String> = None, NEWER;
-            "enableAcceleratedRecovery": Option<bool> = None, NEWER;
-            "enableConnectionMetrics": Option<bool> = None, NEWER;
-            "enableLagAndDlqMetrics": Option<bool> = None, NEWER;
-            "enableLogConsumeQueueRepeatedlyBuildWhenRecover": Option<bool> = None, NEWER;
-            "enableMessageStoreMetrics": Option<bool> = None, NEWER;
-            "enablePopMetrics": Option<bool> = None, NEWER;
-            "enableRemotingMetrics": Option<bool> = None, NEWER;
-            "enableRequestMetrics": Option<bool> = None, NEWER;
-            "enableRunningFlagsInFlush": Option<bool> = None, NEWER;
-            "enableSplitMetadata": Option<bool> = None, NEWER;
-            "enableStatsMetrics": Option<bool> = None, NEWER;
-            "enableTransactionMetrics": Option<bool> = None, NEWER;
-            "popPollingMapExpireTimeSeconds": Option<i32> = None, NEWER;
-            "splitMetadataSize": Option<i32> = None, NEWER;
-            "writeWithoutMmap": Option<bool> = None, NEWER;
+            // Added in 5.4 or 5.5.
+            "combineAssignOffsetCQType": Option<String> = None, ROCKSDB;
+            "combineCQEnableCheckSelf": Option<bool> = None, ROCKSDB;
+            "combineCQLoadingCQTypes": Option<String> = None, ROCKSDB;
+            "combineCQMaxExtraSearchCommitLogFiles": Option<i32> = None, ROCKSDB;
+            "combineCQPreferCQType": Option<String> = None, ROCKSDB;
+            "enableAcceleratedRecovery": Option<bool> = None, OWN_STORE;
+            "enableConnectionMetrics": Option<bool> = None, METRICS;
+            "enableLagAndDlqMetrics": Option<bool> = None, METRICS;
+            "enableLogConsumeQueueRepeatedlyBuildWhenRecover": Option<bool> = None, OWN_STORE;
+            "enableMessageStoreMetrics": Option<bool> = None, METRICS;
+            "enablePopMetrics": Option<bool> = None, METRICS;
+            "enableRemotingMetrics": Option<bool> = None, METRICS;
+            "enableRequestMetrics": Option<bool> = None, METRICS;
+            "enableRunningFlagsInFlush": Option<bool> = None, OWN_STORE;
+            "enableStatsMetrics": Option<bool> = None, METRICS;
+            "enableTransactionMetrics": Option<bool> = None, METRICS;
+            "popPollingMapExpireTimeSeconds": Option<i32> = None, POP;
+            "writeWithoutMmap": Option<bool> = None, MAPPING;
+            "popReviveConcurrency": Option<i32> = None, POP;
+            "popReviveSkipIfGroupAbsent": Option<bool> = None, POP;
+            "transactionCheckRocksdbCoreThreads": Option<i32> = None, ROCKSDB;
+            "transactionCheckRocksdbMaxThreads": Option<i32> = None, ROCKSDB;
+            "transactionCheckRocksdbQueueCapacity": Option<i32> = None, ROCKSDB;
+            "metricsExportBatchMaxDataPoints": Option<i32> = None, METRICS;
+            "useSingleRocksDBForAllConfigs": Option<bool> = None, ROCKSDB;
+            "enableLiteEventMode": Option<bool> = None, LITE_EVENTS;
+            "liteEventCheckInterval": Option<i64> = None, LITE_EVENTS;
+            "liteSubscriptionCheckInterval": Option<i64> = None, LITE_EVENTS;
+            "persistConsumerOffsetIncrementally": Option<bool> = None, ROCKSDB;
+            "enableLitePopLog": Option<bool> = None, STATS;
+            "maxClientEventCount": Option<i32> = None, LITE_EVENTS;
+            "liteEventFullDispatchDelayTime": Option<i64> = None, LITE_EVENTS;
+            "liteEventFullDispatchDelayTimeForWildcardGroup": Option<i64> = None, LITE_EVENTS;
+            "liteLagLatencyCollectEnable": Option<bool> = None, METRICS;
+            "liteLagLatencyMetricsEnable": Option<bool> = None, METRICS;
+            "liteLagCountMetricsEnable": Option<bool> = None, METRICS;
+            "liteLagLatencyTopK": Option<i32> = None, METRICS;
+            "timerWheelSnapshotFlush": Option<bool> = None, TIMERS;
+            "timerWheelSnapshotIntervalMs": Option<i32> = None, TIMERS;
+            "commitLogRecoverMaxNum": Option<i32> = None, OWN_STORE;
+            "timerRocksDBEnable": Option<bool> = None, ROCKSDB;
+            "timerRocksDBStopScan": Option<bool> = None, ROCKSDB;
+            "timerRocksDBPrecisionMs": Option<i64> = None, ROCKSDB;
+            "timerRocksDBRollMaxTps": Option<f64> = None, ROCKSDB;
+            "timerRocksDBTimeExpiredMaxTps": Option<f64> = None, ROCKSDB;
+            "timerRocksDBRollIntervalHours": Option<i32> = None, ROCKSDB;
+            "timerRocksDBRollRangeHours": Option<i32> = None, ROCKSDB;
+            "timerRecallToTimeWheelEnable": Option<bool> = None, ROCKSDB;
+            "timerRecallToTimelineEnable": Option<bool> = None, ROCKSDB;
+            "timerReputServiceCorePoolSize": Option<i32> = None, ROCKSDB;
+            "timerReputServiceMaxPoolSize": Option<i32> = None, ROCKSDB;
+            "timerReputServiceQueueCapacity": Option<i32> = None, ROCKSDB;
+            "transRocksDBEnable": Option<bool> = None, ROCKSDB;
+            "transWriteOriginTransHalfEnable": Option<bool> = None, ROCKSDB;
+            "indexRocksDBEnable": Option<bool> = None, ROCKSDB;
+            "maxRocksDBIndexQueryDays": Option<i32> = None, ROCKSDB;
+            "indexFileWriteEnable": Option<bool> = None, INDEX;
+            "indexFileReadEnable": Option<bool> = None, INDEX;
+            "iteratorWhenUseRocksdbConsumeQueue": Option<bool> = None, ROCKSDB;
+            "checkCommitLogOffsetOnRecover": Option<bool> = None, OWN_STORE;
+            "combineCQUseRocksdbForLmq": Option<bool> = None, ROCKSDB;
+            "sharedByteBufferNum": Option<i32> = None, OWN_STORE;
+            "useSeparateStorePathForRocksdbCQ": Option<bool> = None, ROCKSDB;
+            "appendTopicForTimerDeleteKey": Option<bool> = None, RECALL_KEY;
+            "liteEventCapacityCacheTtlMs": Option<i64> = None, LITE_EVENTS;
+            "popOrderLockTimerTickMs": Option<i64> = None, POP;
+            "popOrderLockTimerTicksPerWheel": Option<i32> = None, POP;
+            "batchDeleteTopicMaxRate": Option<f64> = None, DELETE_RATE;
+            "batchDeleteSubscriptionGroupMaxRate": Option<f64> = None, DELETE_RATE;
+            "metricsExportBatchMaxConcurrent": Option<i32> = None, METRICS;
+            "metricsExportBatchSplitEnabled": Option<bool> = None, METRICS;
+            "metricsExportOtelMemoryMode": Option<String> = None, METRICS;
+            "popRocksdbBlockCacheSize": Option<String> = None, ROCKSDB;
+            "popRocksdbWriteBufferSize": Option<String> = None, ROCKSDB;
             "commercialBigCount": Option<i32> = None, OLDER;
             "commercialEnable": Option<bool> = None, OLDER;
             "commercialTimerCount": Option<i32> = None, OLDER;

@@ -9,6 +9,11 @@ macro_rules! key_table {
                 $field:ident: $type:ty = $default:expr $(, fast $fast:expr)? $(, limit $limit:expr)?,
                 $java:literal, $live:ident, $effect:expr, $help:literal;
             )* }
+            // Keys that work, whose fields are not part of the library's interface.
+            $( internal { $(
+                $inner:ident: $inner_type:ty = $inner_default:expr $(, limit $inner_limit:expr)?,
+                $inner_java:literal, $inner_live:ident, $inner_help:literal;
+            )* } )?
             // Keys that work, and are read by name.
             named { $( $named:literal: $named_type:ty = $named_default:expr, $named_help:literal; )* }
             texts { $( $text:literal: $text_type:ty = $text_default:expr, $reason:expr; )* }
@@ -20,6 +25,7 @@ macro_rules! key_table {
         #[derive(Clone, Debug, PartialEq)]
         pub struct $name {
             $( #[doc = concat!("`", $java, "`: ", $help, ".")] pub $field: $type, )*
+            $( $( pub(crate) $inner: $inner_type, )* )?
             beside: $crate::config::keys::Beside,
         }
 
@@ -36,6 +42,15 @@ macro_rules! key_table {
                     effect: $effect,
                     help: $help,
                 }, )*
+                $( $( $crate::config::keys::Key {
+                    name: $inner_java,
+                    kind: <$inner_type as $crate::config::keys::Value>::KIND,
+                    limit: key_table!(@limit $($inner_limit)?),
+                    live: key_table!(@live $inner_live),
+                    fast: false,
+                    effect: $crate::config::keys::Effect::Works,
+                    help: $inner_help,
+                }, )* )?
                 $( $crate::config::keys::Key {
                     name: $named,
                     kind: <$named_type as $crate::config::keys::Value>::KIND,
@@ -78,6 +93,7 @@ macro_rules! key_table {
                 #[allow(unused_mut, reason = "a table without own fast defaults does not change it")]
                 let mut keys = Self {
                     $( $field: $default, )*
+                    $( $( $inner: $inner_default, )* )?
                     beside: $crate::config::keys::Beside { timings, ..Default::default() },
                 };
                 if timings == $crate::config::keys::Timings::Fast {
@@ -140,6 +156,10 @@ macro_rules! key_table {
                         self.$field = <$type as $crate::config::keys::Value>::from_text(&text)
                             .expect("the kind of the key accepted this text");
                     } )*
+                    $( $( $inner_java => {
+                        self.$inner = <$inner_type as $crate::config::keys::Value>::from_text(&text)
+                            .expect("the kind of the key accepted this text");
+                    } )* )?
                     _ => { self.beside.texts.insert(known.name, Some(text.clone())); }
                 }
                 let alias = Self::ALIASES.iter().find(|alias| alias.0 == key);
@@ -180,6 +200,7 @@ macro_rules! key_table {
                 let Some(known) = Self::find(key) else { return self.beside.unknown.get(key).cloned() };
                 match known.name {
                     $( $java => $crate::config::keys::Value::to_text(&self.$field), )*
+                    $( $( $inner_java => $crate::config::keys::Value::to_text(&self.$inner), )* )?
                     other => self.beside.texts.get(other).cloned().flatten(),
                 }
             }

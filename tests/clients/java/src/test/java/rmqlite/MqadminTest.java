@@ -139,9 +139,9 @@ class MqadminTest extends ClientTest {
     @Test
     void attributesOfTopics() {
         Assumptions.assumeFalse(Oracle.client4(), "this client has no attributes of topics");
-        Oracle.apacheFails(server, "it has compacted topics and queues of batches");
+        Oracle.apacheFails(server, "it has queues of batches");
         String topic = Names.unique("adm");
-        for (String unserved : List.of("cleanup.policy=COMPACTION", "queue.type=BatchCQ")) {
+        for (String unserved : List.of("queue.type=BatchCQ")) {
             mqadmin("updateTopic", "-b", broker, "-t", topic, "-a", "+" + unserved).tells(unserved + " is not supported: .* are not implemented");
         }
         assertFalse(mqadmin("topicList").matches("^" + topic + "$"), "nothing is there");
