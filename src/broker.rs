@@ -79,6 +79,7 @@ mod settings;
 mod slave;
 pub mod snapshot;
 pub mod stats;
+pub(crate) mod strict;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod topic;
@@ -211,6 +212,7 @@ pub struct Broker {
     grpc_port: Option<u16>,
     console_port: std::sync::OnceLock<u16>,
     strict_topics: bool,
+    conveniences: strict::Conveniences,
     stopping: AtomicBool,
     unique_key_prefix: [u8; 10],
     unique_key_counter: AtomicU16,
@@ -283,6 +285,7 @@ impl Broker {
                 &store,
             )?),
             transactions: Transactions::default(),
+            conveniences: strict::Conveniences::new(&keys, options.strict_topics),
             due: unanswered::Due::default(),
             stats: Stats::new(&keys.broker_cluster_name, &keys.broker_name, clock.now_ms()),
             events: Arc::default(),
@@ -380,7 +383,7 @@ impl Broker {
 
     /// Says whether only administrators and sends create topics, and those only with the type that they have.
     pub(crate) fn has_strict_topics(&self) -> bool {
-        self.strict_topics
+        !self.offers(strict::Convenience::TopicOnFirstUse)
     }
 
     /// Starts the broker's tasks: arrivals, registration, saving, housekeeping.
@@ -537,6 +540,7 @@ impl Broker {
         self.store.set_options(store_options(&keys, self.store.options().store_host));
         // Also counts the slaves in sync again, because the configuration may now require another number of them.
         self.ha.set_gap_bytes(keys.ha_max_gap_not_in_sync.into());
+        self.conveniences.configure(&keys, self.strict_topics);
         self.keys.store(Arc::new(InForce::new(keys)));
         self.registration.all_changed();
     }
@@ -725,7 +729,7 @@ impl Neighbour for Broker {
         if !keys.auto_create_topic_enable || self.is_stopping() || self.has_lost_lease() {
             return None;
         }
-        if self.strict_topics {
+        if self.has_strict_topics() {
             self.log_near_miss(topic, peer);
             return None;
         }

@@ -20,6 +20,7 @@ mod error;
 pub mod keys;
 pub mod properties;
 pub mod proxy_file;
+pub(crate) mod strict;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -29,6 +30,7 @@ pub use advertise::Advertise;
 pub use error::SettingsError;
 use keys::{BrokerKeys, KeyError, Machine, NamesrvKeys, Origin, Timings};
 use properties::Properties;
+use strict::ApacheVersion;
 
 /// Defaults of what no RocketMQ key sets.
 pub mod defaults {
@@ -115,6 +117,21 @@ pub struct Choices {
     pub set: Vec<(String, String)>,
     /// Environment variables: those that begin with `RMQ_LITE_`, NAMESRV_ADDR and ROCKETMQ_HOME. Others are ignored.
     pub environment: Vec<(String, String)>,
+}
+
+impl Choices {
+    /// Returns the Apache version that `--strict` or its variable asks for.
+    fn strict(&self) -> Result<Option<ApacheVersion>, KeyError> {
+        let Some((name, value)) = self.environment.iter().rfind(|(name, _)| name == strict::VARIABLE) else {
+            return Ok(None);
+        };
+        ApacheVersion::parse(value).map_err(|allowed| KeyError {
+            origin: Origin::Environment(name.clone()),
+            key: "strict".to_owned(),
+            value: value.clone(),
+            allowed,
+        })
+    }
 }
 
 /// Everything a server needs to know. Ports may be 0: any free one.
@@ -253,10 +270,11 @@ impl Settings {
         files: Files<'_>,
     ) -> Result<Self, SettingsError> {
         let asked = choices.clone();
-        let timings = choices.timings.unwrap_or_default();
+        let strict = choices.strict()?;
+        let timings = choices.timings.or(strict.map(|_| Timings::Apache)).unwrap_or_default();
         let fresh = || Keys {
             role,
-            broker: BrokerKeys::default_on(machine, timings),
+            broker: BrokerKeys::default_on(machine, timings).with_strict(strict),
             namesrv: NamesrvKeys::default_on(machine, timings),
             warnings: Vec::new(),
         };

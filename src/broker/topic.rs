@@ -50,7 +50,7 @@ impl Broker {
 
     /// Creates a topic for its first gRPC message, unless topics are strict or automatic creation is off.
     pub(crate) fn create_topic_for_send(&self, topic: &str, queue_nums: i32) -> Option<Arc<TopicConfig>> {
-        if self.strict_topics {
+        if self.has_strict_topics() {
             return None;
         }
         self.topics.create_in_send(name::AUTO_CREATE_TOPIC, topic, queue_nums)

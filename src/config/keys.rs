@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
+use super::strict::ApacheVersion;
 use crate::os;
 
 pub(in crate::config) mod broker;
@@ -210,11 +211,30 @@ pub struct Applied {
     pub note: Option<String>,
 }
 
+impl BrokerKeys {
+    /// Returns the Apache version that the broker behaves like, in strict mode.
+    pub(crate) fn strict(&self) -> Option<ApacheVersion> {
+        self.beside.strict
+    }
+
+    /// Puts default keys into strict mode. Features that Apache has off stay off with fast timings too.
+    pub(crate) fn with_strict(mut self, strict: Option<ApacheVersion>) -> Self {
+        self.beside.strict = strict;
+        if strict.is_some() {
+            self.trace_topic_enable = false;
+            self.enable_property_filter = false;
+        }
+        self
+    }
+}
+
 /// What a table's struct keeps beside its typed fields.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Beside {
     /// Which defaults the fields started from.
     timings: Timings,
+    /// The version that `--strict` names.
+    strict: Option<ApacheVersion>,
     /// Values of the keys without a field; `None` is Java's null.
     texts: BTreeMap<&'static str, Option<String>>,
     /// Keys that the table does not know, kept because the reference reports them too.

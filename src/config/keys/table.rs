@@ -26,7 +26,7 @@ macro_rules! key_table {
         pub struct $name {
             $( #[doc = concat!("`", $java, "`: ", $help, ".")] pub $field: $type, )*
             $( $( pub(crate) $inner: $inner_type, )* )?
-            beside: $crate::config::keys::Beside,
+            pub(super) beside: $crate::config::keys::Beside,
         }
 
         impl $name {
