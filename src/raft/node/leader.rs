@@ -8,8 +8,8 @@
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
-use ::raft::StateRole;
 use ::raft::eraftpb::ConfChange;
+use ::raft::{SnapshotStatus, StateRole};
 use prost::Message as _;
 use tokio::sync::oneshot;
 
@@ -291,6 +291,9 @@ impl Node {
     pub(in crate::raft) fn disconnected(&mut self, id: u64) {
         self.heard_ns.remove(&id);
         self.raw.report_unreachable(id);
+        // The library sends nothing to a member until it knows what became of its snapshot. It learns of a success from the
+        // member's response.
+        self.raw.report_snapshot(id, SnapshotStatus::Failure);
     }
 
     fn matched(&self, id: u64) -> u64 {

@@ -18,6 +18,7 @@ pub(super) struct Group {
     pub flush: FlushDiskType,
     pub random: Random,
     pub tap: Tap,
+    pub loses_snapshots: bool,
     on_the_way: VecDeque<(usize, usize, BytesMut)>,
     puts: u64,
 }
@@ -63,6 +64,7 @@ impl Group {
             flush,
             random: Random(seed),
             tap: Box::new(|_, _| ()),
+            loses_snapshots: false,
             on_the_way: VecDeque::new(),
             puts: 0,
         };
@@ -142,6 +144,8 @@ impl Group {
         }
         for output in outputs {
             match output {
+                Output::Send(_, Frame::Raft(message))
+                    if self.loses_snapshots && !message.snapshot.is_empty() => {}
                 Output::Send(to, frame) => {
                     (self.tap)(at, &frame);
                     let mut bytes = BytesMut::new();

@@ -125,6 +125,21 @@ async fn an_empty_member_does_not_vote() {
     assert_eq!(read(group.store(1), "T", 0), [(0, 1), (1, 2), (2, 3)]);
 }
 
+/// A snapshot that is lost with its connection is sent again.
+#[tokio::test(start_paused = true)]
+async fn a_lost_snapshot() {
+    let (mut group, _) = started(FlushDiskType::Async).await;
+    group.wipe(2);
+    group.start(2).unwrap();
+    group.loses_snapshots = true;
+    group.ticks(5).await;
+    assert!(read(group.store(2), "T", 0).is_empty());
+    group.loses_snapshots = false;
+    group.node(0).disconnected(3);
+    group.agreed().await;
+    assert_eq!(read(group.store(2), "T", 0), [(0, 1)]);
+}
+
 /// Under ASYNC_FLUSH a majority can lose a message to a power cut. Who still has it puts its log aside and follows.
 #[tokio::test(start_paused = true)]
 async fn a_majority_that_forgets() {
