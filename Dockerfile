@@ -24,13 +24,18 @@ RUN mkdir /image/data && mkdir -m 1777 /image/root/tmp
 
 # Takes the place of Apache's image where compose files and tests name its scripts:
 #   docker build --target apache --tag apache/rocketmq:5.3.3 .
-FROM busybox:1.36 AS apache
+FROM alpine:3.22 AS apache
+RUN apk add --no-cache bash curl
+ARG version=5.3.3
+ENV ROCKETMQ_VERSION=$version ROCKETMQ_HOME=/home/rocketmq/rocketmq-$version HOME=/home/rocketmq container=oci
 COPY --from=build /image/root/rmq-lite /opt/rmq-lite/rmq-lite
 COPY --from=build /image/root/licenses /licenses
-COPY recipes/apache-bin.sh /home/rocketmq/rocketmq-5.3.3/bin/mqadmin
-RUN cd /home/rocketmq/rocketmq-5.3.3/bin; for name in mqnamesrv mqbroker mqproxy; do cp mqadmin $name; done; cd /opt/rmq-lite; for name in mqnamesrv mqbroker mqproxy mqadmin; do ln -s rmq-lite $name; done
-ENV container=oci
-WORKDIR /home/rocketmq/rocketmq-5.3.3/bin
+COPY recipes /opt/rmq-lite
+RUN /opt/rmq-lite/apache-layout.sh
+WORKDIR $ROCKETMQ_HOME/bin
+EXPOSE 9876 10909 10911 10912
+ENTRYPOINT ["./docker-entrypoint.sh"]
+CMD ["bash"]
 
 FROM scratch
 COPY --from=build /image/root /

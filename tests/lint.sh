@@ -16,4 +16,4 @@ tools=target/lint
     benches/acl.py tests/releases tests/proto/*.py tests/packages/*.py packaging/archive.py packaging/licenses.py
 "$tools/bin/mypy" --strict --cache-dir "$tools/cache" tests/releases/record.py tests/releases/rust_paths.py \
     benches/acl.py tests/proto/compare.py packaging/archive.py packaging/licenses.py
-shellcheck -x .ci/run tests/lint.sh packaging/*.sh tests/{image,packages,platforms,proto}/*.sh
+shellcheck -x .ci/run tests/lint.sh {packaging,recipes}/*.sh tests/{image,packages,platforms,proto}/*.sh
