@@ -196,8 +196,15 @@ fn own(words: Vec<OsString>) -> Result<(Invocation, ServerFlags), clap::Error> {
 }
 
 /// Parses the arguments of one of Apache's launch scripts.
-fn script<A: Parser>(words: Vec<OsString>, is_name_server: bool) -> Result<A, clap::Error> {
-    let matches = security_flags::added(A::command(), is_name_server).try_get_matches_from(words)?;
+fn script<A: Parser>(mut words: Vec<OsString>, is_name_server: bool) -> Result<A, clap::Error> {
+    let command = security_flags::added(A::command(), is_name_server);
+    let options: Vec<&clap::Arg> = command.get_arguments().collect();
+    let rewritten = rmq_lite_terminal::apache_words::of_server(&options, &words[1..]);
+    words.splice(1.., rewritten.words);
+    let matches = command.try_get_matches_from(words)?;
+    for warning in rewritten.warnings {
+        eprintln!("rmq-lite: {warning}");
+    }
     security_flags::remember(&matches);
     A::from_arg_matches(&matches)
 }
@@ -427,7 +434,7 @@ where
     start::log_to(&settings.log, log);
     // Raises the process's limit: each connection and queue needs descriptors.
     descriptors::limit();
-    for warning in &settings.warnings {
+    for warning in settings.warnings.iter().chain(&settings.broker.missing_slaves(settings.slave.is_some())) {
         eprintln!("rmq-lite: {warning}");
     }
     match tokio::runtime::Builder::new_multi_thread().enable_all().build() {

@@ -82,6 +82,17 @@ impl BrokerKeys {
         usize::try_from(copies - 1).unwrap_or_default()
     }
 
+    /// Returns a warning if sends need more slaves than this process has.
+    #[cfg(feature = "cli")]
+    pub(crate) fn missing_slaves(&self, has_slave: bool) -> Option<String> {
+        let wanted = Some(self.slaves_wanted()).filter(|wanted| *wanted > usize::from(has_slave))?;
+        let slaves = if wanted == 1 { "a slave is".to_owned() } else { format!("{wanted} slaves are") };
+        Some(format!(
+            "brokerRole is SYNC_MASTER, so sends return SLAVE_NOT_AVAILABLE instead of SEND_OK until {slaves} in sync; to run \
+             without a slave, set inSyncReplicas=1"
+        ))
+    }
+
     /// Says whether UPDATE_BROKER_CONFIG refuses this key (answer NO_PERMISSION, "Can not update config in
     /// black list.").
     pub fn is_black_listed(&self, key: &str) -> bool {

@@ -2,6 +2,8 @@
 #![allow(missing_docs, clippy::unwrap_used)] // helpers of tests are not marked as tests
 
 mod administration;
+#[cfg(unix)]
+mod apache_scripts;
 mod assignment;
 mod backends;
 mod broker_slots;

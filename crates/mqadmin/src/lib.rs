@@ -13,7 +13,7 @@ use clap::{Arg, ArgGroup, ArgMatches};
 use futures_util::future::LocalBoxFuture;
 
 use rmq_lite_system::clock::Clock;
-use rmq_lite_terminal::{ServerFlags, VERSION};
+use rmq_lite_terminal::{ServerFlags, VERSION, apache_words};
 
 mod auth;
 mod brokers;
@@ -92,7 +92,18 @@ pub fn parse(mut words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
             return Err(clap::Error::raw(ErrorKind::InvalidSubcommand, advice + "\n"));
         }
     }
-    command().try_get_matches_from(words)
+    let (program, mut warnings) = (command(), Vec::new());
+    if let Some(named) = words.get(1).and_then(|name| program.find_subcommand(name)) {
+        let options: Vec<&Arg> = named.get_arguments().chain(program.get_arguments()).collect();
+        let rewritten = apache_words::rewrite(&options, &words[2..]);
+        words.splice(2.., rewritten.words);
+        warnings = rewritten.warnings;
+    }
+    let matches = program.try_get_matches_from(words)?;
+    for warning in warnings {
+        rmq_lite_terminal::eprintln!("mqadmin: {warning}");
+    }
+    Ok(matches)
 }
 
 /// Carries out one command, again and again if it is given an interval.

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 pub mod access_flags;
+pub mod apache_words;
 mod output;
 pub mod screen;
 pub mod server_flags;

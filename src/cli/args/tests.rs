@@ -98,7 +98,7 @@ fn exit_codes() {
         "rmq-lite run",
         "rmq-lite run --ephemeral",
         "mqbroker --nothing",
-        "/opt/bin/mqnamesrv start",
+        "/opt/bin/mqnamesrv --start",
     ] {
         assert_eq!(parse(line).unwrap_err().exit_code(), 2, "{line}");
     }
