@@ -16,6 +16,7 @@ mod advertise;
 mod beside;
 mod derived;
 pub mod dledger;
+pub(crate) mod endpoint_limits;
 mod error;
 pub mod keys;
 pub mod properties;

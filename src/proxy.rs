@@ -19,6 +19,7 @@ use self::status::{Failure, done, status};
 use self::v2::messaging_service_server::MessagingService;
 use crate::broker::Broker;
 use crate::clock::Clock;
+use crate::config::endpoint_limits::EndpointLimits;
 use crate::lifecycle::Lifecycle;
 
 mod access;
@@ -30,6 +31,7 @@ mod clients;
 mod codec;
 mod expansion;
 mod handle;
+mod health;
 mod in_flight;
 mod intercept;
 mod message;
@@ -78,6 +80,7 @@ pub struct Proxy {
     broker: FindBroker,
     advertised: Option<(String, u16)>,
     clock: Clock,
+    limits: EndpointLimits,
     clients: Clients,
     renewals: renewal::Renewals,
     /// Notified when a topic gets its first message group.
@@ -94,11 +97,17 @@ pub struct Proxy {
 impl Proxy {
     /// Makes an endpoint whose tasks end with `life`.
     pub fn new(options: ProxyOptions, life: &Lifecycle) -> Arc<Self> {
+        Self::with_limits(options, EndpointLimits::default(), life)
+    }
+
+    /// Like [`Proxy::new`], with the limits of `rmq-proxy.json`.
+    pub(crate) fn with_limits(options: ProxyOptions, limits: EndpointLimits, life: &Lifecycle) -> Arc<Self> {
         let ProxyOptions { broker, advertised, clock } = options;
         let proxy = Arc::new(Self {
             broker,
             advertised,
             clock,
+            limits,
             clients: Clients::default(),
             renewals: renewal::Renewals::default(),
             order_began: Notify::new(),
@@ -120,6 +129,12 @@ impl Proxy {
             return Err(Failure::new(v2::Code::InternalServerError, broker.not_leader().remark));
         }
         Ok(broker)
+    }
+
+    /// Returns the limits of a call: the endpoint's own, and those of the `mqproxy` that passed it on.
+    fn limits(&self, caller: &Caller) -> Result<EndpointLimits, Failure> {
+        let Some(header) = &caller.limits else { return Ok(self.limits) };
+        self.limits.with_header(header).map_err(|problem| Failure::new(v2::Code::BadRequest, problem))
     }
 
     /// Makes a call that stores something, and waits until a majority has that if the broker is in a Raft group.

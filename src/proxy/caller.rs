@@ -9,6 +9,7 @@ use tonic::metadata::MetadataMap;
 use super::status::Failure;
 use super::v2::Code;
 use crate::broker::name::CLIENT_NAME_BYTES_MAX;
+use crate::config::endpoint_limits::EndpointLimits;
 use crate::wire::code::LanguageCode;
 
 /// Both ends of a connection; the port adds it to each request.
@@ -35,6 +36,8 @@ pub(super) struct Caller {
     pub(super) ends: Ends,
     /// How long the client waits for the answer, if it says so.
     pub(super) deadline: Option<Duration>,
+    /// The limits of the `mqproxy` that passed the call on, as text.
+    pub(super) limits: Option<Box<str>>,
 }
 
 impl Caller {
@@ -58,6 +61,7 @@ impl Caller {
             language: text("x-mq-language").map_or(LanguageCode::Other, language),
             ends: request.extensions().get().copied().unwrap_or(Ends::new(nowhere, nowhere)),
             deadline: deadline(request.metadata()),
+            limits: text(EndpointLimits::HEADER).map(Into::into),
         })
     }
 }

@@ -1,26 +1,20 @@
 //! What a request may contain: names, message types, limits. Mirrors `GrpcValidator` and the checks of
 //! `SendMessageActivity`, in their order and words.
 
+use super::schema::SEND_BYTES_MAX;
 use super::status::Failure;
 use super::time;
 use super::v2::{self, Code, FilterType, MessageType};
 use crate::broker::Broker;
 use crate::broker::name::{self, GROUP_BYTES_MAX, SYSTEM_GROUP_PREFIX, TOPIC_BYTES_MAX};
+use crate::config::endpoint_limits::{EndpointLimits, Limit};
 use crate::wire::body::topic::TopicConfig;
 
-/// Longest body in bytes (`maxMessageSize`).
-pub(super) const BODY_BYTES_MAX: usize = 4 << 20;
-/// Most user properties of a message (`userPropertyMaxNum`).
-const USER_PROPERTIES_MAX: usize = 128;
-/// Most bytes of user properties, tag and keys together (`maxUserPropertySize`).
-const USER_PROPERTY_BYTES_MAX: usize = 16_384;
-/// A message group is shorter than this, in bytes (`maxMessageGroupSize`).
-const MESSAGE_GROUP_BYTES: usize = 64;
-/// Longest time in which a producer does not want to be asked about a transaction, seconds (`maxTransactionRecoverySecond`).
-const RECOVERY_SECONDS_MAX: i64 = 3_600;
+/// Longest body that any configuration allows, in bytes: a request must have room for it and its properties.
+const BODY_BYTES_MAX: usize = SEND_BYTES_MAX - (128 << 10);
 
 /// Names of properties that are RocketMQ's own (`MessageConst.STRING_HASH_SET`).
-const RESERVED: [&str; 51] = [
+const RESERVED: [&str; 54] = [
     "1ST_POP_TIME",
     "ARRIVE_TIME",
     "BORN_TIMESTAMP",
@@ -43,6 +37,7 @@ const RESERVED: [&str; 51] = [
     "MQ2_FLAG",
     "MSG_REGION",
     "MSG_TYPE",
+    "ORIGIN_GROUP",
     "ORIGIN_MESSAGE_ID",
     "PGROUP",
     "POP_CK",
@@ -70,8 +65,10 @@ const RESERVED: [&str; 51] = [
     "TTL",
     "UNIQ_KEY",
     "WAIT",
+    "_SYS_MSG_PRIORITY_",
     "__BORNHOST",
     "__CRC32#",
+    "__LITE_TOPIC",
 ];
 
 /// Says whether a property is shown to users, `__transactionId__` among them.
@@ -135,11 +132,14 @@ pub(super) fn expression(expression: Option<&v2::FilterExpression>) -> (&'static
 /// Returns the types of messages that a topic takes: those of its attribute `message.type`. A topic without it takes
 /// normal messages only, as on Apache, if topics are strict; otherwise every type, because nobody has chosen one.
 pub(super) fn accepted_types(broker: &Broker, config: &TopicConfig) -> Vec<MessageType> {
-    let every = || vec![MessageType::Normal, MessageType::Fifo, MessageType::Delay, MessageType::Transaction];
+    use MessageType::{Delay, Fifo, Lite, Normal, Priority, Transaction};
+    let every = || vec![Normal, Fifo, Delay, Transaction, Lite, Priority];
     match config.attributes.get("message.type").map(String::as_str) {
         Some("FIFO") => vec![MessageType::Fifo],
         Some("DELAY") => vec![MessageType::Delay],
         Some("TRANSACTION") => vec![MessageType::Transaction],
+        Some("LITE") => vec![MessageType::Lite],
+        Some("PRIORITY") => vec![MessageType::Priority],
         Some("MIXED") => every(),
         None if !broker.has_strict_topics() => every(),
         _ => vec![MessageType::Normal],
@@ -154,6 +154,10 @@ pub(super) fn message_type(properties: &v2::SystemProperties) -> MessageType {
         MessageType::Delay
     } else if properties.message_group.is_some() {
         MessageType::Fifo
+    } else if properties.priority.is_some() {
+        MessageType::Priority
+    } else if properties.lite_topic.is_some() {
+        MessageType::Lite
     } else {
         MessageType::Normal
     }
@@ -179,9 +183,34 @@ pub(super) fn type_matches(
     Err(Failure::new(Code::MessagePropertyConflictWithType, message))
 }
 
+/// Returns the longest body in bytes, by the limits of the endpoint and of the broker.
+pub(super) fn body_bytes_max(broker: &Broker, limits: &EndpointLimits) -> usize {
+    let max = limits.or_unlimited(Limit::BodyBytes).min(broker.keys().max_message_size.into());
+    (max.max(0) as usize).min(BODY_BYTES_MAX)
+}
+
+/// Refuses an illegal name of a lite topic.
+pub(super) fn lite_topic(limits: &EndpointLimits, name: &str) -> Result<(), Failure> {
+    let illegal = |message: &str| Err(Failure::new(Code::IllegalLiteTopic, message));
+    if name.trim().is_empty() {
+        return illegal("lite topic cannot be the char sequence of whitespace");
+    }
+    let max = limits.get(Limit::LiteTopicBytes);
+    if name.len() as i64 > max {
+        return illegal(&format!("lite topic exceed the max size {max}"));
+    }
+    if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_') {
+        return illegal(
+            "lite topic can only contain alphanumeric characters, hyphens(-), and underscores(_)",
+        );
+    }
+    Ok(())
+}
+
 /// Refuses a message that breaks a limit.
 pub(super) fn message(
     broker: &Broker,
+    limits: &EndpointLimits,
     message: &v2::Message,
     properties: &v2::SystemProperties,
 ) -> Result<(), Failure> {
@@ -189,15 +218,15 @@ pub(super) fn message(
     if message.body.is_empty() {
         return refuse(Code::MessageBodyEmpty, "message body cannot be empty");
     }
-    let body_max = (broker.keys().max_message_size.max(0) as usize).min(BODY_BYTES_MAX);
+    let body_max = body_bytes_max(broker, limits);
     if message.body.len() > body_max {
         return refuse(Code::MessageBodyTooLarge, &format!("message body cannot exceed the max {body_max}"));
     }
-    if message.user_properties.len() > USER_PROPERTIES_MAX {
-        let text = format!("too many user properties, max is {USER_PROPERTIES_MAX}");
+    let properties_max = limits.get(Limit::UserProperties);
+    if message.user_properties.len() as i64 > properties_max {
+        let text = format!("too many user properties, max is {properties_max}");
         return refuse(Code::MessagePropertiesTooLarge, &text);
     }
-    let has_control = |text: &str| text.chars().any(char::is_control);
     let mut bytes = 0;
     for (key, value) in &message.user_properties {
         if RESERVED.binary_search(&&**key).is_ok() {
@@ -235,8 +264,9 @@ pub(super) fn message(
         }
         bytes += key.len();
     }
-    if bytes > USER_PROPERTY_BYTES_MAX {
-        let text = format!("the total size of user property is too large, max is {USER_PROPERTY_BYTES_MAX}");
+    let bytes_max = limits.get(Limit::UserPropertyBytes);
+    if bytes as i64 > bytes_max {
+        let text = format!("the total size of user property is too large, max is {bytes_max}");
         return refuse(Code::MessagePropertiesTooLarge, &text);
     }
     if properties.message_id.trim().is_empty() {
@@ -248,34 +278,58 @@ pub(super) fn message(
             "message id and trace context cannot contain control character",
         );
     }
-    if properties
-        .orphaned_transaction_recovery_duration
-        .is_some_and(|time| time.seconds > RECOVERY_SECONDS_MAX)
-    {
-        let text = format!(
-            "the max transaction recovery time of message is too large, max is {RECOVERY_SECONDS_MAX}"
-        );
+    type_properties(broker, limits, properties)
+}
+
+/// Checks the properties that give a message its type.
+fn type_properties(
+    broker: &Broker,
+    limits: &EndpointLimits,
+    properties: &v2::SystemProperties,
+) -> Result<(), Failure> {
+    let refuse = |code, message: &str| Err(Failure::new(code, message));
+    let seconds_max = limits.or_unlimited(Limit::TransactionRecoverySeconds);
+    if properties.orphaned_transaction_recovery_duration.is_some_and(|time| time.seconds > seconds_max) {
+        let text = format!("the max transaction recovery time of message is too large, max is {seconds_max}");
         return refuse(Code::BadRequest, &text);
     }
     if let Some(at) = &properties.delivery_timestamp {
-        let max_ms = i64::from(broker.keys().timer_max_delay_sec) * 1_000;
+        let mut max_ms = i64::from(broker.keys().timer_max_delay_sec) * 1_000;
+        if limits.is_set(Limit::DelayMs) {
+            max_ms = max_ms.min(limits.or_unlimited(Limit::DelayMs));
+        }
         if time::millis(at).saturating_sub(broker.clock().now_ms()) > max_ms {
             let text = format!("the max delay time of message is too large, max is {max_ms}");
             return refuse(Code::IllegalDeliveryTime, &text);
         }
+    }
+    if properties.priority.is_some_and(|priority| priority < 0) {
+        return refuse(Code::InternalServerError, "The priority must be greater than or equal to 0");
     }
     if let Some(group) = &properties.message_group {
         if group.trim().is_empty() {
             let text = "message group cannot be the char sequence of whitespace";
             return refuse(Code::IllegalMessageGroup, text);
         }
-        if group.len() >= MESSAGE_GROUP_BYTES {
-            let text = format!("message group exceed the max size {MESSAGE_GROUP_BYTES}");
-            return refuse(Code::IllegalMessageGroup, &text);
+        let max = limits.or_unlimited(Limit::MessageGroupBytes);
+        if group.len() as i64 >= max {
+            return refuse(Code::IllegalMessageGroup, &format!("message group exceed the max size {max}"));
         }
         if has_control(group) {
             return refuse(Code::IllegalMessageGroup, "message group cannot contain control character");
         }
     }
-    Ok(())
+    properties.lite_topic.as_ref().map_or(Ok(()), |name| lite_topic(limits, name))
+}
+
+fn has_control(text: &str) -> bool {
+    text.chars().any(char::is_control)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn reserved_names_are_sorted() {
+        assert!(super::RESERVED.is_sorted());
+    }
 }

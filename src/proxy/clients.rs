@@ -23,6 +23,7 @@ use super::status::{Failure, done};
 use super::v2::{self, ClientType, Code, telemetry_command as command};
 use super::{Proxy, checks, message};
 use crate::broker::{Broker, client as members};
+use crate::config::endpoint_limits::EndpointLimits;
 use crate::remoting::peer::{Outbox, Outgoing};
 use crate::remoting::{Call, Peer, Service as _};
 use crate::wire::body::heartbeat::{
@@ -57,6 +58,8 @@ pub(super) type Commands = mpsc::Sender<Box<Result<v2::TelemetryCommand, tonic::
 pub(super) struct Client {
     pub(super) id: String,
     language: LanguageCode,
+    /// The limits of its first call, which its settings report.
+    pub(super) limits: EndpointLimits,
     pub(super) peer: Arc<Peer>,
     /// When it last called, by [`crate::clock::Clock::liveness_ms`].
     heard_ms: AtomicI64,
@@ -162,6 +165,7 @@ impl Proxy {
             known.heard_ms.store(now_ms, Ordering::Relaxed);
             return Ok(known);
         }
+        let limits = self.limits(caller)?;
         let mut table = self.clients.table.write();
         if let Some(known) = table.get(&caller.client_id) {
             return Ok(known.clone());
@@ -174,6 +178,7 @@ impl Proxy {
         let client = Arc::new(Client {
             id: caller.client_id.clone(),
             language: caller.language,
+            limits,
             peer,
             heard_ms: AtomicI64::new(now_ms),
             state: Mutex::default(),

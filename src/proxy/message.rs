@@ -12,7 +12,10 @@ use super::status::Failure;
 use super::time::timestamp;
 use super::v2::{self, Code, DigestType, Encoding, MessageType};
 use crate::broker::name::DLQ_PREFIX;
-use crate::wire::message::{MessageRecord, for_each_property, sys_flag, upper_hex};
+use crate::wire::message::{MessageRecord, for_each_property, property_name, sys_flag, upper_hex};
+
+/// Longest body that is decompressed for a client, in bytes.
+const UNPACKED_BYTES_MAX: usize = 4 << 20;
 
 /// Makes a client's message of a record; `topic` is the one that the client knows, if the record is a retry. `None` when
 /// the record cannot be read.
@@ -46,6 +49,8 @@ pub(super) fn of_record(bytes: &Bytes, topic: Option<&str>) -> Option<v2::Messag
                 // Apache shows it among the user's properties, too, and there are programs that look there.
                 message.user_properties.insert(name.to_owned(), owned());
             }
+            property_name::PRIORITY => system.priority = value.parse().ok().filter(|priority| *priority >= 0),
+            property_name::LITE_TOPIC => system.lite_topic = Some(owned()),
             "TRACE_CONTEXT" => system.trace_context = Some(owned()),
             "__BORNHOST" => system.born_host = owned(),
             "TIMER_DELIVER_MS" => system.delivery_timestamp = value.parse().ok().map(timestamp),
@@ -64,10 +69,8 @@ pub(super) fn of_record(bytes: &Bytes, topic: Option<&str>) -> Option<v2::Messag
     }
     if is_half {
         system.message_type = MessageType::Transaction.into();
-    } else if system.delivery_timestamp.is_some() {
-        system.message_type = MessageType::Delay.into();
-    } else if system.message_group.is_some() {
-        system.message_type = MessageType::Fifo.into();
+    } else if system.message_type() != MessageType::Delay {
+        system.message_type = checks::message_type(&system).into();
     }
     if record.topic.starts_with(DLQ_PREFIX) {
         system.dead_letter_queue = Some(v2::DeadLetterQueue {
@@ -92,8 +95,8 @@ fn whole_body(bytes: &Bytes, record: &MessageRecord<'_>) -> (Bytes, Encoding) {
     if record.sys_flag & sys_flag::COMPRESSED == 0 {
         return (bytes.slice_ref(record.body), Encoding::Identity);
     }
-    match record.unpacked_body(checks::BODY_BYTES_MAX + 1) {
-        Cow::Owned(whole) if whole.len() <= checks::BODY_BYTES_MAX => (whole.into(), Encoding::Identity),
+    match record.unpacked_body(UNPACKED_BYTES_MAX + 1) {
+        Cow::Owned(whole) if whole.len() <= UNPACKED_BYTES_MAX => (whole.into(), Encoding::Identity),
         // Another compression, which Java and Go recognize by its first bytes, or more than an answer may have.
         _ => (bytes.slice_ref(record.body), Encoding::Gzip),
     }

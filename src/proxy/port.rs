@@ -32,6 +32,7 @@ use tower_service::Service as _;
 use super::access::Admitted;
 use super::admission::{Rejection, RequestReader, StreamResponse};
 use super::caller::Ends;
+use super::health::EndpointHealth;
 use super::opening::{Begun, OPENING_LIMIT, first_bytes};
 use super::schema::{DESCRIBED, SEND_BYTES_MAX};
 use super::unfinished::{Counted, PREFIX_BYTES};
@@ -76,7 +77,7 @@ impl Services {
             .max_decoding_message_size(SEND_BYTES_MAX)
             .max_encoding_message_size(usize::MAX)
             .accept_compressed(CompressionEncoding::Gzip);
-        Ok(Self { proxy, messaging, others: others()?.prepare() })
+        Ok(Self { others: others(proxy.clone())?.prepare(), proxy, messaging })
     }
 
     /// Serves a call; those of clients without a search in a table of routes. Cancelling `connection` ends it.
@@ -142,18 +143,15 @@ impl Services {
     }
 }
 
-fn others() -> Result<Routes, tonic_reflection::server::Error> {
+fn others(proxy: Arc<Proxy>) -> Result<Routes, tonic_reflection::server::Error> {
     let described = || {
         tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(DESCRIBED)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
-    let health = tonic_health::server::HealthService::from_health_reporter(
-        tonic_health::server::HealthReporter::new(),
-    );
     Ok(Routes::new(described().build_v1()?)
         .add_service(described().build_v1alpha()?)
-        .add_service(tonic_health::pb::health_server::HealthServer::new(health)))
+        .add_service(tonic_health::pb::health_server::HealthServer::new(EndpointHealth(proxy))))
 }
 
 /// Serves an endpoint on a bound socket until its lifecycle is cancelled.
@@ -306,6 +304,9 @@ where
         .keep_alive_interval(KEEP_ALIVE.0)
         .keep_alive_timeout(KEEP_ALIVE.1)
         .max_concurrent_streams(STREAMS_MAX)
+        // Calls that expire while the server is paused arrive together with their cancellations. They take no more memory
+        // than open calls.
+        .max_pending_accept_reset_streams(STREAMS_MAX as usize)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
         .max_header_list_size(HEADER_BYTES_MAX)

@@ -9,9 +9,8 @@ use super::status::{Failure, combined, done, status};
 use super::time::duration_ms;
 use super::v2::{self, Code};
 use super::{Proxy, checks};
+use crate::config::endpoint_limits::Limit;
 
-/// Longest time for which a message can be kept invisible, milliseconds.
-const INVISIBLE_MS_MAX: i64 = 12 * 3_600_000;
 /// For how long a message is held while it is made a dead letter, milliseconds.
 const FORWARD_MS: i64 = 10_000;
 
@@ -61,8 +60,9 @@ pub(super) fn change_invisible_duration(
     let topic = checks::topic(&broker, request.topic.as_ref())?;
     let group = checks::group(request.group.as_ref())?;
     let invisible_ms = request.invisible_duration.as_ref().map_or(0, duration_ms);
-    if !(0..=INVISIBLE_MS_MAX).contains(&invisible_ms) {
-        let text = format!("the invisibleTime is {invisible_ms} ms; it must be 0 to {INVISIBLE_MS_MAX}");
+    let max_ms = proxy.limits(caller)?.or_unlimited(Limit::InvisibleMsMax);
+    if !(0..=max_ms).contains(&invisible_ms) {
+        let text = format!("the invisibleTime is {invisible_ms} ms; it must be 0 to {max_ms}");
         return Err(Failure::new(Code::IllegalInvisibleTime, text));
     }
     let client = proxy.client(caller)?;

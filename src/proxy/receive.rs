@@ -17,13 +17,12 @@ use super::status::{Failure, done, status};
 use super::v2::{self, Code, receive_message_response::Content};
 use super::{Proxy, checks, message, route, telemetry, time};
 use crate::broker::pop;
+use crate::config::endpoint_limits::{EndpointLimits, Limit};
 use crate::wire::code::request::POP_MESSAGE;
 use crate::wire::header::pop::PopMessageRequestHeader;
 
 /// Most messages of one answer.
 const BATCH_MAX: i32 = 32;
-/// Bounds of the time that a client may keep a message to itself, milliseconds.
-const INVISIBLE_MS: (i64, i64) = (10_000, 12 * 3_600_000);
 /// Longest wait for a message.
 const POLL_MAX: Duration = Duration::from_secs(120);
 /// Longest wait for a client that does not say how long it wants to wait.
@@ -141,7 +140,7 @@ async fn receive(
     let topic =
         checks::topic(&broker, request.message_queue.as_ref().and_then(|queue| queue.topic.as_ref()))?;
     let group = checks::group(request.group.as_ref())?;
-    let invisible_ms = invisible_ms(request)?;
+    let invisible_ms = invisible_ms(&proxy.limits(caller)?, request)?;
     let client = proxy.client(caller)?;
     let poll = poll_time(&client, caller, request)?;
     let (expression_type, expression) = checks::expression(request.filter_expression.as_ref());
@@ -240,11 +239,11 @@ async fn receive(
     }
 }
 
-fn invisible_ms(request: &v2::ReceiveMessageRequest) -> Result<i64, Failure> {
+fn invisible_ms(limits: &EndpointLimits, request: &v2::ReceiveMessageRequest) -> Result<i64, Failure> {
     if request.auto_renew {
         return Ok(RENEWED_MS);
     }
-    let (min, max) = INVISIBLE_MS;
+    let (min, max) = (limits.get(Limit::InvisibleMsMin), limits.or_unlimited(Limit::InvisibleMsMax));
     let asked = request.invisible_duration.as_ref().map_or(0, time::duration_ms);
     if asked < min {
         let text = format!("the invisibleTime is too small. min is {min}");

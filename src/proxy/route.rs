@@ -153,7 +153,13 @@ impl Proxy {
     fn own_address(&self, broker: &Broker, caller: &Caller, asked: Option<&v2::Endpoints>) -> v2::Broker {
         let endpoints = match (&self.advertised, asked) {
             (Some((host, port)), _) => endpoints(host, dialled_port(host, asked).unwrap_or(*port)),
-            (None, Some(asked)) if !asked.addresses.is_empty() => asked.clone(),
+            (None, Some(asked)) if !asked.addresses.is_empty() => {
+                let mut endpoints = asked.clone();
+                for address in endpoints.addresses.iter_mut().filter(|address| address.port == 0) {
+                    address.port = caller.ends.local.port().into();
+                }
+                endpoints
+            }
             _ => endpoints(&caller.ends.local.ip().to_canonical().to_string(), caller.ends.local.port()),
         };
         v2::Broker { name: broker.name().clone(), id: 0, endpoints: Some(endpoints) }

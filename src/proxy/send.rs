@@ -26,7 +26,7 @@ use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::request::{RECALL_MESSAGE, SEND_MESSAGE_V2};
 use crate::wire::fields::shorten;
 use crate::wire::header::send::{RecallMessageRequestHeader, SendMessageRequestHeader};
-use crate::wire::message::{java_string_hash, sys_flag};
+use crate::wire::message::{java_string_hash, property_name, sys_flag};
 
 /// Queues of a topic that a send creates.
 const NEW_TOPIC_QUEUES: i32 = 4;
@@ -48,22 +48,27 @@ pub(super) async fn send_message(
         ));
     }
     let client = proxy.client(caller)?;
+    let limits = proxy.limits(caller)?;
+    let body_max = checks::body_bytes_max(&broker, &limits);
     let mut calls = Vec::with_capacity(request.messages.len());
     let mut config = broker.routable_topic(&topic);
     let mut inflated = InflatedBodies::default();
-    for message in request.messages {
+    for mut message in request.messages {
         if message.topic.as_ref().is_none_or(|other| other.name != topic) {
             return corrupted("topic in message is not same");
         }
-        let properties = message.system_properties.clone().unwrap_or_default();
-        checks::message(&broker, &message, &properties)?;
+        let mut properties = message.system_properties.take().unwrap_or_default();
+        properties.lite_topic.take_if(|name| name.is_empty());
+        checks::message(&broker, &limits, &message, &properties)?;
         message::check_digest(&message, properties.body_digest.as_ref())?;
         let config = match &config {
             Some(known) => known,
             None => config.insert(new_topic(&broker, &topic)?),
         };
-        checks::type_matches(&broker, config, checks::message_type(&properties))?;
-        let body = inflated.stored_body(proxy, &message, properties.body_encoding()).await?;
+        if limits.checks_types() {
+            checks::type_matches(&broker, config, checks::message_type(&properties))?;
+        }
+        let body = inflated.stored_body(proxy, &message, properties.body_encoding(), body_max).await?;
         if properties.message_group.is_some() {
             telemetry::announce_order(proxy, &broker, &topic);
         }
@@ -95,6 +100,7 @@ impl InflatedBodies {
         proxy: &Proxy,
         message: &v2::Message,
         encoding: Encoding,
+        body_max: usize,
     ) -> Result<(Bytes, i32), Failure> {
         if encoding != Encoding::Gzip {
             return Ok((message.body.clone(), 0));
@@ -102,13 +108,13 @@ impl InflatedBodies {
         if message.body.first() != Some(&0x1f) {
             return Ok((message.body.clone(), sys_flag::COMPRESSED));
         }
-        let max = checks::BODY_BYTES_MAX.min(SEND_BYTES_MAX - self.bytes);
+        let max = body_max.min(SEND_BYTES_MAX - self.bytes);
         let inflated = proxy.inflater.inflate(message.body.clone(), max, self.bytes).await;
         let body = inflated.map_err(|error| match error {
             InflateError::Corrupt => {
                 Failure::new(Code::MessageCorrupted, "the body encoding is GZIP, but the body cannot be decompressed")
             }
-            InflateError::TooLarge if max == checks::BODY_BYTES_MAX => {
+            InflateError::TooLarge if max == body_max => {
                 Failure::new(Code::MessageBodyTooLarge, format!("message body cannot exceed the max {max}"))
             }
             InflateError::TooLarge => Failure::new(
@@ -140,10 +146,8 @@ fn call_of(
     (body, compressed): (Bytes, i32),
 ) -> SendCall {
     let is_half = properties.message_type() == MessageType::Transaction;
-    // A queue of a message group is always the same; the broker picks one for all others.
-    let queue_id = properties
-        .message_group
-        .as_ref()
+    // The queue of a message group or lite topic is always the same; the broker picks one for all others.
+    let queue_id = (properties.message_group.as_ref().or(properties.lite_topic.as_ref()))
         .map_or(-1, |group| consistent_hash(java_string_hash(group), config.write_queue_nums));
     let header = SendMessageRequestHeader {
         producer_group: config.topic_name.as_str().into(),
@@ -188,6 +192,12 @@ fn properties_text(config: &TopicConfig, message: &v2::Message, system: &v2::Sys
     }
     if let Some(group) = &system.message_group {
         add("__SHARDINGKEY", group);
+    }
+    if let Some(priority) = &system.priority {
+        add(property_name::PRIORITY, priority);
+    }
+    if let Some(lite_topic) = &system.lite_topic {
+        add(property_name::LITE_TOPIC, lite_topic);
     }
     if let Some(trace_context) = &system.trace_context {
         add("TRACE_CONTEXT", trace_context);

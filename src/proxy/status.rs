@@ -36,6 +36,8 @@ impl From<Refusal> for Failure {
             response::REQUEST_CODE_NOT_SUPPORTED => Code::NotImplemented,
             response::NO_PERMISSION => Code::Forbidden,
             response::SUBSCRIPTION_PARSE_FAILED => Code::IllegalFilterExpression,
+            response::LMQ_QUOTA_EXCEEDED => Code::LiteTopicQuotaExceeded,
+            response::LITE_SUBSCRIPTION_QUOTA_EXCEEDED => Code::LiteSubscriptionQuotaExceeded,
             _ => Code::InternalServerError,
         };
         Self { code, message: refusal.remark }

@@ -19,6 +19,7 @@ use super::v2::{
 };
 use super::{Proxy, checks};
 use crate::broker::Broker;
+use crate::config::endpoint_limits::EndpointLimits;
 use crate::config::keys::Timings;
 use crate::wire::body::group::{GroupRetryPolicyType, SubscriptionGroupConfig};
 
@@ -173,17 +174,17 @@ pub(super) fn take_settings(
     }
     client.charge_settings(proxy, &settings)?;
     clients::join(&broker, client, Arc::new(settings.clone()))?;
-    client.send_settings(answered(&broker, settings));
+    client.send_settings(answered(&broker, &client.limits, settings));
     Ok(())
 }
 
 /// Returns a client's settings with those of the server written over them.
-fn answered(broker: &Broker, mut settings: v2::Settings) -> v2::Settings {
+fn answered(broker: &Broker, limits: &EndpointLimits, mut settings: v2::Settings) -> v2::Settings {
     settings.metric = Some(v2::Metric { on: false, endpoints: None });
     match &mut settings.pub_sub {
         Some(PubSub::Publishing(publishing)) => {
-            publishing.max_body_size = broker.keys().max_message_size.min(checks::BODY_BYTES_MAX as i32);
-            publishing.validate_message_type = true;
+            publishing.max_body_size = checks::body_bytes_max(broker, limits) as i32;
+            publishing.validate_message_type = limits.checks_types();
             let (initial, max, multiplier) = SEND_BACKOFF;
             settings.backoff_policy = Some(v2::RetryPolicy {
                 max_attempts: SEND_ATTEMPTS,
@@ -252,7 +253,7 @@ pub(super) fn announce_order(proxy: &Proxy, broker: &Broker, topic: &str) {
                 .iter()
                 .any(|entry| entry.topic.as_ref().is_some_and(|it| it.name == topic))
         {
-            client.send_settings(answered(broker, v2::Settings::clone(&settings)));
+            client.send_settings(answered(broker, &client.limits, v2::Settings::clone(&settings)));
         }
     }
 }

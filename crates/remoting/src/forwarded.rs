@@ -54,6 +54,8 @@ pub fn beginning(bytes: &[u8]) -> Beginning {
         }
         HeaderResult::V2(Ok(header)) => {
             let source = match header.addresses {
+                // The load balancer speaks for itself, as in a health check, and the addresses must be discarded.
+                _ if header.command == v2::Command::Local => None,
                 v2::Addresses::IPv4(it) => Some((it.source_address, it.source_port).into()),
                 v2::Addresses::IPv6(it) => Some((it.source_address, it.source_port).into()),
                 v2::Addresses::Unspecified | v2::Addresses::Unix(_) => None,
@@ -87,6 +89,13 @@ mod tests {
         assert_eq!(beginning(text), Beginning::Header(text.len(), Some("[::1]:1".parse().unwrap())));
         let unknown = b"PROXY UNKNOWN\r\n";
         assert_eq!(beginning(unknown), Beginning::Header(unknown.len(), None));
+    }
+
+    #[test]
+    fn a_local_header_names_no_peer() {
+        let mut local = V2.to_vec();
+        local[12] = 0x20;
+        assert_eq!(beginning(&local), Beginning::Header(local.len(), None));
     }
 
     /// Frames and TLS are plain; bytes that begin like a header and go on otherwise are broken.

@@ -202,7 +202,7 @@ async fn topics_and_their_types() {
     let queues = endpoint.route("New").await.unwrap();
     assert_eq!(queues.iter().map(|queue| queue.id).collect::<Vec<_>>(), [0, 1, 2, 3]);
     assert!(queues.iter().all(
-        |queue| queue.accept_message_types.len() == 4 && queue.permission() == v2::Permission::ReadWrite
+        |queue| queue.accept_message_types.len() == 6 && queue.permission() == v2::Permission::ReadWrite
     ));
     let config = TopicConfig {
         attributes: [("+message.type".to_owned(), "FIFO".to_owned())].into(),
