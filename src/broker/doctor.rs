@@ -35,6 +35,7 @@ mod filters;
 mod limits;
 mod members;
 mod progress;
+mod settings;
 mod standstill;
 mod subject;
 #[cfg(test)]
@@ -58,7 +59,7 @@ const LOGGED_MAX: usize = 1_000;
 const EDITS_MAX: usize = 2;
 
 /// Everything that is looked for, the worst first.
-static KINDS: [Kind; 44] = [
+static KINDS: [Kind; 45] = [
     error("master-down", brokers::of_process),
     error("raft-no-leader", brokers::of_process),
     error("subscriptions-differ", members::subscriptions_differ).in_memory(),
@@ -80,6 +81,7 @@ static KINDS: [Kind; 44] = [
     warning("slave-down", brokers::of_process),
     warning("replication-paused", brokers::of_process),
     warning("slave-out-of-sync", brokers::of_process),
+    warning("settings-rejected", settings::rejected),
     warning("misspelt-topic", topics::misspelt_topic),
     warning("misspelt-filter", filters::misspelt_filter),
     warning("queue-without-consumer", standstill::queue_without_consumer).in_memory(),
@@ -233,6 +235,7 @@ struct Symptom {
 #[derive(Default)]
 pub(super) struct Records {
     connections: connections::Records,
+    settings: settings::Records,
     standstill: standstill::Records,
     logged: Mutex<Logged>,
 }
@@ -241,6 +244,7 @@ impl Records {
     /// Forgets everything.
     pub(super) fn clear(&self) {
         self.connections.clear();
+        self.settings.clear();
         self.standstill.clear();
         *self.logged.lock() = Logged::default();
     }

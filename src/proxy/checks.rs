@@ -7,11 +7,15 @@ use super::time;
 use super::v2::{self, Code, FilterType, MessageType};
 use crate::broker::Broker;
 use crate::broker::name::{self, GROUP_BYTES_MAX, SYSTEM_GROUP_PREFIX, TOPIC_BYTES_MAX};
+use crate::broker::strict::Convenience;
 use crate::config::endpoint_limits::{EndpointLimits, Limit};
 use crate::wire::body::topic::TopicConfig;
 
 /// Longest body that any configuration allows, in bytes: a request must have room for it and its properties.
 const BODY_BYTES_MAX: usize = SEND_BYTES_MAX - (128 << 10);
+
+/// Longest group name since RocketMQ 5.4 (`TopicValidator.GROUP_MAX_LENGTH`).
+const APACHE_GROUP_BYTES_MAX: usize = 120;
 
 /// Names of properties that are RocketMQ's own (`MessageConst.STRING_HASH_SET`).
 const RESERVED: [&str; 54] = [
@@ -99,7 +103,7 @@ pub(super) fn topic<'a>(broker: &Broker, topic: Option<&'a v2::Resource>) -> Res
 }
 
 /// Returns the consumer group that is named; refuses an illegal one, and one of the system.
-pub(super) fn group(group: Option<&v2::Resource>) -> Result<&str, Failure> {
+pub(super) fn group<'a>(broker: &Broker, group: Option<&'a v2::Resource>) -> Result<&'a str, Failure> {
     let group = group.map(|group| &*group.name).unwrap_or_default();
     let illegal = |message: String| Err(Failure::new(Code::IllegalConsumerGroup, message));
     if group.trim().is_empty() {
@@ -113,6 +117,11 @@ pub(super) fn group(group: Option<&v2::Resource>) -> Result<&str, Failure> {
                 "the specified group[{group}] contains illegal characters, allowing only ^[%|a-zA-Z0-9_-]+$"
             )
         });
+    }
+    if group.len() > APACHE_GROUP_BYTES_MAX && !broker.allows(Convenience::LongGroupName, group, "") {
+        return illegal(format!(
+            "The specified group: {group}, is longer than group max length: {APACHE_GROUP_BYTES_MAX}"
+        ));
     }
     if group.starts_with(SYSTEM_GROUP_PREFIX) {
         return illegal("cannot use system consumer group".to_owned());
@@ -129,21 +138,27 @@ pub(super) fn expression(expression: Option<&v2::FilterExpression>) -> (&'static
     }
 }
 
-/// Returns the types of messages that a topic takes: those of its attribute `message.type`. A topic without it takes
+/// Returns the types of messages that a topic's route lists: those of its attribute `message.type`. A topic without it takes
 /// normal messages only, as on Apache, if topics are strict; otherwise every type, because nobody has chosen one.
-pub(super) fn accepted_types(broker: &Broker, config: &TopicConfig) -> Vec<MessageType> {
+pub(super) fn accepted_types(broker: &Broker, config: &TopicConfig) -> &'static [MessageType] {
     use MessageType::{Delay, Fifo, Lite, Normal, Priority, Transaction};
-    let every = || vec![Normal, Fifo, Delay, Transaction, Lite, Priority];
-    match config.attributes.get("message.type").map(String::as_str) {
-        Some("FIFO") => vec![MessageType::Fifo],
-        Some("DELAY") => vec![MessageType::Delay],
-        Some("TRANSACTION") => vec![MessageType::Transaction],
-        Some("LITE") => vec![MessageType::Lite],
-        Some("PRIORITY") => vec![MessageType::Priority],
-        Some("MIXED") => every(),
-        None if !broker.has_strict_topics() => every(),
-        _ => vec![MessageType::Normal],
+    const EVERY: &[MessageType] = &[Normal, Fifo, Delay, Transaction, Lite, Priority];
+    match declared_type(config) {
+        Some("FIFO") => &[Fifo],
+        Some("DELAY") => &[Delay],
+        Some("TRANSACTION") => &[Transaction],
+        Some("LITE") => &[Lite],
+        Some("PRIORITY") => &[Priority],
+        // Apache takes the other two there as well, but does not list them, so its clients refuse to send them.
+        Some("MIXED") if broker.strict().is_some() => &[Normal, Fifo, Delay, Transaction],
+        Some("MIXED") => EVERY,
+        None if broker.offers(Convenience::AnyMessageType) => EVERY,
+        _ => &[Normal],
     }
+}
+
+fn declared_type(config: &TopicConfig) -> Option<&str> {
+    config.attributes.get("message.type").map(String::as_str)
 }
 
 /// Returns the type of a message by what it has, whatever it says (`TopicMessageType.parseFromMessageProperty`).
@@ -170,7 +185,19 @@ pub(super) fn type_matches(
     actual: MessageType,
 ) -> Result<(), Failure> {
     let accepted = accepted_types(broker, config);
-    if accepted.contains(&actual) || config.topic_name.starts_with('%') {
+    let (topic, declared) = (&config.topic_name, declared_type(config));
+    if topic.starts_with('%') {
+        return Ok(());
+    }
+    if accepted.contains(&actual) || declared == Some("MIXED") {
+        let is_listed_on_apache = match declared {
+            None => actual == MessageType::Normal,
+            Some("MIXED") => !matches!(actual, MessageType::Lite | MessageType::Priority),
+            Some(_) => true,
+        };
+        if !is_listed_on_apache {
+            broker.allows(Convenience::AnyMessageType, topic, actual.as_str_name());
+        }
         return Ok(());
     }
     let expected = accepted.first().map_or("UNSPECIFIED", MessageType::as_str_name);
@@ -278,13 +305,14 @@ pub(super) fn message(
             "message id and trace context cannot contain control character",
         );
     }
-    type_properties(broker, limits, properties)
+    type_properties(broker, limits, message.topic.as_ref().map_or("", |topic| &topic.name), properties)
 }
 
 /// Checks the properties that give a message its type.
 fn type_properties(
     broker: &Broker,
     limits: &EndpointLimits,
+    topic: &str,
     properties: &v2::SystemProperties,
 ) -> Result<(), Failure> {
     let refuse = |code, message: &str| Err(Failure::new(code, message));
@@ -294,11 +322,12 @@ fn type_properties(
         return refuse(Code::BadRequest, &text);
     }
     if let Some(at) = &properties.delivery_timestamp {
-        let mut max_ms = i64::from(broker.keys().timer_max_delay_sec) * 1_000;
-        if limits.is_set(Limit::DelayMs) {
-            max_ms = max_ms.min(limits.or_unlimited(Limit::DelayMs));
-        }
-        if time::millis(at).saturating_sub(broker.clock().now_ms()) > max_ms {
+        let delay_ms = time::millis(at).saturating_sub(broker.clock().now_ms());
+        let broker_max_ms = i64::from(broker.keys().timer_max_delay_sec) * 1_000;
+        let is_lifted = !limits.is_set(Limit::DelayMs) && broker.offers(Convenience::LongDelay);
+        let proxy_max_ms = limits.or_unlimited(Limit::DelayMs);
+        let max_ms = if is_lifted { broker_max_ms } else { broker_max_ms.min(proxy_max_ms) };
+        if delay_ms > max_ms || delay_ms > proxy_max_ms && !broker.allows(Convenience::LongDelay, topic, "") {
             let text = format!("the max delay time of message is too large, max is {max_ms}");
             return refuse(Code::IllegalDeliveryTime, &text);
         }

@@ -22,6 +22,7 @@ use super::in_flight::InFlight;
 use super::status::{Failure, done};
 use super::v2::{self, ClientType, Code, telemetry_command as command};
 use super::{Proxy, checks, message};
+use crate::broker::strict::Convenience;
 use crate::broker::{Broker, client as members};
 use crate::config::endpoint_limits::EndpointLimits;
 use crate::remoting::peer::{Outbox, Outgoing};
@@ -98,6 +99,11 @@ impl Client {
     /// Returns what the client has said about itself.
     pub(super) fn settings(&self) -> Option<Arc<v2::Settings>> {
         self.state.lock().settings.clone()
+    }
+
+    /// Says whether its settings are those of a simple consumer.
+    pub(super) fn is_simple_consumer(&self) -> bool {
+        self.state.lock().settings.as_deref().is_some_and(is_simple_consumer)
     }
 
     /// Charges unusually large settings to the budget of all clients.
@@ -276,10 +282,9 @@ fn register(broker: &Arc<Broker>, client: &Client, settings: &v2::Settings) -> R
                     ..SubscriptionData::default()
                 }
             });
-            let actively = settings.client_type == Some(ClientType::SimpleConsumer.into());
             data.consumer_data_set = vec![ConsumerData {
                 group_name: name(&subscription.group),
-                consume_type: if actively {
+                consume_type: if is_simple_consumer(settings) {
                     ConsumeType::ConsumeActively
                 } else {
                     ConsumeType::ConsumePassively
@@ -291,6 +296,16 @@ fn register(broker: &Arc<Broker>, client: &Client, settings: &v2::Settings) -> R
         None => {}
     }
     Ok(members::register(broker, &client.peer, client.language, VERSION, data)?)
+}
+
+/// Returns the consumer group that settings name.
+pub(super) fn group_of(settings: &v2::Settings) -> Option<&str> {
+    let Some(v2::settings::PubSub::Subscription(subscription)) = &settings.pub_sub else { return None };
+    Some(&subscription.group.as_ref()?.name)
+}
+
+fn is_simple_consumer(settings: &v2::Settings) -> bool {
+    matches!(settings.client_type(), ClientType::SimpleConsumer | ClientType::LiteSimpleConsumer)
 }
 
 /// Keeps a client's memberships alive.
@@ -337,12 +352,14 @@ pub(super) async fn look_after(proxy: Arc<Proxy>) {
     loop {
         tokio::time::sleep(LOOK).await;
         let now_ms = proxy.clock.liveness_ms();
+        let is_strict = proxy.broker().is_ok_and(|broker| !broker.offers(Convenience::EarlyClientExpiry));
+        let reconnect_ms = if is_strict { SILENT_MS } else { RECONNECT_MS };
         for client in proxy.clients.all() {
             let heard_ms = client.heard_ms.load(Ordering::Relaxed);
             let is_gone = {
                 let state = client.state.lock();
                 match state.alone_since_ms {
-                    Some(since_ms) => now_ms - since_ms.max(heard_ms) > RECONNECT_MS,
+                    Some(since_ms) => now_ms - since_ms.max(heard_ms) > reconnect_ms,
                     None => state.stream.is_none() && now_ms - heard_ms > SILENT_MS,
                 }
             };

@@ -89,6 +89,17 @@ pub(super) fn of_record(bytes: &Bytes, topic: Option<&str>) -> Option<v2::Messag
     Some(message)
 }
 
+/// Turns a priority and a lite topic into user properties, as RocketMQ 5.3 delivers them.
+pub(super) fn downgrade_to_5_3(message: &mut v2::Message) {
+    let system = message.system_properties.get_or_insert_default();
+    let priority = system.priority.take().map(|it| (property_name::PRIORITY.to_owned(), it.to_string()));
+    let lite_topic = system.lite_topic.take().map(|it| (property_name::LITE_TOPIC.to_owned(), it));
+    message.user_properties.extend(priority.into_iter().chain(lite_topic));
+    if matches!(system.message_type(), MessageType::Priority | MessageType::Lite) {
+        system.message_type = MessageType::Normal.into();
+    }
+}
+
 /// Returns the body as the sender wrote it. Apache hands out compressed bodies and calls them all GZIP, which some clients
 /// cannot read.
 fn whole_body(bytes: &Bytes, record: &MessageRecord<'_>) -> (Bytes, Encoding) {

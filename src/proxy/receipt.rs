@@ -22,7 +22,7 @@ pub(super) fn ack_message(
 ) -> Result<v2::AckMessageResponse, Failure> {
     let broker = proxy.broker()?;
     let topic = checks::topic(&broker, request.topic.as_ref())?;
-    let group = checks::group(request.group.as_ref())?;
+    let group = checks::group(&broker, request.group.as_ref())?;
     let client = proxy.client(caller)?;
     if request.entries.is_empty() {
         return Err(Failure::new(Code::BadRequest, "the request has no receipt handle to acknowledge"));
@@ -58,7 +58,7 @@ pub(super) fn change_invisible_duration(
 ) -> Result<String, Failure> {
     let broker = proxy.broker()?;
     let topic = checks::topic(&broker, request.topic.as_ref())?;
-    let group = checks::group(request.group.as_ref())?;
+    let group = checks::group(&broker, request.group.as_ref())?;
     let invisible_ms = request.invisible_duration.as_ref().map_or(0, duration_ms);
     let max_ms = proxy.limits(caller)?.or_unlimited(Limit::InvisibleMsMax);
     if !(0..=max_ms).contains(&invisible_ms) {
@@ -82,7 +82,7 @@ pub(super) async fn forward(
 ) -> Result<(), Failure> {
     let broker = proxy.broker()?;
     let topic = checks::topic(&broker, request.topic.as_ref())?;
-    let group = checks::group(request.group.as_ref())?;
+    let group = checks::group(&broker, request.group.as_ref())?;
     let client = proxy.client(caller)?;
     // Holds the message, and fails if somebody else has it or it is done with: else there would be a second dead letter.
     let held =

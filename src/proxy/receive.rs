@@ -16,7 +16,8 @@ use super::in_flight::RENEWED_MS;
 use super::status::{Failure, done, status};
 use super::v2::{self, Code, receive_message_response::Content};
 use super::{Proxy, checks, message, route, telemetry, time};
-use crate::broker::pop;
+use crate::broker::strict::Convenience;
+use crate::broker::{Broker, pop};
 use crate::config::endpoint_limits::{EndpointLimits, Limit};
 use crate::wire::code::request::POP_MESSAGE;
 use crate::wire::header::pop::PopMessageRequestHeader;
@@ -27,6 +28,8 @@ const BATCH_MAX: i32 = 32;
 const POLL_MAX: Duration = Duration::from_secs(120);
 /// Longest wait for a client that does not say how long it wants to wait.
 const POLL_USUAL: Duration = Duration::from_secs(20);
+/// Shortest and longest wait of Apache's proxy.
+const APACHE_POLL: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(20));
 /// The clients' usual time-out for requests.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time in which the answer must reach the client before its deadline.
@@ -84,11 +87,16 @@ struct Delivery {
     invisible_ms: i64,
     /// The delivery attempt of an ordered message.
     attempt: Option<i32>,
+    /// Whether the broker behaves like RocketMQ 5.3.
+    is_5_3: bool,
 }
 
 impl Delivery {
     fn into_message(self) -> Option<v2::Message> {
         let mut message = message::of_record(&self.record, Some(&self.topic))?;
+        if self.is_5_3 {
+            message::downgrade_to_5_3(&mut message);
+        }
         let system = message.system_properties.get_or_insert_default();
         system.delivery_attempt = self.attempt.or(system.delivery_attempt);
         system.invisible_duration = Some(prost_types::Duration {
@@ -139,10 +147,10 @@ async fn receive(
     let broker = proxy.broker()?;
     let topic =
         checks::topic(&broker, request.message_queue.as_ref().and_then(|queue| queue.topic.as_ref()))?;
-    let group = checks::group(request.group.as_ref())?;
+    let group = checks::group(&broker, request.group.as_ref())?;
     let invisible_ms = invisible_ms(&proxy.limits(caller)?, request)?;
     let client = proxy.client(caller)?;
-    let poll = poll_time(&client, caller, request)?;
+    let poll = poll_time(&broker, &client, caller, group, request)?;
     let (expression_type, expression) = checks::expression(request.filter_expression.as_ref());
     let header = PopMessageRequestHeader {
         consumer_group: group.into(),
@@ -192,6 +200,9 @@ async fn receive(
         if popped.met_fifo {
             telemetry::announce_order(proxy, &broker, topic);
         }
+        if call.header.order && !popped.messages.is_empty() && !broker.is_orderly_group(group) {
+            broker.allows(Convenience::FifoWithoutOrderlyGroup, group, "");
+        }
         let unread = unread.insert(Unread {
             proxy: proxy.clone(),
             client: client.clone(),
@@ -228,6 +239,7 @@ async fn receive(
                 handle: handle.text(&broker.keys().broker_name),
                 invisible_ms,
                 attempt: popped.deliveries,
+                is_5_3: !broker.offers(Convenience::PriorityMessages),
             });
         }
         if !deliveries.is_empty() || !may_have_more {
@@ -259,22 +271,30 @@ fn invisible_ms(limits: &EndpointLimits, request: &v2::ReceiveMessageRequest) ->
 /// Returns how long to wait for a message: as long as the client asks, but so that the answer is there before its deadline.
 /// Older clients do not ask; half of their time-out for requests is left for the way, as on Apache.
 fn poll_time(
+    broker: &Broker,
     client: &Client,
     caller: &Caller,
+    group: &str,
     request: &v2::ReceiveMessageRequest,
 ) -> Result<Duration, Failure> {
     let duration =
         |span: &prost_types::Duration| Duration::from_millis(time::duration_ms(span).max(0) as u64);
     let asked = request.long_polling_timeout.as_ref().map(duration);
-    let Some(deadline) = caller.deadline else { return Ok(asked.unwrap_or(POLL_USUAL).min(POLL_MAX)) };
-    let left = deadline.checked_sub(ANSWER_TIME).ok_or_else(|| {
+    let is_any_time = broker.offers(Convenience::AnyPollingTime);
+    let (min, max) = if is_any_time { (Duration::ZERO, POLL_MAX) } else { APACHE_POLL };
+    let Some(deadline) = caller.deadline else { return Ok(asked.unwrap_or(POLL_USUAL).clamp(min, max)) };
+    let left = deadline.checked_sub(ANSWER_TIME).filter(|_| deadline >= min).ok_or_else(|| {
         let text = "The deadline time remaining is not enough for polling, please check network condition";
         Failure::new(Code::IllegalPollingTime, text)
     })?;
+    // Apache refuses this. A push consumer takes its time from the server's settings, so it is never at fault.
+    if deadline < APACHE_POLL.0 && client.is_simple_consumer() {
+        broker.allows(Convenience::AnyPollingTime, group, "");
+    }
     let usual = || {
         let settings = client.settings().and_then(|settings| settings.request_timeout);
         let way = settings.as_ref().map_or(REQUEST_TIMEOUT, duration) / 2;
         deadline.saturating_sub(way).max(deadline / 2).min(POLL_USUAL)
     };
-    Ok(asked.unwrap_or_else(usual).min(left).min(POLL_MAX))
+    Ok(asked.unwrap_or_else(usual).clamp(min, max).min(left))
 }

@@ -47,7 +47,7 @@ pub(super) fn query_route(
         (false, false) => Permission::None,
     });
     let accept_message_types: Vec<i32> =
-        checks::accepted_types(&broker, &config).into_iter().map(Into::into).collect();
+        checks::accepted_types(&broker, &config).iter().copied().map(Into::into).collect();
     let at = proxy.own_address(&broker, caller, request.endpoints.as_ref());
     check_size(request.topic.as_ref(), &at, permissions.len())?;
     Ok(permissions
@@ -70,7 +70,7 @@ pub(super) fn query_assignment(
 ) -> Result<Vec<v2::Assignment>, Failure> {
     let broker = proxy.broker()?;
     let topic = checks::topic(&broker, request.topic.as_ref())?;
-    let group = checks::group(request.group.as_ref())?;
+    let group = checks::group(&broker, request.group.as_ref())?;
     let config = find_topic(proxy, &broker, caller, topic)?;
     if config.perm & perm::READ == 0 || config.read_queue_nums <= 0 {
         return Err(Failure::new(Code::Forbidden, "no readable queue"));

@@ -19,6 +19,7 @@ use super::v2::{self, Code, Encoding, MessageType, TransactionResolution, Transa
 use super::{Proxy, checks, message, route, telemetry, time};
 use crate::broker::delay::timer::recall;
 use crate::broker::name::AUTO_CREATE_TOPIC;
+use crate::broker::strict::Convenience;
 use crate::broker::transaction::{self, DecisionError, TransactionOutcome};
 use crate::broker::{Broker, send};
 use crate::store::PutStatus;
@@ -58,7 +59,9 @@ pub(super) async fn send_message(
             return corrupted("topic in message is not same");
         }
         let mut properties = message.system_properties.take().unwrap_or_default();
-        properties.lite_topic.take_if(|name| name.is_empty());
+        // RocketMQ 5.3 does not know these fields.
+        properties.priority.take_if(|_| !broker.offers(Convenience::PriorityMessages));
+        properties.lite_topic.take_if(|name| name.is_empty() || !broker.offers(Convenience::LiteTopics));
         checks::message(&broker, &limits, &message, &properties)?;
         message::check_digest(&message, properties.body_digest.as_ref())?;
         let config = match &config {
@@ -275,6 +278,14 @@ pub(super) fn end_transaction(
         let id = shorten(id);
         let message = match error {
             DecisionError::Rejected(refusal) => return refusal.into(),
+            DecisionError::Late => {
+                let text = format!(
+                    "cannot found transaction data: Apache's proxy takes one decision within 30 s of the send or \
+                     the last check, and so does `--strict`; transaction \"{id}\" of topic \"{topic}\" is \
+                     older or already decided"
+                );
+                return Failure::new(Code::InternalServerError, text);
+            }
             DecisionError::Unknown => {
                 format!(
                     "cannot found transaction data: topic \"{topic}\" has no pending transaction \"{id}\""

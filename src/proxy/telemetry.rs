@@ -143,13 +143,28 @@ pub(super) fn rejection(failure: Failure) -> Status {
     }
 }
 
-/// Makes the client a member of its groups and answers with the settings that count.
+/// Makes the client a member of its groups and answers with the settings that count. A refusal also goes to the log and the
+/// doctor, because the Java client does not show it.
 pub(super) fn take_settings(
     proxy: &Arc<Proxy>,
     client: &Arc<Client>,
     settings: v2::Settings,
 ) -> Result<(), Failure> {
-    let broker = proxy.broker()?;
+    let (broker, settings) = (proxy.broker()?, Arc::new(settings));
+    let joined = check_settings(&broker, &settings)
+        .and_then(|()| client.charge_settings(proxy, &settings))
+        .and_then(|()| clients::join(&broker, client, settings.clone()));
+    match &joined {
+        Ok(()) => {
+            client.send_settings(answered(&broker, &client.limits, v2::Settings::clone(&settings)));
+        }
+        Err(_) if client.gone.is_cancelled() => {}
+        Err(failure) => broker.settings_rejected(clients::group_of(&settings), &client.id, &failure.message),
+    }
+    joined
+}
+
+fn check_settings(broker: &Broker, settings: &v2::Settings) -> Result<(), Failure> {
     let bytes = settings.encoded_len();
     if bytes > SETTINGS_BYTES_MAX {
         let text = format!("the settings have {bytes} bytes; at most {SETTINGS_BYTES_MAX} are allowed");
@@ -157,10 +172,10 @@ pub(super) fn take_settings(
     }
     match &settings.pub_sub {
         Some(PubSub::Publishing(publishing)) => {
-            publishing.topics.iter().try_for_each(|topic| checks::topic(&broker, Some(topic)).map(drop))?;
+            publishing.topics.iter().try_for_each(|topic| checks::topic(broker, Some(topic)).map(drop))?;
         }
         Some(PubSub::Subscription(subscription)) => {
-            checks::group(subscription.group.as_ref())?;
+            checks::group(broker, subscription.group.as_ref())?;
             if !matches!(settings.client_type(), ClientType::PushConsumer | ClientType::SimpleConsumer) {
                 let kind = settings.client_type().as_str_name();
                 let text = format!("Client type is not consumer, type: {kind}");
@@ -172,9 +187,6 @@ pub(super) fn take_settings(
             return Err(Failure::new(Code::BadRequest, text));
         }
     }
-    client.charge_settings(proxy, &settings)?;
-    clients::join(&broker, client, Arc::new(settings.clone()))?;
-    client.send_settings(answered(&broker, &client.limits, settings));
     Ok(())
 }
 

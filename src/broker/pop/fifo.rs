@@ -20,11 +20,8 @@ const SAMPLE: i64 = 32;
 impl Broker {
     /// Says whether a group gets the messages of a topic in order.
     pub(crate) fn delivers_in_order(&self, group: &str, topic: &TopicConfig) -> bool {
-        self.groups.get(group).is_some_and(|group| group.consume_message_orderly)
-            || topic.attributes.get("message.type").is_some_and(|kind| kind == "FIFO")
-            || self.topics.message_groups(&topic.topic_name).is_some_and(|known| {
-                known.get_or_init(|| self.sample_has_message_group(group, topic).into()).load(Ordering::Relaxed)
-            })
+        self.is_orderly_group(group)
+            || self.has_message_groups(group, topic)
             // The group has not committed what it received in order before a restart.
             || self.pop.orders.has_blocked(&topic.topic_name, group, self.clock.now_ms())
     }
@@ -32,8 +29,21 @@ impl Broker {
     /// Says whether a consumer of these topics must consume in order. It has one setting for all of them.
     pub(crate) fn consumes_in_order<'a>(&self, group: &str, topics: impl Iterator<Item = &'a str>) -> bool {
         let mut topics = topics.filter_map(|topic| self.topics.get(topic));
+        self.is_orderly_group(group) || topics.any(|topic| self.delivers_in_order(group, &topic))
+    }
+
+    /// Says whether a group is configured as orderly.
+    pub(crate) fn is_orderly_group(&self, group: &str) -> bool {
         self.groups.get(group).is_some_and(|group| group.consume_message_orderly)
-            || topics.any(|topic| self.delivers_in_order(group, &topic))
+    }
+
+    fn has_message_groups(&self, group: &str, topic: &TopicConfig) -> bool {
+        topic.attributes.get("message.type").is_some_and(|kind| kind == "FIFO")
+            || self.topics.message_groups(&topic.topic_name).is_some_and(|known| {
+                known
+                    .get_or_init(|| self.sample_has_message_group(group, topic).into())
+                    .load(Ordering::Relaxed)
+            })
     }
 
     /// Records that a topic has a message with a message group; says whether that was unknown so far.

@@ -11,11 +11,14 @@ use super::table::TransactionKey;
 use super::{SAME_KEY_MAX, State, Stored, end_locked, load, read_half};
 use crate::broker::Broker;
 use crate::broker::name::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC};
+use crate::broker::strict::Convenience;
 use crate::remoting::Refusal;
 use crate::wire::header::transaction::EndTransactionRequestHeader;
 use crate::wire::message::MessageRecord;
 use crate::wire::message::property_name::{PGROUP, REAL_TOPIC};
 
+/// How long Apache's proxy knows a transaction after its send or check (`transactionDataExpireMillis`).
+const APACHE_PROXY_MEMORY_MS: i64 = 30_000;
 /// Outcomes that are kept in memory; each takes about 50 bytes.
 const OUTCOMES_MAX: usize = 100_000;
 
@@ -31,6 +34,8 @@ pub(crate) enum TransactionOutcome {
 /// Why a commit or rollback failed.
 #[derive(Debug)]
 pub(crate) enum DecisionError {
+    /// Apache's proxy would have forgotten the transaction, and strict mode is on.
+    Late,
     /// The topic has no transaction with this id.
     Unknown,
     /// The transaction has already ended the other way.
@@ -63,7 +68,7 @@ impl RecentOutcomes {
 /// Finds an undecided half message by its topic and id, and returns the request that ends it, without the
 /// decision. The latest copy counts.
 pub(crate) fn undecided(broker: &Broker, topic: &str, key: &str) -> Option<EndTransactionRequestHeader> {
-    find(broker, &broker.transactions.lock(), topic, key).ok().flatten()
+    find(broker, &broker.transactions.lock(), topic, key).ok().flatten().map(|(header, _)| header)
 }
 
 /// Commits or rolls back a transaction. Succeeds and changes nothing if the transaction has already ended that way.
@@ -77,7 +82,11 @@ pub(crate) fn decide(
 ) -> Result<(), DecisionError> {
     // One lock for the search and the decision, because the producer and its checker may report at the same moment.
     let mut state = broker.transactions.lock();
-    if let Some(mut header) = find(broker, &state, topic, id).map_err(DecisionError::Rejected)? {
+    if let Some((mut header, stored_ms)) = find(broker, &state, topic, id).map_err(DecisionError::Rejected)? {
+        let is_late = broker.clock.now_ms() - stored_ms > APACHE_PROXY_MEMORY_MS;
+        if is_late && !broker.allows(Convenience::LateEndTransaction, topic, "") {
+            return Err(DecisionError::Late);
+        }
         header.from_transaction_check = from_check;
         let ended = end_locked(broker, &mut state, &header, commit, client);
         return ended.map(drop).map_err(|refusal| DecisionError::Rejected(refusal.into()));
@@ -85,22 +94,24 @@ pub(crate) fn decide(
     let recent = state.outcomes.by_key.get(&TransactionKey::new(Some(topic), id)).copied();
     match recent.or_else(|| stored_outcome(broker, &state, topic, id)) {
         None => Err(DecisionError::Unknown),
+        Some(_) if !broker.offers(Convenience::LateEndTransaction) => Err(DecisionError::Late),
         Some(outcome) if (outcome == TransactionOutcome::Committed) == commit => Ok(()),
         Some(outcome) => Err(DecisionError::Conflict(outcome)),
     }
 }
 
+/// Returns the request that ends a half message, and when its latest copy was stored.
 fn find(
     broker: &Broker,
     state: &State,
     topic: &str,
     id: &str,
-) -> Result<Option<EndTransactionRequestHeader>, Refusal> {
+) -> Result<Option<(EndTransactionRequestHeader, i64)>, Refusal> {
     for half in state.table.with_key(TransactionKey::new(Some(topic), id)) {
         let Some(bytes) = read_half(broker, half)? else { continue };
         let Ok(record) = MessageRecord::decode(&bytes) else { continue };
         if is_of(&record, topic, id) {
-            return Ok(Some(EndTransactionRequestHeader {
+            let header = EndTransactionRequestHeader {
                 producer_group: record.property(PGROUP).unwrap_or_default().into(),
                 tran_state_table_offset: record.queue_offset,
                 commit_log_offset: record.physical_offset,
@@ -108,7 +119,8 @@ fn find(
                 from_transaction_check: false,
                 msg_id: id.into(),
                 transaction_id: Some(id.into()),
-            }));
+            };
+            return Ok(Some((header, record.store_timestamp)));
         }
     }
     Ok(None)
