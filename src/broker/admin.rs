@@ -78,6 +78,7 @@ impl Broker {
         let config = self.groups.get(source).ok_or_else(|| group_not_found(source, &[]))?;
         let config = SubscriptionGroupConfig {
             group_name: target.to_owned(),
+            attributes: super::group::attributes::as_changes(&config.attributes),
             ..SubscriptionGroupConfig::clone(&config)
         };
         self.groups.apply(vec![config]).map_err(Problem::bad_request)?;

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use super::refusal::needed;
+use super::strict::ApacheVersion;
 use super::topic::{refuse_on_slave, validate_topic};
 use super::{Broker, GROUPS_FILE, OFFSETS_FILE};
 use crate::remoting::{Answer, Call, CodedOutcome, CodedRefusal, Outcome, Refusal};
@@ -25,6 +26,7 @@ mod table;
 mod tests;
 
 pub use super::name::validate_group;
+pub(crate) use rmq_lite_protocol::group_attributes as attributes;
 pub use table::{GROUPS_MAX, SubscriptionGroupTable};
 
 impl Broker {
@@ -63,7 +65,19 @@ pub(super) fn update_and_create_subscription_group_list(
 
 fn change(broker: &Arc<Broker>, wanted: Result<Vec<SubscriptionGroupConfig>, Refusal>) -> CodedOutcome {
     let changed = refuse_on_slave(broker).and(wanted.map_err(CodedRefusal::from)).and_then(|wanted| {
-        broker.groups.apply(wanted).map_err(|remark| CodedRefusal::new(response::INVALID_PARAMETER, remark))
+        let key = wanted.iter().find_map(|config| config.attributes.keys().next());
+        let applied = match key.filter(|_| broker.strict() == Some(ApacheVersion::V5_3)) {
+            Some(key) => Err(attributes::unknown(key.trim_start_matches(['+', '-']))),
+            None => broker.groups.apply(wanted),
+        };
+        applied.map_err(|remark| {
+            // Apache reports an invalid attribute as an exception.
+            let is_attribute = remark.code().starts_with("group-attribute-");
+            CodedRefusal::new(
+                if is_attribute { response::SYSTEM_ERROR } else { response::INVALID_PARAMETER },
+                remark,
+            )
+        })
     });
     match changed {
         Ok(()) => broker.reply_when_saved(&[GROUPS_FILE], Reply::success()),
@@ -103,17 +117,22 @@ pub(crate) fn delete_subscription_group(
     if broker.is_slave() {
         return CodedOutcome::Now(Ok(Reply::success()));
     }
-    let group = &call.header.group_name;
-    broker.groups.delete(group);
+    delete_group(broker, &call.header.group_name, call.header.clean_offset);
+    broker.reply_when_saved(&[GROUPS_FILE, OFFSETS_FILE], Reply::success())
+}
+
+/// Deletes a group. A lite group always loses its offsets, as on Apache.
+pub(super) fn delete_group(broker: &Broker, group: &str, clean_offset: bool) {
+    let was_lite =
+        broker.groups.delete(group).is_some_and(|gone| attributes::lite_bind_topic(&gone).is_some());
     if broker.keys().auto_delete_unused_stats {
         broker.stats.forget_group(group);
     }
-    if call.header.clean_offset {
+    if clean_offset || was_lite {
         broker.offsets.remove_group(group);
         broker.events.forget_group(group);
         broker.pop.log.forget_group(group);
     }
-    broker.reply_when_saved(&[GROUPS_FILE, OFFSETS_FILE], Reply::success())
 }
 
 /// UPDATE_AND_GET_GROUP_FORBIDDEN (353): whether a group may read a topic, after a change if the request asks for one.

@@ -5,6 +5,8 @@
 pub mod dead_letter;
 pub mod extension;
 pub mod filter;
+pub mod group_attributes;
+pub mod lite;
 pub mod name;
 pub mod properties;
 #[allow(missing_docs)] // fields that their names explain

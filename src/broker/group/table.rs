@@ -12,6 +12,8 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
+use rmq_lite_protocol::group_attributes as attributes;
+
 use crate::broker::name;
 use crate::broker::name::case::{self, Spellings};
 use crate::broker::name::changed::ChangedNames;
@@ -238,7 +240,7 @@ impl SubscriptionGroupTable {
         }
     }
 
-    /// Creates or changes a group as an administrator orders.
+    /// Creates or changes a group as an administrator orders. Its attributes are changes, such as `+priority.factor`.
     ///
     /// Refuses an invalid configuration with the text for the remark.
     pub fn update(&self, wanted: SubscriptionGroupConfig) -> Result<(), String> {
@@ -251,12 +253,16 @@ impl SubscriptionGroupTable {
     }
 
     /// As [`SubscriptionGroupTable::update_all`], with a coded error.
-    pub(crate) fn apply(&self, wanted: Vec<SubscriptionGroupConfig>) -> Result<(), CodedText> {
+    pub(crate) fn apply(&self, mut wanted: Vec<SubscriptionGroupConfig>) -> Result<(), CodedText> {
         for wanted in &wanted {
             check(wanted)?;
         }
         let mut state = self.state.lock();
         let groups = self.groups.pin();
+        for config in &mut wanted {
+            let current = groups.get(&*config.group_name).map(|known| &known.attributes);
+            config.attributes = attributes::alter(current, &config.attributes)?;
+        }
         let fresh: HashSet<_> = wanted.iter().map(|wanted| &*wanted.group_name).collect();
         if state.spellings.is_some() {
             case::check_distinct("group", wanted.iter().map(|wanted| &*wanted.group_name))?;
@@ -271,11 +277,8 @@ impl SubscriptionGroupTable {
             ));
         }
         let mut changed = false;
-        for mut config in wanted {
+        for config in wanted {
             let known = groups.get(&*config.group_name);
-            if let Some(known) = known {
-                config.attributes.clone_from(&known.attributes);
-            }
             if known.is_none_or(|known| **known != config) {
                 tracing::info!(group = config.group_name, "consumer group created or updated");
                 self.insert(&mut state, Arc::new(config));
@@ -286,6 +289,20 @@ impl SubscriptionGroupTable {
             self.count_change(&mut state);
         }
         Ok(())
+    }
+
+    /// Binds an unbound group to a parent topic, and returns the group, which may be bound to another one by now.
+    pub(crate) fn bind(&self, group: &str, parent: &str) -> Option<Arc<SubscriptionGroupConfig>> {
+        let mut state = self.state.lock();
+        let mut config = self.get(group)?;
+        if attributes::lite_bind_topic(&config).is_none() {
+            let (key, value) = (attributes::LITE_BIND_TOPIC.to_owned(), parent.to_owned());
+            Arc::make_mut(&mut config).attributes.insert(key, value);
+            self.insert(&mut state, config.clone());
+            self.count_change(&mut state);
+            tracing::info!(group, parent, "consumer group bound to the topic of its first lite consumer");
+        }
+        Some(config)
     }
 
     /// Deletes a group and what was forbidden to it; returns what it was.
@@ -394,14 +411,6 @@ impl State {
 /// Refuses an invalid configuration with the text for the remark.
 fn check(config: &SubscriptionGroupConfig) -> Result<(), CodedText> {
     name::check_group(&config.group_name)?;
-    if let Some(key) = config.attributes.keys().next() {
-        // The reference knows no attribute of groups yet.
-        return Err(coded!(
-            "group-attribute-unknown",
-            "unsupported key: {name}",
-            name = key.trim_start_matches(['+', '-'])
-        ));
-    }
     let delays = config.group_retry_policy.customized_retry_policy.as_ref().map_or(0, |it| it.next.len());
     let subscriptions = config.subscription_data_set.as_deref().unwrap_or_default();
     let text = |it: &SimpleSubscriptionData| it.expression.len() + it.expression_type.len() + it.topic.len();

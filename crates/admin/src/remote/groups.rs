@@ -42,6 +42,8 @@ impl RemoteBackend {
                 configs = masters.map(|address| (address, SubscriptionGroupConfig::new(group))).collect();
             }
             for (address, mut config) in configs {
+                // In a request they are changes.
+                config.attributes.clear();
                 config.retry_max_times = settings.retries.unwrap_or(config.retry_max_times);
                 config.consume_enable = settings.enabled.unwrap_or(config.consume_enable);
                 config.consume_message_orderly = settings.ordered.unwrap_or(config.consume_message_orderly);
@@ -73,8 +75,9 @@ impl RemoteBackend {
     ) -> anyhow::Result<()> {
         let snapshot = self.checked_snapshot().await?;
         for master in self.masters_with_group(&snapshot, source).await? {
-            let config =
+            let mut config =
                 SubscriptionGroupConfig { group_name: target.to_owned(), ..master.groups[source].clone() };
+            config.attributes = rmq_lite_protocol::group_attributes::as_changes(&config.attributes);
             self.cluster.put_group(&master.address, &config).await?;
             for topic in topics {
                 for queue in snapshot.queues(topic) {

@@ -11,6 +11,8 @@ pub mod data_version;
 pub mod group;
 pub mod heartbeat;
 pub mod kv;
+#[doc(hidden)]
+pub mod lite;
 pub mod lock;
 pub mod mapping;
 pub mod message_queue;

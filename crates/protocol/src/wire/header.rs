@@ -9,6 +9,8 @@
 pub mod admin;
 pub mod client;
 pub mod group;
+#[doc(hidden)]
+pub mod lite;
 pub mod offset;
 pub mod pop;
 pub mod pull;
