@@ -38,6 +38,7 @@ use rmq_lite_text::suggest::edit_distance_within;
 pub(crate) mod access;
 pub(crate) mod admin;
 mod assertions;
+mod chaos;
 mod cleanup;
 pub mod client;
 mod consume_stats;

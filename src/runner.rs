@@ -3,9 +3,10 @@
 //! While the command runs, test libraries lease servers and report failed tests over a [`control`] port. [`pool`] has
 //! the servers, [`failures`] collects the [`report`] of failed tests, and [`evidence`] is the directory of
 //! `--keep-on-fail`, whose store [`small_store`] keeps small. [`stderr`], [`github`] and [`junit`] each
-//! write one output format, and escape users' text for it. [`security`] deals with access control, and
-//! [`recorder`] serves `rmq-lite acl record`.
+//! write one output format, and escape users' text for it. [`security`] deals with access control,
+//! [`chaos`] describes what `--chaos` has injected, and [`recorder`] serves `rmq-lite acl record`.
 
+pub(crate) mod chaos;
 pub(crate) mod child;
 pub(crate) mod control;
 pub(crate) mod evidence;

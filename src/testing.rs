@@ -14,7 +14,7 @@
 //! # });
 //! ```
 //!
-//! Under `rmq-lite run` each of these servers starts with the seed, the faults and the users of `run`, and a failed
+//! Under `rmq-lite run` each of these servers starts with the seed, the faults, the chaos and the users of `run`, and a failed
 //! [`TestServer::ask`] leaves evidence for `--keep-on-fail`.
 
 use std::path::Path;
@@ -78,6 +78,9 @@ impl TestServer {
         settings.choices.environment.extend(variables.unwrap_or(run.variables));
         let server = Server::start(settings).await.expect("a server on free ports");
         inject_faults(&server, &run.faults).await.expect("the faults of `rmq-lite run`");
+        if let Some(seed) = run.chaos {
+            server.faults().start_chaos(rmq_lite_system::chaos::Chaos::new(seed));
+        }
         Self { server }
     }
 
@@ -140,7 +143,9 @@ impl TestServer {
 
     /// Writes this server's state where `rmq-lite run --keep-on-fail` wants it, if it does.
     async fn keep_evidence(&self, test: String) -> anyhow::Result<()> {
-        let directory = ask_run(Request::FailedInProcess { test }).await?.directory;
+        let injected = self.server.faults().chaos().map(|chaos| chaos.since_reset().latest.into());
+        let injected = injected.unwrap_or_default();
+        let directory = ask_run(Request::FailedInProcess { test, injected }).await?.directory;
         let Some((directory, broker)) = directory.zip(self.server.broker()) else { return Ok(()) };
         evidence::write_state(&broker, &broker.findings_at_the_end(), &directory)
     }

@@ -49,6 +49,7 @@ pub(super) mod assignment;
 mod fifo;
 mod handle;
 pub(super) mod log_record;
+mod lost_ack;
 pub(crate) mod order;
 pub(super) mod peek;
 mod points;
@@ -526,6 +527,7 @@ impl Request {
                 () = first.woken(), if self.with_retries => {}
                 () = second.woken(), if self.with_retries => {}
                 () = freed.come() => {}
+                () = broker.chaos_release() => {}
                 () = &mut time_over => is_over = true,
             }
         }
@@ -616,6 +618,9 @@ impl Request {
         }
         if self.stops_at_fifo && !self.order && *topic == *self.topic && has_fifo(&found) {
             popped.met_fifo = true;
+            return;
+        }
+        if broker.chaos_holds_pop(&self.group, topic, in_order, &mut found) {
             return;
         }
         let next = found.next_begin_offset;

@@ -50,7 +50,9 @@ const HEARTBEAT_WAIT: Duration = Duration::from_millis(500);
 
 /// PULL_MESSAGE (11) and LITE_PULL_MESSAGE (361).
 pub(super) fn pull_message(broker: &Arc<Broker>, call: Call<PullMessageRequestHeader>) -> Outcome {
-    start(broker, call, true).unwrap_or_else(|refusal| Outcome::Now(Err(refusal)))
+    broker.chaos_around_pull(call, |call| {
+        start(broker, call, true).unwrap_or_else(|refusal| Outcome::Now(Err(refusal)))
+    })
 }
 
 /// Says whether a known SQL92 subscription is older than the one with which a client pulls.
@@ -484,6 +486,7 @@ impl Pull {
             // The client has had from the leader what is not known to be committed here; it must not be sent back.
             (found.status, found.next_begin_offset) = (GetMessageStatus::OffsetOverflowOne, self.offset);
         }
+        broker.chaos_cut_pull(&self.group, topic, &mut found);
         found
     }
 
@@ -516,8 +519,8 @@ impl Pull {
             code
         };
         let suggested = self.suggested_broker(broker, &found);
-        let mut reply =
-            self.head(suggested, code, name, found.next_begin_offset, found.min_offset, found.max_offset);
+        let next = broker.chaos_next_offset(&self.group, &self.topic, self.peer, &found);
+        let mut reply = self.head(suggested, code, name, next, found.min_offset, found.max_offset);
         if found.status == Found {
             let waited_ms = broker.clock.now_ms() - self.came_ms;
             let (messages, bytes, waiting_ms) = (found.message_count, found.message_bytes, waited_ms as u64);

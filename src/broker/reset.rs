@@ -72,6 +72,7 @@ impl Broker {
         self.pop.clear();
         self.events.clear();
         self.doctor.clear();
+        self.faults.chaos().inspect(|chaos| chaos.reset());
         self.acl().audit().clear_denials();
         self.offsets.clear(goes_on, |topic, queue_id| store.min_offset_in_queue(topic, queue_id));
         if !kept.contains(&Kept::Topics) {

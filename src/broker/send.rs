@@ -74,7 +74,7 @@ pub(super) fn send_message(broker: &Arc<Broker>, call: Call<SendMessageRequestHe
         let answer = answer_when_durable(broker, (!waits).then_some(message.topic), receipt, reply);
         if unsaved { broker.answer_when_topics_are_saved(answer) } else { answer }
     });
-    answer.unwrap_or_else(|refusal| Outcome::Now(Err(refusal.into())))
+    broker.chaos_after_send(&call, answer.unwrap_or_else(|refusal| Outcome::Now(Err(refusal.into()))))
 }
 
 /// What became of a message that another part of this process has sent for its client.
@@ -105,6 +105,7 @@ pub(crate) async fn send(
     if unsaved && let Some(saved) = broker.topics_saved() {
         saved.await;
     }
+    broker.chaos_after_grpc_send(call).await?;
     Ok(Sent { status, queue_offset, recall_handle })
 }
 
@@ -230,7 +231,8 @@ pub(super) fn message_of<'a>(
 
 /// SEND_BATCH_MESSAGE (320): all messages of the body, or none, with consecutive queue offsets.
 pub(super) fn send_batch_message(broker: &Arc<Broker>, call: Call<SendMessageRequestHeader>) -> Outcome {
-    put_batch(broker, &call).unwrap_or_else(|refusal| Outcome::Now(Err(refusal.into())))
+    let answer = put_batch(broker, &call).unwrap_or_else(|refusal| Outcome::Now(Err(refusal.into())));
+    broker.chaos_after_send(&call, answer)
 }
 
 fn put_batch(broker: &Arc<Broker>, call: &Call<SendMessageRequestHeader>) -> Result<Outcome, CodedRefusal> {

@@ -328,11 +328,16 @@ pub(super) fn end_transaction(broker: &Arc<Broker>, call: Call<EndTransactionReq
 
 /// Has a producer asked now about an undecided half message; says whether there is one with this topic and id.
 pub(crate) fn ask_now(broker: &Broker, topic: &str, key: &str) -> bool {
+    ask(broker, topic, key, true)
+}
+
+/// Does the same; unless the check `counts`, it is not one of the `transactionCheckMax` that the half message gets.
+fn ask(broker: &Broker, topic: &str, key: &str, counts: bool) -> bool {
     let Some(header) = undecided(broker, topic, key) else { return false };
     let mut state = broker.transactions.lock();
     let (queue_offset, now_ms) = (header.tran_state_table_offset, broker.clock.now_ms());
     let Some(unsent) = state.table.get(queue_offset).map(|half| half.unsent) else { return false };
-    state.table.put_off(queue_offset, now_ms, unsent);
+    state.table.put_off(queue_offset, now_ms, unsent || !counts);
     broker.transactions.wake_before(&mut state, now_ms);
     true
 }
@@ -541,6 +546,11 @@ fn not_found(at: i64, cause: impl std::fmt::Display) -> Refusal {
 }
 
 impl Broker {
+    /// Sends one additional transaction check now; says whether there is such a half message.
+    pub(super) fn check_transaction_early(&self, topic: &str, id: &str) -> bool {
+        ask(self, topic, id, false)
+    }
+
     /// Returns what became of half messages, by the topic that they are meant for.
     pub(crate) fn transaction_counts(&self) -> Vec<(String, Counts)> {
         let state = self.transactions.lock();

@@ -5,12 +5,14 @@ use std::path::Path;
 use std::process::{ExitCode, ExitStatus};
 
 use anyhow::Context as _;
+use rmq_lite_system::chaos::Chaos;
 use tokio_util::sync::CancellationToken;
 
 use super::args::RunArgs;
 use super::start::Running;
 use crate::config::Settings;
 use crate::os::Signals;
+use crate::runner::chaos::ChaosReport;
 use crate::runner::child::{self, Stdout};
 use crate::runner::control::Control;
 use crate::runner::evidence::Evidence;
@@ -22,6 +24,30 @@ use crate::runner::{github, junit, report, security, seed, stderr};
 use crate::server_file::RUN_DIRECTORY_VARIABLE;
 use crate::testing::protocol;
 use crate::web::api::{FaultRequest, read_faults};
+
+const CHAOS: &str = "chaos";
+
+/// Describes `--chaos`. It is no field of [`RunArgs`], which other programs build by naming all its fields.
+pub(super) fn chaos_flag() -> clap::Arg {
+    let flag = clap::Arg::new(CHAOS).long(CHAOS).value_name("SEED").num_args(0..=1).require_equals(true);
+    flag.value_parser(clap::value_parser!(u64)).help(
+        "Inject what RocketMQ is allowed to do: duplicate deliveries, lost send responses, reordering across queues, \
+         rebalances and early transaction checks. `--chaos=SEED` repeats a run",
+    )
+}
+
+/// Returns the seed if this process was called as `run --chaos`. A random one is printed, in case the run is killed.
+fn chaos_seed() -> Option<u64> {
+    // Parsing again takes time.
+    std::env::args_os().find(|word| word.as_encoded_bytes().starts_with(b"--chaos"))?;
+    let matches = super::command().try_get_matches().ok()?;
+    let run = matches.subcommand_matches("run").filter(|run| run.contains_id(CHAOS))?;
+    Some(run.get_one(CHAOS).copied().unwrap_or_else(|| {
+        let seed = fastrand::u64(..1_000_000);
+        stderr::note(&format!("the chaos seed is {seed}"));
+        seed
+    }))
+}
 
 /// Runs a server around a command and returns the command's exit code.
 pub(super) async fn run(
@@ -55,6 +81,9 @@ async fn try_run(
         Ok(running) => running,
         Err(code) => return Ok(code),
     };
+    if let Some(seed) = chaos_seed() {
+        running.server.faults().start_chaos(Chaos::new(seed));
+    }
     let failures = Failures::new(evidence.as_ref());
     let ended = async {
         let injected = crate::testing::inject_faults(&running.server, &faults).await;
@@ -82,8 +111,14 @@ async fn try_run(
     let has_failed = ended.as_ref().is_ok_and(|status| !status.success());
     let broker = running.server.broker().filter(|_| has_failed);
     let at_the_end = broker.as_ref().map(|broker| broker.findings_at_the_end()).unwrap_or_default();
-    let report = if has_failed { failures.into_report(&at_the_end) } else { report::Report::default() };
+    let mut report = if has_failed { failures.into_report(&at_the_end) } else { report::Report::default() };
+    let chaos = running.server.faults().chaos().filter(|_| has_failed);
+    report.chaos = chaos.map(|chaos| ChaosReport::new(chaos, std::env::args_os().skip(1)));
     stderr::findings(&report);
+    stderr::chaos(&report);
+    if let Some((evidence, chaos)) = evidence.as_ref().zip(report.chaos.as_ref()) {
+        stderr::if_error(evidence.write_chaos(chaos));
+    }
     stderr::if_error(github::report(&report));
     if let (Some(file), Ok(status)) = (&args.junit, &ended) {
         let written = fs::write(file, junit::suite(&args.command, *status, &report));

@@ -106,7 +106,9 @@ impl<'a> Control<'a> {
                 }
             }
             Request::StartState => response = self.pool.start_state(),
-            Request::FailedInProcess { test } => response.directory = self.failures.reserve(&test),
+            Request::FailedInProcess { test, injected } => {
+                response.directory = self.failures.reserve(&test, injected)
+            }
         }
         response.server = lease.as_ref().map(|lease| self.pool.endpoints(lease));
         Ok((response, lease))

@@ -5,6 +5,7 @@
 //! | `server.log` | the log of all servers |
 //! | `data/` | the store of `run`'s own server, unless it has another place; without passwords and keys |
 //! | `findings.txt`, `messages.txt`, `state.jsonl` | that server after the command |
+//! | `chaos.txt` | with `--chaos`: the seed, the command that repeats the run, and the events of all servers |
 //! | `tests/NAME/` | the same three files for each failed test, and its full name in `test.txt` |
 //! | `workers/N/` | the same three files for each server as a test worker left it |
 
@@ -14,8 +15,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use anyhow::Context as _;
 use tempfile::TempDir;
 
+use super::chaos::{self, ChaosReport};
 use crate::broker::Broker;
 use crate::broker::doctor::Finding;
 use crate::escape;
@@ -77,6 +80,16 @@ impl Evidence {
             write_state(&broker, &broker.findings_at_the_end(), &parent.join(number.to_string()))
         });
         written.await?
+    }
+
+    /// Writes `chaos.txt`.
+    pub(crate) fn write_chaos(&self, report: &ChaosReport) -> anyhow::Result<()> {
+        let mut lines = vec![report.headline(), format!("to repeat the run: {}", report.command)];
+        lines.extend(
+            chaos::latest(&report.injected, usize::MAX).iter().map(|event| escape::line(event).into_owned()),
+        );
+        let path = self.dir.path().join("chaos.txt");
+        fs::write(&path, lines.join("\n") + "\n").with_context(|| format!("cannot write {}", path.display()))
     }
 
     /// Keeps the directory, adds the last state of `run`'s own broker if it still runs, and returns the path.

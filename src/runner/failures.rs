@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use rmq_lite_system::chaos::Injected;
 
 use super::evidence::Evidence;
 use super::report::{FailedTest, Report, TESTS_MAX};
@@ -32,7 +33,8 @@ impl<'a> Failures<'a> {
 
     /// Records a failed test, and writes its evidence. Errors are printed: they must not hide the test's own failure.
     pub(crate) async fn record(&self, test: &str, broker: Arc<Broker>) {
-        let Some((index, directory)) = self.add(test) else { return };
+        let injected = broker.faults().chaos().map(|chaos| chaos.since_reset()).unwrap_or_default();
+        let Some((index, directory)) = self.add(test, injected) else { return };
         let examined = spawn_blocking(move || {
             let findings = broker.findings_at_the_end();
             let written = directory.map(|directory| write_state(&broker, &findings, &directory));
@@ -49,8 +51,8 @@ impl<'a> Failures<'a> {
     }
 
     /// Records a failed test whose server is in its own process, and returns the directory for its evidence.
-    pub(crate) fn reserve(&self, test: &str) -> Option<PathBuf> {
-        self.add(test)?.1
+    pub(crate) fn reserve(&self, test: &str, injected: Vec<String>) -> Option<PathBuf> {
+        self.add(test, Injected { total: injected.len(), latest: injected.into() })?.1
     }
 
     /// Completes the report with the findings of `run`'s own server after the command.
@@ -63,7 +65,7 @@ impl<'a> Failures<'a> {
     }
 
     /// Adds a test to the report; returns its index and its new directory.
-    fn add(&self, test: &str) -> Option<(usize, Option<PathBuf>)> {
+    fn add(&self, test: &str, injected: Injected) -> Option<(usize, Option<PathBuf>)> {
         let mut report = self.report.borrow_mut();
         if report.tests.len() == TESTS_MAX {
             report.tests_left_out += 1;
@@ -74,7 +76,7 @@ impl<'a> Failures<'a> {
             let created = evidence.create_test_directory(&name);
             created.context("cannot save the evidence of a failed test").inspect_err(stderr::error).ok()
         });
-        report.tests.push(FailedTest { name, findings: Vec::new(), directory: directory.clone() });
+        report.tests.push(FailedTest { name, findings: Vec::new(), injected, directory: directory.clone() });
         Some((report.tests.len() - 1, directory))
     }
 }

@@ -14,20 +14,29 @@ use crate::escape;
 /// Most bytes of table rows. GitHub drops a whole summary that exceeds 1 MiB, and the command may have written there too.
 const SUMMARY_BYTES_MAX: usize = 256 << 10;
 
-/// In a job of GitHub Actions, annotates the job with errors and warnings and adds all findings to its summary.
+/// In a job of GitHub Actions, annotates the job with errors and warnings and adds all findings and the injected chaos to its summary.
 pub(crate) fn report(report: &Report) -> anyhow::Result<()> {
     let is_github = std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true");
-    if !is_github || report.findings().next().is_none() {
+    let has_findings = report.findings().next().is_some();
+    if !is_github || !has_findings && report.chaos.is_none() {
         return Ok(());
     }
     let serious = report.findings().filter(|(_, finding)| finding.severity != Severity::Note);
     for (test, finding) in serious.take(SHOWN_MAX) {
         let _ = writeln!(io::stderr(), "{}", annotation(test, finding));
     }
+    let mut text = if has_findings { summary(report) } else { String::new() };
+    if let Some(chaos) = &report.chaos {
+        let headline = format!("{}; to repeat the run: {}", chaos.headline(), chaos.command);
+        let _ = writeln!(io::stderr(), "::notice title=rmq-lite chaos::{}", command_data(&headline));
+        let _ = writeln!(text, "\n### Injected by rmq-lite\n\n{}\n", markdown(&headline));
+        for event in report.injected(SHOWN_MAX) {
+            let _ = writeln!(text, "- {}", markdown(&event));
+        }
+    }
     let Some(file) = std::env::var_os("GITHUB_STEP_SUMMARY") else { return Ok(()) };
     let file = File::options().append(true).create(true).open(file);
-    file.and_then(|mut file| file.write_all(summary(report).as_bytes()))
-        .context("cannot write the job summary")
+    file.and_then(|mut file| file.write_all(text.as_bytes())).context("cannot write the job summary")
 }
 
 fn annotation(test: Option<&str>, finding: &Finding) -> String {

@@ -10,6 +10,9 @@ use quick_xml::events::{BytesDecl, BytesText, Event};
 use super::report::Report;
 use crate::escape;
 
+/// Most injected events that are listed.
+const EVENTS_MAX: usize = 100;
+
 /// Returns the whole XML document.
 pub(crate) fn suite(command: &[OsString], status: ExitStatus, report: &Report) -> String {
     let mut xml = Writer::new_with_indent(Vec::new(), ' ', 2);
@@ -30,7 +33,14 @@ fn write_suite(
     let attributes = [("name", "rmq-lite"), ("tests", &tests), ("failures", &failures)];
     xml.create_element("testsuite").with_attributes(attributes).write_inner_content(|xml| {
         let command = command.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
-        write_case(xml, &command, (!status.success()).then_some((&status.to_string(), "")))?;
+        let (mut message, mut details) = (status.to_string(), Vec::new());
+        if let Some(chaos) = &report.chaos {
+            message = format!("{message}; {}", chaos.headline());
+            details =
+                report.injected(EVENTS_MAX).iter().map(|event| escape::line(event).into_owned()).collect();
+            details.push(format!("to repeat the run: {}", chaos.command));
+        }
+        write_case(xml, &command, (!status.success()).then_some((&message, &details.join("\n"))))?;
         for (test, finding) in report.findings() {
             let test = test.map(|test| format!("{test}: ")).unwrap_or_default();
             let name = format!("{test}{}, {}", finding.id, finding.subject);

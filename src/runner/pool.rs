@@ -94,7 +94,10 @@ impl<'a> Pool<'a> {
     /// Leases `run`'s own server if it is free, or else a copy. `None` means that the worker must start a server itself.
     pub(crate) async fn join(&self) -> anyhow::Result<Option<Lease<'_>>> {
         if let Some(reason) = self.unfit_for_fixtures() {
-            self.explain_once(&format!("test fixtures will start their own servers because {reason}"));
+            let without = if self.own.faults().chaos().is_some() { ", without chaos," } else { "" };
+            self.explain_once(&format!(
+                "test fixtures will start their own servers{without} because {reason}"
+            ));
             return Ok(None);
         }
         if self.had_data {
@@ -107,11 +110,12 @@ impl<'a> Pool<'a> {
         self.start_copy().await.map(Some)
     }
 
-    /// Leases a copy to a test that wants a separate server, if `--seed`, `--fault`, `--keep-on-fail`, access control
+    /// Leases a copy to a test that wants a separate server, if `--seed`, `--fault`, `--chaos`, `--keep-on-fail`, access control
     /// or a recording would otherwise have no effect on it.
     pub(crate) async fn separate(&self) -> anyhow::Result<Option<Lease<'_>>> {
         let has_effect = self.settings.seed.is_some()
             || !self.faults.is_empty()
+            || self.own.faults().chaos().is_some()
             || self.evidence.is_some()
             || self.recorder.is_some()
             || self.own.acl().is_some_and(|acl| acl.settings().authenticates);
@@ -156,6 +160,7 @@ impl<'a> Pool<'a> {
         Response {
             seed: self.settings.seed.as_ref().and_then(|seed| std::path::absolute(seed).ok()),
             faults: self.faults.to_vec(),
+            chaos: self.own.faults().chaos().map(|chaos| chaos.seed()),
             variables: security::start_variables(self.settings),
             ..Response::default()
         }
@@ -200,6 +205,9 @@ impl<'a> Pool<'a> {
         if let Err(cause) = inject_faults(&server, self.faults).await {
             Box::pin(server.stop()).await;
             return Err(cause);
+        }
+        if let Some(chaos) = self.own.faults().chaos() {
+            server.faults().start_chaos(chaos.for_another_server());
         }
         self.register(&server);
         Ok(Lease::Copy { server, _permit: permit })

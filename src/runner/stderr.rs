@@ -49,6 +49,16 @@ pub(crate) fn findings(report: &Report) {
     }
 }
 
+/// Prints what `--chaos` has injected, and how to repeat the run.
+pub(crate) fn chaos(report: &Report) {
+    let Some(chaos) = &report.chaos else { return };
+    note(&format!("the command failed; {}", chaos.headline()));
+    for event in report.injected(SHOWN_MAX) {
+        print(&format!("  - {event}"));
+    }
+    note(&format!("to repeat the run: {}", chaos.command));
+}
+
 /// Prints where the evidence is.
 pub(crate) fn evidence(report: &Report, directory: &Path) {
     let kept = report.tests.iter().filter_map(|test| Some((&test.name, test.directory.as_ref()?)));

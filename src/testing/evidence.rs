@@ -1,5 +1,5 @@
 //! Writes the state of a broker as the evidence of a failed test: `findings.txt` and `messages.txt` for people, and
-//! `state.jsonl` for `start --seed`.
+//! `state.jsonl` for `start --seed`. Under `run --chaos`, `injected.txt` lists the events since the last reset.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
@@ -16,13 +16,18 @@ use crate::inspect::seed;
 /// Characters of each message's body in `messages.txt`.
 const BODY_CHARS_MAX: usize = 200;
 
-/// Writes the three files to `directory`, which is created if it is missing. Blocks.
+/// Writes the files to `directory`, which is created if it is missing. Blocks.
 pub(crate) fn write_state(broker: &Broker, findings: &[Finding], directory: &Path) -> anyhow::Result<()> {
     let write = || {
         fs::create_dir_all(directory)?;
         let create = |name: &str| File::create(directory.join(name)).map(BufWriter::new);
         write_findings(findings, create("findings.txt")?)?;
         write_messages(broker, create("messages.txt")?)?;
+        if let Some(chaos) = broker.faults().chaos() {
+            let mut file = create("injected.txt")?;
+            chaos.since_reset().latest.iter().try_for_each(|event| write_line(&mut file, event))?;
+            file.flush()?;
+        }
         let mut state = create("state.jsonl")?;
         seed::print(&broker.take_snapshot(), &broker.store().options().message_delay_level_ms, &mut state)?;
         anyhow::Ok(state.flush()?)

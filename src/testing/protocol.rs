@@ -31,14 +31,19 @@ pub(crate) struct Envelope {
 pub(crate) enum Request {
     /// Leases `run`'s own server, or a copy if another worker has that one.
     Join,
-    /// Leases a copy, if `run` has a seed, faults, access control, a recording or a directory for evidence.
+    /// Leases a copy, if `run` has a seed, faults, chaos, access control, a recording or a directory for evidence.
     Separate,
     /// Reports a failed test on the server with this HTTP API. The response comes once the evidence is written.
     Failed { test: String, web: String },
     /// Asks for the seed, the faults and the users, for a server in the test's own process.
     StartState,
     /// Reports a failed test on such a server, and asks for a directory for its evidence.
-    FailedInProcess { test: String },
+    FailedInProcess {
+        test: String,
+        /// The latest events of `--chaos` on that server.
+        #[serde(default)]
+        injected: Vec<String>,
+    },
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -53,6 +58,9 @@ pub(crate) struct Response {
     pub(crate) seed: Option<PathBuf>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) faults: Vec<FaultRequest>,
+    /// The seed of `--chaos`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) chaos: Option<u64>,
     /// The variables of `--user` and `--acl`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) variables: Vec<(String, String)>,

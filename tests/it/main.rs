@@ -7,6 +7,7 @@ mod apache_scripts;
 mod assignment;
 mod backends;
 mod broker_slots;
+mod chaos;
 mod cli;
 mod cli_reference;
 mod compatibility;

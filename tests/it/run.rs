@@ -449,3 +449,43 @@ fn warnings_about_the_seed_are_shown_without_the_log() {
     let stderr = Run::start(&home, "--seed old.jsonl").finish(0);
     assert!(stderr.starts_with("rmq-lite: old.jsonl: ") && stderr.contains("base64"), "{stderr}");
 }
+
+/// Sends four messages with a remoting client, so that chaos loses one response.
+async fn send_four(worker: &Worker, topic: &str) {
+    let (clock, life) = (rmq_lite::clock::Clock::new(), rmq_lite::lifecycle::Lifecycle::new());
+    let address = worker.response["server"]["broker"].as_str().unwrap();
+    let client = rmq_lite::remoting::client::Client::connect(address, &clock, &life).await.unwrap();
+    for _ in 0..4 {
+        client.call(crate::kit::send_request(topic, 0, "").with_body("x"), LIMIT).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn chaos_applies_to_every_server_and_is_in_every_report() {
+    let home = Home::new();
+    let flags = "--chaos=7 --junit junit.xml --keep-on-fail kept";
+    let line = format!("GITHUB_ACTIONS=true GITHUB_STEP_SUMMARY=summary.md exec rmq-lite run {flags}");
+    let run = Run::in_shell(&home, &line);
+    let (own, copy) = (run.request("join"), run.request("separate"));
+    send_four(&own, "first").await;
+    send_four(&copy, "second").await;
+    assert_eq!(run.request("start_state").response["chaos"], 7);
+    run.report_failed("pays", &copy.web);
+    let stderr = run.finish(1);
+    let read = |path: PathBuf| fs::read_to_string(path).unwrap();
+    let kept = fs::read_dir(home.path("kept")).unwrap().next().unwrap().unwrap().path();
+    let (junit, summary) = (read(home.path("junit.xml")), read(home.path("summary.md")).replace('\\', ""));
+    for report in [&stderr, &junit, &summary] {
+        assert!(report.contains("chaos seed 7 injected 2 events"), "{report}");
+        assert!(report.contains(&format!("rmq-lite run {flags} -- sh -c")), "{report}");
+        assert_eq!(report.matches("lost send response").count(), 1, "{report}");
+        assert!(report.contains("pays: lost send response"), "{report}");
+    }
+    assert!(stderr.contains("::notice title=rmq-lite chaos::chaos seed 7"), "{stderr}");
+    let all = read(kept.join("chaos.txt"));
+    assert!(
+        ["--chaos=7", "topic \"first\"", "topic \"second\""].iter().all(|part| all.contains(part)),
+        "{all}"
+    );
+    assert!(read(kept.join("tests/pays/injected.txt")).contains("topic \"second\""));
+}

@@ -6,14 +6,16 @@
 //! here but behind `store/disk.rs`.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use rmq_lite_text::{CodedText, coded};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
+
+use crate::chaos::Chaos;
 
 /// Hits of one fault that are remembered.
 const HITS_KEPT: usize = 20;
@@ -209,9 +211,23 @@ struct Inner {
     table: Mutex<Vec<Ordered>>,
     /// Signals a change of the table.
     changed: Notify,
+    chaos: OnceLock<Arc<Chaos>>,
 }
 
 impl Faults {
+    /// Turns on chaos for the rest of the server's life.
+    #[doc(hidden)]
+    pub fn start_chaos(&self, chaos: Chaos) {
+        let _ = self.inner.chaos.set(Arc::new(chaos));
+    }
+
+    /// Returns the server's chaos, if it is turned on.
+    #[doc(hidden)]
+    #[inline]
+    pub fn chaos(&self) -> Option<&Arc<Chaos>> {
+        self.inner.chaos.get()
+    }
+
     /// Orders a fault; a former one of the same name is replaced.
     pub fn order(&self, fault: Fault) {
         self.change(|table| insert(table, fault));

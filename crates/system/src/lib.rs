@@ -3,6 +3,8 @@
 //!
 //! `rmq_lite` re-exports `clock`, `descriptors`, `faults` and `lifecycle`. Their hidden items are for the workspace only.
 
+#[doc(hidden)]
+pub mod chaos;
 pub mod clock;
 pub mod descriptors;
 pub mod dial;

@@ -40,7 +40,7 @@ pub(in crate::broker) fn get_consumer_list_by_group(
     call: Call<GetConsumerListByGroupRequestHeader>,
 ) -> Answer {
     let group = &call.header.consumer_group;
-    let ids: Vec<String> = broker
+    let mut ids: Vec<String> = broker
         .consumers
         .group(group)
         .map(|online| online.members.into_values().map(|member| member.client_id).collect())
@@ -51,6 +51,7 @@ pub(in crate::broker) fn get_consumer_list_by_group(
             format!("no consumer for this group, {}", shown(group)),
         ));
     }
+    ids.extend(broker.chaos_extra_member(group, &call.peer));
     let body = GetConsumerListByGroupResponseBody { consumer_id_list: ids };
     Ok(Reply::success().body(fastjson::to_string(&body)))
 }

@@ -32,7 +32,10 @@ pub(super) fn unfinished_messages(look: &Look<'_>) -> Vec<Symptom> {
         .filter(|group| look.is_left(group) && counts_here(look, group))
         .map(String::as_str)
         .collect();
-    let open = left.iter().zip(broker.outstanding(&left)).filter(|(_, open)| open.messages > 0);
+    let open = left
+        .iter()
+        .zip(broker.outstanding(&left))
+        .filter(|(group, open)| open.messages > broker.chaos_extra_messages(group));
     open.map(|(group, open)| Symptom {
         subject: subject::group(group),
         detail: coded!(

@@ -58,6 +58,7 @@ fn ack_for_client(
     client: SocketAddr,
 ) -> Result<(), Refusal> {
     let GroupQueue { topic, group, queue_id } = queue;
+    let offsets = &*broker.chaos_before_ack(queue, receipt, offsets);
     for offset in ack(broker, queue, receipt, offsets)? {
         broker.events.settled((group, topic, queue_id), offset);
     }
