@@ -58,6 +58,7 @@ pub(crate) mod intervention;
 pub mod lag;
 #[cfg(feature = "cli")]
 mod lessons;
+mod lmq;
 pub mod message;
 mod moved;
 pub mod name;
@@ -324,9 +325,7 @@ impl Broker {
         if !broker.is_slave() {
             broker.follow_default_queue_nums();
         }
-        if let Some(saved) = persist::load(&broker.config_dir.join(OFFSETS_FILE))? {
-            broker.offsets.restore(saved);
-        }
+        broker.offsets.load(&broker.config_dir, &broker.store)?;
         if matches!(broker.role, Role::Master) {
             let loaded = broker.offsets.version();
             broker.offsets.trim_deleted(&broker.store);
@@ -357,6 +356,7 @@ impl Broker {
                 last.first().map_or(from.0 == 0, |last| last.physical_offset >= from)
             };
             if self.topics.get(&topic).is_none()
+                && &*topic != store::lmq::DELETIONS_TOPIC
                 && name::validate_kept_topic(&topic).is_ok()
                 && queues.iter().any(is_new)
             {
@@ -439,6 +439,7 @@ impl Broker {
 
     /// Starts the tasks that store messages when they are due; a slave gets these with its master's log.
     fn start_master(self: &Arc<Self>, life: &Lifecycle) {
+        self.recover_lmq_offsets();
         pop::revive::start(self, life);
         life.spawn_until_cancelled("delay levels", delay::schedule::run(self.clone()));
         if self.timers.is_enabled() {
@@ -638,6 +639,9 @@ impl Broker {
             && let Err(cause) = self.timers.save(self, last && self.is_stopping() && !self.is_slave())
         {
             unsaved.insert(TIMERS_FILE, cause.to_string());
+        }
+        if last && !unsaved.contains_key(OFFSETS_FILE) {
+            self.prepare_lmq_hand_over();
         }
         if last && let Some(Err(cause)) = self.slave().map(|slave| slave.save_topics_at(self)) {
             unsaved.insert(slave::TOPICS_AT_FILE, cause.to_string());

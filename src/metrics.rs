@@ -63,6 +63,7 @@ fn broker_gauges(sheet: &mut Sheet<'_>, broker: &Broker, routes: &[Arc<Routes<Br
     let permission = i64::from(broker.keys().broker_permission);
     sheet.gauge("rocketmq_broker_permission", "Broker permission: 4 read, 2 write", None, one(permission));
     sheet.gauge("rocketmq_topic_number", "Topics", None, one(broker.topic_count() as i64));
+    sheet.gauge("rocketmq_lmq_number", "LMQs and lite topics", None, one(broker.store().lmq_count() as i64));
     sheet.gauge("rocketmq_consumer_group_number", "Consumer groups", None, one(broker.group_count() as i64));
 }
 

@@ -3,17 +3,19 @@
 //!
 //! A message is appended to the commit log (`put`, `commit_log`), becomes visible in its consume queue and in the index
 //! (`dispatch`), and is flushed to the disk (`flush`). `recover` finds out after a start what is there, `retention`
-//! deletes old files. The formats are exactly Apache's, so that either broker starts on the other's store.
+//! deletes old files. The formats are exactly Apache's, so that either broker starts on the other's store; only `lmq` has
+//! files of its own, which it converts.
 //!
 //! Calls are synchronous. A put does not wait for its flush; [`Receipt::durable`] does. The store does not know brokers
 //! or clients: it announces arrivals to a listener.
 //!
 //! Locks, in the order in which they may be taken: the dispatcher, the flush (`flushed.lock`), the put lock (the log's
 //! tail), `making` of the room ahead of it, the deleted topics, the table of topics that are not loaded yet, the files
-//! of one queue. Of these only the flush lock is held while waiting for the disk, except while files are made or
+//! of one queue or the LMQs. Of these only the flush lock is held while waiting for the disk, except while files are made or
 //! deleted.
 
 mod abort_file;
+mod any_queue;
 mod checkpoint;
 mod clear;
 mod combining_lock;
@@ -26,6 +28,7 @@ mod error;
 mod flush;
 mod index_file;
 mod keeper;
+pub(crate) mod lmq;
 mod mapped_file;
 mod mapped_queue;
 pub mod offline;
@@ -90,6 +93,7 @@ pub struct MessageStore {
     disk: Arc<dyn FileSystem>,
     log: commit_log::CommitLog,
     queues: queues::Queues,
+    lmqs: lmq::LmqIndex,
     index: index_file::Index,
     checkpoint: checkpoint::Checkpoint,
     dispatcher: combining_lock::CombiningLock<dispatch::Dispatcher>,
@@ -310,6 +314,7 @@ impl MessageStore {
         drop(deleted);
         // Under SYNC_FLUSH some of its messages may not be flushed yet, and so not dispatched.
         dispatcher.deleted_until = self.log.written();
+        self.lmqs.delete_parent(topic, self.log.written());
         self.queues.delete_topic(topic)
     }
 

@@ -14,7 +14,15 @@ use crate::wire::fields::NoHeader;
 pub(super) fn clean_expired_consume_queue(broker: &Arc<Broker>, _: Call<NoHeader>) -> Outcome {
     let broker = broker.clone();
     Outcome::blocking(move || {
-        let removed = broker.store.clean_expired_consume_queues(&|topic| broker.topics.is_system(topic))?;
+        let mut removed =
+            broker.store.clean_expired_consume_queues(&|topic| broker.topics.is_system(topic))?;
+        if !broker.is_slave() {
+            let all = broker.store.lmq_page("", None, usize::MAX).into_iter();
+            let empty = all.filter(|lmq| lmq.min_offset == lmq.max_offset);
+            removed += broker
+                .delete_lmqs(&empty.map(|lmq| (lmq.name, Some(lmq.max_offset))).collect::<Vec<_>>())?
+                .len();
+        }
         tracing::info!(removed, "deleted empty consume queues");
         Ok(Reply::success())
     })

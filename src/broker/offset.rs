@@ -4,6 +4,9 @@
 //! Mirrors `ConsumerOffsetManager`, the offset calls of `ConsumerManageProcessor` and those of
 //! `AdminBrokerProcessor`.
 
+pub(crate) mod file;
+mod lite;
+
 pub(crate) use rmq_lite_protocol::extension::commit;
 
 use std::collections::{BTreeMap, HashMap};
@@ -14,10 +17,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::Mutex;
 
 use self::commit::CommitRequestHeader;
-use super::persist::{self, PersistError};
+use self::lite::LiteOffsets;
+use super::persist::PersistError;
 use super::{Broker, OFFSETS_FILE, name};
 use crate::collect::CollectTree as _;
 use crate::remoting::{Answer, Call, Outcome, Refusal};
+use crate::store::lmq::{is_lite, is_lmq, parent_of};
 use crate::store::{Boundary, MessageStore, QueueOffset};
 use crate::wire::body::offset::ConsumerOffsetSerializeWrapper;
 use crate::wire::code::response;
@@ -62,6 +67,8 @@ pub enum Moved {
 pub struct ConsumerOffsets {
     /// Group, then topic.
     groups: Mutex<HashMap<String, HashMap<String, GroupProgress>>>,
+    /// The offsets in lite topics, which have only queue 0. Never locked together with `groups`.
+    lite: Mutex<LiteOffsets>,
     version: AtomicU64,
     /// The version that the file has.
     saved: AtomicU64,
@@ -110,6 +117,14 @@ impl ConsumerOffsets {
 
     /// Sets the offset of the next message to consume; it may go back. False, and no change, while a reset waits.
     pub fn commit(&self, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) -> bool {
+        if is_lite(topic) {
+            let mut lite = self.lite.lock();
+            let is_taken = !lite.is_reset(group, topic);
+            if is_taken && lite.set(group, topic, offset.0) {
+                self.changed();
+            }
+            return is_taken;
+        }
         let taken = self.with(group, topic, |progress| {
             if progress.resets.contains_key(&queue_id) {
                 return None;
@@ -127,6 +142,9 @@ impl ConsumerOffsets {
 
     /// Returns where the group continues: at a reset that waits, else at the committed offset.
     pub fn query(&self, group: &str, topic: &str, queue_id: i32) -> Option<QueueOffset> {
+        if is_lite(topic) {
+            return self.lite.lock().get(group, topic).map(QueueOffset);
+        }
         self.look(group, topic, |progress| {
             progress.resets.get(&queue_id).or_else(|| progress.committed.get(&queue_id)).copied()
         })
@@ -135,6 +153,14 @@ impl ConsumerOffsets {
 
     /// Returns every committed offset of a group in a topic.
     pub fn committed(&self, group: &str, topic: &str) -> BTreeMap<i32, i64> {
+        if is_lite(topic) {
+            return self
+                .lite
+                .lock()
+                .get(group, topic)
+                .map(|offset| BTreeMap::from([(0, offset)]))
+                .unwrap_or_default();
+        }
         self.look(group, topic, |progress| Some(progress.committed.clone())).unwrap_or_default()
     }
 
@@ -147,6 +173,9 @@ impl ConsumerOffsets {
         from: QueueOffset,
         next: QueueOffset,
     ) -> Option<Moved> {
+        if is_lite(topic) {
+            return None;
+        }
         self.with(group, topic, |progress| {
             let moved = progress.take_restored(queue_id, from);
             if moved.is_none() {
@@ -168,6 +197,9 @@ impl ConsumerOffsets {
 
     /// Returns the first message that a group has not consumed; `None` if it has never read the queue.
     pub fn begun(&self, group: &str, topic: &str, queue_id: i32) -> Option<QueueOffset> {
+        if is_lite(topic) {
+            return self.query(group, topic, queue_id);
+        }
         let first = |progress: &GroupProgress| {
             progress.committed.get(&queue_id).or_else(|| progress.begun.get(&queue_id)).copied()
         };
@@ -176,6 +208,10 @@ impl ConsumerOffsets {
 
     /// Moves a group to `offset`: its committed offset at once, and its consumer at the next pull.
     pub fn reset(&self, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) {
+        if is_lite(topic) {
+            self.lite.lock().reset(group, topic, offset.0);
+            return self.changed();
+        }
         self.with(group, topic, |progress| {
             progress.resets.insert(queue_id, offset.0);
             progress.committed.insert(queue_id, offset.0);
@@ -186,6 +222,9 @@ impl ConsumerOffsets {
 
     /// Removes and returns the reset that waits for this pull.
     pub fn take_reset(&self, group: &str, topic: &str, queue_id: i32) -> Option<QueueOffset> {
+        if is_lite(topic) {
+            return self.lite.lock().take_reset(group, topic).map(QueueOffset);
+        }
         let mut groups = self.groups.lock();
         let progress = groups.get_mut(group)?.get_mut(topic)?;
         progress.resets.remove(&queue_id).map(QueueOffset)
@@ -202,6 +241,13 @@ impl ConsumerOffsets {
         commit: Option<QueueOffset>,
         next: Option<QueueOffset>,
     ) -> Option<Moved> {
+        if is_lite(topic) {
+            let reset = self.take_reset(group, topic, queue_id).filter(|reset| *reset != from);
+            if let Some(commit) = commit.filter(|_| reset.is_none()) {
+                self.commit(group, topic, queue_id, commit);
+            }
+            return reset.map(Moved::ByReset);
+        }
         let (moved, changed) = self.with(group, topic, |progress| {
             // Nearly always there is no reset.
             let reset = if progress.resets.is_empty() { None } else { progress.resets.remove(&queue_id) };
@@ -238,6 +284,14 @@ impl ConsumerOffsets {
 
     /// Returns the groups that have committed offsets in a topic.
     pub fn groups_of_topic(&self, topic: &str) -> Vec<String> {
+        if is_lite(topic) {
+            let lite = self.lite.lock();
+            return lite
+                .groups()
+                .filter(|group| lite.get(group, topic).is_some())
+                .map(str::to_owned)
+                .collect();
+        }
         let groups = self.groups.lock();
         let has = |topics: &HashMap<String, GroupProgress>| {
             topics.get(topic).is_some_and(|p| !p.committed.is_empty())
@@ -245,14 +299,49 @@ impl ConsumerOffsets {
         groups.iter().filter(|(_, topics)| has(topics)).map(|(group, _)| group.clone()).collect()
     }
 
+    /// Returns a group's offsets in the lite topics whose full names begin with `prefix`, unsorted.
+    pub(crate) fn lite_offsets(&self, group: &str, prefix: &str) -> Vec<(Arc<str>, i64)> {
+        let lite = self.lite.lock();
+        let rows = lite.of_group(group).filter(|(name, _)| name.starts_with(prefix));
+        rows.map(|(name, offset)| (Arc::clone(name), offset)).collect()
+    }
+
+    /// Returns the number of offsets in lite topics, over all groups.
+    pub(crate) fn lite_len(&self) -> usize {
+        self.lite.lock().len()
+    }
+
+    /// Forgets every group's offset in the lite topics for which `goes` is true.
+    pub(super) fn remove_lite_topics(&self, goes: &dyn Fn(&str) -> bool) {
+        self.update_lite(&|name, offset| (!goes(name)).then_some(offset));
+    }
+
+    /// Moves offsets in lite topics back to their end, so that no group skips the next messages.
+    pub(super) fn trim_lite_topics(&self, store: &MessageStore) {
+        self.update_lite(&|name, offset| Some(offset.min(store.max_offset_in_queue(name, 0).0)));
+    }
+
+    fn update_lite(&self, new: &dyn Fn(&str, i64) -> Option<i64>) {
+        if self.lite.lock().update(new) {
+            self.removed();
+        }
+    }
+
     /// Forgets a group.
     pub fn remove_group(&self, group: &str) {
         self.groups.lock().remove(group);
+        self.lite.lock().remove_group(group);
         self.removed();
     }
 
     /// Forgets a group's progress in one topic.
     pub(super) fn remove(&self, group: &str, topic: &str) {
+        if is_lite(topic) {
+            if self.lite.lock().remove(Some(group), topic) {
+                self.removed();
+            }
+            return;
+        }
         if let Some(topics) = self.groups.lock().get_mut(group) {
             topics.remove(topic);
         }
@@ -261,6 +350,12 @@ impl ConsumerOffsets {
 
     /// Forgets every group's progress in a topic.
     pub fn remove_topic(&self, topic: &str) {
+        if is_lite(topic) {
+            if self.lite.lock().remove(None, topic) {
+                self.removed();
+            }
+            return;
+        }
         self.groups.lock().retain(|_, topics| {
             topics.remove(topic);
             !topics.is_empty()
@@ -277,13 +372,19 @@ impl ConsumerOffsets {
     ) -> Result<(), E> {
         let mut groups = self.groups.lock();
         fill()?;
-        for &(group, topic, queue_id, offset) in offsets {
+        for &(group, topic, queue_id, offset) in offsets.iter().filter(|(_, topic, ..)| !is_lite(topic)) {
             let progress = groups.entry(group.to_owned()).or_default().entry(topic.to_owned()).or_default();
             for offsets in [&mut progress.committed, &mut progress.pulled, &mut progress.restored] {
                 offsets.insert(queue_id, offset.0);
             }
             progress.resets.remove(&queue_id);
             progress.is_taken = false;
+        }
+        drop(groups);
+        // Not locked during `fill`, whose arrivals take a lock under which lite consumers read their offsets.
+        let mut lite = self.lite.lock();
+        for &(group, topic, _, offset) in offsets.iter().filter(|(_, topic, ..)| is_lite(topic)) {
+            lite.set(group, topic, offset.0);
         }
         self.changed();
         Ok(())
@@ -310,6 +411,7 @@ impl ConsumerOffsets {
     /// Forgets the progress in every topic for which `stays` is false. In the others, groups go on at the beginning of each
     /// queue that they have read, which `begin` returns; the system's own groups stay where they are.
     pub(super) fn clear(&self, stays: impl Fn(&str) -> bool, begin: impl Fn(&str, i32) -> QueueOffset) {
+        self.update_lite(&|name, _| stays(parent_of(name).unwrap_or(name)).then(|| begin(name, 0).0));
         self.groups.lock().retain(|group, topics| {
             topics.retain(|topic, _| stays(topic));
             if !name::is_system_group(group) {
@@ -329,6 +431,12 @@ impl ConsumerOffsets {
 
     /// Gives one group the committed offsets of another in a topic.
     pub fn clone_group(&self, source: &str, target: &str, topic: &str) {
+        if is_lite(topic) {
+            if let Some(offset) = self.query(source, topic, 0) {
+                self.commit(target, topic, 0, offset);
+            }
+            return;
+        }
         let offsets = self.committed(source, topic);
         self.with(target, topic, |progress| progress.committed = offsets);
         self.removed();
@@ -336,6 +444,23 @@ impl ConsumerOffsets {
 
     /// Returns the content for `consumerOffset.json`.
     pub fn snapshot(&self) -> ConsumerOffsetSerializeWrapper {
+        let mut all = self.ordinary_rows();
+        for (group, rows) in self.lite_rows() {
+            for (name, offset) in rows {
+                all.offset_table.insert(format!("{name}@{group}"), BTreeMap::from([(0, offset)]));
+            }
+        }
+        all
+    }
+
+    /// Read after [`ConsumerOffsets::ordinary_rows`], which say which deletions of lite topics these reflect.
+    fn lite_rows(&self) -> file::LiteRows {
+        let lite = self.lite.lock();
+        let rows = |group| lite.of_group(group).map(|(name, offset)| (Arc::clone(name), offset)).collect();
+        lite.groups().map(|group| (group.to_owned(), rows(group))).collect()
+    }
+
+    fn ordinary_rows(&self) -> ConsumerOffsetSerializeWrapper {
         let groups = self.groups.lock();
         let rows = groups.iter().flat_map(|(group, topics)| {
             let topics = topics.iter().filter(|(_, progress)| !progress.committed.is_empty());
@@ -351,20 +476,38 @@ impl ConsumerOffsets {
         if self.saved.load(Ordering::Relaxed) == version {
             return Ok(false);
         }
-        let snapshot = self.snapshot();
+        let (ordinary, lite) = (self.ordinary_rows(), self.lite_rows());
         store.flush_all()?;
-        persist::save(file, &snapshot)?;
+        file::save(file, &ordinary, &lite)?;
         self.saved.store(version, Ordering::Relaxed);
         Ok(true)
     }
 
+    /// Writes the copy that an Apache broker with `enableLmq` reads. Call after [`ConsumerOffsets::save`]. Blocks.
+    pub(super) fn save_copy(&self, config_dir: &Path) -> Result<(), PersistError> {
+        file::save_copy(config_dir, self.ordinary_rows(), self.lite_rows())
+    }
+
+    /// Takes over the saved offsets. Those that Apache saved with `enableLmq` move to `consumerOffset.json`. Blocks.
+    pub(super) fn load(&self, config_dir: &Path, store: &MessageStore) -> Result<(), PersistError> {
+        let (saved, is_apaches) = file::load(config_dir)?;
+        self.restore(saved);
+        if is_apaches {
+            self.changed();
+            self.save(&config_dir.join(OFFSETS_FILE), store)?;
+            self.save_copy(config_dir)?;
+        }
+        Ok(())
+    }
+
     /// Takes over the content of `consumerOffset.json`.
     pub fn restore(&self, saved: ConsumerOffsetSerializeWrapper) {
-        let mut groups = self.groups.lock();
         for (key, committed) in saved.offset_table {
-            if let Some((topic, group)) = key.split_once('@') {
-                let topics = groups.entry(group.to_owned()).or_default();
-                topics.entry(topic.to_owned()).or_default().committed = committed;
+            let Some((topic, group)) = split_key(&key) else { continue };
+            if !is_lite(topic) {
+                self.with(group, topic, |progress| progress.committed = committed);
+            } else if let Some(offset) = committed.get(&0) {
+                self.lite.lock().set(group, topic, *offset);
             }
         }
     }
@@ -373,7 +516,7 @@ impl ConsumerOffsets {
 impl ConsumerOffsets {
     /// Returns the rows of [`ConsumerOffsets::snapshot`] that may have changed since the last call; `None` if some may be gone.
     pub(super) fn take_changed(&self) -> Option<Vec<(String, BTreeMap<i32, i64>)>> {
-        self.is_complete.swap(true, Ordering::Relaxed).then(|| {
+        let mut rows = self.is_complete.swap(true, Ordering::Relaxed).then(|| {
             let mut rows = Vec::new();
             for (group, topics) in &mut *self.groups.lock() {
                 for (topic, progress) in topics {
@@ -383,7 +526,10 @@ impl ConsumerOffsets {
                 }
             }
             rows
-        })
+        });
+        let lite = self.lite.lock().take_changed()?;
+        rows.as_mut()?.extend(lite.into_iter().map(|(key, offset)| (key, BTreeMap::from([(0, offset)]))));
+        rows
     }
 
     /// Makes these the only offsets.
@@ -391,6 +537,7 @@ impl ConsumerOffsets {
         let fresh = Self::default();
         fresh.take_over(offset_table);
         std::mem::swap(&mut *self.groups.lock(), &mut *fresh.groups.lock());
+        *self.lite.lock() = fresh.lite.into_inner();
         self.removed();
     }
 
@@ -398,7 +545,12 @@ impl ConsumerOffsets {
     pub(super) fn take_over(&self, offsets: BTreeMap<String, BTreeMap<i32, i64>>) {
         let mut changed = false;
         for (key, committed) in offsets {
-            let Some((topic, group)) = key.split_once('@') else { continue };
+            let Some((topic, group)) = split_key(&key) else { continue };
+            if is_lite(topic) {
+                changed |=
+                    committed.get(&0).is_some_and(|offset| self.lite.lock().set(group, topic, *offset));
+                continue;
+            }
             self.with(group, topic, |progress| {
                 for (queue_id, offset) in committed {
                     changed |= progress.committed.insert(queue_id, offset) != Some(offset);
@@ -409,6 +561,11 @@ impl ConsumerOffsets {
             self.changed();
         }
     }
+}
+
+/// Splits `topic@group`. The name of an LMQ may contain `@`, that of a group may not.
+pub(super) fn split_key(key: &str) -> Option<(&str, &str)> {
+    if is_lmq(key) { key.rsplit_once('@') } else { key.split_once('@') }
 }
 
 /// QUERY_CONSUMER_OFFSET (14): where a group continues, or 0 if a new group should begin there.

@@ -20,7 +20,7 @@ impl Broker {
     pub(crate) fn put(&self, message: &NewMessage<'_>, keys: &BrokerKeys) -> Result<Receipt, CodedRefusal> {
         let receipt = self
             .store
-            .put(message)
+            .put_one(message, None, None, &|is_lite| self.admit_to_lmq(message.topic, is_lite))
             .map_err(|cause| put_refused(&self.store, &cause, keys.max_message_size as usize))?;
         self.keep_topic_of(message);
         self.stats.put(message.topic, 1, receipt.size);
@@ -35,10 +35,8 @@ impl Broker {
         topic: &Topic,
         keys: &BrokerKeys,
     ) -> Result<Receipt, CodedRefusal> {
-        let put = match topic.queue(message.queue_id) {
-            Some(slot) => self.store.put_in(slot, message),
-            None => self.store.put(message),
-        };
+        let admit = |is_lite| self.admit_to_lmq(message.topic, is_lite);
+        let put = self.store.put_one(message, topic.queue(message.queue_id), None, &admit);
         let receipt =
             put.map_err(|cause| put_refused(&self.store, &cause, keys.max_message_size as usize))?;
         self.keep_topic_of(message);

@@ -86,6 +86,9 @@ pub(crate) fn put_refused(
                     .unwrap_or_else(|| store::reason::with_code(reason))
             ),
         ),
+        Illegal { what } if *what == store::reason::LMQ_QUOTA.as_str() => {
+            CodedRefusal::new(response::LMQ_QUOTA_EXCEEDED, store::reason::LMQ_QUOTA.clone())
+        }
         TooLong { .. } | Illegal { .. } => CodedRefusal::new(
             response::MESSAGE_ILLEGAL,
             coded!(

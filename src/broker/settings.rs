@@ -38,6 +38,8 @@ pub(crate) struct InForce {
     pub(super) own_properties: String,
     /// Fields that the answer to every send begins with: region and trace switch.
     pub(super) answer_fields: FieldList,
+    /// Whether the configuration explicitly switches LMQs off.
+    pub(super) is_lmq_disabled: bool,
 }
 
 impl InForce {
@@ -54,6 +56,8 @@ impl InForce {
                 .field("MSG_REGION", &*keys.region_id)
                 .field("TRACE_ON", keys.trace_on)
                 .fields,
+            is_lmq_disabled: !keys.enable_lmq && keys.is_explicit("enableLmq")
+                || !keys.enable_multi_dispatch && keys.is_explicit("enableMultiDispatch"),
             keys,
         }
     }

@@ -23,6 +23,7 @@ use tokio::sync::watch;
 
 use self::users::UserCopy;
 use super::access::is_denial;
+use super::offset::split_key;
 use super::{Broker, persist};
 use crate::collect::CollectTree as _;
 use crate::ha::slave::{Replica, dial};
@@ -416,7 +417,7 @@ async fn take_offsets(
     slave.copied.lock().offsets.clone_from(&masters);
     // What the master has deleted would look like progress made here at the next copy, and be sent back to it.
     let deleted = before.keys().filter(|key| !masters.contains_key(*key));
-    for (topic, group) in deleted.filter_map(|key| key.split_once('@')) {
+    for (topic, group) in deleted.filter_map(|key| split_key(key)) {
         broker.offsets.remove(group, topic);
     }
     let here = broker.offsets.snapshot().offset_table;
@@ -468,7 +469,7 @@ fn split(before: &Offsets, mut masters: Offsets, here: &Offsets) -> (Offsets, Ve
     let at = |table: &Offsets, key: &str, queue_id: i32| table.get(key)?.get(&queue_id).copied();
     let mut for_master = Vec::new();
     for (key, queues) in here {
-        let Some((topic, group)) = key.split_once('@') else { continue };
+        let Some((topic, group)) = split_key(key) else { continue };
         for (&queue_id, &offset) in queues {
             let (known, now) = (at(before, key, queue_id), at(&masters, key, queue_id));
             let went_on_here = known.map_or(now.is_none() || !before.is_empty(), |known| offset > known);

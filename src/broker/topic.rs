@@ -259,6 +259,7 @@ fn delete(broker: &Arc<Broker>, topic: &str) -> Result<(), CodedRefusal> {
                 broker.stats.forget_topic(&topic);
             }
         }
+        broker.delete_lite_topics(&topic);
         // Also for a topic that is not known any more: its files may have resisted the first time.
         broker.store.delete_topic(&topic)?;
         if is_known {

@@ -7,10 +7,14 @@
 //! | 16 | end timestamp of the last full index file |
 //! | 24 | offset up to which the master is flushed (slaves) |
 //! | 32 | physical offset of the last dispatched record |
+//! | 40 | physical offset up to which the queues are flushed (Apache 5.4 and later) |
 //! | 64 | `RMQLSAFE`, if the next field is there; the reference leaves both alone |
 //! | 72 | physical offset below which log, queues and index are on the disk |
 //! | 80 | `RMQWHOLE`, if the next field is there; the reference leaves both alone |
 //! | 88 | physical offset below which every record of the log is on the disk, whole |
+//! | 96 | `RMQL_LMQ`, if the store has LMQs and the next two fields are there |
+//! | 104 | version of `lmq/table` |
+//! | 112 | physical offset of the first record that this version does not reflect |
 //!
 //! Byte 32 lets a start find the end of the log without reading it from the beginning; the reference writes it too, at
 //! recovery, and ignores it otherwise. Byte 72 says the same as the timestamps, but stays right when the clock is set
@@ -32,6 +36,7 @@ const CHECKPOINT_BYTES: usize = 4_096;
 type Mark = (usize, [u8; 8]);
 const SAFE: Mark = (64, *b"RMQLSAFE");
 const WHOLE: Mark = (80, *b"RMQWHOLE");
+const LMQ: Mark = (96, *b"RMQL_LMQ");
 /// How far below its timestamps the checkpoint is trusted, milliseconds.
 const SAFETY_MS: i64 = 3_000;
 
@@ -51,6 +56,17 @@ pub(crate) enum Field {
     Confirm = 32,
     Safe = 72,
     Whole = 88,
+    LmqVersion = 104,
+    LmqReplay = 112,
+}
+
+/// What the checkpoint says about the LMQs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LmqMark {
+    /// The version of their table on the disk; 0 if none was written yet.
+    pub(crate) version: i64,
+    /// That table reflects every record before this offset.
+    pub(crate) replay_from: i64,
 }
 
 impl Checkpoint {
@@ -118,6 +134,21 @@ impl Checkpoint {
     pub(crate) fn forget_whole(&self) {
         let (at, mark) = WHOLE;
         self.map()[at..at + mark.len()].fill(0);
+    }
+
+    /// Returns what is noted about the LMQs; `None` if the store has never had one.
+    pub(crate) fn lmq(&self) -> Option<LmqMark> {
+        let version = self.marked(LMQ, Field::LmqVersion)?;
+        Some(LmqMark { version, replay_from: self.get(Field::LmqReplay) })
+    }
+
+    /// Notes the state of the LMQs, or that there are none.
+    pub(crate) fn set_lmq(&self, mark: Option<LmqMark>) {
+        let Some(LmqMark { version, replay_from }) = mark else {
+            return self.map()[LMQ.0..LMQ.0 + LMQ.1.len()].fill(0);
+        };
+        self.set(Field::LmqReplay, replay_from);
+        self.set_marked(LMQ, Field::LmqVersion, version);
     }
 
     /// Returns once the file is on the disk.

@@ -35,6 +35,8 @@ impl Leftovers {
 pub fn clear_like(slave: &StoreOptions, master: &StoreOptions) -> Result<(), Error> {
     let (from, to, queues) = (deleted::path(master), deleted::path(slave), &slave.consume_queue_dir);
     std::fs::copy(&from, &to).map_err(Error::io("copy", &from))?;
+    let lmqs = super::lmq::dir(slave);
+    Disk.remove_dir(&lmqs).map_err(Error::io("remove", &lmqs))?;
     Disk.remove_dir(queues).map_err(Error::io("remove", queues))
 }
 
@@ -54,9 +56,12 @@ impl MessageStore {
         self.cleared.store(end, Ordering::Relaxed);
         self.deleted().clear(end);
         let cleared = self.queues.clear(&away, goes);
+        self.lmqs.clear(end, goes);
         drop(tail);
         drop(dispatcher);
-        cleared.and(self.deleted().write(&*self.disk)).map(|()| Leftovers(away))
+        let written = self.deleted().write(&*self.disk);
+        // Only their table says which LMQs go on with their offsets.
+        cleared.and(written).and_then(|()| self.save_lmqs()).map(|()| Leftovers(away))
     }
 
     /// Hides every message of one topic that could be read so far. Its queues go on with the next offset, so that readers need
@@ -68,6 +73,7 @@ impl MessageStore {
         let mut dispatcher = self.hold_dispatch();
         self.dispatch_held(&mut dispatcher);
         self.deleted().empty(&*self.disk, topic, self.log.min(), dispatcher.at)?;
+        self.lmqs.empty_parent(topic, dispatcher.at);
         self.queues.empty_topic(topic)
     }
 

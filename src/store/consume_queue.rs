@@ -38,6 +38,9 @@ const PAGE_BYTES: u64 = 4_096;
 const SPACE_BYTES: u64 = 16_384;
 /// Size field of a blank entry.
 const BLANK_SIZE: i32 = i32::MAX;
+/// The entry in place of a message that is not there.
+pub(crate) const BLANK: QueueEntry =
+    QueueEntry { physical_offset: PhysicalOffset(0), size: BLANK_SIZE, tags_code: 0 };
 /// Most blank entries that are written in place of messages that are missing from the log.
 const GAP_UNITS_MAX: i64 = 300_000;
 /// Largest queue offset that is accepted.
@@ -391,8 +394,7 @@ impl ConsumeQueue {
 
     /// Fills entries `from..to` with blanks.
     fn fill(&self, space: &QueueSpace, files: &mut Files, from: i64, to: i64) -> Result<(), Error> {
-        let blank = QueueEntry { physical_offset: PhysicalOffset(0), size: BLANK_SIZE, tags_code: 0 };
-        let piece = encode_unit(blank).repeat(4_096);
+        let piece = encode_unit(BLANK).repeat(4_096);
         let mut at = from;
         while at < to {
             let byte = at * UNIT_BYTES as i64;

@@ -14,11 +14,13 @@ use std::sync::{Arc, PoisonError};
 use smallvec::SmallVec;
 use tokio::sync::Notify;
 
+use super::checkpoint::Checkpoint;
 use super::combining_lock::{Held, Runner};
 use super::commit_log::{CommitLog, Found, inspect};
 use super::consume_queue::{Appended, ConsumeQueue};
 use super::deleted::DeletedTopics;
 use super::index_file::{Index, TopicHash};
+use super::lmq::{DELETIONS_TOPIC, LmqIndex};
 use super::queues::Queues;
 use super::{
     Arrival, Error, FlushDiskType, MessageStore, PhysicalOffset, QueueEntry, QueueOffset, RunningFlag,
@@ -57,7 +59,10 @@ pub(crate) struct Dispatcher {
 #[derive(Clone, Copy)]
 pub(crate) struct Targets<'a> {
     pub(crate) log: &'a CommitLog,
-    pub(crate) queues: &'a Queues,
+    /// `None` while only the LMQs catch up.
+    pub(crate) queues: Option<&'a Queues>,
+    pub(crate) lmqs: &'a LmqIndex,
+    pub(crate) checkpoint: &'a Checkpoint,
     pub(crate) index: Option<&'a Index>,
     /// The queue to which the next record probably belongs, to save the look-up.
     pub(crate) likely: Option<&'a Arc<ConsumeQueue>>,
@@ -78,6 +83,8 @@ struct Wanted<'a> {
     keys: &'a [u8],
     unique_key: &'a [u8],
     delay: &'a [u8],
+    lmq_names: &'a [u8],
+    lmq_offsets: &'a [u8],
 }
 
 impl<'a> Wanted<'a> {
@@ -89,6 +96,8 @@ impl<'a> Wanted<'a> {
             b"KEYS" => wanted.keys = value,
             b"UNIQ_KEY" => wanted.unique_key = value,
             b"DELAY" => wanted.delay = value,
+            b"INNER_MULTI_DISPATCH" => wanted.lmq_names = value,
+            b"INNER_MULTI_QUEUE_OFFSET" => wanted.lmq_offsets = value,
             _ => {}
         });
         wanted
@@ -140,14 +149,18 @@ impl Dispatcher {
     }
 
     fn record(&mut self, targets: &Targets<'_>, record: &MessageRecord<'_>) -> Result<(), Error> {
-        if targets.deleted.is_some_and(|deleted| deleted.covers(record.topic, self.at)) {
+        if let Some(deleted) = targets.deleted.filter(|deleted| deleted.covers(record.topic, self.at)) {
+            if self.at >= deleted.cleared() {
+                self.list(targets, record, &Wanted::of(record), true)?;
+            }
             self.timestamp = record.store_timestamp;
             return Ok(());
         }
         let wanted = Wanted::of(record);
-        if sys_flag::is_queued(record.sys_flag) {
-            self.queue(targets, record, &wanted)?;
+        if let Some(queues) = targets.queues.filter(|_| sys_flag::is_queued(record.sys_flag)) {
+            self.queue(targets, queues, record, &wanted)?;
         }
+        self.list(targets, record, &wanted, false)?;
         self.timestamp = record.store_timestamp;
         if let Some(index) = targets.index
             && sys_flag::transaction_type(record.sys_flag) != sys_flag::TRANSACTION_ROLLBACK
@@ -157,9 +170,34 @@ impl Dispatcher {
         Ok(())
     }
 
+    /// Enters a record in its LMQs, or deletes those that it names.
+    #[inline]
+    fn list(
+        &mut self,
+        targets: &Targets<'_>,
+        record: &MessageRecord<'_>,
+        wanted: &Wanted<'_>,
+        is_topic_deleted: bool,
+    ) -> Result<(), Error> {
+        if wanted.lmq_offsets.is_empty() && record.topic != DELETIONS_TOPIC
+            || !sys_flag::is_queued(record.sys_flag)
+        {
+            return Ok(());
+        }
+        let entry = QueueEntry {
+            physical_offset: PhysicalOffset(self.at),
+            size: record.total_size,
+            tags_code: entry_tags_code(record, wanted, targets.delay_level_ms),
+        };
+        let (listed, arrivals) =
+            ((wanted.lmq_names, wanted.lmq_offsets), targets.announce.then_some(&mut self.arrivals));
+        targets.lmqs.dispatch(targets.checkpoint, (record, entry), listed, is_topic_deleted, arrivals)
+    }
+
     fn queue(
         &mut self,
         targets: &Targets<'_>,
+        queues: &Queues,
         record: &MessageRecord<'_>,
         wanted: &Wanted<'_>,
     ) -> Result<(), Error> {
@@ -170,7 +208,7 @@ impl Dispatcher {
         let queue = if likely.is_some() {
             likely
         } else {
-            looked_up = targets.queues.get_or_new(record.topic, record.queue_id)?;
+            looked_up = queues.get_or_new(record.topic, record.queue_id)?;
             looked_up.as_ref()
         };
         let Some(queue) = queue else {
@@ -183,7 +221,7 @@ impl Dispatcher {
             size: record.total_size,
             tags_code: entry_tags_code(record, wanted, targets.delay_level_ms),
         };
-        match targets.queues.append(queue, record.queue_offset, entry)? {
+        match queues.append(queue, record.queue_offset, entry)? {
             Appended::Yes => {
                 self.dispatched += 1;
                 self.last_record = self.at;
@@ -440,7 +478,9 @@ impl Runner<Dispatcher> for Dispatch<'_> {
             .then(|| store.deleted.lock().unwrap_or_else(PoisonError::into_inner));
         let targets = Targets {
             log: &store.log,
-            queues: &store.queues,
+            queues: Some(&store.queues),
+            lmqs: &store.lmqs,
+            checkpoint: &store.checkpoint,
             index: options.message_index_enable.then_some(&store.index),
             likely: self.likely,
             delay_level_ms: &options.message_delay_level_ms,

@@ -265,6 +265,7 @@ fn finish(store: &MessageStore, flush_ns: u64) -> Result<usize, Error> {
     store.check_poison()?;
     store.flush_commit_log(0)?;
     store.dispatch_and_wait();
+    store.close_lmqs()?;
     if store.flushed.earlier_unsynced.load(Ordering::SeqCst) {
         // Only a flush of the whole volume would help, which can take long.
         return Ok(1);

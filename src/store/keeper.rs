@@ -123,6 +123,7 @@ impl MessageStore {
         self.queues.flush(queues, least_pages, QUEUES_KEPT_SINGLY_MAX)?;
         if least_pages == 0 {
             self.index.flush()?;
+            self.save_lmqs()?;
             self.sync_earlier_writes()?;
             self.checkpoint.set(Field::Logics, timestamp);
             self.checkpoint.set_safe(dispatched.min(self.flushed.get()));

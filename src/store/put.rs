@@ -7,8 +7,9 @@ use std::sync::{Arc, OnceLock};
 
 use smallvec::SmallVec;
 
-use super::commit_log::looks_torn;
+use super::commit_log::{Tail, looks_torn};
 use super::consume_queue::ConsumeQueue;
+use super::lmq::{self, Admit, LMQS_MAX, Listing, admit_all};
 use super::quorum::Quorum;
 use super::{
     MessageStore, NewMessage, PhysicalOffset, PhysicalOffsets, PutError, QueueOffset, Receipt, RunningFlag,
@@ -44,26 +45,62 @@ struct Checked {
     total: usize,
 }
 
+/// Where a put has written its records.
+struct Written {
+    physical: i64,
+    physical_offsets: PhysicalOffsets,
+    size: usize,
+    queue_offset: i64,
+    store_timestamp: i64,
+}
+
 impl MessageStore {
     /// Appends a message and dispatches it, under SYNC_FLUSH after its flush. Blocks for locks, and while a new file is
     /// made.
     pub fn put(&self, message: &NewMessage<'_>) -> Result<Receipt, PutError> {
-        self.append(std::slice::from_ref(message), None, None)
+        self.put_one(message, None, None, &admit_all)
     }
 
     /// Does the same for a copy of a message that is to have been stored at `stored_ms`.
     pub fn put_as_of(&self, message: &NewMessage<'_>, stored_ms: i64) -> Result<Receipt, PutError> {
-        self.append(std::slice::from_ref(message), None, Some(stored_ms))
+        self.put_one(message, None, Some(stored_ms), &admit_all)
     }
 
     /// Does the same for a message whose topic and queue id are always those of `slot`.
     pub fn put_in(&self, slot: &QueueSlot, message: &NewMessage<'_>) -> Result<Receipt, PutError> {
-        self.append(std::slice::from_ref(message), Some(slot), None)
+        self.put_one(message, Some(slot), None, &admit_all)
     }
 
-    /// Appends messages of one topic and queue: all or none, in one file, with consecutive queue offsets.
+    /// Does any of these, and lets `admit` decide whether the message is listed in the LMQs that it names.
+    #[inline]
+    pub(crate) fn put_one(
+        &self,
+        message: &NewMessage<'_>,
+        slot: Option<&QueueSlot>,
+        stored_ms: Option<i64>,
+        admit: Admit<'_>,
+    ) -> Result<Receipt, PutError> {
+        let is_topic = |name: &str| !lmq::is_lite(name) && matches!(self.queues.get(name, 0), Ok(Some(_)));
+        let mut listing = Listing::is_mentioned(message).then(|| Listing::of(message, admit, &is_topic));
+        self.append(std::slice::from_ref(message), slot, stored_ms, listing.as_mut())
+    }
+
+    /// Appends messages of one topic and queue: all or none, in one file, with consecutive queue offsets. As on
+    /// Apache, they are listed in no LMQ.
     pub fn put_batch(&self, messages: &[NewMessage<'_>]) -> Result<Receipt, PutError> {
-        self.append(messages, None, None)
+        if !messages.iter().any(Listing::is_mentioned) {
+            return self.append(messages, None, None, None);
+        }
+        // A message that a client has consumed and sends on still has its old offsets.
+        let listings: Vec<_> =
+            messages.iter().map(|message| Listing::of(message, &|_| None, &|_| false)).collect();
+        let pieces: Vec<_> = listings.iter().map(|listing| [listing.properties.as_str()]).collect();
+        let unlisted: Vec<_> = messages
+            .iter()
+            .zip(&pieces)
+            .map(|(message, properties)| NewMessage { properties, ..*message })
+            .collect();
+        self.append(&unlisted, None, None, None)
     }
 
     fn append(
@@ -71,10 +108,12 @@ impl MessageStore {
         messages: &[NewMessage<'_>],
         slot: Option<&QueueSlot>,
         stored_ms: Option<i64>,
+        listing: Option<&mut Listing>,
     ) -> Result<Receipt, PutError> {
         let began_ms = self.clock.tick_ms();
-        let appended =
-            self.check(messages).and_then(|checked| self.append_checked(messages, &checked, slot, stored_ms));
+        let appended = self
+            .check(messages)
+            .and_then(|checked| self.append_checked(messages, &checked, slot, stored_ms, listing));
         match &appended {
             Ok((_, queue)) => {
                 self.dispatch_put(Some(queue));
@@ -165,10 +204,7 @@ impl MessageStore {
                 return Err(PutError::TooLong { field: "body", bytes: bodies, limit: body_max });
             }
             let body_crc = body_crc(message.body);
-            let total = record(message, body_crc).encoded_len().map_err(|error| match error {
-                RecordError::TooLong { field, bytes, limit } => PutError::TooLong { field, bytes, limit },
-                _ => PutError::Illegal { what: super::reason::FIELD_TOO_LARGE.as_str() },
-            })?;
+            let total = record_len(message)?;
             // The sum is limited, because a batch has its properties once in its request but again in every record.
             records += total;
             if records > records_max {
@@ -185,15 +221,17 @@ impl MessageStore {
         checked: &[Checked],
         slot: Option<&'a QueueSlot>,
         stored_ms: Option<i64>,
+        listing: Option<&mut Listing>,
     ) -> Result<(Receipt, Cow<'a, Arc<ConsumeQueue>>), PutError> {
         let first = &messages[0];
-        let size = checked.iter().map(|message| message.total).sum();
         let queue_of = || {
+            if lmq::is_lmq(first.topic) && self.lmqs.view(first.topic).is_some() {
+                return Err(PutError::Illegal { what: super::reason::TOPIC_IS_LMQ.as_str() });
+            }
             let queue =
                 self.queues.get_or_new(first.topic, first.queue_id).map_err(PutError::CreateMappedFile)?;
             queue.ok_or(PutError::Illegal { what: "the topic is not a valid directory name" })
         };
-        let queued = sys_flag::is_queued(first.sys_flag);
         let mut queue = match slot.map(|slot| (slot, slot.0.get())) {
             Some((_, Some(queue))) => Cow::Borrowed(queue),
             Some((slot, None)) => {
@@ -218,6 +256,67 @@ impl MessageStore {
         }
         let admit = |quorum: &Quorum| quorum.admit(first.topic, self.log.written());
         let majority = self.quorum.as_ref().map(admit).transpose()?;
+        let Written { physical, physical_offsets, size, queue_offset, store_timestamp } = match listing {
+            None => self.write(&mut tail, &queue, (messages, checked), now_ms, stored_ms),
+            Some(listing) => {
+                let write = |message: &NewMessage<'_>| {
+                    let checked = [Checked { total: record_len(message)?, ..checked[0] }];
+                    self.write(
+                        &mut tail,
+                        &queue,
+                        (std::slice::from_ref(message), &checked),
+                        now_ms,
+                        stored_ms,
+                    )
+                };
+                self.with_lmq_offsets(first, listing, write)
+            }
+        }?;
+        drop(tail);
+        let receipt = Receipt {
+            physical_offset: PhysicalOffset(physical),
+            physical_offsets,
+            size,
+            queue_offset: QueueOffset(queue_offset),
+            store_timestamp,
+            msg_num: messages.len(),
+            took_ms: 0,
+            flush: self.flush_wait(first, physical + size as i64),
+            confirmation: majority.unwrap_or_else(|| self.confirmation_wait(first, physical + size as i64)),
+        };
+        Ok((receipt, queue))
+    }
+
+    /// Assigns a message's offsets in its LMQs, and calls `write` with its final properties. The caller holds the put lock.
+    fn with_lmq_offsets(
+        &self,
+        message: &NewMessage<'_>,
+        listing: &mut Listing,
+        write: impl FnOnce(&NewMessage<'_>) -> Result<Written, PutError>,
+    ) -> Result<Written, PutError> {
+        let (is_listed, limit) = (!listing.names.is_empty(), listing.limit.min(LMQS_MAX));
+        if is_listed && !self.lmqs.assign(listing, limit, self.log.written()) {
+            return Err(PutError::Illegal { what: super::reason::LMQ_QUOTA.as_str() });
+        }
+        let written = write(&NewMessage { properties: &[&listing.properties], ..*message });
+        if is_listed && written.is_err() {
+            self.lmqs.unassign(listing);
+        }
+        written
+    }
+
+    /// Copies the records into the log.
+    #[inline]
+    fn write(
+        &self,
+        tail: &mut Tail,
+        queue: &ConsumeQueue,
+        (messages, checked): (&[NewMessage<'_>], &[Checked]),
+        now_ms: i64,
+        stored_ms: Option<i64>,
+    ) -> Result<Written, PutError> {
+        let size = checked.iter().map(|message| message.total).sum();
+        let queued = sys_flag::is_queued(messages[0].sys_flag);
         let (physical, out) = tail.reserve(&self.log, size)?;
         // Another put may have read the clock later but locked first; then its time counts. A clock that was set back
         // is followed.
@@ -246,20 +345,16 @@ impl MessageStore {
             queue.next.store(index, Ordering::Relaxed);
         }
         tail.commit(&self.log, size, messages.len(), store_timestamp);
-        drop(tail);
-        let receipt = Receipt {
-            physical_offset: PhysicalOffset(physical),
-            physical_offsets,
-            size,
-            queue_offset: QueueOffset(queue_offset),
-            store_timestamp,
-            msg_num: messages.len(),
-            took_ms: 0,
-            flush: self.flush_wait(first, physical + size as i64),
-            confirmation: majority.unwrap_or_else(|| self.confirmation_wait(first, physical + size as i64)),
-        };
-        Ok((receipt, queue))
+        Ok(Written { physical, physical_offsets, size, queue_offset, store_timestamp })
     }
+}
+
+#[inline]
+fn record_len(message: &NewMessage<'_>) -> Result<usize, PutError> {
+    record(message, 0).encoded_len().map_err(|error| match error {
+        RecordError::TooLong { field, bytes, limit } => PutError::TooLong { field, bytes, limit },
+        _ => PutError::Illegal { what: super::reason::FIELD_TOO_LARGE.as_str() },
+    })
 }
 
 #[inline]

@@ -97,6 +97,11 @@ fn list(options: &StoreOptions, topic: &str, inventory: &mut Inventory) -> Resul
     Ok(())
 }
 
+/// Says whether the checkpoint is as the last clean stop left it, so that no other broker has used the store since.
+pub(crate) fn is_current(options: &StoreOptions, checkpoint: &Checkpoint) -> bool {
+    read(&path(options)).0 == stamp(checkpoint)
+}
+
 /// Returns the queues whose first or last file has disappeared since the last clean stop; none when the inventory
 /// belongs to another checkpoint.
 pub(crate) fn missing(options: &StoreOptions, checkpoint: &Checkpoint) -> BTreeSet<QueueName> {

@@ -15,7 +15,7 @@ use papaya::{Equivalent, HashMap};
 use super::Error;
 use super::QueueEntry;
 use super::consume_queue::{Appended, ConsumeQueue, QueueSpace};
-use super::disk::{FileSystem, list_dirs, list_topics, make_dirs, topic_dir};
+use super::disk::{FileSystem, list_dirs, make_dirs, topic_dir};
 use crate::collect::CollectTree as _;
 use crate::descriptors;
 
@@ -124,12 +124,11 @@ impl Queues {
     }
 
     /// Notes the topics on disk without loading their queues.
-    pub(crate) fn note_topics(&self, log_min: i64) -> Result<(), Error> {
+    pub(crate) fn note_topics(&self, topics: Vec<String>, log_min: i64) {
         self.log_min.store(log_min, Ordering::Relaxed);
         let mut unloaded = self.unloaded();
-        unloaded.extend(list_topics(&self.space.dir)?.into_iter().map(Arc::from));
+        unloaded.extend(topics.into_iter().map(Arc::from));
         self.unloaded_len.store(unloaded.len(), Ordering::Release);
-        Ok(())
     }
 
     /// Loads every queue on disk.

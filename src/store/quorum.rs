@@ -225,6 +225,7 @@ impl MessageStore {
         tail.truncate(&self.log, end)?;
         // The queue offsets of what was cut are free again.
         self.queues.for_each(|queue| queue.next.store(queue.max(), Ordering::Relaxed));
+        self.lmqs.forget_puts();
         Ok(true)
     }
 
@@ -257,12 +258,14 @@ impl MessageStore {
             if before > self.deleted().end_of(topic).max(log_min) {
                 self.deleted().empty(&*self.disk, topic, log_min, before)?;
             }
+            self.lmqs.empty_parent(topic, before);
             return self.queues.begin_behind(&BTreeMap::from([(topic.clone(), before)]));
         }
         let _tail = self.lock_tail()?;
         if before > log_min && !self.deleted().covers(topic, before - 1) {
             // Noted last, so that it is done again after a crash in between.
             self.queues.delete_topic(topic)?;
+            self.lmqs.delete_parent(topic, before);
             self.deleted().add(&*self.disk, topic, log_min, before)?;
             dispatcher.deleted_until = dispatcher.deleted_until.max(before);
         }

@@ -10,9 +10,11 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
+use super::any_queue::{AnyQueue, QueueRef};
 use super::commit_log::{Found, begins_record, inspect};
-use super::consume_queue::{ConsumeQueue, UNIT_BYTES, is_blank};
+use super::consume_queue::{UNIT_BYTES, is_blank};
 use super::index_file::TopicHash;
+use super::lmq::is_lmq;
 use super::mapped_file::MappedFile;
 use super::mapped_queue::MappedQueue;
 use super::{
@@ -105,7 +107,7 @@ impl MessageStore {
         filter: &dyn Fn(i64) -> bool,
         record_filter: Option<RecordFilter<'_>>,
     ) -> ReadOutcome {
-        let queue = match self.queues.get(topic, queue_id) {
+        let queue = match self.find_queue(topic, queue_id) {
             Ok(Some(queue)) => queue,
             Ok(None) => {
                 self.reads.missed.fetch_add(1, Ordering::Relaxed);
@@ -116,7 +118,7 @@ impl MessageStore {
                 return nothing(GetMessageStatus::OffsetFoundNull, offset.0, 0, 0);
             }
         };
-        self.read_queue(&queue, offset, limits, filter, record_filter)
+        self.read_queue(queue.as_ref(), offset, limits, filter, record_filter)
     }
 
     /// Does the same where `slot` is always that of this topic and queue id.
@@ -132,7 +134,7 @@ impl MessageStore {
         record_filter: Option<RecordFilter<'_>>,
     ) -> ReadOutcome {
         match slot.get() {
-            Some(queue) => self.read_queue(queue, offset, limits, filter, record_filter),
+            Some(queue) => self.read_queue(QueueRef::Ordinary(queue), offset, limits, filter, record_filter),
             None => self.read(topic, queue_id, offset, limits, filter, record_filter),
         }
     }
@@ -140,7 +142,7 @@ impl MessageStore {
     #[inline]
     fn read_queue(
         &self,
-        queue: &ConsumeQueue,
+        queue: QueueRef<'_>,
         offset: QueueOffset,
         limits: &ReadLimits,
         filter: &dyn Fn(i64) -> bool,
@@ -192,7 +194,7 @@ impl MessageStore {
     #[inline]
     fn gather(
         &self,
-        queue: &ConsumeQueue,
+        queue: QueueRef<'_>,
         from: i64,
         max: i64,
         limits: &ReadLimits,
@@ -213,7 +215,7 @@ impl MessageStore {
                 Ok(Some(units)) => units,
                 Ok(None) => break,
                 Err(error) => {
-                    tracing::error!(%error, topic = %queue.topic, queue_id = queue.queue_id, "cannot read a consume queue");
+                    tracing::error!(%error, "cannot read a consume queue");
                     if gathered.count > 0 {
                         break;
                     }
@@ -318,31 +320,42 @@ impl MessageStore {
         None
     }
 
+    #[inline]
+    fn find_queue(&self, topic: &str, queue_id: i32) -> Result<Option<AnyQueue>, Error> {
+        if queue_id == 0
+            && is_lmq(topic)
+            && let Some(view) = self.lmqs.view(topic)
+        {
+            return Ok(Some(AnyQueue::Lmq(view)));
+        }
+        Ok(self.queues.get(topic, queue_id)?.map(AnyQueue::Ordinary))
+    }
+
     /// Returns a queue; one that cannot be read is reported in the log and treated as absent.
-    fn queue(&self, topic: &str, queue_id: i32) -> Option<Arc<ConsumeQueue>> {
-        self.queues.get(topic, queue_id).unwrap_or_else(|error| {
+    fn queue(&self, topic: &str, queue_id: i32) -> Option<AnyQueue> {
+        self.find_queue(topic, queue_id).unwrap_or_else(|error| {
             tracing::error!(%error, topic, queue_id, "cannot read a consume queue");
             None
         })
     }
 
-    fn entry(&self, queue: &ConsumeQueue, index: i64) -> Option<QueueEntry> {
+    fn entry(&self, queue: QueueRef<'_>, index: i64) -> Option<QueueEntry> {
         queue.unit(self.queues.space(), index).ok().flatten().filter(|entry| !is_blank(entry))
     }
 
     /// Says whether the queue ever had a message.
     pub fn has_queue(&self, topic: &str, queue_id: i32) -> bool {
-        self.queue(topic, queue_id).is_some_and(|queue| queue.max() > 0)
+        self.queue(topic, queue_id).is_some_and(|queue| queue.as_ref().max() > 0)
     }
 
     /// Returns one past the last message of a queue; 0 when there is no such queue.
     pub fn max_offset_in_queue(&self, topic: &str, queue_id: i32) -> QueueOffset {
-        QueueOffset(self.queue(topic, queue_id).map_or(0, |queue| queue.max()))
+        QueueOffset(self.queue(topic, queue_id).map_or(0, |queue| queue.as_ref().max()))
     }
 
     /// Returns the first message of a queue that is still there; 0 when there is no such queue.
     pub fn min_offset_in_queue(&self, topic: &str, queue_id: i32) -> QueueOffset {
-        QueueOffset(self.queue(topic, queue_id).map_or(0, |queue| queue.min()))
+        QueueOffset(self.queue(topic, queue_id).map_or(0, |queue| queue.as_ref().min()))
     }
 
     /// Finds a message by the time it was stored; within the queue's bounds, 0 when there is no such queue.
@@ -354,6 +367,7 @@ impl MessageStore {
         boundary: Boundary,
     ) -> QueueOffset {
         let Some(queue) = self.queue(topic, queue_id) else { return QueueOffset(0) };
+        let queue = queue.as_ref();
         let (min, max) = (queue.min(), queue.max());
         let first_from = |timestamp_ms: i64| {
             let found = queue.partition(self.queues.space(), (min, max), |entry| {
@@ -370,14 +384,16 @@ impl MessageStore {
     /// Returns when a message was stored, milliseconds.
     pub fn store_timestamp_at(&self, topic: &str, queue_id: i32, offset: QueueOffset) -> Option<i64> {
         let queue = self.queue(topic, queue_id)?;
-        let entry = self.entry(&queue, offset.0)?;
+        let queue = queue.as_ref();
+        let entry = self.entry(queue, offset.0)?;
         self.log.store_timestamp(entry.physical_offset.0)
     }
 
     /// Returns when the first message of a queue that is still there was stored, milliseconds.
     pub fn earliest_message_time(&self, topic: &str, queue_id: i32) -> Option<i64> {
         let queue = self.queue(topic, queue_id)?;
-        let entry = self.entry(&queue, queue.min())?;
+        let queue = queue.as_ref();
+        let entry = self.entry(queue, queue.min())?;
         self.log.store_timestamp(entry.physical_offset.0)
     }
 
@@ -386,13 +402,14 @@ impl MessageStore {
     /// [`MessageStore::clear`] counts as the first.
     pub fn young_begin(&self, topic: &str, queue_id: i32) -> Option<QueueOffset> {
         let Some(queue) = self.queue(topic, queue_id) else { return Some(QueueOffset(0)) };
+        let queue = queue.as_ref();
         let min = queue.min();
         // After a start only `topics.deleted` says that the earlier messages were hidden, and did not expire.
         if min > queue.cleared() && !self.has_deletion(topic) {
             return None;
         }
         let is_young = queue.max() == min
-            || self.entry(&queue, min).is_some_and(|entry| {
+            || self.entry(queue, min).is_some_and(|entry| {
                 let at = entry.physical_offset.0;
                 at >= self.log.min() && self.log.written() - at <= self.memory_for_messages()
             });
@@ -409,6 +426,7 @@ impl MessageStore {
     ) -> Vec<QueueEntry> {
         let mut entries = Vec::new();
         let Some(queue) = self.queue(topic, queue_id) else { return entries };
+        let queue = queue.as_ref();
         let from = from.0.max(queue.min());
         while entries.len() < count {
             let at = from + entries.len() as i64;

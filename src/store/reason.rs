@@ -23,6 +23,19 @@ pub(crate) static DISK_FULL_FAULT: LazyLock<CodedText> =
     LazyLock::new(|| coded!("disk-full-fault", "the disk is full (injected fault)"));
 pub(crate) static FIELD_TOO_LARGE: LazyLock<CodedText> =
     LazyLock::new(|| coded!("record-field-too-large", "a field is too large for a message record"));
+pub(crate) static LMQ_QUOTA: LazyLock<CodedText> = LazyLock::new(|| {
+    coded!(
+        "lmq-quota-exceeded",
+        "the broker has reached its limit of LMQs and lite topics (maxLmqConsumeQueueNum if enableLmqQuota is \
+         set, otherwise 1000000); let unused ones expire, or raise the quota"
+    )
+});
+pub(crate) static TOPIC_IS_LMQ: LazyLock<CodedText> = LazyLock::new(|| {
+    coded!(
+        "topic-is-lmq",
+        "the topic is an LMQ; send to an ordinary topic, and name the LMQ in the property INNER_MULTI_DISPATCH"
+    )
+});
 
 /// Returns the reason above that has this text; any other text is wrapped as it is.
 pub(crate) fn with_code(text: &str) -> CodedText {
@@ -34,6 +47,8 @@ pub(crate) fn with_code(text: &str) -> CodedText {
         &*SLAVE,
         &*DISK_FULL_FAULT,
         &*FIELD_TOO_LARGE,
+        &*LMQ_QUOTA,
+        &*TOPIC_IS_LMQ,
     ];
     all.into_iter()
         .find(|reason| reason.as_str() == text)

@@ -26,7 +26,7 @@
 //! kill or a power cut the keeper thread flushes the whole volume before the checkpoint guarantees anything again,
 //! because it is unknown whether what the former process left in memory, and what recovery changed, is on the disk.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::fs::File;
 use std::io::Write;
 use std::ops::Range;
@@ -41,10 +41,13 @@ use super::checkpoint::{Checkpoint, Field};
 use super::combining_lock::CombiningLock;
 use super::commit_log::{CommitLog, Found, inspect, looks_torn};
 use super::deleted::DeletedTopics;
-use super::disk::{FileSystem, NamedFile, file_name, has_data_from, list_dirs, list_offsets, open_or_make};
+use super::disk::{
+    FileSystem, NamedFile, file_name, has_data_from, list_dirs, list_offsets, list_topics, open_or_make,
+};
 use super::dispatch::{Dispatched, Dispatcher, Targets};
 use super::flush::{Flushed, Threads};
 use super::index_file::Index;
+use super::lmq;
 use super::mapped_file::Appender;
 use super::mapped_queue::MappedQueue;
 use super::progress::{self, RecoveryListener, RecoveryProgress};
@@ -78,6 +81,8 @@ struct OnDisk {
     last_exit: LastExit,
     /// Queues whose files have disappeared since the last clean stop.
     missing: BTreeSet<QueueName>,
+    /// The LMQs that have a directory in Apache's format, and whether another broker has used the store.
+    lmq_dirs: (HashSet<String>, bool),
     log_min: i64,
 }
 
@@ -126,7 +131,8 @@ pub(crate) fn open(
     }
     let from = from.min(walked.end);
     let appender = found.cut(beginning, walked.end)?;
-    let OnDisk { files, queues, index, checkpoint, deleted, last_exit, missing, log_min, .. } = found;
+    let OnDisk { files, queues, index, checkpoint, deleted, last_exit, missing, lmq_dirs, log_min, .. } =
+        found;
 
     let log = CommitLog::new(files, appender, walked.end, walked.timestamp);
     if last_exit == LastExit::FlushFailed {
@@ -148,10 +154,33 @@ pub(crate) fn open(
         // A power cut could tear what is entered now, and a start after a clean stop would not look for that.
         super::abort_file::mark_rebuilding(&*disk, &options.abort_file)?;
     }
-    let progress = RecoveryProgress::new(&clock, listener, what, dispatched, log.written());
+    let lmqs = lmq::Recovery::begin(&disk, &options, &checkpoint, (log_min, walked.end), lmq_dirs)?;
+    lmqs.index.log_begins_at(log_min, log_min.max(deleted.cleared()))?;
     let until = bounds.map_or(walked.end, |bounds| bounds.committed.max(dispatched).max(from));
-    let mut dispatcher =
-        redispatch(&options, &log, &queues, &index, &checkpoint, &deleted, dispatched..until, progress)?;
+    let targets = Targets {
+        log: &log,
+        queues: Some(&queues),
+        lmqs: &lmqs.index,
+        checkpoint: &checkpoint,
+        index: options.message_index_enable.then_some(&index),
+        likely: None,
+        delay_level_ms: &options.message_delay_level_ms,
+        now_ms: log.last_timestamp(),
+        announce: false,
+        deleted: Some(&deleted),
+        index_filled: &|end_timestamp| checkpoint.set(Field::Index, end_timestamp),
+    };
+    if lmqs.replay_from < dispatched {
+        let progress = RecoveryProgress::new(&clock, listener, what, lmqs.replay_from, dispatched);
+        redispatch(
+            &Targets { queues: None, index: None, ..targets },
+            lmqs.replay_from..dispatched,
+            progress,
+        )?;
+    }
+    let progress = RecoveryProgress::new(&clock, listener, what, dispatched, log.written());
+    let mut dispatcher = redispatch(&targets, dispatched..until, progress)?;
+    let (lmqs, must_save_lmqs) = lmqs.finish(queues.space(), &deleted, clock.now_ms());
     // What is dispatched later may be of a deleted topic.
     dispatcher.deleted_until = walked.end;
     queues.begin_behind(deleted.emptied())?;
@@ -170,7 +199,7 @@ pub(crate) fn open(
     );
     // The store's counters leave out what recovery did.
     (dispatcher.dispatched, dispatcher.failures) = (0, 0);
-    Ok(Arc::new(MessageStore {
+    let store = Arc::new(MessageStore {
         written: WrittenSignal::default(),
         confirmed: Confirmed::new(options.slaves_wanted),
         quorum: bounds.map(|_| Quorum::new(until)),
@@ -181,6 +210,7 @@ pub(crate) fn open(
         disk,
         log,
         queues,
+        lmqs,
         index,
         checkpoint,
         dispatched: Dispatched::new(&dispatcher),
@@ -196,7 +226,12 @@ pub(crate) fn open(
         reads: ReadCounters::default(),
         memory_bytes: memory_bytes(),
         _lock: lock,
-    }))
+    });
+    if must_save_lmqs && let Err(error) = store.save_lmqs() {
+        store.poison(&error);
+        tracing::warn!(%error, "cannot save the index of the LMQs");
+    }
+    Ok(store)
 }
 
 impl OnDisk {
@@ -217,6 +252,15 @@ impl OnDisk {
         let checkpoint = Checkpoint::open(&options.checkpoint_file, &*disk)?;
         let last_exit = LastExit::read(&options.abort_file);
         let log_min = appenders.first().map_or(0, |first| first.file().offset());
+        let mut topics = list_topics(&options.consume_queue_dir)?;
+        let lmq_dirs = lmq::directories(options, &topics);
+        topics.retain(|topic| !lmq_dirs.contains(topic));
+        let after_apache = checkpoint.lmq().is_some()
+            && match last_exit {
+                LastExit::Clean => !queue_inventory::is_current(options, &checkpoint),
+                other => other == LastExit::OtherBroker,
+            };
+        let lmq_dirs = (lmq_dirs, after_apache);
         let missing = match last_exit {
             LastExit::Clean if !appenders.is_empty() => queue_inventory::missing(options, &checkpoint),
             _ => BTreeSet::new(),
@@ -225,7 +269,7 @@ impl OnDisk {
             queue_inventory::clear(&*disk, options, &checkpoint, &missing)?;
         }
         let deleted = DeletedTopics::load(options);
-        queues.note_topics(log_min.max(deleted.cleared()))?;
+        queues.note_topics(topics, log_min.max(deleted.cleared()));
         if appenders.is_empty() {
             if !queues.topics().is_empty() {
                 tracing::warn!("the commit log is missing; deleting its consume queues");
@@ -233,7 +277,19 @@ impl OnDisk {
             queues.delete_all()?;
             index.delete_all()?;
         }
-        Ok(Self { disk, files, appenders, queues, index, checkpoint, deleted, last_exit, missing, log_min })
+        Ok(Self {
+            disk,
+            files,
+            appenders,
+            queues,
+            index,
+            checkpoint,
+            deleted,
+            last_exit,
+            missing,
+            lmq_dirs,
+            log_min,
+        })
     }
 
     /// Refuses the `end` that Raft's files give a member's log if it is outside the log, or would cut off what the queues
@@ -585,31 +641,14 @@ fn abnormal_start(appenders: &mut [Appender], checkpoint: &Checkpoint, check_crc
 }
 
 /// Dispatches a part of the log. Messages that are in their queue already stay there once.
-#[allow(clippy::too_many_arguments)]
 fn redispatch(
-    options: &StoreOptions,
-    log: &CommitLog,
-    queues: &Queues,
-    index: &Index,
-    checkpoint: &Checkpoint,
-    deleted: &DeletedTopics,
+    targets: &Targets<'_>,
     Range { start, end }: Range<i64>,
     mut progress: RecoveryProgress<'_>,
 ) -> Result<Dispatcher, Error> {
     let mut dispatcher = Dispatcher::starting_at(start);
-    let targets = Targets {
-        log,
-        queues,
-        index: options.message_index_enable.then_some(index),
-        likely: None,
-        delay_level_ms: &options.message_delay_level_ms,
-        now_ms: log.last_timestamp(),
-        announce: false,
-        deleted: Some(deleted),
-        index_filled: &|end_timestamp| checkpoint.set(Field::Index, end_timestamp),
-    };
     while dispatcher.at < end {
-        dispatcher.step(&targets, end)?;
+        dispatcher.step(targets, end)?;
         progress.at(dispatcher.at);
     }
     Ok(dispatcher)

@@ -218,6 +218,7 @@ impl MessageStore {
     /// stops dispatch.
     fn forget_messages(&self) -> Result<(), Error> {
         self.queues.delete_all()?;
+        self.lmqs.delete_all(&self.checkpoint)?;
         self.index.delete_all()?;
         self.checkpoint.set(Field::Confirm, 0);
         self.checkpoint.set(Field::Logics, 0);

@@ -103,7 +103,9 @@ impl MessageStore {
         }
         if deleted > 0 {
             let log_min = self.log.min();
-            self.queues.log_begins_at(log_min.max(self.cleared.load(Ordering::Relaxed)))?;
+            let floor = log_min.max(self.cleared.load(Ordering::Relaxed));
+            self.queues.log_begins_at(floor)?;
+            self.lmqs.log_begins_at(log_min, floor).inspect_err(|error| self.poison(error))?;
             self.index.delete_before(log_min)?;
         }
         Ok(deleted)

@@ -321,6 +321,7 @@ key_table! {
             split_metadata_size: i32 = 2_000, limit POSITIVE, "splitMetadataSize", live, "maximum number of topics or groups in one page";
         }
         named {
+            "maxLmqExportNum": i32 = 1000, "maximum number of changed lite topics and LMQs that a stop writes in Apache's format; only rmq-lite has this key";
             "useTLS": bool = false, "use TLS for the broker's own calls, like tls.enable";
             "aclEnable": bool = false, "check requests against the accounts in conf/plain_acl.yml, as RocketMQ 4.x does";
             "rocketmqHome": Option<String> = None, "the directory that holds conf/plain_acl.yml; by default $ROCKETMQ_HOME";
