@@ -58,6 +58,7 @@ pub(crate) mod intervention;
 pub mod lag;
 #[cfg(feature = "cli")]
 mod lessons;
+pub(crate) mod lite;
 mod lmq;
 pub mod message;
 mod moved;
@@ -177,6 +178,7 @@ pub struct Broker {
     hold: Arc<PullHold>,
     locks: QueueLocks,
     pop: Arc<Pop>,
+    lite: Arc<lite::Lite>,
     schedule: Arc<Schedule>,
     timers: Arc<Timers>,
     transactions: Transactions,
@@ -271,6 +273,7 @@ impl Broker {
             filter_cache: FilterCache::default(),
             producers: Producers::default(),
             hold: Arc::default(),
+            lite: Arc::default(),
             locks: if store.max_physical_offset().0 > 0 {
                 QueueLocks::of_former_members(clock.now_ms())
             } else {
@@ -401,12 +404,13 @@ impl Broker {
         let saving = self.saving.clone();
         self.groups.on_change(move || saving.soon());
         let (hold, schedule, timers) = (self.hold.clone(), self.schedule.clone(), self.timers.clone());
-        let pop = self.pop.clone();
+        let (pop, lite) = (self.pop.clone(), self.lite.clone());
         self.store.on_arrival(Arc::new(move |arrivals| {
             hold.arrived(arrivals);
             schedule.arrived(arrivals);
             timers.arrived(arrivals);
             pop.log.arrived(arrivals);
+            lite.arrived(arrivals);
         }));
         match &self.role {
             Role::Master => self.start_master(life),
@@ -426,6 +430,7 @@ impl Broker {
             loop {
                 broker.clock.sleep(HOUSEKEEPING).await;
                 broker.close_silent_clients();
+                broker.lite_housekeeping();
                 broker.consumer_filters.expire(broker.clock.now_ms());
                 broker.stats.sample(broker.clock.now_ms());
                 broker.look_after_clients();
@@ -441,6 +446,7 @@ impl Broker {
     fn start_master(self: &Arc<Self>, life: &Lifecycle) {
         self.recover_lmq_offsets();
         pop::revive::start(self, life);
+        lite::tasks::start(self, life);
         life.spawn_until_cancelled("delay levels", delay::schedule::run(self.clone()));
         if self.timers.is_enabled() {
             life.spawn_until_cancelled("timers", delay::timer::run(self.clone()));
@@ -694,6 +700,7 @@ fn unsaved<const N: usize>(saved: [(&'static str, Result<bool, persist::PersistE
 impl Service for Broker {
     fn disconnected(&self, peer: &Arc<Peer>) {
         self.client_gone(peer);
+        self.lite_peer_gone(peer);
     }
 
     #[inline]

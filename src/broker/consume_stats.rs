@@ -310,6 +310,7 @@ impl Broker {
             self.record_reset(group, topic, *queue_id, *offset);
             self.offsets.reset(group, topic, *queue_id, QueueOffset(*offset));
         }
+        self.lite_offset_was_reset(group, topic);
         self.hold.wake_topic(topic);
     }
 

@@ -77,6 +77,7 @@ async fn lead(broker: &Arc<Broker>, member: &Member, term: u64, services: Lifecy
     tracing::info!(member = name, term, "no longer the Raft leader");
     services.stop(SERVICES_LIMIT).await;
     broker.pop.log.clear();
+    broker.lite.clear();
     broker.transactions.clear(&mut broker.transactions.lock(), &broker.store);
 }
 

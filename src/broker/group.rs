@@ -125,6 +125,7 @@ pub(crate) fn delete_subscription_group(
 pub(super) fn delete_group(broker: &Broker, group: &str, clean_offset: bool) {
     let was_lite =
         broker.groups.delete(group).is_some_and(|gone| attributes::lite_bind_topic(&gone).is_some());
+    broker.lite.forget_group(group);
     if broker.keys().auto_delete_unused_stats {
         broker.stats.forget_group(group);
     }

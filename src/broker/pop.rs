@@ -113,7 +113,7 @@ impl Pop {
     }
 
     /// Locks a group's queue against other pops and orderly acknowledgements.
-    fn lock(&self, queue: GroupQueue<'_>) -> MutexGuard<'_, ()> {
+    pub(super) fn lock(&self, queue: GroupQueue<'_>) -> MutexGuard<'_, ()> {
         let hash = self.hasher.hash_one((queue.topic, queue.group, queue.queue_id));
         self.locks[hash as usize % LOCKS].lock()
     }
@@ -391,7 +391,7 @@ fn check(broker: &Arc<Broker>, call: &Call<PopMessageRequestHeader>) -> Result<R
     })
 }
 
-fn check_invisible(broker: &Broker, invisible_ms: i64) -> Result<(), Refusal> {
+pub(super) fn check_invisible(broker: &Broker, invisible_ms: i64) -> Result<(), Refusal> {
     let max_ms = i64::from(broker.keys().timer_max_delay_sec) * 1_000;
     if (0..=max_ms).contains(&invisible_ms) {
         return Ok(());

@@ -6,6 +6,7 @@
 //! waiting while no new message matches. Mirrors `PullMessageProcessor` and `DefaultPullMessageResultHandler`.
 
 pub mod hold;
+pub(super) mod lite;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

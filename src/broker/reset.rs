@@ -70,6 +70,7 @@ impl Broker {
         self.schedule.clear(&mut still.delays, store, now_ms);
         self.timers.clear(&mut still.timers, store, now_ms);
         self.pop.clear();
+        self.lite.forget_messages();
         self.events.clear();
         self.doctor.clear();
         self.faults.chaos().inspect(|chaos| chaos.reset());

@@ -4,12 +4,12 @@
 use super::access::handlers as access;
 use super::client::{connections, handlers, order_lock};
 use super::delay::timer;
+use super::lite::{admin as lite_admin, requests as lite};
 use super::message::query;
 use super::send::reply;
 use super::slave::metadata;
 use super::{
-    Broker, cleanup, consume_stats, group, offset, pop, pull, retry, runtime, send, settings, topic,
-    transaction,
+    Broker, cleanup, consume_stats, group, offset, pop, retry, runtime, send, settings, topic, transaction,
 };
 use crate::remoting::Routes;
 use crate::remoting::routes::Lane;
@@ -33,19 +33,28 @@ pub fn routes() -> Routes<Broker> {
         .on(RESUME_CHECK_HALF_MESSAGE, Lane::Admin, transaction::resume_check_half_message)
         .on(RECALL_MESSAGE, Lane::Write, timer::recall::recall_message)
         // Pulling.
-        .on(PULL_MESSAGE, Lane::Read, pull::pull_message)
-        .on(LITE_PULL_MESSAGE, Lane::Read, pull::pull_message)
+        .on(PULL_MESSAGE, Lane::Read, lite::pull_message)
+        .on(LITE_PULL_MESSAGE, Lane::Read, lite::pull_message)
         // Popping.
         .on(POP_MESSAGE, Lane::Read, pop::pop_message)
-        .on(ACK_MESSAGE, Lane::Client, pop::ack::ack_message)
+        .on(ACK_MESSAGE, Lane::Client, lite::ack_message)
         .on(BATCH_ACK_MESSAGE, Lane::Client, pop::ack::batch_ack_message)
-        .on(CHANGE_MESSAGE_INVISIBLETIME, Lane::Client, pop::ack::change_message_invisible_time)
-        .on(NOTIFICATION, Lane::Read, pop::peek::notification)
+        .on(CHANGE_MESSAGE_INVISIBLETIME, Lane::Client, lite::change_message_invisible_time)
+        .on(NOTIFICATION, Lane::Read, lite::notification)
         .on(PEEK_MESSAGE, Lane::Read, pop::peek::peek_message)
         .on(POLLING_INFO, Lane::Client, pop::peek::polling_info)
         .on(POP_ROLLBACK, Lane::Admin, pop::peek::pop_rollback)
         .on(QUERY_ASSIGNMENT, Lane::Client, pop::assignment::query_assignment)
         .on(SET_MESSAGE_REQUEST_MODE, Lane::Admin, pop::assignment::set_message_request_mode)
+        // Lite topics.
+        .on(POP_LITE_MESSAGE, Lane::Read, lite::pop_lite_message)
+        .on(LITE_SUBSCRIPTION_CTL, Lane::Client, lite::lite_subscription_ctl)
+        .on(GET_BROKER_LITE_INFO, Lane::Admin, lite_admin::get_broker_lite_info)
+        .on(GET_PARENT_TOPIC_INFO, Lane::Admin, lite_admin::get_parent_topic_info)
+        .on(GET_LITE_TOPIC_INFO, Lane::Admin, lite_admin::get_lite_topic_info)
+        .on(GET_LITE_CLIENT_INFO, Lane::Admin, lite_admin::get_lite_client_info)
+        .on(GET_LITE_GROUP_INFO, Lane::Admin, lite_admin::get_lite_group_info)
+        .on(TRIGGER_LITE_DISPATCH, Lane::Admin, lite_admin::trigger_lite_dispatch)
         // Clients and their progress.
         .on(HEART_BEAT, Lane::Client, handlers::heart_beat)
         .on(UNREGISTER_CLIENT, Lane::Client, handlers::unregister_client)
@@ -59,7 +68,7 @@ pub fn routes() -> Routes<Broker> {
         // Where a queue begins and ends.
         .on(GET_MAX_OFFSET, Lane::Read, offset::get_max_offset)
         .on(GET_MIN_OFFSET, Lane::Read, offset::get_min_offset)
-        .on(SEARCH_OFFSET_BY_TIMESTAMP, Lane::Read, offset::search_offset_by_timestamp)
+        .on(SEARCH_OFFSET_BY_TIMESTAMP, Lane::Read, lite::search_offset_by_timestamp)
         .on(GET_EARLIEST_MSG_STORETIME, Lane::Read, offset::get_earliest_msg_storetime)
         // Looking for messages.
         .on(QUERY_MESSAGE, Lane::Read, query::query_message)

@@ -253,6 +253,7 @@ fn delete(broker: &Arc<Broker>, topic: &str) -> Result<(), CodedRefusal> {
         let is_known = broker.topics.delete(&topic).is_some();
         if is_known {
             broker.discard_pops(&topic);
+            broker.lite.forget_topic(&topic);
             broker.offsets.remove_topic(&topic);
             broker.events.forget_topic(&topic);
             if broker.keys().auto_delete_unused_stats {

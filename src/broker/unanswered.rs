@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use rmq_lite_protocol::lite::split_lmq_name;
 use serde::{Deserialize, Serialize};
 
 use super::Broker;
@@ -145,6 +146,7 @@ impl Broker {
     pub fn unanswered(&self) -> (Vec<Unanswered>, usize) {
         let mut messages: Vec<Unanswered> = Vec::new();
         for Open { place: Place { group, topic, .. }, messages: count, .. } in self.open() {
+            let topic = split_lmq_name(&topic).map_or(&*topic, |(parent, _)| parent).to_owned();
             match messages.last_mut().filter(|last| last.group == group && last.topic == topic) {
                 Some(last) => last.messages += count,
                 None => messages.push(Unanswered { group, topic, messages: count }),
@@ -165,6 +167,10 @@ impl Broker {
                     self.open_at(place, until, &popped)
                 }));
             }
+            open.extend(self.active_lite_topics(&group).iter().filter_map(|lmq| {
+                let place = Place { group: group.clone(), topic: lmq.to_string(), queue_id: 0 };
+                self.open_at(place, self.store.max_offset_in_queue(lmq, 0).0, &popped)
+            }));
         }
         open
     }
@@ -172,6 +178,10 @@ impl Broker {
     /// Returns the unanswered messages of a queue before `until`; `None` if there are none.
     fn open_at(&self, place: Place, until: i64, popped: &InvisibleMessages) -> Option<Open> {
         let Place { group, topic, queue_id } = &place;
+        if split_lmq_name(topic).is_some() {
+            let first = self.first_unanswered_lite(group, topic).filter(|first| *first < until)?;
+            return Some(Open { place, until, messages: until - first, first });
+        }
         // What fails first can be due again before its consumer has asked for retries, which it reads from the first one on.
         let unasked = if topic.starts_with(RETRY_PREFIX) { 0 } else { until };
         let next = self.offsets.begun(group, topic, *queue_id).map_or(unasked, |next| next.0);

@@ -136,6 +136,9 @@ impl ServerClock {
             }
         }
         let stops = advance.end();
+        if let Some(broker) = &broker {
+            broker.expire_lite_topics().await;
+        }
         due::finish(&self.clock, broker.as_ref()).await.map_err(unfinished)?;
         if broker.is_none() && self.stopped_due_ms.load(Ordering::Relaxed) <= self.clock.now_ms() {
             return Err(unfinished(coded!(

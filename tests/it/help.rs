@@ -130,6 +130,8 @@ async fn run(name: &str, examples: &[String]) {
         home.says("rmq-lite stop");
     }
     if name == "mqadmin" {
+        home.says("rmq-lite mqadmin updateTopic -c DefaultCluster -t sessions -a +message.type=LITE");
+        home.says("rmq-lite mqadmin updateSubGroup -c DefaultCluster -g gateway --attributes +lite.bind.topic=sessions");
         let id = "7F00000100002A139A5576C3A0A80001";
         home.says(&format!(
             r"echo SubAfter,r,{id},1,true | tr , '\001' | rmq-lite send RMQ_SYS_TRACE_TOPIC - --key {id}"

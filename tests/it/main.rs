@@ -37,6 +37,7 @@ mod kill;
 mod kit;
 #[cfg(unix)]
 mod lessons;
+mod lite;
 mod message_states;
 mod model;
 #[cfg(unix)]

@@ -100,6 +100,33 @@ const NEEDED: &[Row] = &[
     ),
     (&[NOTIFICATION], &[("consumerGroup", "g"), ("topic", "T"), ("queueId", "0"), ("pollTime", "0")], &[]),
     (&[PEEK_MESSAGE], &[("consumerGroup", "g"), ("topic", "T"), ("queueId", "0"), ("maxMsgNums", "1")], &[]),
+    (
+        &[POP_LITE_MESSAGE],
+        &[
+            ("clientId", "c"),
+            ("consumerGroup", "lite"),
+            ("topic", "T"),
+            ("maxMsgNum", "1"),
+            ("invisibleTime", "1000"),
+            ("pollTime", "0"),
+        ],
+        &[],
+    ),
+    (
+        &[LITE_SUBSCRIPTION_CTL],
+        &[],
+        &[
+            ("action", r#"{"subscriptionSet":[{"clientId":"c","group":"lite","topic":"T"}]}"#),
+            ("clientId", r#"{"subscriptionSet":[{"action":"PARTIAL_ADD","group":"lite","topic":"T"}]}"#),
+            ("group", r#"{"subscriptionSet":[{"action":"PARTIAL_ADD","clientId":"c","topic":"T"}]}"#),
+            ("topic", r#"{"subscriptionSet":[{"action":"PARTIAL_ADD","clientId":"c","group":"lite"}]}"#),
+        ],
+    ),
+    (&[GET_BROKER_LITE_INFO], &[], &[]),
+    (&[GET_PARENT_TOPIC_INFO], &[("topic", "T")], &[]),
+    (&[GET_LITE_TOPIC_INFO], &[("parentTopic", "T"), ("liteTopic", "x")], &[]),
+    (&[GET_LITE_CLIENT_INFO], &[("parentTopic", "T"), ("group", "g"), ("clientId", "c")], &[]),
+    (&[GET_LITE_GROUP_INFO, TRIGGER_LITE_DISPATCH], &[("group", "g")], &[]),
     (&[POLLING_INFO], &[("consumerGroup", "g"), ("topic", "T"), ("queueId", "0")], &[]),
     (
         &[QUERY_ASSIGNMENT],

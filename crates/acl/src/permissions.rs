@@ -8,6 +8,7 @@ use rmq_lite_protocol::name::{
 };
 use rmq_lite_protocol::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupList};
 use rmq_lite_protocol::wire::body::heartbeat::{CheckClientRequestBody, HeartbeatData};
+use rmq_lite_protocol::wire::body::lite::LiteSubscriptionCtlRequestBody;
 use rmq_lite_protocol::wire::body::lock::LockBatchRequestBody;
 use rmq_lite_protocol::wire::body::pop::{
     BatchAckMessageRequestBody, QueryAssignmentRequestBody, SetMessageRequestModeRequestBody,
@@ -68,9 +69,8 @@ pub fn of_broker(code: i32) -> Option<Permission> {
         CONSUMER_SEND_MSG_BACK | CONSUME_MESSAGE_DIRECTLY => Message(SUB),
         VIEW_MESSAGE_BY_ID => Message(GET),
         RESUME_CHECK_HALF_MESSAGE => Message(UPDATE),
-        PULL_MESSAGE | LITE_PULL_MESSAGE | UNREGISTER_CLIENT | POP_MESSAGE | PEEK_MESSAGE | NOTIFICATION => {
-            Named(SUB)
-        }
+        PULL_MESSAGE | LITE_PULL_MESSAGE | UNREGISTER_CLIENT | POP_MESSAGE | POP_LITE_MESSAGE
+        | PEEK_MESSAGE | NOTIFICATION => Named(SUB),
         ACK_MESSAGE | CHANGE_MESSAGE_INVISIBLETIME => Pop,
         HEART_BEAT
         | CHECK_CLIENT_CONFIG
@@ -78,6 +78,7 @@ pub fn of_broker(code: i32) -> Option<Permission> {
         | UNLOCK_BATCH_MQ
         | BATCH_ACK_MESSAGE
         | QUERY_ASSIGNMENT
+        | LITE_SUBSCRIPTION_CTL
         | SET_MESSAGE_REQUEST_MODE
         | UPDATE_AND_CREATE_TOPIC_LIST
         | UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
@@ -103,8 +104,15 @@ pub fn of_broker(code: i32) -> Option<Permission> {
         | QUERY_CONSUME_QUEUE
         | QUERY_SUBSCRIPTION_BY_CONSUMER
         | POLLING_INFO
+        | GET_PARENT_TOPIC_INFO
+        | GET_LITE_TOPIC_INFO
+        | GET_LITE_CLIENT_INFO
+        | GET_LITE_GROUP_INFO
         | QUERY_CORRECTION_OFFSET => Named(GET),
-        INVOKE_BROKER_TO_RESET_OFFSET | CLONE_GROUP_OFFSET | UPDATE_AND_GET_GROUP_FORBIDDEN => Named(UPDATE),
+        INVOKE_BROKER_TO_RESET_OFFSET
+        | CLONE_GROUP_OFFSET
+        | TRIGGER_LITE_DISPATCH
+        | UPDATE_AND_GET_GROUP_FORBIDDEN => Named(UPDATE),
         UPDATE_AND_CREATE_TOPIC => Named(Actions::CREATE),
         DELETE_TOPIC_IN_BROKER | DELETE_SUBSCRIPTIONGROUP => Named(Actions::DELETE),
         GET_ALL_TOPIC_CONFIG | GET_TIMER_METRICS | GET_SYSTEM_TOPIC_LIST_FROM_BROKER => List(&[Kind::Topic]),
@@ -116,6 +124,7 @@ pub fn of_broker(code: i32) -> Option<Permission> {
         | GET_ALL_DELAY_OFFSET
         | GET_TIMER_CHECK_POINT
         | GET_BROKER_HA_STATUS
+        | GET_BROKER_LITE_INFO
         | GET_PRODUCER_CONNECTION_LIST
         | VIEW_BROKER_STATS_DATA
         | GET_BROKER_CONSUME_STATS
@@ -277,7 +286,7 @@ fn named(command: &Command, actions: Actions, visit: Visit<'_>) -> Result<(), De
             match (field, wants_topics) {
                 // The answer to a transaction check repeats the topic in which the message waits.
                 ("topic", true) if command.code == END_TRANSACTION && value == TRANS_HALF_TOPIC => {}
-                ("topic", true) => visit(Need::topic(value, actions))?,
+                ("topic" | "parentTopic", true) => visit(Need::topic(value, actions))?,
                 ("topicList", true) => list(';').try_for_each(|topic| visit(Need::topic(topic, actions)))?,
                 (
                     "consumerGroup" | "group" | "groupName" | "srcGroup" | "destGroup" | "compareGroup",
@@ -329,6 +338,9 @@ fn in_body(command: &Command, context: &Context<'_>, visit: Visit<'_>) -> Result
         }),
         QUERY_ASSIGNMENT => body(command).map(|it: QueryAssignmentRequestBody| {
             consuming(&it.consumer_group, &mut [&*it.topic].into_iter())
+        }),
+        LITE_SUBSCRIPTION_CTL => body(command).map(|it: LiteSubscriptionCtlRequestBody| {
+            it.subscription_set.iter().try_for_each(|it| consuming(&it.group, &mut [&*it.topic].into_iter()))
         }),
         SET_MESSAGE_REQUEST_MODE => body(command).map(|it: SetMessageRequestModeRequestBody| {
             visit(Need::topic(&it.topic, SUB))?;

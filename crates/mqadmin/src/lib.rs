@@ -23,6 +23,7 @@ mod exports;
 mod flags;
 mod groups;
 mod java;
+mod lite;
 mod messages;
 mod name_servers;
 mod offsets;
@@ -55,6 +56,7 @@ fn commands() -> impl Iterator<Item = &'static Command> {
         exports::COMMANDS,
         name_servers::COMMANDS,
         auth::COMMANDS,
+        lite::COMMANDS,
     ];
     tables.into_iter().flatten()
 }
@@ -64,7 +66,9 @@ pub fn command() -> clap::Command {
     let name_servers = Arg::new("namesrvAddr").short('n').long("namesrvAddr");
     let described = commands().map(|command| {
         let has_target = command.flags.contains(&ON_BROKER);
-        let target = ArgGroup::new("target").args([ON_BROKER.long, ON_CLUSTER.long]).required(true);
+        let targets =
+            command.flags.iter().filter(|it| [ON_BROKER.letter, ON_CLUSTER.letter].contains(&it.letter));
+        let target = ArgGroup::new("target").args(targets.map(|flag| flag.long)).required(true);
         clap::Command::new(command.name)
             .about(command.about)
             .args(command.flags.iter().map(Flag::arg))

@@ -291,13 +291,18 @@ impl SubscriptionGroupTable {
         Ok(())
     }
 
-    /// Binds an unbound group to a parent topic, and returns the group, which may be bound to another one by now.
+    /// Binds an unbound group to a parent topic, and returns the group, which may be bound to another one by now. A group
+    /// with the default configuration also becomes orderly.
     pub(crate) fn bind(&self, group: &str, parent: &str) -> Option<Arc<SubscriptionGroupConfig>> {
         let mut state = self.state.lock();
         let mut config = self.get(group)?;
         if attributes::lite_bind_topic(&config).is_none() {
             let (key, value) = (attributes::LITE_BIND_TOPIC.to_owned(), parent.to_owned());
-            Arc::make_mut(&mut config).attributes.insert(key, value);
+            let is_unconfigured = *config == SubscriptionGroupConfig::new(group);
+            let changed = Arc::make_mut(&mut config);
+            changed.attributes.insert(key, value);
+            // Otherwise the Java client consumes the messages of one lite topic concurrently.
+            changed.consume_message_orderly |= is_unconfigured;
             self.insert(&mut state, config.clone());
             self.count_change(&mut state);
             tracing::info!(group, parent, "consumer group bound to the topic of its first lite consumer");

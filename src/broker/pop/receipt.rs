@@ -13,7 +13,7 @@ use crate::wire::code::response;
 use crate::wire::fields::shorten;
 
 /// Revive queue that marks the receipts of orderly consumers (`KeyBuilder.POP_ORDER_REVIVE_QUEUE`).
-pub(super) const ORDERLY: i32 = 999;
+pub(in crate::broker) const ORDERLY: i32 = 999;
 
 /// What a client brings back, as far as the broker reads it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,8 +29,21 @@ pub(crate) struct ReceiptHandle {
 }
 
 impl ReceiptHandle {
+    /// Makes the receipt of a lite topic's message.
+    pub(in crate::broker) fn orderly(pop_time_ms: i64, invisible_ms: i64) -> Self {
+        Self { start_offset: 0, pop_time_ms, invisible_ms, revive_queue_id: ORDERLY }
+    }
+
+    pub(in crate::broker) fn is_orderly(&self) -> bool {
+        self.revive_queue_id == ORDERLY
+    }
+
     /// Reads a receipt; refuses one that is broken or of another broker.
-    pub(super) fn parse(text: &str, broker_name: &str, revive_queue_nums: i32) -> Result<Self, Refusal> {
+    pub(in crate::broker) fn parse(
+        text: &str,
+        broker_name: &str,
+        revive_queue_nums: i32,
+    ) -> Result<Self, Refusal> {
         let items: Vec<&str> = text.split(' ').collect();
         if !(6..=8).contains(&items.len()) {
             let remark = format!("the receipt has {} fields instead of 8: {}", items.len(), shorten(text));

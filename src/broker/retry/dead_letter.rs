@@ -13,6 +13,7 @@ use bytes::Bytes;
 
 use super::resent::ResentFinder;
 use crate::broker::Broker;
+use crate::broker::group::attributes;
 use crate::broker::inner::InnerMessage;
 use crate::broker::name::{self, TOOLS_CONSUMER_GROUP, normal_topic, retry_topics};
 use crate::broker::refusal::topic_not_exist;
@@ -252,6 +253,14 @@ impl Broker {
         self.takes_messages()?;
         if !alone {
             return Ok(None);
+        }
+        if self.groups.with(group, |config| attributes::lite_bind_topic(config).is_some()) == Some(true) {
+            let problem = coded!(
+                "lite-group-has-no-retry-topic",
+                "lite group \"{group}\" reads no retry topic; resend its dead letters to their original topic instead",
+                group
+            );
+            return Err(CodedRefusal::new(response::ILLEGAL_OPERATION, problem));
         }
         self.retry_topic(group, 1).map(Some).ok_or_else(|| topic_not_exist(&name::retry_topic(group)))
     }

@@ -26,6 +26,10 @@ pub(crate) enum Convenience {
     LiteWithoutLmq,
     /// A lite consumer binds its group. Name: the group; value: the parent topic.
     LiteGroupBinding,
+    /// A lite subscription has the offset option `timestamp`, which Apache ignores. Name: the group.
+    LiteOffsetByTimestamp,
+    /// A lite topic with unread messages does not expire. Name: the parent topic.
+    UnreadLiteTopicKept,
     /// POP orders the messages of a topic without `message.type` by priority. Name: the topic.
     PriorityOnUntypedTopic,
     /// A topic is compacted sooner than Apache would. Name: the topic.
@@ -93,6 +97,8 @@ pub(super) static ROWS: &[Row] = &[
     row(Convenience::LongGroupName, &[V5_3], &[]),
     row(Convenience::LiteWithoutLmq, &[], &["enableLmq", "enableMultiDispatch"]),
     row(Convenience::LiteGroupBinding, &[], &[]),
+    row(Convenience::LiteOffsetByTimestamp, &[], &[]),
+    row(Convenience::UnreadLiteTopicKept, &[], &[]),
     row(Convenience::PriorityOnUntypedTopic, &[], &[]),
     row(Convenience::EarlyCompaction, &[], &[]),
     row(Convenience::AnyPollingTime, &[], &[]),
