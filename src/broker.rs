@@ -38,9 +38,11 @@ use rmq_lite_text::suggest::edit_distance_within;
 pub(crate) mod access;
 pub(crate) mod admin;
 mod assertions;
+mod bulk;
 mod chaos;
 mod cleanup;
 pub mod client;
+mod compaction;
 mod consume_stats;
 pub(crate) mod delay;
 pub(crate) mod diagnosis;
@@ -65,7 +67,9 @@ mod moved;
 pub mod name;
 pub mod offset;
 pub mod outstanding;
+mod paging;
 pub(crate) mod pop;
+mod priority;
 mod pull;
 mod put;
 mod refusal;
@@ -182,6 +186,7 @@ pub struct Broker {
     schedule: Arc<Schedule>,
     timers: Arc<Timers>,
     transactions: Transactions,
+    compaction: Arc<compaction::Compaction>,
     due: unanswered::Due,
     stats: Stats,
     events: Arc<event::Events>,
@@ -290,6 +295,7 @@ impl Broker {
                 &store,
             )?),
             transactions: Transactions::default(),
+            compaction: Arc::default(),
             conveniences: strict::Conveniences::new(&keys, options.strict_topics),
             due: unanswered::Due::default(),
             stats: Stats::new(&keys.broker_cluster_name, &keys.broker_name, clock.now_ms()),
@@ -339,7 +345,9 @@ impl Broker {
         let known_until = broker.slave().map(|slave| slave.load_topics_at(&broker));
         broker.adopt_topics_of_the_store(known_until.unwrap_or_default());
         broker.events.observe_from(broker.store.max_physical_offset());
-        Ok(Arc::new(broker))
+        let broker = Arc::new(broker);
+        broker.load_compaction();
+        Ok(broker)
     }
 
     /// Applies `defaultTopicQueueNums` if it is set: the table still has the number of queues from an earlier start.
@@ -393,7 +401,9 @@ impl Broker {
     /// Starts the broker's tasks: arrivals, registration, saving, housekeeping.
     pub fn start(self: &Arc<Self>, life: &Lifecycle) -> std::io::Result<()> {
         let (registration, saving) = (self.registration.clone(), self.topics_saving.clone());
+        let compaction = self.compaction.clone();
         self.topics.on_change(move |change| {
+            compaction.topic_changed(change);
             if let Change::Put(config) = change {
                 registration.topic_changed(&config.topic_name);
             }
@@ -405,7 +415,9 @@ impl Broker {
         self.groups.on_change(move || saving.soon());
         let (hold, schedule, timers) = (self.hold.clone(), self.schedule.clone(), self.timers.clone());
         let (pop, lite) = (self.pop.clone(), self.lite.clone());
+        let compaction = self.compaction.clone();
         self.store.on_arrival(Arc::new(move |arrivals| {
+            compaction.arrived(arrivals);
             hold.arrived(arrivals);
             schedule.arrived(arrivals);
             timers.arrived(arrivals);
@@ -425,6 +437,7 @@ impl Broker {
         let (saving, broker) = (self.saving.clone(), self.clone());
         life.thread("save config", move || saving.run(|last| broker.save_changed(last)))?;
         Registration::start(self, life);
+        life.spawn_until_cancelled("compact topics", compaction::run(self.clone()));
         let broker = self.clone();
         life.spawn_until_cancelled("housekeeping", async move {
             loop {
@@ -550,6 +563,7 @@ impl Broker {
         self.ha.set_gap_bytes(keys.ha_max_gap_not_in_sync.into());
         self.conveniences.configure(&keys, self.strict_topics);
         self.keys.store(Arc::new(InForce::new(keys)));
+        self.compaction.reschedule();
         self.registration.all_changed();
     }
 

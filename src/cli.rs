@@ -27,6 +27,7 @@ pub mod args;
 pub mod bench;
 mod broker;
 mod clock;
+mod compact;
 mod console;
 pub mod demo;
 mod discover;
@@ -152,29 +153,33 @@ pub enum Command {
 
 /// Describes the whole command line. What stands below a command has those of its examples that are about it.
 pub fn command() -> clap::Command {
-    help::grouped(with_common_flags(Cli::command().subcommand(acl::command())).subcommand(tls::command()))
-        .mut_subcommands(|noun| {
-            let noun = if noun.get_name() == "replay" { noun.arg(record::admin_flag()) } else { noun };
-            let noun = if noun.get_name() == "doctor" { noun.arg(doctor::explain_flag()) } else { noun };
-            let noun = if noun.get_name() == "run" { noun.arg(run::chaos_flag()) } else { noun };
-            let noun = match noun.get_name() {
-                "start" | "run" | "broker" => security_flags::added(noun, false),
-                "namesrv" => security_flags::added(noun, true),
-                _ => noun,
-            };
-            let noun = examples::added(noun);
-            let examples = noun.get_after_help().map(ToString::to_string).unwrap_or_default();
-            let name = noun.get_name().to_owned();
-            noun.mut_subcommands(|verb| {
-                let start = format!("  rmq-lite {name} {} ", verb.get_name());
-                let own = examples.lines().filter(|line| format!("{line} ").starts_with(&start));
-                let own: Vec<&str> = own.collect();
-                if own.is_empty() || verb.get_after_help().is_some() {
-                    return verb;
-                }
-                verb.after_help(format!("Examples:\n{}", own.join("\n")))
-            })
+    help::grouped(
+        with_common_flags(Cli::command().subcommand(acl::command()))
+            .subcommand(tls::command())
+            .subcommand(compact::command()),
+    )
+    .mut_subcommands(|noun| {
+        let noun = if noun.get_name() == "replay" { noun.arg(record::admin_flag()) } else { noun };
+        let noun = if noun.get_name() == "doctor" { noun.arg(doctor::explain_flag()) } else { noun };
+        let noun = if noun.get_name() == "run" { noun.arg(run::chaos_flag()) } else { noun };
+        let noun = match noun.get_name() {
+            "start" | "run" | "broker" => security_flags::added(noun, false),
+            "namesrv" => security_flags::added(noun, true),
+            _ => noun,
+        };
+        let noun = examples::added(noun);
+        let examples = noun.get_after_help().map(ToString::to_string).unwrap_or_default();
+        let name = noun.get_name().to_owned();
+        noun.mut_subcommands(|verb| {
+            let start = format!("  rmq-lite {name} {} ", verb.get_name());
+            let own = examples.lines().filter(|line| format!("{line} ").starts_with(&start));
+            let own: Vec<&str> = own.collect();
+            if own.is_empty() || verb.get_after_help().is_some() {
+                return verb;
+            }
+            verb.after_help(format!("Examples:\n{}", own.join("\n")))
         })
+    })
 }
 
 /// Adds the flags that select a server to each command that talks to a running one, and hides the values of variables.
@@ -366,11 +371,18 @@ fn run_added(words: &[OsString]) -> Option<ExitCode> {
     const SCRIPTS: [&str; 4] = ["mqnamesrv", "mqbroker", "mqproxy", "mqadmin"];
     let is_script =
         PathBuf::from(words.first()?).file_stem()?.to_str().is_some_and(|stem| SCRIPTS.contains(&stem));
-    let name = words.get(1)?.to_str().filter(|name| !is_script && [acl::NAME, tls::NAME].contains(name))?;
+    let name = words
+        .get(1)?
+        .to_str()
+        .filter(|name| !is_script && [acl::NAME, compact::NAME, tls::NAME].contains(name))?;
     let matches = command().try_get_matches_from(words).ok()?;
     let flags = ServerFlags::from_matches(&matches);
     Some(match name {
         acl::NAME => acl::run(matches.subcommand_matches(name)?, &Target::new(flags)),
+        compact::NAME => {
+            let target = Target::new(flags);
+            against(&target, compact::compact(matches.subcommand_matches(name)?, &target))
+        }
         _ => client_runtime(tls::ca(flags)),
     })
 }

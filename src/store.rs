@@ -20,12 +20,14 @@ mod checkpoint;
 mod clear;
 mod combining_lock;
 mod commit_log;
+mod compaction;
 mod consume_queue;
 mod deleted;
 mod disk;
 mod dispatch;
 mod error;
 mod flush;
+mod gaps;
 mod index_file;
 mod keeper;
 pub(crate) mod lmq;
@@ -112,6 +114,7 @@ pub struct MessageStore {
     sync_flush: AtomicBool,
     running_flags: RunningFlags,
     gate: put_gate::PutGate,
+    log_hold: Mutex<retention::LogHold>,
     put_failures: AtomicU64,
     reads: ReadCounters,
     memory_bytes: u64,

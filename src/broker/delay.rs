@@ -6,6 +6,7 @@
 use crate::store::QueueOffset;
 
 mod due;
+pub(super) mod engine;
 pub(crate) mod schedule;
 pub(crate) mod timer;
 

@@ -34,6 +34,7 @@ mod connections;
 mod filters;
 mod limits;
 mod members;
+mod message_types;
 mod progress;
 mod settings;
 mod standstill;
@@ -59,7 +60,7 @@ const LOGGED_MAX: usize = 1_000;
 const EDITS_MAX: usize = 2;
 
 /// Everything that is looked for, the worst first.
-static KINDS: [Kind; 45] = [
+static KINDS: [Kind; 47] = [
     error("master-down", brokers::of_process),
     error("raft-no-leader", brokers::of_process),
     error("subscriptions-differ", members::subscriptions_differ).in_memory(),
@@ -93,6 +94,8 @@ static KINDS: [Kind; 45] = [
     warning("transaction-without-producer", transactions::without_producer),
     warning("transaction-check-unanswered", transactions::check_unanswered),
     warning("transaction-given-up", transactions::given_up),
+    warning("priority-ignored", message_types::priority_ignored).in_memory(),
+    warning("compacted-topic-holds-log", message_types::compacted_topic_holds_log),
     warning("client-clock-ahead", topics::client_clock_ahead),
     note("unfinished-messages", progress::unfinished_messages),
     note("unread-topic", topics::unread_topic),

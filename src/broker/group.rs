@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use super::paging::{self, PageRequest};
 use super::refusal::needed;
 use super::strict::ApacheVersion;
 use super::topic::{refuse_on_slave, validate_topic};
@@ -85,14 +86,24 @@ fn change(broker: &Arc<Broker>, wanted: Result<Vec<SubscriptionGroupConfig>, Ref
     }
 }
 
-/// GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201): the whole table, also for clients that ask for it in pieces.
+/// GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201): the whole table, or the page that the client asks for.
 pub(super) fn get_all_subscription_group_config(
     broker: &Arc<Broker>,
-    _: Call<GetAllSubscriptionGroupRequestHeader>,
+    call: Call<GetAllSubscriptionGroupRequestHeader>,
 ) -> Answer {
-    let table = broker.groups.snapshot();
-    let total = table.subscription_group_table.len() as i32;
-    Ok(Reply::success().field("totalGroupNum", total).body(fastjson::to_string(&table)))
+    let (mut table, header) = (broker.groups.snapshot(), &call.header);
+    let total = table.subscription_group_table.len();
+    let page = PageRequest {
+        first: header.group_seq,
+        max: header.max_group_num,
+        version: header.data_version.as_deref(),
+    };
+    let mut is_in_page = paging::at(page.positions(broker, total, table.data_version));
+    table.subscription_group_table.retain(|_, _| is_in_page());
+    if table.subscription_group_table.len() < total {
+        table.forbidden_table.retain(|group, _| table.subscription_group_table.contains_key(group));
+    }
+    Ok(Reply::success().field("totalGroupNum", total as i32).body(fastjson::to_string(&table)))
 }
 
 /// GET_SUBSCRIPTIONGROUP_CONFIG (352); creates the group where that is allowed, as the reference does.

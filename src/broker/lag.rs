@@ -115,8 +115,12 @@ impl Broker {
 
     /// Returns how many messages of a topic can be read.
     pub fn message_count(&self, config: &TopicConfig) -> i64 {
-        let bounds = queue_ids(config).map(|queue_id| self.queue_bounds(&config.topic_name, queue_id));
-        bounds.map(|(min, max)| max - min).sum()
+        let topic = &config.topic_name;
+        let in_queue = |queue_id| match self.queue_bounds(topic, queue_id) {
+            (min, max) if min == max => 0,
+            (min, max) => max - min - self.store.compacted_in(topic, queue_id, min..max),
+        };
+        queue_ids(config).map(in_queue).sum()
     }
 
     /// Returns every group that is configured or online.
@@ -176,7 +180,17 @@ impl Broker {
     ) -> QueueLag {
         let pulled = self.offsets.last_pulled(group, topic, queue_id).map(|offset| offset.0);
         let next = self.offsets.begun(group, topic, queue_id).unwrap_or(bounds.start);
-        queue_lag(Some(next.0), pulled, popped.of(group, topic, queue_id), bounds.start.0, bounds.end.0)
+        let (out, end) = (popped.of(group, topic, queue_id), bounds.end.0);
+        let lag = queue_lag(Some(next.0), pulled, out, bounds.start.0, end);
+        let removed_from = |first: i64| self.store.compacted_in(topic, queue_id, first..end);
+        let removed = if lag.messages > 0 { removed_from(next.max(bounds.start).0) } else { 0 };
+        if removed == 0 {
+            return lag;
+        }
+        let visible = |first: i64| self.store.skip_compacted(topic, queue_id, first);
+        let (messages, ready) = (lag.messages - removed, lag.ready - lag.first_ready.map_or(0, removed_from));
+        let (first, first_ready) = (lag.first.map(visible), lag.first_ready.map(visible));
+        QueueLag { messages, in_flight: messages - ready, ready, first, first_ready }
     }
 
     /// Returns how many messages of a topic a group has not consumed.

@@ -3,6 +3,7 @@
 //! decision or a time ([`pending`]), and sent to listeners ([`feed`]).
 
 pub(crate) mod body;
+mod by_tag;
 mod copies;
 mod dead_letters;
 pub mod feed;

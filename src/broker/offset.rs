@@ -296,7 +296,9 @@ impl ConsumerOffsets {
         let has = |topics: &HashMap<String, GroupProgress>| {
             topics.get(topic).is_some_and(|p| !p.committed.is_empty())
         };
-        groups.iter().filter(|(_, topics)| has(topics)).map(|(group, _)| group.clone()).collect()
+        let readers =
+            groups.iter().filter(|(group, topics)| has(topics) && *group != super::name::COMPACTION_GROUP);
+        readers.map(|(group, _)| group.clone()).collect()
     }
 
     /// Returns a group's offsets in the lite topics whose full names begin with `prefix`, unsorted.

@@ -19,7 +19,7 @@ use parking_lot::{Mutex, MutexGuard};
 use smallvec::SmallVec;
 
 use self::assignment::RequestModes;
-use self::log_record::Key;
+use self::log_record::{Key, Redelivery};
 use self::order::{GroupQueue, OrderTable};
 use self::receipt::{ORDERLY, PopHandle, ReceiptHandle, TopicKind};
 use self::retries::Retries;
@@ -27,6 +27,7 @@ use self::revive::{ReviveLog, check_point};
 use super::event::QueueRead;
 use super::filter::{Filter, is_tag};
 use super::persist::PersistError;
+use super::priority::{self, QueueOrder};
 use super::refusal::{
     filter_not_supported, group_not_exist, not_endless, subscription_parse_failed, topic_not_exist,
 };
@@ -267,6 +268,9 @@ struct Popped {
     has_unread: bool,
     /// Whether a queue was left alone because its next messages include a FIFO message.
     met_fifo: bool,
+    queue_order: QueueOrder,
+    /// Whether no further queue is read, because messages with a higher priority are left.
+    is_closed: bool,
 }
 
 impl Popped {
@@ -552,24 +556,35 @@ impl Request {
 
     /// Takes what there is, up to the number asked for.
     fn pop(&self, broker: &Broker) -> Popped {
+        // Priorities may have added queues while the request was held.
+        let (queue_order, queue_nums) = if self.order {
+            (QueueOrder::Random, self.queue_nums)
+        } else {
+            broker.queue_order(&self.topic, &self.group).unwrap_or((QueueOrder::Random, self.queue_nums))
+        };
         let mut popped = Popped {
+            queue_order,
             pop_time_ms: broker.clock.now_ms(),
             revive_queue_id: broker.pop.log.next_queue(),
             ..Popped::default()
         };
         let chance = fastrand::i32(0..100);
-        let retry_first = self.order || chance < broker.keys().pop_from_retry_probability;
+        let (retry_percent, from) = match queue_order {
+            QueueOrder::Priority => (broker.keys().pop_from_retry_probability_for_priority, 0),
+            _ => (broker.keys().pop_from_retry_probability, chance),
+        };
+        let retry_first = self.order || chance < retry_percent;
         let retries = if self.with_retries { self.retries(broker) } else { Default::default() };
         let pop_retries = |popped: &mut Popped| {
             for (topic, queues) in &retries {
-                self.pop_queues(broker, topic, *queues, chance, popped);
+                self.pop_queues(broker, topic, *queues, from, popped);
             }
         };
         if retry_first {
             pop_retries(&mut popped);
         }
         if self.queue_id < 0 {
-            self.pop_queues(broker, &self.topic, self.queue_nums, chance, &mut popped);
+            self.pop_queues(broker, &self.topic, queue_nums, from, &mut popped);
         } else {
             self.pop_queue(broker, &self.topic, self.queue_id, &mut popped);
         }
@@ -584,7 +599,9 @@ impl Request {
             *topic != *self.topic
                 || self.queues.as_ref().is_none_or(|queues| queues.binary_search(queue_id).is_ok())
         };
-        for queue_id in (0..queue_nums).map(|at| (from + at) % queue_nums).filter(is_meant) {
+        let is_downwards = broker.keys().priority_order_asc;
+        let places = (0..queue_nums).map(|at| if is_downwards { queue_nums - 1 - at } else { at });
+        for queue_id in places.map(|at| (from + at) % queue_nums).filter(is_meant) {
             self.pop_queue(broker, topic, queue_id, popped);
         }
     }
@@ -601,7 +618,7 @@ impl Request {
             }
         }
         let left = self.max - popped.count;
-        if left == 0 || popped.bytes >= BATCH_BYTES_MAX {
+        if left == 0 || popped.bytes >= BATCH_BYTES_MAX || popped.is_closed {
             popped.rest += (broker.store.max_offset_in_queue(topic, queue_id).0 - offset.0).max(0);
             return;
         }
@@ -623,7 +640,16 @@ impl Request {
         if broker.chaos_holds_pop(&self.group, topic, in_order, &mut found) {
             return;
         }
+        if popped.queue_order == QueueOrder::RandomUntilPriority && has_priority(&found) {
+            // From before a restart, a seed or a former leader. The next round reads in priority order.
+            broker.note_priority(&self.topic);
+            popped.rest += (found.max_offset.0 - offset.0).max(0);
+            (popped.is_closed, popped.has_unread) = (true, true);
+            return;
+        }
         let next = found.next_begin_offset;
+        popped.is_closed =
+            popped.queue_order == QueueOrder::Priority && offset < next && next < found.max_offset;
         let offsets: Offsets = records(&found).map(|(_, record)| record.queue_offset).collect();
         // Recorded before the committed offset passes the messages, which would look skipped otherwise.
         let read = QueueRead {
@@ -710,7 +736,7 @@ fn leave_check_point(
     offsets: &[i64],
 ) -> bool {
     let key = Key::new(queue, receipt);
-    if let Err(refusal) = check_point(broker, receipt.revive_queue_id, &key, offsets, receipt.invisible_ms) {
+    if let Err(refusal) = check_point(broker, receipt, &key, offsets, Redelivery::Counted) {
         let (topic, group) = (queue.topic, queue.group);
         tracing::warn!(
             topic,
@@ -727,6 +753,15 @@ fn leave_check_point(
 fn has_fifo(found: &ReadOutcome) -> bool {
     let mut records = found.records.iter().flat_map(|piece| MessageRecord::decode_all(piece).flatten());
     records.any(|record| record.property(property_name::SHARDING_KEY).is_some())
+}
+
+fn has_priority(found: &ReadOutcome) -> bool {
+    let mut records = found.records.iter().flat_map(|piece| MessageRecord::decode_all(piece).flatten());
+    records.any(|record| {
+        record
+            .property(property_name::PRIORITY)
+            .is_some_and(|value| priority::parse(value.as_bytes()).is_some())
+    })
 }
 
 /// Returns each record of a read with its bytes, without damaged ones.

@@ -73,6 +73,8 @@ impl Broker {
         self.lite.forget_messages();
         self.events.clear();
         self.doctor.clear();
+        self.topics.clear_message_marks();
+        self.compaction.restart(now_ms);
         self.faults.chaos().inspect(|chaos| chaos.reset());
         self.acl().audit().clear_denials();
         self.offsets.clear(goes_on, |topic, queue_id| store.min_offset_in_queue(topic, queue_id));

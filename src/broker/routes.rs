@@ -3,13 +3,14 @@
 
 use super::access::handlers as access;
 use super::client::{connections, handlers, order_lock};
-use super::delay::timer;
+use super::delay::{engine, timer};
 use super::lite::{admin as lite_admin, requests as lite};
 use super::message::query;
 use super::send::reply;
 use super::slave::metadata;
 use super::{
-    Broker, cleanup, consume_stats, group, offset, pop, retry, runtime, send, settings, topic, transaction,
+    Broker, bulk, cleanup, consume_stats, group, offset, pop, retry, runtime, send, settings, topic,
+    transaction,
 };
 use crate::remoting::Routes;
 use crate::remoting::routes::Lane;
@@ -99,6 +100,8 @@ pub fn routes() -> Routes<Broker> {
         .on(UPDATE_AND_CREATE_TOPIC, Lane::Admin, topic::update_and_create_topic)
         .on(UPDATE_AND_CREATE_TOPIC_LIST, Lane::Admin, topic::update_and_create_topic_list)
         .on(DELETE_TOPIC_IN_BROKER, Lane::Admin, topic::delete_topic_in_broker)
+        .on(DELETE_TOPIC_IN_BROKER_LIST, Lane::Admin, bulk::delete_topic_list)
+        .on(UPDATE_AND_CREATE_STATIC_TOPIC, Lane::Admin, topic::static_topic::update_and_create_static_topic)
         .on(GET_ALL_TOPIC_CONFIG, Lane::Admin, topic::get_all_topic_config)
         .on(GET_TOPIC_CONFIG, Lane::Admin, topic::get_topic_config)
         .on(GET_TOPIC_STATS_INFO, Lane::Admin, topic::get_topic_stats_info)
@@ -113,6 +116,7 @@ pub fn routes() -> Routes<Broker> {
         .on(GET_ALL_SUBSCRIPTIONGROUP_CONFIG, Lane::Admin, group::get_all_subscription_group_config)
         .on(GET_SUBSCRIPTIONGROUP_CONFIG, Lane::Admin, group::get_subscription_group_config)
         .on(DELETE_SUBSCRIPTIONGROUP, Lane::Admin, group::delete_subscription_group)
+        .on(DELETE_SUBSCRIPTION_GROUP_LIST, Lane::Admin, bulk::delete_group_list)
         .on(UPDATE_AND_GET_GROUP_FORBIDDEN, Lane::Admin, group::update_and_get_group_forbidden)
         // The broker as a whole.
         .on(UPDATE_BROKER_CONFIG, Lane::Admin, settings::update_broker_config)
@@ -120,6 +124,7 @@ pub fn routes() -> Routes<Broker> {
         .on(GET_BROKER_RUNTIME_INFO, Lane::Admin, runtime::get_broker_runtime_info)
         .on(VIEW_BROKER_STATS_DATA, Lane::Admin, runtime::view_broker_stats_data)
         .on(GET_BROKER_HA_STATUS, Lane::Admin, runtime::get_broker_ha_status)
+        .on(SWITCH_TIMER_ENGINE, Lane::Admin, engine::switch_timer_engine)
         .on(CLEAN_EXPIRED_CONSUMEQUEUE, Lane::Admin, cleanup::clean_expired_consume_queue)
         .on(CLEAN_UNUSED_TOPIC, Lane::Admin, cleanup::clean_unused_topic)
         .on(DELETE_EXPIRED_COMMITLOG, Lane::Admin, cleanup::delete_expired_commit_log)

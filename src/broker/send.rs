@@ -13,10 +13,13 @@ use super::Broker;
 use super::delay::timer;
 use super::inner::InnerMessage;
 use super::name::{self, RETRY_PREFIX};
+use super::priority::{self, Placement};
 use super::refusal::{illegal, topic_not_exist};
 use super::settings::{InForce, OWN_PROPERTIES};
 use super::stats::TopicStats;
-use super::topic::perm;
+use super::strict::Convenience;
+use super::topic::attributes::is_compacted;
+use super::topic::{Marks, perm};
 use super::{retry, transaction};
 use crate::config::keys::BrokerKeys;
 use crate::remoting::{Answer, Call, CodedRefusal, Outcome, Peer};
@@ -40,6 +43,9 @@ struct SendProperties<'a> {
     /// Name of the property that delays the message, if any.
     later: Option<&'static str>,
     half: bool,
+    sharding_key: Option<&'a [u8]>,
+    priority: Option<i32>,
+    keys: &'a [u8],
 }
 
 impl<'a> SendProperties<'a> {
@@ -53,9 +59,22 @@ impl<'a> SendProperties<'a> {
             b"TIMER_DELAY_MS" => wanted.later = Some(property_name::TIMER_DELAY_MS),
             b"TIMER_DELIVER_MS" => wanted.later = Some(property_name::TIMER_DELIVER_MS),
             b"TRAN_MSG" => wanted.half = value.eq_ignore_ascii_case(b"true"),
+            b"KEYS" => wanted.keys = value,
+            b"__SHARDINGKEY" => wanted.sharding_key = Some(value),
+            b"_SYS_MSG_PRIORITY_" => wanted.priority = priority::parse(value),
             _ => {}
         });
         wanted
+    }
+
+    /// Refuses a message without a key for a compacted topic.
+    #[inline]
+    fn check_key(&self, config: &TopicConfig) -> Result<(), CodedRefusal> {
+        if is_compacted(&config.attributes) && self.keys.trim_ascii().is_empty() {
+            let remark = coded!("message-key-missing", "Required message key is missing");
+            return Err(CodedRefusal::new(response::MESSAGE_ILLEGAL, remark));
+        }
+        Ok(())
     }
 }
 
@@ -132,7 +151,7 @@ fn put_one<R>(
     let header = &call.header;
     let keys = broker.keys();
     let guard = broker.topics.guard();
-    let known = broker.topics.find(&header.topic, &guard);
+    let mut known = broker.topics.find(&header.topic, &guard);
     let made;
     let config: &TopicConfig = if let Some(known) = known {
         may_send(broker, &keys)?;
@@ -142,13 +161,13 @@ fn put_one<R>(
         made = topic_of_send(broker, call, &keys)?;
         &made
     };
-    let queue_id = queue_of_send(broker, call, config)?;
+    let mut queue_id = queue_of_send(broker, call, config)?;
     if call.body.is_empty() {
         return Err(illegal(&coded!("body-empty", "the message body is empty")));
     }
     let properties = header.properties.as_deref().unwrap_or_default();
     let shorter;
-    let properties: &str = if properties.len() + keys.own_properties.len() > PROPERTIES_BYTES_MAX {
+    let mut properties: &str = if properties.len() + keys.own_properties.len() > PROPERTIES_BYTES_MAX {
         // A message that a client has consumed and sends on may still have the broker's own properties.
         shorter = OWN_PROPERTIES.iter().fold(properties.to_owned(), |text, own| remove_property(&text, own));
         &shorter
@@ -156,6 +175,23 @@ fn put_one<R>(
         properties
     };
     let wanted = SendProperties::of(properties);
+    wanted.check_key(config)?;
+    let without_priority;
+    if let Some(priority) = wanted.priority {
+        let has_other_type = wanted.half || wanted.later.is_some() || wanted.sharding_key.is_some();
+        match broker.place_by_priority(config, known, priority, has_other_type) {
+            Placement::Queue(chosen) => {
+                queue_id = chosen;
+                // A topic that has just gained this queue is not in the file yet.
+                known = known.filter(|_| chosen < config.write_queue_nums);
+            }
+            Placement::Removed => {
+                without_priority = remove_property(properties, property_name::PRIORITY);
+                properties = &without_priority;
+            }
+            Placement::Unsupported => {}
+        }
+    }
     let dlq = retry::dead_letters_of_send(broker, call)?;
     let made_key;
     let (unique_key, made_property) = if let Some(key) = wanted.unique_key {
@@ -271,6 +307,15 @@ fn put_batch(broker: &Arc<Broker>, call: &Call<SendMessageRequestHeader>) -> Res
     })?;
     if entries.is_empty() {
         return Err(illegal(&coded!("batch-empty", "the batch is empty")));
+    }
+    if is_compacted(&config.attributes) {
+        // Apache stores a message without a key, and never delivers it.
+        entries.iter().try_for_each(|entry| SendProperties::of(entry.properties).check_key(&config))?;
+    }
+    // The first message stands for the batch, so that plain batches are not searched.
+    if entries[0].properties.contains(property_name::PRIORITY) && broker.offers(Convenience::PriorityMessages)
+    {
+        broker.topics.mark(&config.topic_name, Marks::PRIORITY_IN_BATCH);
     }
     let pieces: Vec<[&str; 5]> = entries
         .iter()

@@ -265,7 +265,10 @@ impl Broker {
         for (topic, queue_id, range) in &ranges {
             let count = (range.end - range.start) as usize;
             let entries = self.store.queue_entries(topic, *queue_id, QueueOffset(range.start), count);
-            positions.extend(entries.into_iter().map(|entry| entry.physical_offset.0).filter(|at| *at < end));
+            let has_gaps = self.store.compacted_in(topic, *queue_id, range.clone()) > 0;
+            let is_kept = |offset: i64| !has_gaps || !self.store.is_compacted_away(topic, *queue_id, offset);
+            let kept = range.clone().zip(entries).filter(|(offset, _)| is_kept(*offset));
+            positions.extend(kept.map(|(_, entry)| entry.physical_offset.0).filter(|at| *at < end));
         }
         positions.sort_unstable();
         let mut is_complete = true;

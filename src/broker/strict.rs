@@ -56,6 +56,15 @@ impl Conveniences {
 }
 
 impl Broker {
+    /// Refuses a request that RocketMQ 5.3 does not know as that version does, if the broker behaves like it.
+    pub(super) fn check_newer_request(&self, code: i32, name: &str) -> Result<(), crate::remoting::Refusal> {
+        if self.allows(Convenience::NewerRequest, name, "") {
+            return Ok(());
+        }
+        let remark = format!(" request type {code} not supported");
+        Err(crate::remoting::Refusal::new(crate::wire::code::response::REQUEST_CODE_NOT_SUPPORTED, remark))
+    }
+
     /// Returns the Apache version that this broker behaves like, in strict mode.
     pub(crate) fn strict(&self) -> Option<ApacheVersion> {
         self.keys().strict()

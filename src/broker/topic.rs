@@ -10,7 +10,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::paging::{self, PageRequest};
 use super::refusal::{needed, not_saved, topic_not_exist};
+use super::strict::Convenience;
 use super::{Broker, OFFSETS_FILE, TOPICS_FILE, name};
 use crate::collect::CollectTree as _;
 use crate::remoting::{Answer, Call, CodedOutcome, CodedRefusal, Refusal};
@@ -33,6 +35,7 @@ use crate::wire::{body, fastjson};
 use rmq_lite_text::{CodedText, coded};
 
 pub(crate) mod attributes;
+pub(super) mod static_topic;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -40,6 +43,7 @@ mod tests;
 pub use super::name::{is_sending_forbidden, validate_topic};
 pub use crate::wire::body::topic::perm;
 pub use attributes::{Attributes, parse_changes};
+pub(crate) use table::marks::Marks;
 pub use table::{Change, QUEUES_MAX, TOPICS_MAX, Topic, TopicOptions, TopicTable};
 
 impl Broker {
@@ -154,6 +158,8 @@ fn change(broker: &Arc<Broker>, wanted: Result<Vec<TopicConfig>, CodedRefusal>) 
             |topic: &TopicConfig| topic.attributes.get("+message.type").is_some_and(|kind| kind == "MIXED");
         !broker.keys().enable_mixed_message_type && wanted.iter().any(mixed)
     };
+    let wanted =
+        wanted.and_then(|wanted| wanted.iter().try_for_each(|it| check_version(broker, it)).map(|()| wanted));
     let changed = match wanted {
         Ok(wanted) if mixed(&wanted) => {
             Err(illegal(coded!("mixed-type-unsupported", "MIXED message type is not supported.")))
@@ -168,6 +174,27 @@ fn change(broker: &Arc<Broker>, wanted: Result<Vec<TopicConfig>, CodedRefusal>) 
     }
 }
 
+/// Refuses the attributes that RocketMQ 5.3 lacks, if the broker behaves like it.
+fn check_version(broker: &Broker, wanted: &TopicConfig) -> Result<(), CodedRefusal> {
+    for (key, value) in &wanted.attributes {
+        let feature = match (key.as_str(), value.as_str()) {
+            ("+message.type", "PRIORITY") => Convenience::PriorityMessages,
+            ("+message.type", "LITE") | ("+lite.topic.expiration", _) => Convenience::LiteTopics,
+            _ => continue,
+        };
+        if !broker.allows(feature, &wanted.topic_name, "") {
+            let (name, value) = (&key[1..], shorten(value));
+            return Err(failed(coded!(
+                "topic-attribute-too-new",
+                "{name}={value} does not exist in RocketMQ 5.3",
+                name,
+                value
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Refuses changes of system topics and of invalid names, and every change on a slave.
 fn may_change(broker: &Broker, topic: &str) -> Result<(), CodedRefusal> {
     refuse_on_slave(broker)?;
@@ -175,7 +202,7 @@ fn may_change(broker: &Broker, topic: &str) -> Result<(), CodedRefusal> {
     refuse_system_topic(broker, topic)
 }
 
-fn refuse_system_topic(broker: &Broker, topic: &str) -> Result<(), CodedRefusal> {
+pub(super) fn refuse_system_topic(broker: &Broker, topic: &str) -> Result<(), CodedRefusal> {
     if broker.keys().validate_system_topic_when_update_topic && broker.topics.is_system(topic) {
         return Err(system_topic(topic));
     }
@@ -209,7 +236,7 @@ fn failed(remark: CodedText) -> CodedRefusal {
 }
 
 /// Answers once the change is on the disk and a NameServer knows it; refuses with the reason if it cannot be saved.
-fn settled(broker: &Arc<Broker>) -> CodedOutcome {
+pub(super) fn settled(broker: &Arc<Broker>) -> CodedOutcome {
     // Deleting a topic also deletes its offsets.
     let (topics, offsets) =
         (broker.topics_saving.flush(&[TOPICS_FILE]), broker.saving.flush(&[OFFSETS_FILE]));
@@ -237,7 +264,7 @@ pub(crate) fn delete_topic_in_broker(
     }
 }
 
-fn delete(broker: &Arc<Broker>, topic: &str) -> Result<(), CodedRefusal> {
+pub(super) fn delete(broker: &Arc<Broker>, topic: &str) -> Result<(), CodedRefusal> {
     if topic.trim().is_empty() {
         name::check_topic(topic).map_err(illegal)?;
     }
@@ -291,16 +318,26 @@ impl Broker {
     }
 }
 
-/// GET_ALL_TOPIC_CONFIG (21): the whole table, also for clients that ask for it in pieces.
-pub(super) fn get_all_topic_config(broker: &Arc<Broker>, _: Call<GetAllTopicConfigRequestHeader>) -> Answer {
-    let table = broker.topics.snapshot();
-    let total = table.topic_config_table.len() as i32;
+/// GET_ALL_TOPIC_CONFIG (21): the whole table, or the page that the client asks for.
+pub(super) fn get_all_topic_config(
+    broker: &Arc<Broker>,
+    call: Call<GetAllTopicConfigRequestHeader>,
+) -> Answer {
+    let (mut table, header) = (broker.topics.snapshot(), &call.header);
+    let total = table.topic_config_table.len();
+    let page = PageRequest {
+        first: header.topic_seq,
+        max: header.max_topic_num,
+        version: header.data_version.as_deref(),
+    };
+    let mut is_in_page = paging::at(page.positions(broker, total, table.data_version));
+    table.topic_config_table.retain(|_, _| is_in_page());
     let body = TopicConfigAndMappingSerializeWrapper {
         data_version: table.data_version,
         topic_config_table: table.topic_config_table,
         ..Default::default()
     };
-    Ok(Reply::success().field("totalTopicNum", total).body(fastjson::to_string(&body)))
+    Ok(Reply::success().field("totalTopicNum", total as i32).body(fastjson::to_string(&body)))
 }
 
 /// GET_TOPIC_CONFIG (351).

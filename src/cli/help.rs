@@ -22,7 +22,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Server commands", &["start", "stop", "status", "ready", "env", "namesrv", "broker"]),
     ("Message commands", &["send", "tail", "consume", "message", "dlq"]),
     ("Admin commands", &["topic", "group", "offset", "client", "cluster", "console", "mqadmin"]),
-    ("Testing and debugging commands", &["run", "doctor", "clock", "record", "replay", "bench"]),
+    ("Testing and debugging commands", &["run", "doctor", "clock", "compact", "record", "replay", "bench"]),
     ("Security commands", &["acl", "tls"]),
     ("Replication and storage commands", &["replication", "raft", "store"]),
     ("Other commands", &["demo", "completions", "man", "help"]),

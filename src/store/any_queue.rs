@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::consume_queue::{ConsumeQueue, QueueSpace, Units, decode_unit, is_blank};
+use super::gaps::Gaps;
 use super::lmq::LmqView;
 use super::{Error, QueueEntry};
 
@@ -54,6 +55,15 @@ impl QueueRef<'_> {
         match self {
             Self::Ordinary(queue) => queue.cleared(),
             Self::Lmq(view) => view.cleared,
+        }
+    }
+
+    /// Returns the offsets that compaction has removed.
+    #[inline]
+    pub(super) fn gaps(self) -> Option<Arc<Gaps>> {
+        match self {
+            Self::Ordinary(queue) => queue.gaps.get(),
+            Self::Lmq(_) => None,
         }
     }
 

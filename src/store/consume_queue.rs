@@ -25,6 +25,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::disk::{FileSystem, file_name, list_offsets};
+use super::gaps::GapSlot;
 use super::mapped_file::{Appender, MappedFile};
 use super::{Error, PhysicalOffset, QueueEntry};
 use crate::os::FileExt as _;
@@ -90,6 +91,8 @@ pub(crate) struct ConsumeQueue {
     touched: AtomicBool,
     /// Whether it was deleted; the holder of the handle must then look the queue up again.
     dead: AtomicBool,
+    /// The offsets that compaction has removed.
+    pub(super) gaps: GapSlot,
     files: Mutex<Files>,
 }
 
@@ -210,6 +213,7 @@ impl ConsumeQueue {
             dirty: AtomicBool::new(false),
             touched: AtomicBool::new(false),
             dead: AtomicBool::new(false),
+            gaps: GapSlot::default(),
             files: Mutex::default(),
         }
     }
@@ -681,6 +685,7 @@ impl ConsumeQueue {
             tracing::warn!(%error, path = %away.display(), "cannot delete the files of a deleted queue");
         }
         *files = Files::default();
+        self.gaps.set(None);
         self.max.store(0, Ordering::Release);
         self.min.store(0, Ordering::Release);
         self.flushed.store(0, Ordering::Relaxed);

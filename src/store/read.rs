@@ -13,6 +13,7 @@ use bytes::Bytes;
 use super::any_queue::{AnyQueue, QueueRef};
 use super::commit_log::{Found, begins_record, inspect};
 use super::consume_queue::{UNIT_BYTES, is_blank};
+use super::gaps::Gaps;
 use super::index_file::TopicHash;
 use super::lmq::is_lmq;
 use super::mapped_file::MappedFile;
@@ -165,7 +166,12 @@ impl MessageStore {
         let began_ms = self.clock.tick_ms();
         let files = self.log.files().files();
         let mut gathered = Gathered::new(&files, limits.max_messages);
-        let (status, next) = self.gather(queue, offset.0, max, limits, filter, record_filter, &mut gathered);
+        let mut gather =
+            |from, end| self.gather(queue, from, end, limits, filter, record_filter, &mut gathered);
+        let (status, next) = match queue.gaps() {
+            None => gather(offset.0, max),
+            Some(gaps) => gather_between(&gaps, offset.0..max, limits.max_messages, &mut gather),
+        };
         gathered.finish_piece();
         let found = status == GetMessageStatus::Found;
         let counter = if found { &self.reads.found } else { &self.reads.missed };
@@ -464,7 +470,8 @@ impl MessageStore {
                 let record = MessageRecord::decode(bytes).ok()?;
                 let matches = record.topic == topic
                     && (begin_ms..=end_ms).contains(&record.store_timestamp)
-                    && has_key(&record, key);
+                    && has_key(&record, key)
+                    && !self.is_compacted_away(topic, record.queue_id, record.queue_offset);
                 matches.then_some(record.total_size as usize)
             });
             if let Some(record) = wanted.flatten().and_then(|size| self.log.record(at, size)) {
@@ -477,6 +484,31 @@ impl MessageStore {
         outcome.records.reverse();
         outcome
     }
+}
+
+/// Calls `gather` for the runs of offsets that compaction has left, until it ends one early. Each run yields a message
+/// unless a filter rejects it, so their number is bounded like that of messages.
+#[cold]
+fn gather_between(
+    gaps: &Gaps,
+    offsets: std::ops::Range<i64>,
+    messages_max: usize,
+    gather: &mut dyn FnMut(i64, i64) -> (GetMessageStatus, i64),
+) -> (GetMessageStatus, i64) {
+    let (mut status, mut next) = (GetMessageStatus::NoMatchedMessage, offsets.start);
+    for _ in 0..messages_max.max(BATCH_USUAL) {
+        let run = gaps.kept_from(next);
+        let end = run.end.min(offsets.end);
+        if run.start >= end {
+            return (status, offsets.end);
+        }
+        let (last_status, last_next) = gather(run.start, end);
+        (status, next) = (last_status, last_next);
+        if next < end {
+            break;
+        }
+    }
+    (status, next)
 }
 
 fn has_key(record: &MessageRecord<'_>, key: &str) -> bool {

@@ -4,7 +4,7 @@
 //! A commit-log file is deleted when its last change is longer ago than the reserved time: at the configured hours, or
 //! at any hour when the disk is filling up or a person asks. A round deletes at most `deleteFileBatchMax` files, and
 //! never the last one. Unlike on the reference, younger files are deleted only when puts would otherwise soon be
-//! refused.
+//! refused. A file with a current message of a compacted topic is never deleted, and so neither is a later one.
 //!
 //! A file that is being read is deleted at once, because its readers keep their mapping; its space is freed after the
 //! last reader. The slowest readers are connections, and a connection that takes no data is closed. On the reference
@@ -12,6 +12,7 @@
 //! (`MappedFileQueue.retryDeleteFirstFile`).
 
 use std::sync::atomic::Ordering;
+use std::sync::{MutexGuard, PoisonError};
 use std::time::UNIX_EPOCH;
 
 use super::{Error, MessageStore, RunningFlag, StoreOptions};
@@ -28,7 +29,51 @@ enum Scope {
     Oldest,
 }
 
+/// Returns where the oldest message is in the log that must not expire, and its topic.
+type OldestNeeded = Box<dyn Fn() -> Option<(i64, String)> + Send>;
+
+/// What keeps old files from being deleted.
+#[derive(Default)]
+pub(super) struct LogHold {
+    oldest_needed: Option<OldestNeeded>,
+    /// The topic for which the last round has kept a file that was due.
+    topic: Option<String>,
+}
+
 impl MessageStore {
+    /// Keeps the log from the place on that `oldest_needed` returns. It is called only when a file is due.
+    pub(crate) fn keep_log_from(&self, oldest_needed: OldestNeeded) {
+        self.log_hold().oldest_needed = Some(oldest_needed);
+    }
+
+    /// Returns the topic for which the last cleanup has kept a file that was due, if that file is still needed.
+    pub(crate) fn topic_holding_log(&self) -> Option<String> {
+        if self.log_hold().topic.is_some() {
+            self.is_first_file_needed();
+        }
+        self.log_hold().topic.clone()
+    }
+
+    fn log_hold(&self) -> MutexGuard<'_, LogHold> {
+        self.log_hold.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Says whether the first file has a message that must not expire.
+    fn is_first_file_needed(&self) -> bool {
+        let mut hold = self.log_hold();
+        let oldest = hold.oldest_needed.as_ref().and_then(|oldest_needed| oldest_needed());
+        let topic = oldest.filter(|(at, _)| *at < self.log.next_file(self.log.min())).map(|(_, topic)| topic);
+        if let Some(topic) = topic.as_ref().filter(|_| topic != hold.topic) {
+            tracing::warn!(
+                topic,
+                "old commit log files are kept, because the oldest has a current message of this compacted \
+                 topic; to free the space, send its old keys again or delete the topic"
+            );
+        }
+        hold.topic = topic;
+        hold.topic.is_some()
+    }
+
     /// Deletes expired commit-log files at any hour, with the queue and index files that belong only to them; returns
     /// how many commit-log files were deleted.
     pub fn delete_expired_files_now(&self) -> Result<usize, Error> {
@@ -84,6 +129,7 @@ impl MessageStore {
             let second = files.files().get(1).map(|file| file.offset());
             second.is_some_and(|second| second <= self.dispatched.at())
                 && (scope == Scope::Oldest || now_ms - modified_ms(&path) >= reserved_ms)
+                && !self.is_first_file_needed()
         };
         if is_due(scope) {
             self.dispatch_and_wait();

@@ -29,6 +29,7 @@ mod admin;
 mod changes;
 mod check;
 pub(crate) mod clock;
+pub(crate) mod compaction;
 mod conditions;
 mod dead_letters;
 pub(crate) mod doctor;
@@ -68,6 +69,7 @@ pub(super) fn all() -> Resource {
     let resources = [
         admin::resource().with_any_state(),
         server_only::resource(),
+        compaction::resource(),
         stored_messages::resource(),
         conditions::resource(),
         idle::resource(),

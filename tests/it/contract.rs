@@ -268,6 +268,12 @@ async fn every_operation_matches_the_openapi_document() {
     assert_eq!(rig.ask(group).await.code, response::SUCCESS);
     let (_, deleted) = change(&rig.server, "DELETE", "/api/v1/groups/offline", "").await;
     checker.check("DELETE /groups/{group}", JSON, &deleted);
+    let queues = [("readQueueNums", "1"), ("writeQueueNums", "1"), ("perm", "6"), ("order", "false")];
+    let names = [("topic", "C"), ("defaultTopic", "TBW102"), ("topicFilterType", "SINGLE_TAG")];
+    let fields = [&queues[..], &names, &[("attributes", "+cleanup.policy=COMPACTION")]].concat();
+    assert_eq!(rig.ask(request(request::UPDATE_AND_CREATE_TOPIC, &fields)).await.code, response::SUCCESS);
+    let (_, compacted) = change(&rig.server, "POST", "/api/v1/topics/C/compact", "").await;
+    checker.check("POST /topics/{topic}/compact", JSON, &compacted);
     assert!(checker.succeeded == described, "not called: {:?}", described.difference(&checker.succeeded));
 
     for (path, body, evidence_type) in [

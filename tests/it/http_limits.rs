@@ -93,6 +93,7 @@ const OPERATIONS: &[(&str, &str, &str)] = &[
     ("POST", "/api/v1/restore", r#"{"name": "s"}"#),
     ("DELETE", "/api/v1/snapshots/{name}", ""),
     ("POST", "/api/v1/seed", r#"{"topic": "T", "body": "m"}"#),
+    ("POST", "/api/v1/topics/{topic}/compact", "{}"),
     ("POST", "/api/v1/topics/{topic}/empty", "{}"),
     ("DELETE", "/api/v1/groups/{group}", ""),
     ("DELETE", "/api/v1/topics/{topic}", ""),

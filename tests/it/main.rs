@@ -39,6 +39,7 @@ mod kit;
 mod lessons;
 mod lite;
 mod message_states;
+mod message_types;
 mod model;
 #[cfg(unix)]
 mod permissions;

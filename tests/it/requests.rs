@@ -190,7 +190,7 @@ const NEEDED: &[Row] = &[
     (&[GET_CONSUMER_RUNNING_INFO], &[("consumerGroup", "g"), ("clientId", "c")], &[]),
     (&[CONSUME_MESSAGE_DIRECTLY], &[("consumerGroup", "g"), ("clientId", "c"), ("msgId", "m")], &[]),
     (
-        &[UPDATE_AND_CREATE_TOPIC],
+        &[UPDATE_AND_CREATE_TOPIC, UPDATE_AND_CREATE_STATIC_TOPIC],
         &[
             ("topic", "T"),
             ("defaultTopic", "TBW102"),
@@ -223,6 +223,9 @@ const NEEDED: &[Row] = &[
             GET_ALL_PRODUCER_INFO,
             GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
             GET_ALL_TOPIC_CONFIG,
+            DELETE_SUBSCRIPTION_GROUP_LIST,
+            DELETE_TOPIC_IN_BROKER_LIST,
+            SWITCH_TIMER_ENGINE,
             GET_BROKER_CONFIG,
             GET_BROKER_HA_STATUS,
             GET_BROKER_RUNTIME_INFO,

@@ -11,11 +11,12 @@ use crate::help::command_paths;
 
 /// Each command that talks to a running server, with arguments, and text that shows that it has reached the server of
 /// [`marked_server`]. `stop` has its own test.
-const COMMANDS: [(&str, &str); 22] = [
+const COMMANDS: [(&str, &str); 23] = [
     ("ready", "{namesrv}"),
     ("status", "{broker}"),
     ("env", "{grpc}"),
     ("clock", "advanced by 7h"),
+    ("compact marked", "is not a compacted topic"),
     ("replication", "slave "),
     ("raft", "no matching rmq-lite Raft group"),
     ("console --port 0", "{namesrv}"),

@@ -3,6 +3,7 @@
 //!
 //! A request that names a message by its log offset needs the permission for that message's real topic, whatever topic it names.
 
+use rmq_lite_protocol::delete_lists::{GroupDeletions, TopicDeletions};
 use rmq_lite_protocol::name::{
     RETRY_PREFIX, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, is_sending_forbidden, normal_topic,
 };
@@ -81,6 +82,8 @@ pub fn of_broker(code: i32) -> Option<Permission> {
         | LITE_SUBSCRIPTION_CTL
         | SET_MESSAGE_REQUEST_MODE
         | UPDATE_AND_CREATE_TOPIC_LIST
+        | DELETE_TOPIC_IN_BROKER_LIST
+        | DELETE_SUBSCRIPTION_GROUP_LIST
         | UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
         | UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST => Body,
         QUERY_MESSAGE
@@ -113,7 +116,7 @@ pub fn of_broker(code: i32) -> Option<Permission> {
         | CLONE_GROUP_OFFSET
         | TRIGGER_LITE_DISPATCH
         | UPDATE_AND_GET_GROUP_FORBIDDEN => Named(UPDATE),
-        UPDATE_AND_CREATE_TOPIC => Named(Actions::CREATE),
+        UPDATE_AND_CREATE_TOPIC | UPDATE_AND_CREATE_STATIC_TOPIC => Named(Actions::CREATE),
         DELETE_TOPIC_IN_BROKER | DELETE_SUBSCRIPTIONGROUP => Named(Actions::DELETE),
         GET_ALL_TOPIC_CONFIG | GET_TIMER_METRICS | GET_SYSTEM_TOPIC_LIST_FROM_BROKER => List(&[Kind::Topic]),
         GET_ALL_SUBSCRIPTIONGROUP_CONFIG => List(&[Kind::Group]),
@@ -138,6 +141,7 @@ pub fn of_broker(code: i32) -> Option<Permission> {
         | CLEAN_UNUSED_TOPIC
         | DELETE_EXPIRED_COMMITLOG
         | POP_ROLLBACK
+        | SWITCH_TIMER_ENGINE
         | AUTH_CREATE_USER
         | AUTH_UPDATE_USER
         | AUTH_DELETE_USER
@@ -348,6 +352,12 @@ fn in_body(command: &Command, context: &Context<'_>, visit: Visit<'_>) -> Result
         }),
         UPDATE_AND_CREATE_TOPIC_LIST => body(command).map(|it: CreateTopicListRequestBody| {
             it.topic_config_list.iter().try_for_each(|it| visit(Need::topic(&it.topic_name, Actions::CREATE)))
+        }),
+        DELETE_TOPIC_IN_BROKER_LIST => body(command).map(|it: TopicDeletions| {
+            it.topic_list.iter().try_for_each(|topic| visit(Need::topic(topic, Actions::DELETE)))
+        }),
+        DELETE_SUBSCRIPTION_GROUP_LIST => body(command).map(|it: GroupDeletions| {
+            it.group_name_list.iter().try_for_each(|group| visit(Need::group(group, Actions::DELETE)))
         }),
         UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => body(command)
             .map(|it: SubscriptionGroupConfig| visit(Need::group(&it.group_name, Actions::CREATE))),

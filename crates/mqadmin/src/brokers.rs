@@ -1,7 +1,7 @@
 //! The commands of `mqadmin` about brokers: their figures, configuration, replication and clean-up.
 
 use super::Command;
-use super::flags::Kind::{Bool, Switch, Text};
+use super::flags::Kind::{Bool, OneOf, Switch, Text};
 use super::flags::{Flag, INTERVAL, KEY, ON_BROKER, ON_CLUSTER, VALUE, flag};
 use super::java::{self, Layout};
 use super::tool::Tool;
@@ -10,7 +10,7 @@ use rmq_lite_protocol::wire::body::kv::KVTable;
 use rmq_lite_protocol::wire::body::route::BrokerData;
 use rmq_lite_protocol::wire::code::request;
 use rmq_lite_protocol::wire::command::Request;
-use rmq_lite_protocol::wire::fields::NoHeader;
+use rmq_lite_protocol::wire::fields::{FieldText, NoHeader};
 use rmq_lite_system::clock::Clock;
 use rmq_lite_terminal::print_line;
 
@@ -51,6 +51,17 @@ pub(super) const COMMANDS: &[Command] = &[
         example: "-c DefaultCluster -k deleteWhen -v 05",
         flags: &[ON_BROKER, ON_CLUSTER, KEY, VALUE, flag('a', "updateAllBroker", Bool, "Update slaves too")],
         run: |tool| Box::pin(update_config(tool)),
+    },
+    Command {
+        name: "switchTimerEngine",
+        about: "Select the engine for scheduled messages; rmq-lite has only F",
+        example: "-c DefaultCluster -e F",
+        flags: &[
+            ON_BROKER,
+            ON_CLUSTER,
+            flag('e', "engineType", OneOf(&["F", "R"]), "F for files, R for RocksDB").required(),
+        ],
+        run: |tool| Box::pin(switch_timer_engine(tool)),
     },
     Command {
         name: "haStatus",
@@ -209,6 +220,13 @@ async fn update_config(tool: &Tool) -> anyhow::Result<()> {
         print_line(format_args!("update broker config success, {address}"))?;
     }
     Ok(())
+}
+
+async fn switch_timer_engine(tool: &Tool) -> anyhow::Result<()> {
+    let mut switch = Request::new(request::SWITCH_TIMER_ENGINE, &NoHeader);
+    switch.fields.push("E_T", FieldText::Shared(tool.text('e').into()));
+    let engine = if tool.text('e') == "R" { "ROCKSDB_TIMELINE" } else { "FILE_TIME_WHEEL" };
+    tool.change(switch, |address| format!("switchTimerEngine to {engine} success, {address}")).await
 }
 
 async fn replication(tool: &Tool) -> anyhow::Result<()> {

@@ -28,13 +28,13 @@ pub const REFUSED: &[(&[&str], &str)] = &[
     (&["addBroker", "removeBroker"], "broker containers are not supported"),
     (
         &["updateStaticTopic", "remappingStaticTopic"],
-        "static topics span several brokers, and rmq-lite is a single broker",
+        "a static topic on one broker is an ordinary topic, and cannot span brokers; use updateTopic",
     ),
     (
         &["checkRocksdbCqWriteProgress", "exportMetadataInRocksDB", "rocksDBConfigToJson"],
         "queues and configuration are stored in files, not in RocksDB",
     ),
-    (&["dumpCompactionLog"], "compacted topics are not supported"),
+    (&["dumpCompactionLog"], "compacted topics have no files of their own; use printMsg"),
     (
         &["getColdDataFlowCtrInfo", "updateColdDataFlowCtrGroupConfig", "removeColdDataFlowCtrGroupConfig"],
         "cold data flow control is not supported",

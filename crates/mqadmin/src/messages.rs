@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 
 use super::Command;
-use super::flags::Kind::{Bool, Int, Long, Switch, Text, Time, Unsupported};
+use super::flags::Kind::{Bool, Int, Long, OneOf, Switch, Text, Time, Unsupported};
 use super::flags::{Flag, ROUTE_OF, TOPIC, UTF_8, flag};
 use super::java::{self, Layout};
 use super::tool::{Tool, addresses, foreign_line, print_foreign, unless_refused};
@@ -20,6 +20,7 @@ use rmq_lite_protocol::wire::body::stats::{ConsumeQueueData, QueryConsumeQueueRe
 use rmq_lite_protocol::wire::code::request;
 use rmq_lite_protocol::wire::command::Request;
 use rmq_lite_protocol::wire::fastjson;
+use rmq_lite_protocol::wire::fields::FieldText;
 use rmq_lite_protocol::wire::header::admin::QueryConsumeQueueRequestHeader;
 use rmq_lite_protocol::wire::header::client::ConsumeMessageDirectlyResultRequestHeader;
 use rmq_lite_protocol::wire::header::pull::{QueryMessageRequestHeader, ViewMessageRequestHeader};
@@ -33,6 +34,7 @@ use stored::Stored;
 
 /// Copies of one message that are looked for, as by Apache's tool.
 const COPIES_MAX: i32 = 32;
+const HOUR_MS: i64 = 3_600_000;
 const ID: Flag = flag('i', "msgId", Text, "The message ID").required();
 const TO_GROUP: Flag =
     flag('g', "consumerGroup", Text, "Deliver the message to a consumer of this group now").needs("clientId");
@@ -72,7 +74,7 @@ pub(super) const COMMANDS: &[Command] = &[
             BEGIN,
             END,
             flag('d', "printBody", Bool, "Print bodies as text").or("true"),
-            flag('l', "lmqParentTopic", Unsupported, "Not supported: rmq-lite has no light message queues"),
+            flag('l', "lmqParentTopic", Text, "For a light message queue: the topic whose brokers have it"),
         ],
         run: |tool| Box::pin(print_topic(tool)),
     },
@@ -126,12 +128,14 @@ pub(super) const COMMANDS: &[Command] = &[
             TO_CLIENT,
             ROUTE_OF,
             flag('a', "showAll", Switch, "Show all messages with this ID"),
+            flag('s', "startTime", Time, "Only messages stored at or after this time"),
+            flag('e', "endTime", Time, "Only messages stored before this time"),
         ],
         run: |tool| Box::pin(by_unique_key(tool)),
     },
     Command {
         name: "queryMsgByKey",
-        about: "List messages by key",
+        about: "List messages by key or tag",
         example: "-t orders -k order-1",
         flags: &[
             TOPIC,
@@ -139,6 +143,13 @@ pub(super) const COMMANDS: &[Command] = &[
             BEGIN,
             END,
             flag('m', "maxNum", Int, "Maximum number of messages per broker").or("64"),
+            flag(
+                'p',
+                "keyType",
+                OneOf(&["K", "T"]),
+                "K if -k is a key, T if it is a tag; also prints index keys",
+            ),
+            flag('l', "lastKey", Text, "Only messages after the one with this index key"),
             ROUTE_OF,
         ],
         run: |tool| Box::pin(by_key(tool)),
@@ -152,6 +163,7 @@ pub(super) const COMMANDS: &[Command] = &[
             flag('b', "brokerName", Text, "The broker's name").required(),
             QUEUE.required(),
             flag('o', "offset", Long, "The offset").required(),
+            flag('r', "routeTopic", Text, "For a light message queue: the topic whose brokers have it"),
             BODY_FORMAT,
         ],
         run: |tool| Box::pin(by_offset(tool)),
@@ -207,6 +219,28 @@ async fn queues(tool: &Tool, broker: Option<&str>, id: Option<i32>) -> anyhow::R
     select(tool.cluster.queues(tool.text('t')).await?, broker, id)
 }
 
+/// Returns the queues of the topic of `-t`, which has no route of its own if `route_topic` is another one.
+async fn routed_queues(tool: &Tool, route_topic: Option<&str>) -> anyhow::Result<Vec<Queue>> {
+    let topic = tool.text('t');
+    let Some(route_topic) = route_topic.filter(|name| *name != topic) else {
+        return queues(tool, None, None).await;
+    };
+    tool.cluster.topics_with(&[route_topic]).await?;
+    let first_queues = select(tool.cluster.queues(route_topic).await?, None, Some(0))?;
+    Ok(first_queues.into_iter().map(|queue| Queue { topic: topic.to_owned(), ..queue }).collect())
+}
+
+/// Returns a message's offset in a topic or in one of its light message queues.
+fn offset_in(record: &MessageRecord<'_>, topic: &str) -> i64 {
+    let list = |name| record.property(name).unwrap_or_default().split(',');
+    let mut light =
+        list(property_name::INNER_MULTI_DISPATCH).zip(list(property_name::INNER_MULTI_QUEUE_OFFSET));
+    light
+        .find(|(name, _)| *name == topic)
+        .and_then(|(_, offset)| offset.parse().ok())
+        .unwrap_or(record.queue_offset)
+}
+
 /// A part of a queue that is read.
 struct Walk<'a> {
     tool: &'a Tool,
@@ -243,7 +277,8 @@ impl<'a> Walk<'a> {
     fn messages<'b>(&self, records: &'b [u8], tags: &str) -> anyhow::Result<Vec<Stored<'b>>> {
         let mut records = MessageRecord::decode_all(records).collect::<Result<Vec<_>, _>>()?;
         records.retain(|record| {
-            record.queue_offset < self.offsets.end && asks_for(tags, record.property(property_name::TAGS))
+            offset_in(record, &self.queue.topic) < self.offsets.end
+                && asks_for(tags, record.property(property_name::TAGS))
         });
         Ok(records.into_iter().map(|record| Stored { record, bounds: Some(self.bounds) }).collect())
     }
@@ -288,7 +323,7 @@ async fn consume(tool: &Tool) -> anyhow::Result<()> {
 }
 
 async fn print_topic(tool: &Tool) -> anyhow::Result<()> {
-    for queue in queues(tool, None, None).await? {
+    for queue in routed_queues(tool, tool.given_text('l')).await? {
         let mut walk = Walk::new(tool, &queue, [tool.given('b'), tool.given('e')]).await?;
         let name = described(&queue);
         print_line(format_args!("minOffset={}, maxOffset={}, {name}", walk.offsets.start, walk.offsets.end))?;
@@ -329,7 +364,8 @@ async fn print_queue(tool: &Tool) -> anyhow::Result<()> {
 }
 
 async fn by_offset(tool: &Tool) -> anyhow::Result<()> {
-    let (queue, offset) = (&queues(tool, tool.given_text('b'), tool.given('i')).await?[0], tool.get('o'));
+    let queues = routed_queues(tool, tool.given_text('r')).await?;
+    let (queue, offset) = (&select(queues, tool.given_text('b'), tool.given('i'))?[0], tool.get('o'));
     let (first, end) = tool.cluster.bounds(queue).await?;
     let records = tool.cluster.pull(queue, offset).await?.records;
     let record = MessageRecord::decode_all(&records).next();
@@ -338,6 +374,11 @@ async fn by_offset(tool: &Tool) -> anyhow::Result<()> {
             "no message at offset {offset}; the queue's min offset is {first} and its max offset is {end}"
         )
     })??;
+    let next = offset_in(&record, &queue.topic);
+    ensure!(
+        next == offset,
+        "no message at offset {offset}, for example after compaction; the next one is at {next}"
+    );
     Stored { record, bounds: Some((first, end)) }.print_with_offset_id(tool, &queue.address).await
 }
 
@@ -347,17 +388,30 @@ async fn search(
     brokers: &[BrokerData],
     header: &QueryMessageRequestHeader,
 ) -> anyhow::Result<Vec<(String, Bytes)>> {
-    let (topic, key) = (&*header.topic, &*header.key);
     let name = if header.unique_key_query { property_name::UNIQ_KEY } else { property_name::KEYS };
+    search_property(tool, brokers, header, name, Request::new(request::QUERY_MESSAGE, header)).await
+}
+
+/// Does the same with a request for the value of property `name`.
+async fn search_property(
+    tool: &Tool,
+    brokers: &[BrokerData],
+    header: &QueryMessageRequestHeader,
+    name: &str,
+    query: Request,
+) -> anyhow::Result<Vec<(String, Bytes)>> {
+    let (topic, key) = (&*header.topic, &*header.key);
     let mut found = BTreeMap::new();
     for address in addresses(brokers) {
-        let answer = tool.cluster.ask(address, Request::new(request::QUERY_MESSAGE, header)).await;
+        let answer = tool.cluster.ask(address, query.clone()).await;
         let Some(answer) = unless_refused(answer)? else { continue };
         for (bytes, record) in MessageRecord::decode_with_bytes(&answer.body) {
             let record = record?;
             // The index knows only hashes.
             if record.topic == topic
-                && record.property(name).is_some_and(|keys| keys.split(' ').any(|own| own == key))
+                && record
+                    .property(name)
+                    .is_some_and(|keys| keys == key || keys.split(' ').any(|own| own == key))
             {
                 let place = (record.store_timestamp, record.offset_message_id());
                 found.insert(place, (address.clone(), answer.body.slice_ref(bytes)));
@@ -392,11 +446,29 @@ fn key_query(tool: &Tool, key: &str, max_num: i32) -> QueryMessageRequestHeader 
 
 async fn by_key(tool: &Tool) -> anyhow::Result<()> {
     let header = key_query(tool, tool.text('k'), tool.get('m'));
-    let found = search(tool, &tool.brokers_of_topic().await?, &header).await?;
-    let table = Layout("%-50s %4s %40s").head("Message ID,QID,Offset")?;
+    let mut query = Request::new(request::QUERY_MESSAGE, &header);
+    for (name, letter) in [("indexType", 'p'), ("lastKey", 'l')] {
+        if let Some(value) = tool.given_text(letter) {
+            query.fields.push(name, FieldText::Shared(value.into()));
+        }
+    }
+    let kind = tool.given_text('p').or(tool.given_text('l').map(|_| "K"));
+    let name = if kind == Some("T") { property_name::TAGS } else { property_name::KEYS };
+    let found = search_property(tool, &tool.brokers_of_topic().await?, &header, name, query).await?;
+    let table = match kind {
+        None => Layout("%-50s %4s %40s").head("Message ID,QID,Offset")?,
+        Some(_) => Layout("%-50s %4s %40s %-200s").head("Message ID,QID,Offset,IndexKey")?,
+    };
     for (_, bytes) in found {
         let record = MessageRecord::decode(&bytes)?;
-        table.row(&[&record.message_id(), &record.queue_id, &record.queue_offset])?;
+        let (id, hour_ms) = (record.message_id(), record.store_timestamp / HOUR_MS * HOUR_MS);
+        let Some(kind) = kind else {
+            table.row(&[&id, &record.queue_id, &record.queue_offset])?;
+            continue;
+        };
+        let index_key =
+            format!("{hour_ms}@{}@{kind}@{}@{id}@{}", record.topic, header.key, record.physical_offset);
+        table.row(&[&id, &record.queue_id, &record.queue_offset, &index_key])?;
     }
     Ok(())
 }
@@ -431,7 +503,12 @@ async fn by_id(tool: &Tool) -> anyhow::Result<()> {
 }
 
 async fn by_unique_key(tool: &Tool) -> anyhow::Result<()> {
-    let found = search(tool, &tool.brokers_of_topic().await?, &id_query(tool, tool.text('i'))).await?;
+    let header = QueryMessageRequestHeader {
+        begin_timestamp: tool.get('s'),
+        end_timestamp: tool.given('e').unwrap_or(i64::MAX),
+        ..id_query(tool, tool.text('i'))
+    };
+    let found = search(tool, &tool.brokers_of_topic().await?, &header).await?;
     for (copy, (address, bytes)) in found.iter().enumerate().take(if tool.get('a') { usize::MAX } else { 1 })
     {
         let record = MessageRecord::decode(bytes)?;

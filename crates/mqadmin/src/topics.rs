@@ -36,7 +36,12 @@ pub(super) const COMMANDS: &[Command] = &[
             flag('r', "readQueueNums", Int, "Number of read queues").or("8"),
             flag('w', "writeQueueNums", Int, "Number of write queues").or("8"),
             flag('p', "perm", Int, "2 write, 4 read, 6 both").or("6"),
-            flag('a', "attributes", Text, "Attribute changes, such as +message.type=FIFO"),
+            flag(
+                'a',
+                "attributes",
+                Text,
+                "Attribute changes, such as +message.type=FIFO, PRIORITY or LITE, or +cleanup.policy=COMPACTION",
+            ),
             flag('o', "order", Bool, "Register the topic's queues with the NameServer, for strict ordering"),
             flag('u', "unit", Bool, "Mark the topic as a unit topic"),
             flag('s', "hasUnitSub", Bool, "Mark the topic as having a unit subscription"),

@@ -3,6 +3,7 @@
 //! Everything here is a pure function: no I/O, no async, no clock.
 
 pub mod dead_letter;
+pub mod delete_lists;
 pub mod extension;
 pub mod filter;
 pub mod group_attributes;

@@ -24,9 +24,7 @@ use crate::wire::command::{Body, Reply};
 use crate::wire::fields::{NoHeader, detached};
 use crate::wire::header::lite::{PopLiteMessageRequestHeader, WithLiteClient, WithLiteTopic};
 use crate::wire::header::offset::SearchOffsetRequestHeader;
-use crate::wire::header::pop::{
-    AckMessageRequestHeader, ChangeInvisibleTimeRequestHeader, NotificationRequestHeader,
-};
+use crate::wire::header::pop::AckMessageRequestHeader;
 use crate::wire::header::pull::PullMessageRequestHeader;
 
 /// How much later than its poll time a request may arrive (`isTimeoutTooMuch`).
@@ -137,7 +135,7 @@ fn poll_left_ms(broker: &Broker, born_ms: i64, poll_ms: i64) -> i64 {
 /// NOTIFICATION (200054): for a lite consumer, whether one of its lite topics has a message for it.
 pub(in crate::broker) fn notification(
     broker: &Arc<Broker>,
-    call: Call<WithLiteClient<NotificationRequestHeader>>,
+    call: Call<WithLiteClient<pop::peek::NotificationHeader>>,
 ) -> Outcome {
     let (call, client_id) = split(call, |header| (header.base, header.client_id));
     let Some(client_id) = client_id.filter(|_| broker.offers(Convenience::LiteTopics)) else {
@@ -183,7 +181,7 @@ pub(in crate::broker) fn ack_message(
 /// CHANGE_MESSAGE_INVISIBLETIME (200053). For a message that the receipt no longer holds, it returns that receipt.
 pub(in crate::broker) fn change_message_invisible_time(
     broker: &Arc<Broker>,
-    call: Call<WithLiteTopic<ChangeInvisibleTimeRequestHeader>>,
+    call: Call<WithLiteTopic<pop::ack::ChangeInvisibleTimeHeader>>,
 ) -> Answer {
     let suspend = call.header.suspend;
     let (call, lite_topic) = split_lite_topic(broker, call);

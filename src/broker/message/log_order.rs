@@ -46,7 +46,7 @@ impl<'a> LogOrder<'a> {
     }
 
     fn put(&mut self, topic: &'a str, queue_id: i32, mut rest: Rest) {
-        if rest.read.is_empty() && !rest.unread.is_empty() {
+        while rest.read.is_empty() && !rest.unread.is_empty() {
             self.fill(topic, queue_id, &mut rest);
         }
         let next = if self.backwards { rest.read.back() } else { rest.read.front() };
@@ -63,7 +63,15 @@ impl<'a> LogOrder<'a> {
         rest.unread = if self.backwards { start..part.start } else { part.end..end };
         let (from, count) = (QueueOffset(part.start), (part.end - part.start).max(0) as usize);
         let entries = self.broker.store.queue_entries(topic, queue_id, from, count);
+        if entries.is_empty() {
+            rest.unread = 0..0;
+        }
+        let store = &self.broker.store;
+        let has_gaps = store.compacted_in(topic, queue_id, part.clone()) > 0;
         rest.read = part.zip(entries.into_iter().map(|entry| entry.physical_offset)).collect();
+        if has_gaps {
+            rest.read.retain(|(offset, _)| !store.is_compacted_away(topic, queue_id, *offset));
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Looking for messages: by key, by offset, and entry by entry.
+//! Looking for messages: by key, by tag, by offset, and entry by entry.
 //!
 //! Flows in: QUERY_MESSAGE (12), VIEW_MESSAGE_BY_ID (33), QUERY_CONSUME_QUEUE (321). Flows out: records exactly as
 //! they are stored. An offset that a client names is a message only if the store finds it in its queue too.
@@ -6,28 +6,96 @@
 
 use std::sync::Arc;
 
+use super::by_tag::TagQuery;
 use crate::broker::Broker;
-use crate::remoting::{Answer, Call, Refusal};
+use crate::broker::name::is_sending_forbidden;
+use crate::broker::strict::{ApacheVersion, Convenience};
+use crate::header;
+use crate::remoting::{Answer, Call, Outcome, Refusal};
 use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::body::stats::{ConsumeQueueData, QueryConsumeQueueResponseBody};
 use crate::wire::code::response;
 use crate::wire::command::{Body, Reply};
 use crate::wire::fastjson;
-use crate::wire::fields::shorten;
+use crate::wire::fields::{ByteString, shorten};
 use crate::wire::header::admin::QueryConsumeQueueRequestHeader;
-use crate::wire::header::pull::{QueryMessageRequestHeader, ViewMessageRequestHeader};
+use crate::wire::header::pull::ViewMessageRequestHeader;
+use crate::wire::message::{MessageRecord, property_name};
 
 /// Most entries of a consume queue in one answer.
 const ENTRIES_MAX: i32 = 1_000;
 
-/// QUERY_MESSAGE (12): messages by a key or by the id that their client gave them.
-pub(crate) fn query_message(broker: &Arc<Broker>, call: Call<QueryMessageRequestHeader>) -> Answer {
-    let QueryMessageRequestHeader { topic, key, max_num, begin_timestamp, end_timestamp, unique_key_query } =
-        call.header;
+/// Most matches of a key among which a page is searched.
+const PAGED_MATCHES_MAX: usize = 100_000;
+
+header! {
+    /// QUERY_MESSAGE (12) with the fields of RocketMQ 5.4, which the exported header cannot gain.
+    QueryHeader {
+        "topic" => topic: ByteString,
+        "key" => key: ByteString,
+        "maxNum" => max_num: i32,
+        /// Milliseconds.
+        "beginTimestamp" => begin_timestamp: i64,
+        /// Milliseconds.
+        "endTimestamp" => end_timestamp: i64,
+        "_UNIQUE_KEY_QUERY" => unique_key_query: bool = false,
+        /// `K` for a key, `U` for a client's message id, `T` for a tag.
+        "indexType" => index_type: Option<ByteString>,
+        /// The index key of the previous page's last message; it ends with `@` and that message's place in the log.
+        "lastKey" => last_key: Option<ByteString>,
+    }
+}
+
+/// QUERY_MESSAGE (12): messages by a key, by the id that their client gave them, or by tag.
+pub(crate) fn query_message(broker: &Arc<Broker>, call: Call<QueryHeader>) -> Outcome {
+    let header = call.header;
+    let is_by_tag = header.index_type.as_deref() == Some("T")
+        && !header.unique_key_query
+        && broker.allows(Convenience::QueryByTag, &header.topic, "");
+    match page_start(broker, &header) {
+        Ok(None) if !is_by_tag => Outcome::Now(query(broker, &header, false, None)),
+        Ok(after) => {
+            let broker = broker.clone();
+            Outcome::blocking(move || query(&broker, &header, is_by_tag, after))
+        }
+        Err(refusal) => Outcome::Now(Err(refusal)),
+    }
+}
+
+/// Returns the place in the log behind which a page begins; `None` if the newest messages are wanted.
+fn page_start(broker: &Broker, header: &QueryHeader) -> Result<Option<i64>, Refusal> {
+    if broker.strict() == Some(ApacheVersion::V5_3) {
+        return Ok(None);
+    }
+    let is_paged = broker.keys().index_rocks_db_enable;
+    let last_key =
+        header.last_key.as_deref().filter(|key| !key.is_empty() && (is_paged || broker.strict().is_none()));
+    let Some(last_key) = last_key else { return Ok(is_paged.then_some(-1)) };
+    last_key.rsplit_once('@').and_then(|(_, at)| at.parse().ok()).map(Some).ok_or_else(|| {
+        let remark = format!("lastKey must be the IndexKey of a message, not \"{}\"", shorten(last_key));
+        Refusal::new(response::INVALID_PARAMETER, remark)
+    })
+}
+
+fn query(broker: &Broker, header: &QueryHeader, is_by_tag: bool, after: Option<i64>) -> Answer {
+    let (topic, key, begin_ms, end_ms) =
+        (&*header.topic, &*header.key, header.begin_timestamp, header.end_timestamp);
     let keys = broker.keys();
-    let max =
-        if unique_key_query { keys.default_query_max_num } else { max_num }.clamp(1, keys.max_msgs_num_batch);
-    let found = broker.store.query_message(&topic, &key, max as usize, begin_timestamp, end_timestamp);
+    let max = if header.unique_key_query { keys.default_query_max_num } else { header.max_num };
+    let max = max.clamp(1, keys.max_msgs_num_batch) as usize;
+    let mut found =
+        broker.store.query_message(topic, key, after.map_or(max, |_| PAGED_MATCHES_MAX), begin_ms, end_ms);
+    if is_by_tag {
+        found.records = TagQuery { topic, tag: key, stored_ms: begin_ms..=end_ms, max, after }.run(broker);
+    } else if let Some(after) = after {
+        if found.records.len() == PAGED_MATCHES_MAX {
+            let remark =
+                format!("{PAGED_MATCHES_MAX} or more messages have this key; query a shorter time range");
+            return Err(Refusal::new(response::INVALID_PARAMETER, remark));
+        }
+        found.records.retain(|bytes| MessageRecord::decode(bytes).is_ok_and(|it| it.physical_offset > after));
+        found.records.truncate(max);
+    }
     if found.records.is_empty() {
         let remark = "can not find message, maybe time range not correct";
         return Err(Refusal::new(response::QUERY_NOT_FOUND, remark));
@@ -45,7 +113,23 @@ pub(crate) fn view_message_by_id(broker: &Arc<Broker>, call: Call<ViewMessageReq
     let record = broker.store.read_record(PhysicalOffset(offset))?.ok_or_else(|| {
         Refusal::new(response::SYSTEM_ERROR, format!("can not find message by the offset, {offset}"))
     })?;
+    let topic = call.header.topic.as_deref().filter(|topic| !topic.trim().is_empty());
+    if topic.is_some_and(|topic| !belongs_to(&record, topic)) && broker.strict() != Some(ApacheVersion::V5_3)
+    {
+        return Err(Refusal::new(response::NO_PERMISSION, "The topic does not match the message"));
+    }
     Ok(Reply::success().body(record))
+}
+
+/// Says whether a message is in a topic or light message queue, or waits to be delivered to that topic.
+fn belongs_to(bytes: &[u8], topic: &str) -> bool {
+    MessageRecord::decode(bytes).is_ok_and(|record| {
+        let mut light_queues =
+            record.property(property_name::INNER_MULTI_DISPATCH).unwrap_or_default().split(',');
+        record.topic == topic
+            || is_sending_forbidden(record.topic) && record.property(property_name::REAL_TOPIC) == Some(topic)
+            || light_queues.any(|name| name == topic)
+    })
 }
 
 /// QUERY_CONSUME_QUEUE (321): entries of a queue, and whether a group's filter lets them pass.

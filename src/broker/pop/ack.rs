@@ -9,20 +9,22 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::check_invisible;
-use super::log_record::Key;
+use super::log_record::{Key, Redelivery};
 use super::order::{GroupQueue, Next};
 use super::points::Met;
 use super::receipt::{ORDERLY, ReceiptHandle, TopicKind};
 use super::revive::{acknowledge, check_point};
 use crate::broker::refusal::{client_body, needed, not_saved, topic_not_exist};
+use crate::broker::strict::Convenience;
 use crate::broker::{Broker, OFFSETS_FILE};
+use crate::header;
 use crate::remoting::{Answer, Call, Refusal};
 use crate::store::QueueOffset;
 use crate::wire::body::pop::{BatchAck, BatchAckMessageRequestBody};
 use crate::wire::code::response;
 use crate::wire::command::Reply;
-use crate::wire::fields::{NoHeader, shorten};
-use crate::wire::header::pop::{AckMessageRequestHeader, ChangeInvisibleTimeRequestHeader};
+use crate::wire::fields::{ByteString, NoHeader, shorten};
+use crate::wire::header::pop::AckMessageRequestHeader;
 use rmq_lite_text::CodedText;
 
 /// Check points in one batch.
@@ -204,16 +206,42 @@ fn ack_in_order(
     Ok(true)
 }
 
+header! {
+    /// CHANGE_MESSAGE_INVISIBLETIME (200053) with the field of RocketMQ 5.5, which the exported header cannot gain.
+    ChangeInvisibleTimeHeader {
+        "consumerGroup" => consumer_group: ByteString,
+        "topic" => topic: ByteString,
+        "queueId" => queue_id: i32,
+        "extraInfo" => extra_info: ByteString,
+        "offset" => offset: i64,
+        /// Milliseconds from now.
+        "invisibleTime" => invisible_time: i64,
+        /// Whether the next delivery is no new attempt.
+        "suspend" => suspend: bool = false,
+    }
+}
+
+/// Returns how the next delivery counts after a change of the invisible time.
+pub(super) fn redelivery(broker: &Broker, group: &str, suspend: bool) -> Redelivery {
+    if suspend && broker.allows(Convenience::Suspend, group, "") {
+        Redelivery::Suspended
+    } else {
+        Redelivery::Counted
+    }
+}
+
 /// CHANGE_MESSAGE_INVISIBLETIME (200053).
 pub(crate) fn change_message_invisible_time(
     broker: &Arc<Broker>,
-    call: Call<ChangeInvisibleTimeRequestHeader>,
+    call: Call<ChangeInvisibleTimeHeader>,
 ) -> Answer {
     let header = &call.header;
     let queue = GroupQueue { topic: &header.topic, group: &header.consumer_group, queue_id: header.queue_id };
     check_position(broker, queue, header.offset, call.peer.address())?;
     let receipt = receipt(broker, &header.extra_info)?;
-    let changed = change_invisible_time(broker, queue, &receipt, header.offset, header.invisible_time)?;
+    let redelivery = redelivery(broker, queue.group, header.suspend);
+    let changed =
+        change_invisible_time(broker, queue, &receipt, header.offset, header.invisible_time, redelivery)?;
     if let Changed::To(receipt) = changed {
         broker.pop.retries.add(broker, queue, receipt, header.offset);
     }
@@ -233,13 +261,15 @@ pub(super) enum Changed {
     Nothing(ReceiptHandle),
 }
 
-/// Offers a message, whose position was checked, again after `invisible_ms`.
+/// Offers a message, whose position was checked, again after `invisible_ms`. An orderly group counts every
+/// delivery, as on Apache.
 pub(super) fn change_invisible_time(
     broker: &Broker,
     queue: GroupQueue<'_>,
     receipt: &ReceiptHandle,
     offset: i64,
     invisible_ms: i64,
+    redelivery: Redelivery,
 ) -> Result<Changed, Refusal> {
     check_invisible(broker, invisible_ms)?;
     let now_ms = broker.clock.now_ms();
@@ -265,7 +295,7 @@ pub(super) fn change_invisible_time(
             revive_queue_id: receipt.revive_queue_id,
         };
         let key_now = Key::new(queue, &renewed);
-        check_point(broker, renewed.revive_queue_id, &key_now, &[offset], renewed.invisible_ms)?;
+        check_point(broker, &renewed, &key_now, &[offset], redelivery)?;
         broker.pop.log.put_off(renewed.revive_queue_id, &key_now);
         if let Some(stats) = broker.stats.known_group(queue.group, queue.topic) {
             stats.check_pointed();

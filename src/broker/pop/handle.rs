@@ -8,7 +8,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::PoppedMessage;
-use super::ack::{Changed, ack_one, change_invisible_time, check_position};
+use super::ack::{Changed, ack_one, change_invisible_time, check_position, redelivery};
+use super::log_record::Redelivery;
 use super::order::GroupQueue;
 use super::receipt::{PopHandle, ReceiptHandle};
 use crate::broker::filter::is_tag;
@@ -52,13 +53,46 @@ impl Broker {
         invisible_ms: i64,
         client: SocketAddr,
     ) -> Result<Option<ReceiptHandle>, Refusal> {
+        self.change_popped(group, topic, handle, invisible_ms, client, Redelivery::Counted)
+    }
+
+    /// As [`Broker::set_invisible_time`], but the next delivery is no new attempt.
+    pub(crate) fn suspend_popped(
+        &self,
+        group: &str,
+        topic: &str,
+        handle: &PopHandle,
+        invisible_ms: i64,
+        client: SocketAddr,
+    ) -> Result<Option<ReceiptHandle>, Refusal> {
+        self.change_popped(group, topic, handle, invisible_ms, client, redelivery(self, group, true))
+    }
+
+    fn change_popped(
+        &self,
+        group: &str,
+        topic: &str,
+        handle: &PopHandle,
+        invisible_ms: i64,
+        client: SocketAddr,
+        redelivery: Redelivery,
+    ) -> Result<Option<ReceiptHandle>, Refusal> {
         let topic = handle.kind.stored_topic(topic, group);
         let queue = GroupQueue { topic: &topic, group, queue_id: handle.queue_id };
         check_position(self, queue, handle.queue_offset.0, client)?;
-        Ok(match change_invisible_time(self, queue, &handle.receipt, handle.queue_offset.0, invisible_ms)? {
-            Changed::To(receipt) => Some(receipt),
-            Changed::Nothing(_) => None,
-        })
+        Ok(
+            match change_invisible_time(
+                self,
+                queue,
+                &handle.receipt,
+                handle.queue_offset.0,
+                invisible_ms,
+                redelivery,
+            )? {
+                Changed::To(receipt) => Some(receipt),
+                Changed::Nothing(_) => None,
+            },
+        )
     }
 
     /// Lists a message among the waiting retries, after its consumer has changed its invisible time.

@@ -38,6 +38,25 @@ impl Key {
     }
 }
 
+/// Whether the next delivery of a check point's messages is a new attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Redelivery {
+    Counted,
+    /// The consumer has asked for `suspend`.
+    Suspended,
+}
+
+/// The field of a check point with [`Redelivery::Suspended`]. JSON escapes the quotes in any name.
+pub(super) const SUSPENDED: &str = r#""sp":true"#;
+
+impl Redelivery {
+    /// Reads it from the body of a check point.
+    pub(super) fn of(body: &[u8]) -> Self {
+        let is_suspended = std::str::from_utf8(body).is_ok_and(|json| json.contains(SUSPENDED));
+        if is_suspended { Self::Suspended } else { Self::Counted }
+    }
+}
+
 /// A decoded record. `offsets` are queue offsets of the popped messages.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum LogRecord {

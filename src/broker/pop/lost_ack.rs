@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use rmq_lite_system::chaos::{Chaos, Delivery, Kind};
 
 use super::ack::{Changed, change_invisible_time};
-use super::log_record::Key;
+use super::log_record::{Key, Redelivery};
 use super::order::GroupQueue;
 use super::points::Met;
 use super::receipt::{ORDERLY, ReceiptHandle};
@@ -68,7 +68,10 @@ fn duplicate(
     // Set first: another consumer may acknowledge the duplicate at once.
     chaos.set_duplicate_pending(group, &record.message_id(), true);
     let is_repeated = if receipt.revive_queue_id == ORDERLY {
-        matches!(change_invisible_time(broker, queue, receipt, offset, 0), Ok(Changed::To(_)))
+        matches!(
+            change_invisible_time(broker, queue, receipt, offset, 0, Redelivery::Counted),
+            Ok(Changed::To(_))
+        )
     } else {
         let (key, _copying) = (Key::new(queue, receipt), broker.copying());
         broker.pop.log.meets(receipt.revive_queue_id, &key, offset) == Met::Open

@@ -11,19 +11,37 @@ use bytestring::ByteString;
 use super::answer::renamed;
 use super::{BATCH_BYTES_MAX, BATCH_MAX, Poll, Popped, Request, check_names, records};
 use crate::broker::Broker;
-use crate::broker::filter::Filter;
+use crate::broker::filter::{Filter, is_tag};
+use crate::broker::refusal::subscription_parse_failed;
+use crate::broker::strict::ApacheVersion;
 use crate::broker::topic::perm;
+use crate::header;
 use crate::remoting::{Answer, Call, Outcome, Refusal};
 use crate::store::GetMessageStatus;
 use crate::wire::code::response;
 use crate::wire::command::{Body, Reply};
 use crate::wire::fields::NoHeader;
-use crate::wire::header::pop::{
-    NotificationRequestHeader, PeekMessageRequestHeader, PollingInfoRequestHeader,
-};
+use crate::wire::header::pop::{PeekMessageRequestHeader, PollingInfoRequestHeader};
+
+header! {
+    /// NOTIFICATION (200054) with the fields of RocketMQ 5.5, which the exported header cannot gain.
+    NotificationHeader {
+        "consumerGroup" => consumer_group: ByteString,
+        "topic" => topic: ByteString,
+        /// -1: any queue.
+        "queueId" => queue_id: i32,
+        /// Milliseconds that the request may be held.
+        "pollTime" => poll_time: i64,
+        "bornTime" => born_time: i64 = 0,
+        "order" => order: bool = false,
+        "attemptId" => attempt_id: Option<ByteString>,
+        "expType" => exp_type: Option<ByteString>,
+        "exp" => exp: Option<ByteString>,
+    }
+}
 
 /// NOTIFICATION (200054): says whether there is something to pop, as soon as there is.
-pub(crate) fn notification(broker: &Arc<Broker>, call: Call<NotificationRequestHeader>) -> Outcome {
+pub(crate) fn notification(broker: &Arc<Broker>, call: Call<NotificationHeader>) -> Outcome {
     let request = match check_notification(broker, &call) {
         Ok(request) => request,
         Err(refusal) => return Outcome::Now(Err(refusal)),
@@ -50,15 +68,25 @@ pub(crate) fn notification(broker: &Arc<Broker>, call: Call<NotificationRequestH
     })
 }
 
-fn check_notification(
-    broker: &Arc<Broker>,
-    call: &Call<NotificationRequestHeader>,
-) -> Result<Request, Refusal> {
+fn check_notification(broker: &Arc<Broker>, call: &Call<NotificationHeader>) -> Result<Request, Refusal> {
     let header = &call.header;
     may_look(broker)?;
     let now_ms = broker.clock.unskewed_ms();
     let born_ms = if header.born_time > 0 { header.born_time } else { now_ms };
+    let (kind, expression) =
+        (header.exp_type.as_deref().unwrap_or_default(), header.exp.as_deref().unwrap_or_default());
+    let filters =
+        broker.keys().use_message_filter_for_notification && broker.strict() != Some(ApacheVersion::V5_3);
+    let mut filter = Arc::new(Filter::ALL);
+    if filters && !kind.is_empty() && !expression.is_empty() {
+        let compiled = broker.filter_cache.compile(kind, expression).map_err(subscription_parse_failed)?;
+        // An SQL92 expression is only checked.
+        if is_tag(kind) {
+            filter = compiled;
+        }
+    }
     Ok(Request {
+        filter,
         poll_until_ms: if header.poll_time > 0 { born_ms.saturating_add(header.poll_time) } else { i64::MIN },
         order: header.order,
         attempt: header.attempt_id.clone().filter(|attempt| !attempt.is_empty()),
@@ -112,7 +140,15 @@ impl Request {
             let attempt = self.attempt.as_deref();
             let blocked = self.order && broker.pop.orders.blocked_until_ms(queue, attempt, now_ms).is_some();
             let next = broker.pop_offset(queue, self.init_mode, false);
-            !blocked && broker.store.max_offset_in_queue(topic, queue_id) > next
+            let backlog = broker.store.max_offset_in_queue(topic, queue_id).0 - next.0;
+            let may_match = || {
+                let filtered_max = i64::from(broker.keys().max_message_filter_num_for_notification);
+                let entries = || broker.store.queue_entries(topic, queue_id, next, backlog as usize);
+                backlog >= filtered_max
+                    || *topic != *self.topic
+                    || entries().iter().any(|entry| self.filter.matches_code(entry.tags_code))
+            };
+            !blocked && backlog > 0 && may_match()
         };
         let mut queues =
             if self.queue_id < 0 { 0..self.queue_nums } else { self.queue_id..self.queue_id + 1 };

@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use smallvec::SmallVec;
 
-use super::log_record::Key;
+use super::log_record::{Key, Redelivery};
 
 /// Pause while the timers have not brought everything that is due.
 const TIMERS_BEHIND_MS: i64 = 10;
@@ -26,6 +26,7 @@ struct Point {
     restored: bool,
     /// Whether the client has asked for its messages at another time, which counts as an answer.
     put_off: bool,
+    redelivery: Redelivery,
 }
 
 impl Point {
@@ -86,6 +87,7 @@ impl Points {
             logged: None,
             restored: false,
             put_off: false,
+            redelivery: Redelivery::Counted,
         };
         self.points.insert(key, point);
     }
@@ -226,6 +228,17 @@ impl Points {
         if let Some(point) = self.points.get_mut(key) {
             point.put_off = true;
         }
+    }
+
+    /// Notes that the next delivery of a check point's messages is no new attempt.
+    pub(super) fn suspend(&mut self, key: &Key) {
+        if let Some(point) = self.points.get_mut(key) {
+            point.redelivery = Redelivery::Suspended;
+        }
+    }
+
+    pub(super) fn is_suspended(&self, key: &Key) -> bool {
+        self.points.get(key).is_some_and(|point| point.redelivery == Redelivery::Suspended)
     }
 
     /// Returns the unacknowledged messages of each check point.

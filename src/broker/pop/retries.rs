@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::ack::{ack, change_invisible_time};
-use super::log_record::Key;
+use super::log_record::{Key, Redelivery};
 use super::order::GroupQueue;
 use super::points::Met;
 use super::receipt::{ORDERLY, ReceiptHandle};
@@ -102,8 +102,15 @@ pub(crate) fn end_wait(
     let Some(retry) = found.filter(|retry| retry.waits(broker)) else { return Ok(None) };
     let Retry { key, receipt, queue_offset } = &*retry;
     if deliver && receipt.revive_queue_id == ORDERLY {
-        return change_invisible_time(broker, retry.group_queue(), receipt, *queue_offset, 0)
-            .map(|_| Some(()));
+        return change_invisible_time(
+            broker,
+            retry.group_queue(),
+            receipt,
+            *queue_offset,
+            0,
+            Redelivery::Counted,
+        )
+        .map(|_| Some(()));
     }
     if deliver {
         // A new check point would be due a millisecond after the former one was made: never, if the clock is frozen.

@@ -17,9 +17,11 @@ use std::sync::atomic::{AtomicI32, AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 
-use super::log_record::{ACK_TAG, BATCH_ACK_TAG, CHECK_POINT_TAG, Key, LogRecord};
+use super::log_record::{ACK_TAG, BATCH_ACK_TAG, CHECK_POINT_TAG, Key, LogRecord, Redelivery, SUSPENDED};
 use super::points::{Met, Points};
+use super::receipt::ReceiptHandle;
 use crate::broker::inner::InnerMessage;
+use crate::broker::strict::ApacheVersion;
 use crate::broker::{Broker, name, retry};
 use crate::clock::{Alarm, NEVER_MS};
 use crate::remoting::Refusal;
@@ -224,11 +226,12 @@ impl ReviveLog {
 /// Leaves a check point: in memory, and in the log for the next start. Refuses what the timer refuses.
 pub(super) fn check_point(
     broker: &Broker,
-    revive_queue_id: i32,
+    receipt: &ReceiptHandle,
     key: &Key,
     offsets: &[i64],
-    invisible_ms: i64,
+    redelivery: Redelivery,
 ) -> Result<(), Refusal> {
+    let ReceiptHandle { revive_queue_id, invisible_ms, .. } = *receipt;
     let revive_time_ms = key.pop_time_ms.saturating_add(invisible_ms);
     let diff = |offset: &i64| (offset - key.start_offset) as i32;
     let point = PopCheckPoint {
@@ -246,13 +249,17 @@ pub(super) fn check_point(
     };
     let log = &broker.pop.log;
     let Some(queue) = log.queue(revive_queue_id) else { return Ok(()) };
+    let mut body = fastjson::to_string(&point);
     // The log must not bring the check point before it is known, and does so at once if its time is over.
     let mut points = queue.points.lock();
     points.add(key.clone(), offsets, revive_time_ms);
+    if redelivery == Redelivery::Suspended {
+        points.suspend(key);
+        body.insert_str(body.len() - 1, &format!(",{SUSPENDED}"));
+    }
     let is_first = points.next_due_ms() == Some(revive_time_ms);
     drop(points);
     let unique_key = unique_key(key, key.start_offset, &point.broker_name, "ck");
-    let body = fastjson::to_string(&point);
     let put = put(
         broker,
         revive_queue_id,
@@ -409,7 +416,12 @@ fn follow(broker: &Broker, queue: &Queue, queue_id: i32, read: &mut i64) -> bool
             match LogRecord::decode(&record) {
                 Some(LogRecord::CheckPoint { key, offsets, visible_ms }) => {
                     if is_valid(&offsets) {
+                        let suspended =
+                            (Redelivery::of(record.body) == Redelivery::Suspended).then(|| key.clone());
                         points.log(key, &offsets, restored_due_ms(visible_ms, now_ms), record.queue_offset);
+                        if let Some(key) = suspended {
+                            points.suspend(&key);
+                        }
                     }
                 }
                 Some(LogRecord::Ack { key, offsets }) => points.ack_all(&key, &offsets),
@@ -459,9 +471,7 @@ fn revive_due(broker: &Broker, queue: &Queue, now_ms: i64, all_read: bool) -> bo
 pub(crate) fn revive(broker: &Broker, key: &Key, offset: i64) -> Result<(), Refusal> {
     let topic = name::normal_topic(&key.topic, &key.group);
     let Some(group) = broker.groups.get(&key.group) else { return Ok(()) };
-    if broker.topics.get(topic).is_none() {
-        return Ok(());
-    }
+    let Some(config) = broker.topics.get(topic) else { return Ok(()) };
     let limits = ReadLimits::messages(1);
     let found = broker.store.read(&key.topic, key.queue_id, QueueOffset(offset), &limits, &|_| true, None);
     let Some(bytes) = found.records.first() else { return Ok(()) };
@@ -472,7 +482,9 @@ pub(crate) fn revive(broker: &Broker, key: &Key, offset: i64) -> Result<(), Refu
     let Ok(mut message) = InnerMessage::of_record(bytes, &record) else { return Ok(()) };
     let mut queue_nums = 1;
     message.queue_id = 0;
-    let dead = record.reconsume_times >= group.retry_max_times;
+    let is_suspended = broker.pop.log.queues.iter().any(|queue| queue.points.lock().is_suspended(key));
+    let dead = !is_suspended && record.reconsume_times >= group.retry_max_times;
+    let mut is_pop_retry = false;
     message.topic = if dead {
         note_origin(&mut message, topic, &record);
         retry::dlq_topic(broker, &key.group)?.topic_name.clone()
@@ -484,19 +496,31 @@ pub(crate) fn revive(broker: &Broker, key: &Key, offset: i64) -> Result<(), Refu
         queue_nums = group.retry_queue_nums;
         name::retry_topic(&key.group)
     } else if *key.topic == *topic {
+        is_pop_retry = true;
         let [first_form, second_form] = name::retry_topics(topic, &key.group);
         if broker.keys().enable_retry_topic_v2 { second_form } else { first_form }
     } else {
+        is_pop_retry = true;
         key.topic.to_string()
     };
     let host = broker.store.options().store_host;
     (message.born_host, message.store_host) = (host, host);
-    message.reconsume_times = record.reconsume_times.saturating_add(1);
+    message.reconsume_times = record.reconsume_times.saturating_add(i32::from(!is_suspended));
     if record.reconsume_times == 0 || message.property(property_name::FIRST_POP_TIME).is_none() {
         message.set_property(property_name::FIRST_POP_TIME, &key.pop_time_ms.to_string());
     }
     if !dead {
         retry::begin(broker, &key.group, &message.topic, queue_nums);
+    }
+    if is_pop_retry && broker.strict() != Some(ApacheVersion::V5_3) {
+        message.set_property(property_name::ORIGIN_GROUP, &key.group);
+        if broker.keys().use_separate_retry_queue {
+            message.queue_id = key.queue_id;
+            broker.topics.ensure_queues(&message.topic, config.write_queue_nums.max(key.queue_id + 1));
+            if broker.offsets.query(&key.group, &message.topic, key.queue_id).is_none() {
+                broker.offsets.commit(&key.group, &message.topic, key.queue_id, QueueOffset(0));
+            }
+        }
     }
     // Not by way of delay levels and timers: a delayed message that has come once does not wait again.
     broker.put_as_it_is(&mut message)?;

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use papaya::Guard;
@@ -30,6 +30,7 @@ use crate::wire::fastjson::Printed;
 use rmq_lite_text::{CodedText, coded};
 
 mod caseless;
+pub(super) mod marks;
 
 /// Most topics of one broker; beyond it none is created.
 pub const TOPICS_MAX: usize = 100_000;
@@ -89,6 +90,8 @@ pub struct Topic {
     /// The number of a change from which on the file has this configuration; set by the first send.
     saved_by: OnceLock<u64>,
     is_saved: AtomicBool,
+    /// See [`marks::Marks`].
+    marks: AtomicU8,
 }
 
 /// Whether messages of a topic have a message group; not set until somebody finds out.
@@ -104,6 +107,7 @@ impl Topic {
             round_robin: AtomicUsize::new(0),
             saved_by: OnceLock::new(),
             is_saved: AtomicBool::new(false),
+            marks: AtomicU8::new(0),
         }
     }
 
@@ -339,7 +343,7 @@ impl TopicTable {
         client_queue_nums: i32,
     ) -> Option<Arc<TopicConfig>> {
         let config = self.inherited(default_topic, topic, client_queue_nums)?;
-        self.create_if_absent(config)
+        self.create_if_absent(config, true)
     }
 
     /// Creates a topic for the broker's own use (`createTopicInSendMessageBackMethod`), or changes its `order`.
@@ -364,14 +368,14 @@ impl TopicTable {
             let config = TopicConfig { order, ..TopicConfig::clone(&known) };
             return Some(self.put(state, config));
         }
-        self.create_if_absent(TopicConfig { order, ..TopicConfig::new(topic, queue_nums, perm) })
+        self.create_if_absent(TopicConfig { order, ..TopicConfig::new(topic, queue_nums, perm) }, false)
     }
 
-    fn create_if_absent(&self, config: TopicConfig) -> Option<Arc<TopicConfig>> {
+    fn create_if_absent(&self, config: TopicConfig, is_first_use: bool) -> Option<Arc<TopicConfig>> {
         if name::validate_kept_topic(&config.topic_name).is_err() {
             return None;
         }
-        let state = self.state.lock();
+        let mut state = self.state.lock();
         if let Some(known) = self.get(&config.topic_name) {
             drop(state);
             self.confirm(&known.topic_name);
@@ -389,7 +393,14 @@ impl TopicTable {
             return None;
         }
         tracing::info!(topic = config.topic_name, queues = config.write_queue_nums, "topic created");
-        Some(self.put(state, config))
+        let config = Arc::new(config);
+        self.put_locked(&mut state, std::slice::from_ref(&config));
+        if is_first_use {
+            self.mark(&config.topic_name, marks::Marks::FIRST_USE);
+        }
+        drop(state);
+        self.tell(&Change::Put(config.clone()));
+        Some(config)
     }
 
     /// Makes the configuration that a new topic inherits.
@@ -541,7 +552,7 @@ impl TopicTable {
             }
             let queues = config.write_queue_nums.max(config.read_queue_nums);
             let config = TopicConfig::new(name.clone(), queues, perm::READ | perm::WRITE);
-            topics.insert(name.as_str().into(), Topic::new(Arc::new(config)));
+            topics.insert(name.as_str().into(), Topic::on_first_use(Arc::new(config)));
             state.provisional.insert(name.clone(), now_ms);
         }
         self.provisional.store(state.provisional.len(), Ordering::Release);
@@ -576,7 +587,7 @@ impl TopicTable {
         let config = Arc::new(config);
         state.provisional.insert(topic.to_owned(), now_ms);
         self.provisional.store(state.provisional.len(), Ordering::Release);
-        self.topics.pin().insert(topic.into(), Topic::new(config.clone()));
+        self.topics.pin().insert(topic.into(), Topic::on_first_use(config.clone()));
         Some(config)
     }
 

@@ -317,6 +317,7 @@ key_table! {
             // Other keys of 5.4 and 5.5.
             use_message_filter_for_notification: bool = true, "useMessageFilterForNotification", live, "applies the consumer's tag filter to NOTIFICATION requests";
             max_message_filter_num_for_notification: i32 = 64, limit NATURAL, "maxMessageFilterNumForNotification", live, "backlog from which a NOTIFICATION request reports messages without filtering them";
+            index_rocks_db_enable: bool = false, "indexRocksDBEnable", live, "returns the oldest matches of a message query first, so that `lastKey` can page through them; RocksDB is not used";
             enable_split_metadata: bool = true, "enableSplitMetadata", live, "returns topics and groups in pages to clients that request pages";
             split_metadata_size: i32 = 2_000, limit POSITIVE, "splitMetadataSize", live, "maximum number of topics or groups in one page";
         }
@@ -696,7 +697,6 @@ key_table! {
             "timerReputServiceQueueCapacity": Option<i32> = None, ROCKSDB;
             "transRocksDBEnable": Option<bool> = None, ROCKSDB;
             "transWriteOriginTransHalfEnable": Option<bool> = None, ROCKSDB;
-            "indexRocksDBEnable": Option<bool> = None, ROCKSDB;
             "maxRocksDBIndexQueryDays": Option<i32> = None, ROCKSDB;
             "indexFileWriteEnable": Option<bool> = None, INDEX;
             "indexFileReadEnable": Option<bool> = None, INDEX;

@@ -53,7 +53,9 @@ pub(in crate::web) fn of(method: &Method, path: &str) -> Option<Permission> {
 
         ("GET", "/topics/{topic}") => Permission::ViewTopic,
         ("PUT", "/topics/{topic}") => Topic(Actions::CREATE),
-        ("DELETE", "/topics/{topic}") | ("POST", "/topics/{topic}/empty") => Topic(Actions::DELETE),
+        ("DELETE", "/topics/{topic}") | ("POST", "/topics/{topic}/empty" | "/topics/{topic}/compact") => {
+            Topic(Actions::DELETE)
+        }
 
         ("GET", "/groups/{group}") => Permission::ViewGroup,
         ("DELETE", "/groups/{group}") => Group(Actions::DELETE),

@@ -359,6 +359,7 @@ fn a_normal_user_works_with_its_own_topics() {
     for (operation, body) in [
         ("DELETE /topics/orders", ""),
         ("POST /topics/orders/empty", "{}"),
+        ("POST /topics/orders/compact", "{}"),
         ("POST /groups/billing/offsets", r#"{"topic": "orders", "to": "end"}"#),
         ("POST /messages", "- {topic: orders, body: denied}\n- {topic: private, body: b}"),
         ("POST /messages", r#"{"messages": [{"topic": "%RETRY%auditors", "body": "b"}]}"#),

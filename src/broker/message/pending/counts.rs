@@ -105,6 +105,7 @@ impl Broker {
     /// Keeps messages with a due time far ahead from blocking their delay level.
     pub(crate) fn clock_was_set_back(&self) {
         self.schedule.reschedule();
+        self.compaction.reschedule();
     }
 
     /// Resolves when every message that is stored now can be read from its queue. In a Raft group that needs a majority.

@@ -1,0 +1,258 @@
+//! Compacted topics (`cleanup.policy=COMPACTION`): when they are compacted, and how that survives.
+//!
+//! The store hides the messages that a newer one with the same key has replaced. The only lasting state is the offset up
+//! to which each queue is compacted. It is the consumer offset of [`COMPACTION_GROUP`], so it is saved, copied to slaves
+//! and replicated in a Raft group like any other; a start, a slave and a follower compute the same gaps from it. A topic
+//! is compacted `compactionScheduleInternal` after its first new message. Commit log files are kept from the oldest
+//! visible message of any compacted topic on. Takes the place of `CompactionService`.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::time::Duration;
+
+use arc_swap::ArcSwapOption;
+use rmq_lite_text::{CodedText, coded};
+
+use super::name::COMPACTION_GROUP;
+use super::strict::Convenience;
+use super::topic::attributes::is_compacted;
+use super::topic::{Change, queue_ids};
+use super::{Broker, OFFSETS_FILE};
+use crate::clock::{Alarm, NEVER_MS};
+use crate::lifecycle::spawn_blocking;
+use crate::store::{self, Arrival, QueueOffset};
+use crate::wire::body::topic::TopicConfig;
+
+/// How often a slave or a Raft member compares its gaps with the offsets that it has copied.
+const FOLLOW_PERIOD: Duration = Duration::from_millis(250);
+
+/// The schedule of compactions.
+#[derive(Default)]
+pub(super) struct Compaction {
+    /// Whether a compacted topic has existed since the start.
+    is_used: AtomicBool,
+    /// Whether `idle` has a topic.
+    is_watching: AtomicBool,
+    /// The compacted topics without new messages, whose next message schedules a compaction.
+    idle: ArcSwapOption<HashSet<String>>,
+    /// Messages from before a start or a restore count as new at this time.
+    since_ms: AtomicI64,
+    alarm: Alarm,
+}
+
+impl Compaction {
+    pub(super) fn topic_changed(&self, change: &Change) {
+        if matches!(change, Change::Put(config) if is_compacted(&config.attributes)) {
+            self.is_used.store(true, Ordering::SeqCst);
+            self.alarm.ring();
+        }
+    }
+
+    /// Costs one load unless a compacted topic is idle.
+    #[inline]
+    pub(super) fn arrived(&self, arrivals: &[Arrival]) {
+        if self.is_watching.load(Ordering::SeqCst)
+            && let Some(idle) = &*self.idle.load()
+            && arrivals.iter().any(|arrival| idle.contains(&*arrival.topic))
+        {
+            self.alarm.ring();
+        }
+    }
+
+    /// Computes the due times again, because the keys, the clock or the broker's role have changed.
+    pub(super) fn reschedule(&self) {
+        if self.is_used.load(Ordering::SeqCst) {
+            self.alarm.ring();
+        }
+    }
+
+    /// Starts the interval anew, at a start, a reset or a restore.
+    pub(super) fn restart(&self, now_ms: i64) {
+        self.since_ms.store(now_ms, Ordering::Relaxed);
+        self.reschedule();
+    }
+
+    fn watch(&self, idle: HashSet<String>) {
+        let is_watching = !idle.is_empty();
+        self.idle.store(Some(Arc::new(idle)));
+        self.is_watching.store(is_watching, Ordering::SeqCst);
+    }
+}
+
+/// Compacts topics when they are due, or follows the master's compactions; ends with the broker.
+pub(super) async fn run(broker: Arc<Broker>) {
+    let mut sleeper = broker.compaction.alarm.sleeper(&broker.clock);
+    loop {
+        if !broker.compaction.is_used.load(Ordering::SeqCst) {
+            sleeper.sleep_until(NEVER_MS).await;
+            continue;
+        }
+        let shared = broker.clone();
+        let Ok(due_ms) = spawn_blocking(move || shared.compact_due_topics()).await else { return };
+        let may_follow = broker.is_slave() || broker.member().is_some();
+        tokio::select! {
+            () = sleeper.sleep_until(due_ms) => {}
+            () = broker.clock.sleep(FOLLOW_PERIOD), if may_follow => {}
+        }
+    }
+}
+
+impl Broker {
+    /// Hides what was compacted before the start, and makes the store keep the rest.
+    pub(super) fn load_compaction(self: &Arc<Self>) {
+        let broker = Arc::downgrade(self);
+        self.store.keep_log_from(Box::new(move || broker.upgrade()?.oldest_compacted_message()));
+        let topics = self.compacted_topics();
+        self.compaction.is_used.store(!topics.is_empty(), Ordering::SeqCst);
+        self.compaction.since_ms.store(self.clock.now_ms(), Ordering::Relaxed);
+        for config in &topics {
+            self.follow_compaction(config);
+            self.warn_of_apache_copies(config);
+        }
+    }
+
+    /// Compacts a topic now; returns the number of removed messages once that is saved.
+    pub(crate) async fn compact_now(self: &Arc<Self>, config: Arc<TopicConfig>) -> Result<i64, CodedText> {
+        if !is_compacted(&config.attributes) {
+            return Err(coded!(
+                "topic-not-compacted",
+                "topic \"{topic}\" is not a compacted topic; only a new topic can be given the attribute \
+                 `cleanup.policy=COMPACTION`",
+                topic = config.topic_name
+            ));
+        }
+        if !self.keys().enable_compaction {
+            return Err(coded!("compaction-disabled", "compaction is off; set enableCompaction=true"));
+        }
+        let broker = self.clone();
+        let removed = spawn_blocking(move || broker.compact(&config)).await.map_err(CodedText::of_error)?;
+        let removed = removed.map_err(CodedText::of_error)?;
+        self.compaction.reschedule();
+        self.saving.flush(&[OFFSETS_FILE]).await?;
+        Ok(removed)
+    }
+
+    fn compacted_topics(&self) -> Vec<Arc<TopicConfig>> {
+        self.topics.matching(&|config, _| is_compacted(&config.attributes))
+    }
+
+    /// Returns the offset up to which a queue is compacted.
+    fn compacted_until(&self, topic: &str, queue_id: i32) -> i64 {
+        self.offsets.query(COMPACTION_GROUP, topic, queue_id).map_or(0, |offset| offset.0)
+    }
+
+    /// Does what is due; returns when the next compaction is.
+    fn compact_due_topics(&self) -> i64 {
+        let topics = self.compacted_topics();
+        for config in &topics {
+            self.follow_compaction(config);
+        }
+        let keys = self.keys.load_full();
+        if self.is_slave() || !keys.enable_compaction || !self.offers(Convenience::EarlyCompaction) {
+            self.compaction.watch(HashSet::new());
+            return NEVER_MS;
+        }
+        let (now_ms, interval_ms) = (self.clock.now_ms(), i64::from(keys.compaction_schedule_internal));
+        let since_ms = self.compaction.since_ms.fetch_min(now_ms, Ordering::Relaxed).min(now_ms);
+        let due_ms = |config: &TopicConfig| {
+            let stored_ms = self.first_uncompacted_ms(config)?;
+            // The clock may have been set back since the message was stored.
+            let is_past = stored_ms <= self.clock.now_ms();
+            Some(if is_past { stored_ms.max(since_ms) } else { since_ms } + interval_ms)
+        };
+        let mut has_failed = false;
+        for config in topics.iter().filter(|config| due_ms(config).is_some_and(|due_ms| due_ms <= now_ms)) {
+            match self.compact(config) {
+                Ok(0) => {}
+                Ok(_) => _ = self.allows(Convenience::EarlyCompaction, &config.topic_name, ""),
+                Err(error) => {
+                    tracing::error!(topic = config.topic_name, %error, "cannot compact the topic; will retry");
+                    has_failed = true;
+                }
+            }
+        }
+        if has_failed {
+            self.compaction.restart(now_ms);
+        }
+        let idle = topics.iter().filter(|config| due_ms(config).is_none());
+        self.compaction.watch(idle.map(|config| config.topic_name.clone()).collect());
+        // Asked again, because a message that arrived before the watch began has rung no alarm.
+        topics.iter().filter_map(|config| due_ms(config)).min().unwrap_or(NEVER_MS)
+    }
+
+    /// Returns when the first message was stored that no compaction has seen.
+    fn first_uncompacted_ms(&self, config: &TopicConfig) -> Option<i64> {
+        let topic = &config.topic_name;
+        let of_queue = |queue_id| {
+            let (min, max) = self.queue_bounds(topic, queue_id);
+            let first = self.compacted_until(topic, queue_id).max(min);
+            (first < max)
+                .then(|| self.store.store_timestamp_at(topic, queue_id, QueueOffset(first)).unwrap_or(0))
+        };
+        queue_ids(config).filter_map(of_queue).min()
+    }
+
+    /// Compacts every queue of a topic up to its end; returns the number of removed messages. Blocks.
+    fn compact(&self, config: &TopicConfig) -> Result<i64, store::Error> {
+        let _no_restore = self.snapshots.exclude_restores();
+        self.store.dispatched_end();
+        let (topic, mut removed) = (&config.topic_name, 0);
+        for queue_id in queue_ids(config) {
+            let end = self.store.max_offset_in_queue(topic, queue_id);
+            removed += self.store.compact_queue(topic, queue_id, end.0)?;
+            // The topic may have been deleted meanwhile.
+            if end.0 > 0 && self.store.max_offset_in_queue(topic, queue_id) >= end {
+                self.offsets.commit(COMPACTION_GROUP, topic, queue_id, end);
+                self.saving.soon();
+            }
+        }
+        if removed > 0 {
+            tracing::info!(topic, removed, "topic compacted");
+        }
+        Ok(removed)
+    }
+
+    /// Makes the store's gaps match the saved offsets. Reads messages only where they differ.
+    fn follow_compaction(&self, config: &TopicConfig) {
+        let _no_restore = self.snapshots.exclude_restores();
+        let topic = &config.topic_name;
+        for queue_id in queue_ids(config) {
+            if let Err(error) =
+                self.store.compact_queue(topic, queue_id, self.compacted_until(topic, queue_id))
+            {
+                tracing::error!(topic, queue_id, %error, "cannot repeat a compaction, so replaced messages are visible");
+            }
+        }
+    }
+
+    /// Returns where the oldest visible message of all compacted topics is in the log, and its topic.
+    fn oldest_compacted_message(&self) -> Option<(i64, String)> {
+        let of_topic = |config: Arc<TopicConfig>| {
+            let oldest = queue_ids(&config).filter_map(|queue_id| {
+                // A queue that cannot be read now may begin anywhere.
+                self.store.oldest_visible(&config.topic_name, queue_id).map_or(Some(0), |at| Some(at?.0))
+            });
+            Some((oldest.min()?, config.topic_name.clone()))
+        };
+        self.compacted_topics()
+            .into_iter()
+            .filter(|_| self.keys().enable_compaction)
+            .filter_map(of_topic)
+            .min()
+    }
+
+    /// Warns if Apache may have messages of a topic that are no longer in the commit log.
+    fn warn_of_apache_copies(&self, config: &TopicConfig) {
+        let topic = &config.topic_name;
+        let copies = self.store.options().root.join("compaction").join("compactionLog").join(topic);
+        if copies.exists() && queue_ids(config).any(|queue_id| self.queue_bounds(topic, queue_id).0 > 0) {
+            tracing::warn!(
+                topic,
+                directory = %copies.display(),
+                "messages of this compacted topic have expired from the commit log, and rmq-lite does not read \
+                 Apache's copies of them; consume them from Apache and send them again"
+            );
+        }
+    }
+}
