@@ -27,6 +27,7 @@ use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::{MessageRecord, property_name};
 
 mod journal;
+mod lmq_offsets;
 mod replacement;
 mod unacknowledged;
 

@@ -388,6 +388,8 @@ async fn a_dead_letter_returns_only_when_it_is_resent() {
     proxy.ack(&failed).await;
     proxy.ok(pull_request("%DLQ%g", 0, 0, "*", 5_000)).await;
     assert_eq!(proxy.max_offset("a").await, 1);
+    let (_, refused) = web::post(&server, "/api/v1/dead-letters/g/resend", r#"{"only_to_group":true}"#).await;
+    assert!(refused.contains("lite-group-has-no-retry-topic"), "{refused}");
     run(&server, "dlq resend g").await;
     assert_eq!(bodies(&messages(&proxy.ok(pop("c", "32", "5000", "")).await)), ["a0"]);
     server.stop().await;
@@ -556,6 +558,26 @@ async fn deletions_and_resets_leave_nothing_blocked() {
     assert!(proxy.receive("c").await.is_empty());
     proxy.sync("c", "PARTIAL_ADD", &["a"]).await;
     assert_eq!(proxy.consume("c").await, ["a4"], "a deleted lite group loses its offsets");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_restore_keeps_the_position_in_a_lite_topic_that_keeps_counting() {
+    let (server, proxy) = start(&[], json!({})).await;
+    // A connected group keeps the offsets of its topics from restarting at 0.
+    let consumer = json!({"groupName": GROUP, "subscriptionDataSet": [{"topic": PARENT, "subString": "*"}]});
+    let heartbeat = json!({"clientID": "c", "consumerDataSet": [consumer]});
+    proxy.ok(request(code::HEART_BEAT, &[]).with_body(heartbeat.to_string())).await;
+    proxy.sync("c", "PARTIAL_ADD", &["a"]).await;
+    proxy.send(&["a0"]).await;
+    proxy.consume("c").await;
+    proxy.send(&["a1"]).await;
+    assert_eq!(web::post(&server, "/api/v1/snapshot", r#"{"name":"s"}"#).await.0, 200);
+    for offset in ["3", "5"] {
+        assert_eq!(web::post(&server, "/api/v1/restore", r#"{"name":"s"}"#).await.0, 200);
+        let restored = proxy.receive("c").await;
+        assert_eq!((bodies(&restored), &*restored[0].offset), (vec!["a1"], offset));
+    }
     server.stop().await;
 }
 

@@ -15,9 +15,9 @@ use crate::broker::pop::receipt::{PopHandle, ReceiptHandle, TopicKind};
 use crate::broker::refusal::{client_body, needed};
 use crate::broker::strict::Convenience;
 use crate::broker::{Broker, offset, pop, pull};
-use crate::remoting::routes::unsupported;
 use crate::remoting::{Answer, Call, Outcome, Refusal};
 use crate::store::QueueOffset;
+use crate::wire::DecodeError;
 use crate::wire::body::lite::{LiteOffsetOption, LiteOffsetType, LiteSubscriptionCtlRequestBody};
 use crate::wire::code::{request, response};
 use crate::wire::command::{Body, Reply};
@@ -32,8 +32,7 @@ const LATE_MS: i64 = 500;
 
 /// Refuses a request in strict mode for a version that lacks it.
 pub(super) fn check_version(broker: &Broker, code: i32) -> Result<(), Refusal> {
-    let name = request::name(code).unwrap_or_default();
-    if broker.allows(Convenience::NewerRequest, name, "") { Ok(()) } else { Err(unsupported(code)) }
+    broker.check_newer_request(code, request::name(code).unwrap_or_default())
 }
 
 /// LITE_SUBSCRIPTION_CTL (200071). As on Apache, the entries before a refused one stay applied.
@@ -49,7 +48,8 @@ pub(in crate::broker) fn lite_subscription_ctl(broker: &Arc<Broker>, call: Call<
     for entry in &body.subscription_set {
         needed("group", !entry.group.is_empty())?;
         needed("topic", !entry.topic.is_empty())?;
-        let Some(action) = entry.action else { return needed("action", false).map(|()| Reply::success()) };
+        let missing = || DecodeError::Field { field: "action", problem: "is missing".to_owned() };
+        let action = entry.action.ok_or_else(missing)?;
         broker.sync_lite_subscription(&LiteSync {
             client_id: &entry.client_id,
             group: &entry.group,

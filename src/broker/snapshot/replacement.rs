@@ -250,7 +250,7 @@ impl Broker {
         for known in ordered.into_iter().filter_map(|topic| self.topics.message_groups(topic)) {
             known.get_or_init(Default::default).store(true, Ordering::Relaxed);
         }
-        let mut offsets = Vec::new();
+        let mut offsets = super::lmq_offsets::renumber(snapshot, &self.store);
         for (name, queues) in &snapshot.progress {
             let Some((topic, group)) = name.split_once('@') else { continue };
             let Some(config) = self.real_topic(topic) else { continue };
