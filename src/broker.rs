@@ -1,5 +1,4 @@
-//! One broker: its parts, the order in which they start and stop, and topics that are created when a client first asks
-//! for their route ("first sight").
+//! One broker: its parts, and the order in which they start and stop.
 //!
 //! Requests come in through [`routes`], with one handler per code in the file of its family. The broker registers at
 //! NameServers over the wire ([`register`]), even at one in its own process. The one exception is
@@ -25,15 +24,11 @@ use crate::ha::HaOptions;
 use crate::ha::master::Master;
 use crate::ha::slave::Replica;
 use crate::lifecycle::Lifecycle;
-use crate::namesrv::{FirstSight, Neighbour};
+use crate::namesrv::unsupported::UnsupportedRequests;
 use crate::raft::Member;
-use crate::remoting::treatment::Treatment;
-use crate::remoting::{Answer, Peer, Purpose, Refusal, Service};
 pub use crate::store::persist;
 use crate::store::{self, MessageStore, PhysicalOffset, QueueOffset, StoreOptions};
 use crate::wire::body::topic::TopicConfig;
-use crate::wire::command::Command;
-use rmq_lite_text::suggest::edit_distance_within;
 
 pub(crate) mod access;
 pub(crate) mod admin;
@@ -51,6 +46,7 @@ pub mod doctor;
 pub mod event;
 mod faulty;
 pub mod filter;
+mod first_use;
 mod fit;
 pub mod group;
 pub(crate) mod held_queues;
@@ -82,6 +78,7 @@ pub mod routes;
 mod runtime;
 pub(crate) mod security_summary;
 pub(crate) mod send;
+mod service;
 mod settings;
 mod slave;
 pub mod snapshot;
@@ -105,7 +102,6 @@ pub(crate) use message::pending::counts::{Overdue, Scheduled};
 pub use message::pending::{DelayedMessage, HalfMessage, Pending, PendingPage, Waiting};
 #[allow(deprecated)]
 pub use moved::{address, hold, order_lock, saving, timeline};
-use name::RETRY_PREFIX;
 use offset::ConsumerOffsets;
 use pop::Pop;
 use pull::hold::PullHold;
@@ -125,8 +121,6 @@ use transaction::Transactions;
 
 /// Period of housekeeping, which closes silent clients and drops topics that stayed provisional.
 const HOUSEKEEPING: Duration = Duration::from_secs(5);
-/// Queues of a topic that first sight creates: as many as a default producer's auto-create would give.
-const FIRST_SIGHT_QUEUES: i32 = 4;
 
 /// The broker's configuration files.
 const TOPICS_FILE: &str = "topics.json";
@@ -221,7 +215,9 @@ pub struct Broker {
     grpc_port: Option<u16>,
     console_port: std::sync::OnceLock<u16>,
     strict_topics: bool,
-    conveniences: strict::Conveniences,
+    conveniences: Arc<strict::Conveniences>,
+    first_use: Arc<first_use::FirstUse>,
+    unsupported: UnsupportedRequests,
     stopping: AtomicBool,
     unique_key_prefix: [u8; 10],
     unique_key_counter: AtomicU16,
@@ -266,6 +262,7 @@ impl Broker {
             }
             None => Role::Master,
         };
+        let conveniences = Arc::new(strict::Conveniences::new(&keys, options.strict_topics));
         let broker = Self {
             ha: Arc::new(Master::new(store.clone(), clock.clone(), faults.clone(), ha_options, gap_bytes)),
             role,
@@ -296,7 +293,9 @@ impl Broker {
             )?),
             transactions: Transactions::default(),
             compaction: Arc::default(),
-            conveniences: strict::Conveniences::new(&keys, options.strict_topics),
+            first_use: Arc::new(first_use::FirstUse::new(clock.clone(), conveniences.clone())),
+            conveniences,
+            unsupported: UnsupportedRequests::default(),
             due: unanswered::Due::default(),
             stats: Stats::new(&keys.broker_cluster_name, &keys.broker_name, clock.now_ms()),
             events: Arc::default(),
@@ -329,6 +328,9 @@ impl Broker {
             access,
             store,
         };
+        let (first_use, conveniences) = (broker.first_use.clone(), broker.conveniences.clone());
+        broker.topics.on_first_use(move |config| first_use.topic_created(config));
+        broker.groups.admit_with(move |group, is_first_use| conveniences.admit_group(group, is_first_use));
         broker.guard_replication();
         broker.detect_caseless_volume();
         if !broker.is_slave() {
@@ -438,6 +440,7 @@ impl Broker {
         life.thread("save config", move || saving.run(|last| broker.save_changed(last)))?;
         Registration::start(self, life);
         life.spawn_until_cancelled("compact topics", compaction::run(self.clone()));
+        life.spawn_until_cancelled("rebalance after first use", self.first_use.clone().run());
         let broker = self.clone();
         life.spawn_until_cancelled("housekeeping", async move {
             loop {
@@ -447,6 +450,7 @@ impl Broker {
                 broker.consumer_filters.expire(broker.clock.now_ms());
                 broker.stats.sample(broker.clock.now_ms());
                 broker.look_after_clients();
+                broker.first_use.expire();
                 for topic in broker.topics.expire_provisional() {
                     tracing::debug!(topic, "deleted an unused topic that a route request had created");
                 }
@@ -606,28 +610,6 @@ impl Broker {
         format!("{host}:{}", self.ha_port)
     }
 
-    /// Logs that a client asked for an unknown topic, with the known topic of the most similar name.
-    fn log_near_miss(&self, topic: &str, peer: &Peer) {
-        if name::validate_topic(topic).is_err() {
-            return; // also: comparing takes time in the square of its length
-        }
-        let (wanted, limit) = (topic.to_lowercase(), 2.max(topic.len() / 4));
-        let near = self
-            .topics
-            .all()
-            .into_iter()
-            .filter(|known| known.topic_name.len().abs_diff(topic.len()) <= limit);
-        let near = near.filter_map(|known| {
-            Some((edit_distance_within(&wanted, &known.topic_name.to_lowercase(), limit)?, known))
-        });
-        if let Some((_, known)) = near.min_by_key(|(distance, _)| *distance) {
-            let known = &known.topic_name;
-            tracing::warn!(topic, peer = %peer.address(), "a client requested a topic that does not exist; did you mean {known:?}?");
-        } else {
-            tracing::info!(topic, peer = %peer.address(), "a client requested a topic that does not exist");
-        }
-    }
-
     /// Finds or makes the topic of a group's retries; `None` when the name would be too long.
     pub(crate) fn retry_topic(&self, group: &str, queue_nums: i32) -> Option<Arc<TopicConfig>> {
         let topic = name::retry_topic(group);
@@ -709,82 +691,6 @@ fn unsaved<const N: usize>(saved: [(&'static str, Result<bool, persist::PersistE
     let failed =
         |(file, saved): (_, Result<_, persist::PersistError>)| Some((file, saved.err()?.to_string()));
     saved.into_iter().filter_map(failed).collect_tree()
-}
-
-impl Service for Broker {
-    fn disconnected(&self, peer: &Arc<Peer>) {
-        self.client_gone(peer);
-        self.lite_peer_gone(peer);
-    }
-
-    #[inline]
-    fn heard(&self, command: &Command, peer: &Peer) -> Option<u64> {
-        self.note_request(command, peer)
-    }
-
-    #[inline]
-    fn admit(&self, command: &Command, peer: &Peer) -> Result<(), Refusal> {
-        if let Role::Slave(slave) = &self.role
-            && !self.acl().is_enforcing()
-        {
-            slave.check_unprotected(command.code)?;
-        }
-        if self.acl().is_active() {
-            return self.check_access(command, peer);
-        }
-        self.admit_slave(command, false, peer);
-        Ok(())
-    }
-
-    fn answered(&self, opaque: i32, heard_ns: u64, answer: &Answer, peer: &Peer) {
-        self.note_answer(opaque, heard_ns, answer, peer);
-    }
-
-    fn treatment(self: &Arc<Self>, command: &Command, peer: &Arc<Peer>) -> Treatment {
-        faulty::treatment(self, command, peer)
-    }
-
-    fn mistaken(&self, peer: &Peer, wanted: Purpose) {
-        self.client_mistaken(Purpose::Broker, wanted, peer.address(), peer.local_address().port());
-    }
-}
-
-impl Neighbour for Broker {
-    fn first_sight(&self, topic: &str, peer: &Peer) -> Option<FirstSight> {
-        let keys = self.keys();
-        if !keys.auto_create_topic_enable || self.is_stopping() || self.has_lost_lease() {
-            return None;
-        }
-        if self.has_strict_topics() {
-            self.log_near_miss(topic, peer);
-            return None;
-        }
-        let queue_nums = match topic.strip_prefix(RETRY_PREFIX) {
-            Some(group) => self.groups.get(group).map_or(1, |config| config.retry_queue_nums.max(1)),
-            None => FIRST_SIGHT_QUEUES.min(keys.default_topic_queue_nums),
-        };
-        let config = self.topics.provisional(topic, queue_nums)?;
-        Some(FirstSight {
-            broker_name: keys.broker_name.clone(),
-            broker_addr: self.address().registered(),
-            config: TopicConfig::clone(&config),
-        })
-    }
-
-    fn reachable_address(&self, broker_addr: &str, peer: &Peer) -> Option<String> {
-        if broker_addr != self.address().registered() {
-            return None;
-        }
-        let address = self.address().for_peer(peer);
-        if self.address().is_out_of_reach(peer) {
-            self.client_misled(peer.address(), &address);
-        }
-        Some(address)
-    }
-
-    fn mistaken_at_name_server(&self, peer: &Peer, wanted: Purpose) {
-        self.client_mistaken(Purpose::NameServer, wanted, peer.address(), peer.local_address().port());
-    }
 }
 
 fn ha_options(keys: &BrokerKeys) -> HaOptions {

@@ -160,7 +160,7 @@ pub fn command() -> clap::Command {
     )
     .mut_subcommands(|noun| {
         let noun = if noun.get_name() == "replay" { noun.arg(record::admin_flag()) } else { noun };
-        let noun = if noun.get_name() == "doctor" { noun.arg(doctor::explain_flag()) } else { noun };
+        let noun = if noun.get_name() == "doctor" { noun.args(doctor::flags()) } else { noun };
         let noun = if noun.get_name() == "run" { noun.arg(run::chaos_flag()) } else { noun };
         let noun = match noun.get_name() {
             "start" | "run" | "broker" => security_flags::added(noun, false),

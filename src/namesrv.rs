@@ -29,14 +29,18 @@ use crate::wire::body::topic::TopicConfig;
 use crate::wire::command::Command;
 
 pub mod kv;
+mod lookups;
 mod notify;
 mod register;
 mod route;
 pub mod route_table;
 pub mod routes;
 mod settings;
+pub(crate) mod unsupported;
 
 use kv::KvConfig;
+#[doc(hidden)]
+pub use lookups::Requester;
 use route_table::{BrokerAddress, MinBrokerChange, RouteTable};
 
 /// Why a NameServer cannot start or store a change.
@@ -58,6 +62,22 @@ pub trait Neighbour: Send + Sync {
     ///
     /// The broker decides which names it offers, and when it drops a topic that nobody uses.
     fn first_sight(&self, topic: &str, peer: &Peer) -> Option<FirstSight>;
+
+    /// As [`Neighbour::first_sight`], with what the NameServer knows about the client.
+    #[doc(hidden)]
+    fn first_sight_by(&self, topic: &str, peer: &Peer, _: Requester) -> Option<FirstSight> {
+        self.first_sight(topic, peer)
+    }
+
+    /// Called when a client gets the route of a topic.
+    #[doc(hidden)]
+    fn route_sent(&self, _topic: &str, _: &Peer) {}
+
+    /// Called with a request code that the NameServer does not serve; returns whether it has recorded it.
+    #[doc(hidden)]
+    fn unsupported_at_name_server(&self, _code: i32, _: &Peer) -> bool {
+        false
+    }
 
     /// Returns the address by which this client reaches the broker registered as `broker_addr`, if it differs.
     fn reachable_address(&self, broker_addr: &str, peer: &Peer) -> Option<String>;
@@ -114,6 +134,9 @@ pub struct NameServer {
     clock: Clock,
     started_ms: i64,
     neighbour: Option<Arc<dyn Neighbour>>,
+    lookups: lookups::Lookups,
+    /// Used while there is no neighbour, whose doctor reports them.
+    unsupported: unsupported::UnsupportedRequests,
     /// Checks whether the next start would accept a changed configuration file.
     next_start: NextStart,
     life: OnceLock<Lifecycle>,
@@ -138,6 +161,8 @@ impl NameServer {
             started_ms: clock.now_ms(),
             clock,
             neighbour,
+            lookups: lookups::Lookups::default(),
+            unsupported: unsupported::UnsupportedRequests::default(),
             next_start,
             life: OnceLock::new(),
             tls: OnceLock::new(),
@@ -251,6 +276,7 @@ impl NameServer {
 impl Service for NameServer {
     /// Removes the brokers that registered on the connection, at once.
     fn disconnected(&self, peer: &Arc<Peer>) {
+        self.lookups.disconnected(peer.id());
         let registrant = self.registrants.lock().remove(&peer.id());
         if registrant.is_some() {
             let changes = self.write(|table| table.disconnect(peer.id()));
@@ -259,7 +285,16 @@ impl Service for NameServer {
     }
 
     fn admit(&self, command: &Command, peer: &Peer) -> Result<(), Refusal> {
-        self.neighbour.as_ref().map_or(Ok(()), |neighbour| neighbour.admit_at_name_server(command, peer))
+        let Some(neighbour) = &self.neighbour else { return Ok(()) };
+        self.lookups.observe(peer.id(), command);
+        neighbour.admit_at_name_server(command, peer)
+    }
+
+    fn unsupported(&self, code: i32, peer: &Peer) {
+        if !self.neighbour.as_ref().is_some_and(|neighbour| neighbour.unsupported_at_name_server(code, peer))
+        {
+            self.unsupported.record("NameServer", code, peer);
+        }
     }
 
     fn mistaken(&self, peer: &Peer, wanted: Purpose) {

@@ -31,7 +31,7 @@ use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
-use crate::config::Settings;
+use crate::config::{Role, Settings, strict};
 use crate::server::Server;
 use crate::web::api::FaultRequest;
 
@@ -49,7 +49,12 @@ pub struct TestServer {
 impl TestServer {
     /// Starts a server on free ports: an empty one, unless `rmq-lite run` has a seed. Panics if it cannot.
     pub async fn start() -> Self {
-        Self::start_with(None).await
+        Self::start_with(None, None).await
+    }
+
+    /// Starts a server that behaves as Apache RocketMQ `"5.3"` or `"5.5"` does, like `--strict`. Panics if it cannot.
+    pub async fn start_strict(version: &str) -> Self {
+        Self::start_with(None, Some(version.to_owned())).await
     }
 
     /// Starts a server with access control. `users` are names with their secrets, as for `--user`: the first is a Super user,
@@ -67,14 +72,17 @@ impl TestServer {
         let mut variables =
             vec![(USERS_VARIABLE.to_owned(), users.iter().map(line).collect::<Vec<_>>().join("\n"))];
         variables.extend(acl.map(|path| (FILE_VARIABLE.to_owned(), path.to_string_lossy().into_owned())));
-        Self::start_with(Some(variables)).await
+        Self::start_with(Some(variables), None).await
     }
 
-    /// Without `variables` of its own, the server gets the users of `run`.
-    async fn start_with(variables: Option<Vec<(String, String)>>) -> Self {
+    /// Without `variables` of its own, the server gets the users of `run`; without `version`, its strict mode.
+    async fn start_with(variables: Option<Vec<(String, String)>>, version: Option<String>) -> Self {
         let run = ask_run(Request::StartState).await.expect("the seed and the faults of `rmq-lite run`");
-        let mut settings =
-            Settings { web_port: Some(0), grpc_port: Some(0), seed: run.seed, ..Settings::for_test() };
+        let mut choices = Settings::ephemeral().choices;
+        let version = version.or_else(|| std::env::var(strict::VARIABLE).ok());
+        choices.environment.extend(version.map(|version| (strict::VARIABLE.to_owned(), version)));
+        let settings = Settings::resolve(Role::Everything, choices).unwrap_or_else(|cause| panic!("{cause}"));
+        let mut settings = Settings { name: "test".to_owned(), seed: run.seed, ..settings };
         settings.choices.environment.extend(variables.unwrap_or(run.variables));
         let server = Server::start(settings).await.expect("a server on free ports");
         inject_faults(&server, &run.faults).await.expect("the faults of `rmq-lite run`");

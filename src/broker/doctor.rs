@@ -60,7 +60,7 @@ const LOGGED_MAX: usize = 1_000;
 const EDITS_MAX: usize = 2;
 
 /// Everything that is looked for, the worst first.
-static KINDS: [Kind; 47] = [
+static KINDS: &[Kind] = &[
     error("master-down", brokers::of_process),
     error("raft-no-leader", brokers::of_process),
     error("subscriptions-differ", members::subscriptions_differ).in_memory(),
@@ -104,8 +104,9 @@ static KINDS: [Kind; 47] = [
     note("messages-before-group", progress::messages_before_group),
     note("idle-consumers", members::idle_consumers),
     note("message-near-limit", topics::message_near_limit),
-    note("sql-filter-needs-key", apache::sql_filter_needs_key),
-    note("topic-needs-type", apache::topic_needs_type),
+    note("topic-check-ambiguous", apache::topic_check_ambiguous),
+    note("consumer-found-topic-late", apache::consumer_found_topic_late),
+    note("request-unsupported", apache::request_unsupported),
     of_access("denials-omitted", Severity::Note),
     note("check-incomplete", limits::check_incomplete),
 ];
@@ -202,7 +203,12 @@ pub struct Finding {
 /// Reads the `id` of a finding; a kind that only a newer server has becomes `unknown`.
 fn kind_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<&'static str, D::Error> {
     let id = String::deserialize(deserializer)?;
-    Ok(KINDS.iter().map(|kind| kind.id).find(|known| *known == id).unwrap_or("unknown"))
+    Ok(KINDS
+        .iter()
+        .map(|kind| kind.id)
+        .chain(apache::kinds())
+        .find(|known| *known == id)
+        .unwrap_or("unknown"))
 }
 
 /// A finding whose sentences have stable codes.
@@ -292,13 +298,22 @@ impl Broker {
         } else {
             self.note_standstill_if_old();
         }
-        let found = self.examine(false, patience, |_| true);
+        let mut found = self.examine(false, patience, |_| true);
         self.log_once(&found, |_| true);
+        found.extend(self.convenience_findings(true));
         found
     }
 
+    /// Forgets what was kept for findings. The script of `--provision` still covers the time before.
+    pub(super) fn clear_findings(&self) {
+        self.doctor.clear();
+        self.first_use.clear();
+        self.unsupported.reset();
+        self.conveniences.uses.reset();
+    }
+
     /// Returns the same for clients that have just ended, as those of a command whose tests have failed: what is open now
-    /// stays so, and groups are looked at as they were before.
+    /// stays so, and groups are looked at as they were before. Conveniences are left out, because they explain no failure.
     pub fn findings_at_the_end(&self) -> Vec<Finding> {
         self.examine(true, PATIENCE, |_| true).into_iter().map(|coded| coded.finding).collect()
     }
@@ -345,7 +360,8 @@ impl Broker {
         let mut logged = self.doctor.logged.lock();
         for CodedFinding { finding, .. } in found {
             let key = (finding.id, finding.subject.clone());
-            let is_logged = KINDS.iter().any(|kind| kind.id == finding.id && kind.look.is_none());
+            let is_logged = finding.id == "request-unsupported"
+                || KINDS.iter().any(|kind| kind.id == finding.id && kind.look.is_none());
             if is_logged || !is_meant(&key) || logged.done.len() >= LOGGED_MAX || !logged.done.insert(key) {
                 continue;
             }

@@ -367,7 +367,9 @@ fn check(broker: &Arc<Broker>, call: &Call<PopMessageRequestHeader>) -> Result<R
     let filter =
         match (header.exp.as_deref().unwrap_or_default(), header.exp_type.as_deref().unwrap_or_default()) {
             ("", _) => Arc::new(Filter::ALL),
-            (_, kind) if !is_tag(kind) && !keys.enable_property_filter => {
+            (_, kind)
+                if !is_tag(kind) && !broker.allows_sql_filter(&header.consumer_group, &header.topic) =>
+            {
                 return Err(filter_not_supported(kind));
             }
             (expression, kind) => {

@@ -72,7 +72,7 @@ impl Broker {
         self.pop.clear();
         self.lite.forget_messages();
         self.events.clear();
-        self.doctor.clear();
+        self.clear_findings();
         self.topics.clear_message_marks();
         self.compaction.restart(now_ms);
         self.faults.chaos().inspect(|chaos| chaos.reset());

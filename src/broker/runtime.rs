@@ -34,6 +34,7 @@ pub(super) fn get_broker_runtime_info(broker: &Arc<Broker>, call: Call<RuntimeIn
     broker.add_queues(&mut table);
     broker.add_replication(&mut table);
     table.extend(super::security_summary::entries(broker.acl(), broker.tls()));
+    table.extend(broker.strict().map(|version| (super::strict::RUNTIME_KEY.to_owned(), version.to_string())));
     Ok(Reply::success().body(fastjson::to_string(&KVTable { table })))
 }
 

@@ -52,14 +52,6 @@ impl Broker {
         self.topics.get(topic)
     }
 
-    /// Creates a topic for its first gRPC message, unless topics are strict or automatic creation is off.
-    pub(crate) fn create_topic_for_send(&self, topic: &str, queue_nums: i32) -> Option<Arc<TopicConfig>> {
-        if self.has_strict_topics() {
-            return None;
-        }
-        self.topics.create_in_send(name::AUTO_CREATE_TOPIC, topic, queue_nums)
-    }
-
     /// Says why a topic cannot be created, if its name differs only in case from that of another.
     pub(crate) fn topic_case_conflict(&self, topic: &str) -> Option<impl ToString + use<>> {
         self.topics.check_case(topic).err()

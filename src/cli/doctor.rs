@@ -1,9 +1,10 @@
-//! `doctor`: prints the findings of a running server, or explains a kind of finding.
+//! `doctor`: prints the findings of a running server or the script that production needs, or explains a kind of finding.
 
 use std::process::ExitCode;
 
-use clap::Arg;
+use anyhow::Context as _;
 use clap::builder::PossibleValuesParser;
+use clap::{Arg, ArgAction};
 use rmq_lite_client::http;
 
 use super::args::InstanceArgs;
@@ -21,8 +22,12 @@ fn explanations() -> impl Iterator<Item = (&'static str, &'static str)> {
     PAGE.lines().filter_map(|line| line.strip_prefix("| `")?.strip_suffix(" |")?.split_once("` | "))
 }
 
-/// Defines `--explain`. It is not a field of [`InstanceArgs`], whose fields are a released interface.
-pub(super) fn explain_flag() -> Arg {
+/// Defines the flags that are not fields of [`InstanceArgs`], whose fields are a released interface.
+pub(super) fn flags() -> [Arg; 2] {
+    [explain_flag(), provision_flag()]
+}
+
+fn explain_flag() -> Arg {
     Arg::new("explain")
         .long("explain")
         .value_name("KIND")
@@ -30,6 +35,23 @@ pub(super) fn explain_flag() -> Arg {
         .hide_possible_values(true)
         .conflicts_with("json")
         .help("Explain a kind of finding, such as dead-letters; needs no server")
+}
+
+fn provision_flag() -> Arg {
+    Arg::new("provision")
+        .long("provision")
+        .action(ArgAction::SetTrue)
+        .conflicts_with_all(["json", "explain"])
+        .help(
+            "Print a script of the mqadmin commands that Apache RocketMQ needs for the clients served so far",
+        )
+}
+
+fn is_provision_requested() -> bool {
+    let matches = super::command().try_get_matches().ok();
+    matches.is_some_and(|matches| {
+        matches.subcommand_matches("doctor").is_some_and(|it| it.get_flag("provision"))
+    })
 }
 
 /// Returns the kind that `--explain` names on the command line, with its explanation.
@@ -46,16 +68,38 @@ pub(super) async fn doctor(args: InstanceArgs, target: &Target) -> anyhow::Resul
         return Ok(ExitCode::SUCCESS);
     }
     let web = target.web().await?;
-    let response: Findings = http::get(&web, "/api/v1/doctor").await?;
-    let findings: Vec<_> = response.findings.iter().map(|coded| &coded.finding).collect();
+    if is_provision_requested() {
+        let response: Findings = http::get(&web, "/api/v1/doctor?provision=true").await?;
+        let script = response.provision.context("the master broker is stopped, so its records are gone")?;
+        print_line(script.trim_end())?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    // A server of an earlier release rejects the parameter.
+    let response: Findings = match http::get(&web, "/api/v1/doctor?all=true").await {
+        Err(cause) if cause.to_string().contains("patience") => http::get(&web, "/api/v1/doctor").await?,
+        response => response?,
+    };
+    let (conveniences, problems): (Vec<_>, Vec<_>) =
+        response.findings.iter().partition(|it| it.is_convenience());
+    let findings: Vec<_> = problems.iter().map(|coded| &coded.finding).collect();
     if args.json {
         print_line(serde_json::to_string(&response)?)?;
-    } else if findings.is_empty() {
-        print_line("no problems found")?;
     } else {
-        print_line(findings.iter().copied().map(text).collect::<String>().trim_end())?;
-        if let Some(option) = target.option() {
-            print_line(format!("\nTo run a suggested command against this server, add {option}"))?;
+        if findings.is_empty() {
+            print_line("no problems found")?;
+        } else {
+            print_line(findings.iter().copied().map(text).collect::<String>().trim_end())?;
+            if let Some(option) = target.option() {
+                print_line(format!(
+                    "
+To run a suggested command against this server, add {option}"
+                ))?;
+            }
+        }
+        if !conveniences.is_empty() {
+            print_line(conveniences_text(
+                &conveniences.iter().map(|coded| &coded.finding).collect::<Vec<_>>(),
+            ))?;
         }
     }
     let has_error = findings.iter().any(|finding| finding.severity == Severity::Error);
@@ -68,6 +112,27 @@ fn text(finding: &Finding) -> String {
     let [detail, remedy, docs] =
         [&finding.detail, &finding.remedy, &finding.docs].map(|part| escape::line(part));
     format!("{severity}: {detail}\n  {remedy}\n  details: {docs}\n")
+}
+
+/// Returns the section about conveniences, with the first few of each kind.
+fn conveniences_text(findings: &[&Finding]) -> String {
+    /// Most conveniences of one kind that are printed.
+    const SHOWN_MAX: usize = 5;
+    let mut lines = vec!["\nConveniences that clients relied on:".to_owned()];
+    for (index, finding) in findings.iter().enumerate() {
+        if findings[..index].iter().filter(|earlier| earlier.id == finding.id).count() < SHOWN_MAX {
+            lines.push(format!(
+                "note: {}\n  {}",
+                escape::line(&finding.detail),
+                escape::line(&finding.remedy)
+            ));
+        }
+    }
+    if lines.len() <= findings.len() {
+        lines.push("More of the same kinds are not shown.".to_owned());
+    }
+    lines.push("\n`rmq-lite doctor --provision` prints all commands as one script.".to_owned());
+    lines.join("\n")
 }
 
 #[cfg(test)]

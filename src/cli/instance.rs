@@ -12,8 +12,8 @@ use rmq_lite_client::denial::is_denial;
 
 use super::args::{InstanceArgs, ReadyArgs};
 use super::target::{FoundServer, Target};
-use crate::broker::REFUSAL_KEY;
 use crate::broker::security_summary::{ACL_KEY, TLS_KEY};
+use crate::broker::{REFUSAL_KEY, strict};
 use crate::clock::Clock;
 use crate::lifecycle::Lifecycle;
 use crate::remoting::client::Client;
@@ -93,6 +93,9 @@ pub(super) async fn status(args: InstanceArgs, target: &Target) -> anyhow::Resul
     if args.json {
         let mut object = to_json(&server)?;
         object["runtime"] = serde_json::to_value(&runtime.table)?;
+        if let Some(version) = runtime.table.get(strict::RUNTIME_KEY) {
+            object["strict"] = version.as_str().into();
+        }
         println!("{object}");
     } else {
         print!("{}", text(&server.endpoints, server.file.is_some(), &runtime));
@@ -175,6 +178,13 @@ fn text(endpoints: &Endpoints, is_local: bool, runtime: &KVTable) -> String {
     let enforcing =
         endpoints.env.contains_key(rmq_lite_tls::settings::ENABLED_VARIABLE).then(|| "enforcing".to_owned());
     let security = [
+        (
+            "strict",
+            runtime
+                .table
+                .get(strict::RUNTIME_KEY)
+                .map(|version| format!("behaves as Apache RocketMQ {version}")),
+        ),
         ("ACL", runtime.table.get(ACL_KEY).cloned()),
         ("TLS", runtime.table.get(TLS_KEY).cloned().or(enforcing)),
     ];

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::args::RunArgs;
 use super::start::Running;
-use crate::config::Settings;
+use crate::config::{Settings, strict};
 use crate::os::Signals;
 use crate::runner::chaos::ChaosReport;
 use crate::runner::child::{self, Stdout};
@@ -92,6 +92,10 @@ async fn try_run(
         let control = Control::bind(&pool, &failures).await?;
         let mut env = pool.endpoints(&Lease::Own).env;
         env.insert(protocol::VARIABLE.to_owned(), control.address());
+        // Servers that the tests start with their own flags are strict too.
+        env.extend(
+            settings.broker.strict().map(|version| (strict::VARIABLE.to_owned(), version.to_string())),
+        );
         let data_dir = std::path::absolute(&running.endpoints().data_dir)?;
         env.insert(RUN_DIRECTORY_VARIABLE.to_owned(), data_dir.to_string_lossy().into_owned());
         let over = CancellationToken::new();

@@ -1,4 +1,4 @@
-//! The flags for access control and TLS of the commands that start a server.
+//! The flags for access control, TLS and strict mode of the commands that start a server.
 //!
 //! Their argument structs are exported and cannot get new fields. So each flag stands for an environment variable, and the
 //! server reads only those.
@@ -8,6 +8,8 @@ use std::sync::OnceLock;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use rmq_lite_acl::settings::{FILE_VARIABLE, PROXIES_VARIABLE, USERS_VARIABLE};
 use rmq_lite_tls::settings as tls;
+
+use crate::config::strict::{self, ApacheVersion};
 
 const HEADING: &str = "Security";
 
@@ -108,7 +110,20 @@ pub(super) fn added(command: Command, is_name_server: bool) -> Command {
         let arg = Arg::new(flag.variable).long(flag.long).value_name(flag.value_name).action(action);
         arg.env(flag.variable).hide_env_values(true).help(flag.help).help_heading(HEADING)
     };
+    let command = command.args((!is_name_server).then(strict_flag));
     command.args(FLAGS.iter().filter(|flag| flag.for_name_server || !is_name_server).map(arg))
+}
+
+fn strict_flag() -> Arg {
+    let check = |text: &str| {
+        ApacheVersion::parse(text).map(|_| text.to_owned()).map_err(|allowed| format!("expected {allowed}"))
+    };
+    let flag = Arg::new(strict::VARIABLE).long("strict").value_name("VERSION").value_parser(check);
+    let flag = flag.num_args(0..=1).require_equals(true).default_missing_value("true");
+    flag.env(strict::VARIABLE).hide_env_values(true).help(
+        "Turn off all conveniences and behave as Apache RocketMQ 5.5, or with `--strict=5.3` as 5.3, does with the same \
+         configuration",
+    )
 }
 
 /// Remembers the flags of this process's command line.
@@ -117,14 +132,14 @@ pub(super) fn remember(matches: &ArgMatches) {
     while let Some((_, inner)) = levels[levels.len() - 1].subcommand() {
         levels.push(inner);
     }
-    let given = |flag: &Flag| {
-        let values =
-            levels.iter().find_map(|matches| matches.try_get_many::<String>(flag.variable).ok()?)?;
-        Some((flag.variable.to_owned(), values.map(String::as_str).collect::<Vec<_>>().join("\n")))
+    let given = |variable: &str| {
+        let values = levels.iter().find_map(|matches| matches.try_get_many::<String>(variable).ok()?)?;
+        Some((variable.to_owned(), values.map(String::as_str).collect::<Vec<_>>().join("\n")))
     };
     let java_options = |name: &str| Some((name.to_owned(), std::env::var(name).ok()?));
     let java_options = tls::JAVA_VARIABLES.into_iter().filter_map(java_options);
-    let _ = GIVEN.set(FLAGS.iter().filter_map(given).chain(java_options).collect());
+    let variables = FLAGS.iter().map(|flag| flag.variable).chain([strict::VARIABLE]);
+    let _ = GIVEN.set(variables.filter_map(given).chain(java_options).collect());
 }
 
 /// Returns the given flags as variables, and the variables with options for the JVM.

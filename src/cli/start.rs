@@ -102,7 +102,7 @@ impl Running {
             }
         };
         if let Some((mut file, path)) = ports.zip(ports_file) {
-            let written = file.write_all(to_json(server.endpoints()).as_bytes());
+            let written = file.write_all(to_json(server.endpoints(), settings).as_bytes());
             if let Err(cause) = written.and_then(|()| file.persist(path).map(drop).map_err(Into::into)) {
                 server.stop().await;
                 return Err(unwritten(&cause));
@@ -121,7 +121,7 @@ impl Running {
             if self.server.acl().is_some_and(|acl| acl.protection() == rmq_lite_acl::Protection::NoUsers) {
                 eprintln!("rmq-lite: {}", security_summary::UNPROTECTED);
             }
-            to_json(&self.endpoints().without_secrets())
+            to_json(&self.endpoints().without_secrets(), settings)
         } else {
             let ready = boot_success(self.endpoints(), settings);
             let banner = banner(&self.server, settings);
@@ -176,8 +176,16 @@ fn taken_by_server(cause: &StartError) -> Option<String> {
     ))
 }
 
-fn to_json(endpoints: &Endpoints) -> String {
-    let mut text = serde_json::to_string(endpoints).expect("addresses are always JSON");
+fn to_json(endpoints: &Endpoints, settings: &Settings) -> String {
+    #[derive(serde::Serialize)]
+    struct Ready<'a> {
+        #[serde(flatten)]
+        endpoints: &'a Endpoints,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        strict: Option<String>,
+    }
+    let ready = Ready { endpoints, strict: settings.broker.strict().map(|version| version.to_string()) };
+    let mut text = serde_json::to_string(&ready).expect("addresses are always JSON");
     text.push('\n');
     text
 }
@@ -211,6 +219,9 @@ fn banner(server: &Server, settings: &Settings) -> String {
     if endpoints.broker.is_some() {
         let kept = if endpoints.ephemeral { "deleted on exit" } else { "persistent" };
         line("store", &format!("{}   ({kept})", settings.broker.store_path_root_dir));
+    }
+    if let Some(version) = settings.broker.strict().filter(|_| endpoints.broker.is_some()) {
+        line("strict", &format!("behaves as Apache RocketMQ {version}"));
     }
     if let Some(summary) = server.acl().and_then(|acl| security_summary::of_acl(acl)) {
         line("ACL", &summary);

@@ -78,7 +78,8 @@ impl BrokerKeys {
         if self.broker_role != BrokerRole::SyncMaster {
             return 0;
         }
-        let copies = if self.is_explicit("inSyncReplicas") { self.in_sync_replicas } else { 2 };
+        let is_as_apache = self.is_explicit("inSyncReplicas") || self.strict().is_some();
+        let copies = if is_as_apache { self.in_sync_replicas } else { 2 };
         usize::try_from(copies - 1).unwrap_or_default()
     }
 

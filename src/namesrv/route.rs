@@ -32,8 +32,7 @@ pub(super) fn get_routeinfo_by_topic(
         return Err(Refusal::new(response::SYSTEM_ERROR, "name server not ready"));
     }
     let topic = &*call.header.topic;
-    let Some(mut route) = namesrv.topic_route(topic).or_else(|| namesrv.first_sight(topic, &call.peer))
-    else {
+    let Some(mut route) = namesrv.route_for(topic, &call.peer) else {
         let topic = crate::wire::fields::shown(topic);
         let remark = format!("No topic route info in name server for the topic: {topic}{FAQ}");
         return Err(Refusal::new(response::TOPIC_NOT_EXIST, remark));
@@ -76,10 +75,18 @@ fn keep_zone(route: &mut TopicRouteData, zone: &str) {
 }
 
 impl NameServer {
-    /// Asks the broker in the same process for a topic that is not registered; its offer is not stored.
-    fn first_sight(&self, topic: &str, peer: &Peer) -> Option<TopicRouteData> {
-        let offer = self.neighbour.as_ref()?.first_sight(topic, peer)?;
-        self.read(|table| table.offered_route(&offer.broker_name, &offer.broker_addr, &offer.config))
+    /// Returns a topic's route. The broker in the same process may offer one that is not registered; its offer is not stored.
+    fn route_for(&self, topic: &str, peer: &Peer) -> Option<TopicRouteData> {
+        let registered = self.topic_route(topic);
+        let Some(neighbour) = &self.neighbour else { return registered };
+        let requester =
+            self.lookups.requester(peer.id(), topic, registered.is_some(), self.clock.liveness_ms());
+        let route = registered.or_else(|| {
+            let offer = neighbour.first_sight_by(topic, peer, requester)?;
+            self.read(|table| table.offered_route(&offer.broker_name, &offer.broker_addr, &offer.config))
+        })?;
+        neighbour.route_sent(topic, peer);
+        Some(route)
     }
 
     fn reachable(&self, broker_addr: &str, peer: &Peer) -> Option<String> {

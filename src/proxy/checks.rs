@@ -190,12 +190,13 @@ pub(super) fn type_matches(
         return Ok(());
     }
     if accepted.contains(&actual) || declared == Some("MIXED") {
-        let is_listed_on_apache = match declared {
-            None => actual == MessageType::Normal,
+        let is_declared = match declared {
+            // A normal message is recorded too, because a topic with several types needs the type MIXED.
+            None => false,
             Some("MIXED") => !matches!(actual, MessageType::Lite | MessageType::Priority),
             Some(_) => true,
         };
-        if !is_listed_on_apache {
+        if !is_declared {
             broker.allows(Convenience::AnyMessageType, topic, actual.as_str_name());
         }
         return Ok(());

@@ -23,7 +23,7 @@ use crate::broker::reset::Kept;
 use crate::broker::snapshot::{Replacement, Snapshot};
 use crate::faults::{Fault, Faults};
 use crate::lifecycle::{Lifecycle, spawn_blocking};
-use crate::namesrv::{FirstSight, Neighbour};
+use crate::namesrv::{FirstSight, Neighbour, Requester};
 use crate::raft::Status;
 use crate::remoting::{Peer, Purpose, Refusal, Routes};
 use crate::store::{self, Leftovers};
@@ -445,6 +445,20 @@ impl web::Brokers for BrokerSlots {
 impl Neighbour for BrokerSlots {
     fn first_sight(&self, topic: &str, peer: &Peer) -> Option<FirstSight> {
         self.broker_of(Which::Master)?.first_sight(topic, peer)
+    }
+
+    fn first_sight_by(&self, topic: &str, peer: &Peer, requester: Requester) -> Option<FirstSight> {
+        self.broker_of(Which::Master)?.first_sight_by(topic, peer, requester)
+    }
+
+    fn route_sent(&self, topic: &str, peer: &Peer) {
+        if let Some(broker) = self.broker_of(Which::Master) {
+            broker.route_sent(topic, peer);
+        }
+    }
+
+    fn unsupported_at_name_server(&self, code: i32, peer: &Peer) -> bool {
+        self.broker_of(Which::Master).is_some_and(|broker| broker.unsupported_at_name_server(code, peer))
     }
 
     fn reachable_address(&self, broker_addr: &str, peer: &Peer) -> Option<String> {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use rmq_lite::broker::doctor::PATIENCE;
 use rmq_lite::config::Settings;
 use rmq_lite::remoting::client::Client;
 use rmq_lite::wire::body::heartbeat::{ConsumerData, HeartbeatData, SubscriptionData};
@@ -12,9 +13,24 @@ use rmq_lite::wire::command::Command;
 use rmq_lite::wire::fastjson;
 
 use crate::kit::{LIMIT, Rig, pull_request, request};
+use crate::web;
 
+/// Asks as a pull consumer does.
 async fn route(client: &Client, topic: &str) -> Command {
-    client.call(request(request::GET_ROUTEINFO_BY_TOPIC, &[("topic", topic)]), LIMIT).await.unwrap()
+    client
+        .call(request(request::GET_ROUTEINFO_BY_TOPIC, &[("topic", topic), ("ReqT", "0")]), LIMIT)
+        .await
+        .unwrap()
+}
+
+/// Asks as a Java admin client, producer or push consumer does.
+async fn exists(client: &Client, topic: &str) -> bool {
+    let response = client.call(request(request::GET_ROUTEINFO_BY_TOPIC, &[("topic", topic)]), LIMIT).await;
+    response.unwrap().code == response::SUCCESS
+}
+
+async fn until_registered(rig: &Rig) {
+    assert!(rig.server.broker().unwrap().registration_settled(LIMIT).await);
 }
 
 async fn listed(rig: &Rig) -> Vec<String> {
@@ -77,7 +93,7 @@ async fn a_typo_leaves_nothing_behind() {
     assert_eq!(rig.ask(request(request::DELETE_TOPIC_IN_BROKER, &[("topic", "Short")])).await.code, 0);
     let delete = request(request::DELETE_TOPIC_IN_NAMESRV, &[("topic", "Short")]);
     assert_eq!(rig.namesrv.call(delete, LIMIT).await.unwrap().code, 0);
-    for topic in ["Short", "%DLQ%g", "a b", "../x", "", "rmq_sys_other"] {
+    for topic in ["Short", "%DLQ%", "a b", "../x", "", "rmq_sys_other"] {
         assert_eq!(route(&rig.namesrv, topic).await.code, response::TOPIC_NOT_EXIST, "{topic}");
     }
     rig.server.stop().await;
@@ -91,5 +107,79 @@ async fn strict_topics() {
     assert_eq!(rig.send("Later", 0, "m", "").await.code, response::SUCCESS);
     assert!(rig.server.broker().unwrap().registration_settled(LIMIT).await);
     assert_eq!(route(&rig.namesrv, "Later").await.code, response::SUCCESS);
+    rig.server.stop().await;
+}
+
+/// Code that creates each topic unless it exists, and checks its work, is told the truth every time.
+#[tokio::test]
+async fn a_check_for_existence_creates_nothing() {
+    let rig = Rig::start().await;
+    for topic in ["First", "Second"] {
+        assert!(!exists(&rig.namesrv, topic).await);
+        let fields = [
+            ("topic", topic),
+            ("defaultTopic", "TBW102"),
+            ("readQueueNums", "16"),
+            ("writeQueueNums", "16"),
+            ("perm", "6"),
+            ("topicFilterType", "SINGLE_TAG"),
+            ("order", "false"),
+        ];
+        assert_eq!(rig.ask(request(request::UPDATE_AND_CREATE_TOPIC, &fields)).await.code, response::SUCCESS);
+        until_registered(&rig).await;
+        assert!(exists(&rig.namesrv, topic).await && exists(&rig.namesrv, topic).await);
+    }
+    // After an administrative request nothing counts as a sign of a consumer.
+    listed(&rig).await;
+    assert!(exists(&rig.namesrv, "%RETRY%g").await);
+    assert!(!exists(&rig.namesrv, "Third").await && !exists(&rig.namesrv, "Third").await);
+    rig.server.stop().await;
+}
+
+/// A push consumer whose first request was refused gets its topic by its heartbeat, and further ones at once.
+#[tokio::test]
+async fn a_refused_consumer_gets_its_topic() {
+    let rig = Rig::start().await;
+    assert!(!exists(&rig.namesrv, "Later").await);
+    assert!(exists(&rig.namesrv, "%RETRY%g").await);
+    web::join(&rig, "g", "Later").await;
+    until_registered(&rig).await;
+    assert!(exists(&rig.namesrv, "Another").await);
+    assert!(listed(&rig).await.contains(&"Later".to_owned()));
+    let findings = rig.server.broker().unwrap().findings(PATIENCE);
+    assert!(
+        findings.iter().any(|it| it.id == "topic-created-on-first-use" && it.evidence["topic"] == "Later")
+    );
+    rig.server.stop().await;
+}
+
+/// A listener gets the one queue in which the first dead letter will be.
+#[tokio::test]
+async fn a_listener_may_precede_the_first_dead_letter() {
+    let rig = Rig::start().await;
+    assert!(!exists(&rig.namesrv, "%DLQ%g").await);
+    let found: TopicRouteData = fastjson::from_slice(&route(&rig.namesrv, "%DLQ%g").await.body).unwrap();
+    assert_eq!((found.queue_datas[0].read_queue_nums, found.queue_datas[0].perm), (1, 6));
+    assert!(known_to_the_broker(&rig, "%DLQ%g").await);
+    rig.server.stop().await;
+}
+
+/// The doctor names a topic that a Go client was given and another client then used.
+#[tokio::test]
+async fn the_doctor_reports_a_guess() {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    let rig = Rig::start().await;
+    let header =
+        r#"{"code":105,"language":"GO","version":317,"opaque":1,"flag":0,"extFields":{"topic":"Checked"}}"#;
+    let length = u32::try_from(header.len()).unwrap();
+    let frame = [&(length + 4).to_be_bytes(), &length.to_be_bytes(), header.as_bytes()].concat();
+    let mut go = tokio::net::TcpStream::connect(rig.server.namesrv()).await.unwrap();
+    go.write_all(&frame).await.unwrap();
+    tokio::time::timeout(LIMIT, go.read_u32()).await.unwrap().unwrap();
+    assert!(!exists(&rig.namesrv, "Checked").await);
+    rig.send("Checked", 0, "m", "").await;
+    let findings = rig.server.broker().unwrap().findings(PATIENCE);
+    assert!(findings.iter().any(|it| it.id == "topic-check-ambiguous"), "{findings:?}");
     rig.server.stop().await;
 }

@@ -60,6 +60,7 @@ mod selection;
 #[cfg(unix)]
 mod signals;
 mod store;
+mod strict;
 mod teaching;
 mod terminal;
 mod tidy;

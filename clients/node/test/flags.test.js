@@ -29,3 +29,11 @@ test('a headless server says that it has no HTTP API', async t => {
   t.after(() => rmq.close());
   await assert.rejects(rmq.doctor(), /--headless/);
 });
+
+test('--strict starts a strict server', async t => {
+  const rmq = await RmqLite.start('--strict=5.3');
+  t.after(() => rmq.close());
+  await rmq.send('orders', 'x');
+  const { provision } = await rmq.request('GET', '/doctor?provision=true');
+  assert.match(provision, /relied on no convenience/);
+});

@@ -84,3 +84,9 @@ def test_other_program_is_reported_and_killed(line: str, tmp_path: Path, monkeyp
         RmqLite.start("--slave")
     with pytest.raises(ProcessLookupError):
         os.kill(int((tmp_path / "other.pid").read_text()), 0)
+
+
+def test_strict_starts_a_strict_server() -> None:
+    with RmqLite.start("--strict") as rmq:
+        rmq.request("POST", "/messages", {"topic": "orders", "body": "x"})
+        assert "relied on no convenience" in rmq.request("GET", "/doctor?provision=true")["provision"]

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
-use rmq_lite_protocol::name::TOOLS_CONSUMER_GROUP;
+use rmq_lite_protocol::name::{DLQ_PREFIX, TOOLS_CONSUMER_GROUP};
 use rmq_lite_protocol::wire::body::connection::ConsumerConnection;
 use rmq_lite_protocol::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupWrapper};
 use rmq_lite_protocol::wire::body::route::{ClusterInfo, QueueData, TopicRouteData};
@@ -169,9 +169,13 @@ impl Cluster {
 
     /// Asks the first NameServer that answers.
     pub async fn ask_name_server(&self, code: i32, header: &impl Header) -> anyhow::Result<Command> {
+        self.call_name_server(Request::new(code, header)).await
+    }
+
+    async fn call_name_server(&self, request: Request) -> anyhow::Result<Command> {
         let mut last = coded!("name-server-not-named", "no NameServer address was specified");
         for address in self.name_servers.clone() {
-            match self.call(&address, Request::new(code, header)).await {
+            match self.call(&address, request.clone()).await {
                 Ok(answer) => return Ok(answer),
                 Err(cause) if is_denial(&cause) => return Err(cause),
                 Err(cause) => last = error_text(&cause),
@@ -310,13 +314,22 @@ impl Cluster {
 
     /// Returns a topic's route; `None` when the topic is unknown.
     pub async fn route(&self, topic: &str) -> anyhow::Result<Option<TopicRouteData>> {
+        self.route_as(topic, false).await
+    }
+
+    /// With `is_user` the request is marked as that of Apache's pull consumers, for which rmq-lite creates a missing topic.
+    async fn route_as(&self, topic: &str, is_user: bool) -> anyhow::Result<Option<TopicRouteData>> {
         let header = GetRouteInfoRequestHeader {
             topic: topic.into(),
             accept_standard_json_only: Some(true),
             zone_mode: None,
             zone_name: None,
         };
-        let answer = self.ask_name_server(request::GET_ROUTEINFO_BY_TOPIC, &header).await?;
+        let mut request = Request::new(request::GET_ROUTEINFO_BY_TOPIC, &header);
+        if is_user {
+            request.fields.push("ReqT", "0".into());
+        }
+        let answer = self.call_name_server(request).await?;
         if answer.code == response::TOPIC_NOT_EXIST {
             return Ok(None);
         }
@@ -325,7 +338,7 @@ impl Cluster {
 
     /// Returns of each broker as many queues as `count` says, given the id of its member that is asked.
     async fn queues_of(&self, topic: &str, count: fn(&QueueData, i64) -> i32) -> anyhow::Result<Vec<Queue>> {
-        let route = self.route(topic).await?.unwrap_or_default();
+        let route = self.route_as(topic, !topic.starts_with(DLQ_PREFIX)).await?.unwrap_or_default();
         let mut queues = Vec::new();
         for data in &route.queue_datas {
             let broker = route.broker_datas.iter().find(|broker| broker.broker_name == data.broker_name);

@@ -466,6 +466,11 @@ impl<S: Service> Connection<S> {
         if let Some(heard_ns) = asked.heard_ns {
             self.state.answered(asked.opaque, heard_ns, &answer, &self.peer);
         }
+        if answer.as_ref().is_err_and(|refusal| refusal.code == response::REQUEST_CODE_NOT_SUPPORTED)
+            && Purpose::of_request(asked.code).is_none()
+        {
+            self.state.unsupported(asked.code, &self.peer);
+        }
         match asked.ending {
             Ending::Answer => {}
             Ending::Silence => {

@@ -80,6 +80,10 @@ pub trait Service: Send + Sync + 'static {
         Treatment::default()
     }
 
+    /// Called with the code of a request that this role does not serve, unless it belongs to another port.
+    #[doc(hidden)]
+    fn unsupported(&self, _code: i32, _: &Peer) {}
+
     /// Called when a peer is refused because it wants what another port is for.
     fn mistaken(&self, _peer: &Peer, _wanted: Purpose) {}
 }

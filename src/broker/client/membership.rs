@@ -9,7 +9,9 @@ use std::sync::Arc;
 use super::consumers::{ConsumerGroup, HeartbeatEffect};
 use super::member::Member;
 use crate::broker::Broker;
+use crate::broker::filter::is_tag;
 use crate::broker::refusal::needed_name;
+use crate::broker::strict::Convenience;
 use crate::remoting::{Peer, Refusal};
 use crate::wire::body::heartbeat::{ConsumeType, ConsumerData, HeartbeatData};
 use crate::wire::code::{LanguageCode, request, response};
@@ -94,8 +96,13 @@ fn consumer_heartbeat(broker: &Arc<Broker>, member: &Member, data: ConsumerData)
         return;
     };
     broker.retry_topic(&group, config.retry_queue_nums);
+    let is_new = broker.consumers.with_group(&group, |known| known.members.contains_key(&member.peer.id()))
+        != Some(true);
     for subscription in &data.subscription_data_set {
-        broker.topics.confirm(&subscription.topic);
+        broker.topic_subscribed(&group, &subscription.topic, &member.peer, is_new);
+        if !is_tag(&subscription.expression_type) {
+            broker.allows_sql_filter(&group, &subscription.topic);
+        }
     }
     let now_ms = broker.clock.now_ms();
     if broker.consumer_filters.heartbeat(&group, &data.subscription_data_set, now_ms) {
@@ -193,7 +200,7 @@ impl Broker {
         if remaining.members == 0 && self.consumer_filters.group_gone(group, self.clock.now_ms()) {
             self.saving.soon();
         }
-        if !remaining.same_client {
+        if !remaining.same_client && self.offers(Convenience::EarlyLockRelease) {
             // Apache keeps a crashed consumer's locks for up to a minute, in which no other member can consume its
             // queues.
             self.locks.release_client(group, &client);

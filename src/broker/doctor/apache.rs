@@ -1,96 +1,154 @@
-//! What works here and would not on an Apache broker with its defaults.
+//! What works here and would not on Apache RocketMQ: the conveniences that clients relied on, route requests whose purpose
+//! was unclear, and the reverse case of request codes that only Apache serves.
 
-use std::collections::BTreeSet;
+use std::collections::HashMap;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{Look, Symptom, subject};
-use crate::broker::filter::is_tag;
-use crate::collect::CollectTree as _;
+use super::{CodedFinding, Kind, Look, OF_A_KIND_MAX, Severity, Symptom, subject};
+use crate::broker::Broker;
+use crate::broker::strict::Convenience;
+use crate::broker::strict::provision::Plan;
+use crate::broker::strict::table::{ROWS, Subject};
+use crate::broker::strict::uses::Use;
 use crate::escape::shell_word;
-use crate::remoting::Protocol;
-use crate::wire::message::{MessageRecord, property_name};
+use crate::namesrv::unsupported::UnsupportedRequest;
+use crate::wire::code::request;
 use rmq_lite_text::coded;
 
-/// The key that lets consumers filter by SQL92.
-const FILTER_KEY: &str = "enablePropertyFilter";
-/// Latest messages of a topic whose type is looked at.
-const RECORDS_MAX: usize = 32;
-
-/// Filters by SQL92, which are on here unless told otherwise.
-pub(super) fn sql_filter_needs_key(look: &Look<'_>) -> Vec<Symptom> {
-    if look.broker.keys().is_explicit(FILTER_KEY) {
-        return Vec::new();
-    }
-    look.in_groups(|name, group| {
-        let by_sql = group.subscriptions.iter().filter(|(_, it)| !is_tag(&it.data.expression_type));
-        let topic = by_sql.map(|(topic, _)| topic).min()?;
-        Some(Symptom {
-            subject: subject::group(name),
-            detail: coded!(
-                "sql-filter-needs-key",
-                "group \"{group}\" filters topic \"{topic}\" with SQL92, which an Apache broker rejects \
-                 by default",
-                group = name,
-                topic
-            ),
-            remedy: coded!(
-                "remedy-enable-sql-filter",
-                "set {key}=true in your production broker.conf; set it here too to dismiss this note",
-                key = FILTER_KEY
-            ),
-            evidence: json!({"group": name, "topic": topic, "key": FILTER_KEY}),
-        })
-    })
+/// Returns the kinds of findings about conveniences.
+pub(super) fn kinds() -> impl Iterator<Item = &'static str> {
+    ROWS.iter().filter_map(|row| Some(row.report.as_ref()?.id))
 }
 
-/// Topics to which gRPC clients send ordered, delayed or transactional messages, and whose type nobody has set.
-pub(super) fn topic_needs_type(look: &Look<'_>) -> Vec<Symptom> {
-    let mut all = Vec::new();
-    if look.broker.has_strict_topics() {
-        return all;
-    }
-    for config in look.own_topics().filter(|config| !config.attributes.contains_key("message.type")) {
-        let topic = &config.topic_name;
-        // The producer group of a gRPC client is its topic.
-        let members = look.broker.producers.members(topic).into_iter();
-        let senders: BTreeSet<_> = members
-            .filter(|it| it.peer.protocol() == Protocol::Grpc)
-            .map(|it| it.peer.address())
-            .collect_tree();
-        if senders.is_empty() {
-            continue;
+impl Broker {
+    /// Returns a note for each convenience that clients have relied on since the last reset: only those without which a
+    /// client fails on a default Apache, or only the others.
+    pub(crate) fn convenience_findings(&self, breaking: bool) -> Vec<CodedFinding> {
+        let uses = self.convenience_uses();
+        let plan = Plan::new(self, &uses);
+        let (mut findings, mut counts) = (Vec::new(), HashMap::<_, usize>::new());
+        for (used, report) in plan.reported() {
+            let count = counts.entry(report.id).or_default();
+            if report.breaks != breaking
+                || !used.is_recent
+                || *count == OF_A_KIND_MAX
+                || plan.is_settled(used)
+            {
+                continue;
+            }
+            *count += 1;
+            let (detail, remedy) = plan.sentences(used, report);
+            let subject = match report.subject {
+                Subject::Topic => subject::topic(&used.name),
+                Subject::Group => subject::group(&used.name),
+                Subject::Broker => coded!("subject-broker", "broker {name}", name = self.name()),
+            };
+            let mut evidence = evidence(used, report.subject);
+            evidence["commands"] = plan.commands(used, report).into();
+            let kind = Kind { id: report.id, severity: Severity::Note, is_in_memory: false, look: None };
+            findings.push(kind.finding(Symptom { subject, detail, remedy, evidence }));
         }
-        let kind = look.latest(&config, RECORDS_MAX).into_iter().find_map(|entry| {
-            let bytes = look.record(&entry)?;
-            let record = MessageRecord::decode(&bytes).ok().filter(|it| senders.contains(&it.born_host))?;
-            let types = [
-                (property_name::TRAN_MSG, "TRANSACTION"),
-                (property_name::TIMER_DELIVER_MS, "DELAY"),
-                (property_name::SHARDING_KEY, "FIFO"),
-            ];
-            types.into_iter().find(|(name, _)| record.property(name).is_some()).map(|(_, kind)| kind)
+        findings
+    }
+
+    /// Returns the script of `rmq-lite doctor --provision`, for the uses whose evidence `is_visible` accepts.
+    pub(crate) fn provision_script(&self, is_visible: &dyn Fn(&Value) -> bool) -> String {
+        let mut uses = self.convenience_uses();
+        uses.retain(|used| {
+            let report = used.convenience.row().report.as_ref();
+            report.is_some_and(|report| is_visible(&evidence(used, report.subject)))
         });
-        let Some(kind) = kind else { continue };
-        all.push(Symptom {
-            subject: subject::topic(topic),
+        Plan::new(self, &uses).script()
+    }
+}
+
+impl CodedFinding {
+    /// Says whether this finding is about a convenience.
+    #[cfg(feature = "cli")]
+    pub(crate) fn is_convenience(&self) -> bool {
+        kinds().any(|id| id == self.finding.id)
+    }
+}
+
+fn evidence(Use { convenience, name, value, .. }: &Use, subject: Subject) -> Value {
+    match (convenience, subject) {
+        (Convenience::SqlFilter, _) => {
+            json!({"group": name, "topic": value, "key": convenience.row().keys[0].0})
+        }
+        (Convenience::AnyMessageType, _) => json!({"topic": name, "type": value}),
+        (Convenience::LiteGroupBinding, _) => json!({"group": name, "topic": value}),
+        (_, Subject::Topic) => json!({"topic": name}),
+        (_, Subject::Group) => json!({"group": name}),
+        (_, Subject::Broker) => json!({}),
+    }
+}
+
+/// Route requests that were answered with a new topic, although they may have checked whether it exists.
+pub(super) fn topic_check_ambiguous(look: &Look<'_>) -> Vec<Symptom> {
+    let symptom = |topic: String| Symptom {
+        subject: subject::topic(&topic),
+        detail: coded!(
+            "topic-check-ambiguous",
+            "a client asked for the missing topic \"{topic}\" and was told that it exists, because the \
+             server could not tell a consumer from code that creates the topic unless it exists",
+            topic
+        ),
+        remedy: coded!(
+            "remedy-create-topic-always",
+            "if your code creates the topic, do so without checking first, or start the server with \
+             `--strict-topics`"
+        ),
+        evidence: json!({"topic": topic}),
+    };
+    look.broker.ambiguous_lookups().into_iter().map(symptom).collect()
+}
+
+/// Consumers that were taken for code that checks whether a topic exists.
+pub(super) fn consumer_found_topic_late(look: &Look<'_>) -> Vec<Symptom> {
+    let symptom = |(topic, group): (String, String)| Symptom {
+        subject: subject::group_and_topic(&group, &topic),
+        detail: coded!(
+            "consumer-found-topic-late",
+            "a consumer of group \"{group}\" was told that topic \"{topic}\" does not exist, because its \
+             request looked like a check by an admin client; it finds the topic up to 30 s late",
+            group,
+            topic
+        ),
+        remedy: coded!(
+            "remedy-create-topic-first",
+            "give the consumer its own instanceName, or create the topic first: `mqadmin updateTopic -c \
+             {cluster} -t {topic}`",
+            cluster = shell_word(&look.broker.cluster()),
+            topic = shell_word(&topic)
+        ),
+        evidence: json!({"group": group, "topic": topic}),
+    };
+    look.broker.late_consumers().into_iter().map(symptom).collect()
+}
+
+/// Request codes that the broker or the NameServer beside it does not serve.
+pub(super) fn request_unsupported(look: &Look<'_>) -> Vec<Symptom> {
+    let symptom = |UnsupportedRequest { server, code, count, client }: UnsupportedRequest| {
+        let name = request::name(code).unwrap_or("unknown");
+        Symptom {
+            subject: coded!("subject-request-code", "{server} request {code}", server, code),
             detail: coded!(
-                "topic-needs-type",
-                "a gRPC client sends {kind} messages to topic \"{topic}\"; Apache RocketMQ rejects them \
-                 unless the topic has that type",
-                kind,
-                topic
+                "request-unsupported",
+                "the {server} does not support request code {code} ({name}); requests so far: {count}, the \
+                 latest from {client}",
+                server,
+                code,
+                name,
+                count,
+                client
             ),
             remedy: coded!(
-                "remedy-set-topic-type",
-                "set the topic's type, here and in production: `mqadmin updateTopic -c {cluster} -t \
-                 {topic} -a +message.type={kind}`",
-                cluster = shell_word(&look.broker.cluster()),
-                topic = shell_word(topic),
-                kind
+                "remedy-avoid-request",
+                "turn off the client feature that sends it, or test that feature against Apache RocketMQ"
             ),
-            evidence: json!({"topic": topic, "type": kind}),
-        });
-    }
-    all
+            evidence: json!({"server": server, "code": code, "name": name, "count": count, "client": client}),
+        }
+    };
+    look.broker.unsupported.recent().into_iter().map(symptom).collect()
 }

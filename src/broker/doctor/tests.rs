@@ -10,16 +10,14 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
 use super::*;
-use crate::broker::client;
 use crate::broker::name::TRANS_CHECK_MAX_TIME_TOPIC;
 use crate::broker::tests::kit::{Kit, RawClient};
 use crate::broker::topic::perm;
 use crate::namesrv::Neighbour as _;
 use crate::remoting::Peer;
 use crate::store::NewMessage;
-use crate::wire::body::heartbeat::{HeartbeatData, ProducerData};
 use crate::wire::body::message_queue::MessageQueue;
-use crate::wire::code::{LanguageCode, VERSION, request};
+use crate::wire::code::request;
 
 /// Returns the sentences of this kind.
 fn told(findings: Vec<Finding>, id: &str) -> Vec<String> {
@@ -100,7 +98,8 @@ fn the_page_has_every_kind() {
         Severity::Warning => "Warnings",
         Severity::Note => "Notes",
     };
-    let kinds: Vec<_> = KINDS.iter().map(|kind| (heading(kind.severity), kind.id)).collect();
+    let kinds = KINDS.iter().map(|kind| (heading(kind.severity), kind.id));
+    let kinds: Vec<_> = kinds.chain(apache::kinds().map(|id| ("Conveniences", id))).collect();
     assert_eq!(sections, kinds);
 }
 
@@ -264,15 +263,9 @@ async fn what_apache_refuses() {
     client.subscribe("c", "T", ("SQL92", "a = 1"), "CLUSTERING").await;
     assert_eq!(kit.told("sql-filter-needs-key").len(), 1);
 
-    let address = "127.0.0.1:77".parse().unwrap();
-    let (peer, _outbox) = Peer::grpc(address, "127.0.0.1:8081".parse().unwrap(), &kit.clock);
-    let producers = vec![ProducerData { group_name: "T".to_owned() }];
-    let data =
-        HeartbeatData { client_id: "p".to_owned(), producer_data_set: producers, ..HeartbeatData::default() };
-    client::register(&kit.broker, &peer, LanguageCode::Java, VERSION, data).unwrap();
     kit.put_strange("T", "__SHARDINGKEY\u{1}a\u{2}", |_| ());
     assert!(kit.told("topic-needs-type").is_empty(), "a remoting client sent it");
-    kit.put_strange("T", "__SHARDINGKEY\u{1}a\u{2}", |message| message.born_host = address);
+    kit.broker.allows(crate::broker::strict::Convenience::AnyMessageType, "T", "FIFO");
     assert!(kit.told("topic-needs-type")[0].contains("FIFO messages to topic \"T\""));
 }
 

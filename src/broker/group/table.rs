@@ -51,7 +51,11 @@ pub struct SubscriptionGroupTable {
     changes: AtomicU64,
     saving: Mutex<u64>,
     listener: OnceLock<Box<dyn Fn() + Send + Sync>>,
+    admission: OnceLock<Admission>,
 }
+
+/// Checks a group's name; the flag says that a client creates the group, not an administrator.
+type Admission = Box<dyn Fn(&str, bool) -> Result<(), CodedText> + Send + Sync>;
 
 #[derive(Default)]
 struct State {
@@ -82,6 +86,7 @@ impl SubscriptionGroupTable {
             changes,
             saving: Mutex::new(0),
             listener: OnceLock::new(),
+            admission: OnceLock::new(),
         };
         for group in name::PREDEFINED_GROUPS {
             table.groups.pin().insert(group.into(), Arc::new(SubscriptionGroupConfig::new(group)));
@@ -99,6 +104,18 @@ impl SubscriptionGroupTable {
     /// Only the first listener counts.
     pub fn on_change(&self, listener: impl Fn() + Send + Sync + 'static) {
         let _ = self.listener.set(Box::new(listener));
+    }
+
+    /// Sets a further check of the groups that are created or changed. Only the first one counts.
+    pub(crate) fn admit_with(
+        &self,
+        admission: impl Fn(&str, bool) -> Result<(), CodedText> + Send + Sync + 'static,
+    ) {
+        let _ = self.admission.set(Box::new(admission));
+    }
+
+    fn admit(&self, group: &str, is_first_use: bool) -> Result<(), CodedText> {
+        self.admission.get().map_or(Ok(()), |admission| admission(group, is_first_use))
     }
 
     /// Puts groups into the table, except those whose names are illegal.
@@ -172,8 +189,8 @@ impl SubscriptionGroupTable {
         if !(allowed || name::is_system_group(group)) {
             return None;
         }
-        if let Err(problem) = name::validate_group(group) {
-            self.complain(group, &problem);
+        if let Err(problem) = name::check_group(group).and_then(|()| self.admit(group, true)) {
+            self.complain(group, problem.as_str());
             return None;
         }
         let mut state = self.state.lock();
@@ -256,6 +273,7 @@ impl SubscriptionGroupTable {
     pub(crate) fn apply(&self, mut wanted: Vec<SubscriptionGroupConfig>) -> Result<(), CodedText> {
         for wanted in &wanted {
             check(wanted)?;
+            self.admit(&wanted.group_name, false)?;
         }
         let mut state = self.state.lock();
         let groups = self.groups.pin();

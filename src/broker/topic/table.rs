@@ -122,6 +122,7 @@ impl Topic {
 }
 
 type Listener = Box<dyn Fn(&Change) + Send + Sync>;
+type FirstUseListener = Box<dyn Fn(&TopicConfig) + Send + Sync>;
 
 /// The topics of one broker.
 ///
@@ -140,6 +141,7 @@ pub struct TopicTable {
     /// The topics as text, as the file has them; locked while the file is written.
     printed: Mutex<BTreeMap<String, Printed>>,
     listener: OnceLock<Listener>,
+    first_use_listener: OnceLock<FirstUseListener>,
 }
 
 #[derive(Default)]
@@ -209,12 +211,24 @@ impl TopicTable {
             saved: watch::Sender::new(0),
             printed: Mutex::default(),
             listener: OnceLock::new(),
+            first_use_listener: OnceLock::new(),
         })
     }
 
     /// Sets the listener that the thread of each change calls; it must not wait. Only the first listener counts.
     pub fn on_change(&self, listener: impl Fn(&Change) + Send + Sync + 'static) {
         let _ = self.listener.set(Box::new(listener));
+    }
+
+    /// Sets the listener for topics that a client's use creates; it must not wait. Only the first listener counts.
+    pub(crate) fn on_first_use(&self, listener: impl Fn(&TopicConfig) + Send + Sync + 'static) {
+        let _ = self.first_use_listener.set(Box::new(listener));
+    }
+
+    fn tell_first_use(&self, config: &TopicConfig) {
+        if let Some(listener) = self.first_use_listener.get() {
+            listener(config);
+        }
     }
 
     /// Allows or forbids that sending creates topics, from now on.
@@ -343,7 +357,12 @@ impl TopicTable {
         client_queue_nums: i32,
     ) -> Option<Arc<TopicConfig>> {
         let config = self.inherited(default_topic, topic, client_queue_nums)?;
-        self.create_if_absent(config, true)
+        let is_new = self.get(topic).is_none();
+        self.create_if_absent(config, true).inspect(|config| {
+            if is_new {
+                self.tell_first_use(config);
+            }
+        })
     }
 
     /// Creates a topic for the broker's own use (`createTopicInSendMessageBackMethod`), or changes its `order`.
@@ -563,16 +582,19 @@ impl TopicTable {
     /// Creates a provisional topic for a client that asks for it, with as many queues as a send would give it.
     ///
     /// Returns the existing topic if there is one. Refuses names that a send would not create, illegal names, system
-    /// topics, dead letter topics, and names deleted in the last minutes.
+    /// topics, and names deleted in the last minutes. A dead-letter queue is created as its first dead letter would create it.
     pub fn provisional(&self, topic: &str, queue_nums: i32) -> Option<Arc<TopicConfig>> {
         if let Some(known) = self.get(topic) {
             return Some(known);
         }
-        let illegal = name::validate_topic(topic).is_err();
-        if illegal || self.is_system(topic) || topic.starts_with(name::DLQ_PREFIX) {
-            return None;
-        }
-        let config = self.inherited(name::AUTO_CREATE_TOPIC, topic, queue_nums)?;
+        let config = match topic.strip_prefix(name::DLQ_PREFIX) {
+            Some(group) => {
+                name::validate_group(group).and_then(|()| name::validate_kept_topic(topic)).ok()?;
+                TopicConfig::new(topic, 1, perm::READ | perm::WRITE)
+            }
+            None if name::validate_topic(topic).is_err() || self.is_system(topic) => return None,
+            None => self.inherited(name::AUTO_CREATE_TOPIC, topic, queue_nums)?,
+        };
         let now_ms = self.clock.now_ms();
         let mut state = self.state.lock();
         if let Some(known) = self.get(topic) {
@@ -617,6 +639,7 @@ impl TopicTable {
         self.count_change(&mut state);
         drop(state);
         tracing::info!(topic, queues = config.write_queue_nums, "topic created");
+        self.tell_first_use(&config);
         self.tell(&Change::Put(config));
     }
 

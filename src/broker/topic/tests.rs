@@ -252,7 +252,7 @@ async fn names_that_asking_does_not_create() {
     let table = TopicTable::load(options(folder.path()), clock.clone()).unwrap();
     table.create_in_send("TBW102", "Gone", 4).unwrap();
     table.delete("Gone");
-    for topic in ["Gone", "rmq_sys_x", "TRANS_CHECK_MAX_TIME_TOPIC", "%DLQ%g", "../x", "", " "] {
+    for topic in ["Gone", "rmq_sys_x", "TRANS_CHECK_MAX_TIME_TOPIC", "%DLQ%", "../x", "", " "] {
         assert_eq!(table.provisional(topic, 4), None, "{topic}");
     }
     clock.travel(Duration::from_secs(301));

@@ -176,6 +176,9 @@ fn look_at(broker: &Broker, state: &mut State, queue_offset: i64, now_ms: i64) -
     if let Some(peer) = taken {
         state.table.asked(queue_offset, Question { peer, at_ms: broker.clock.liveness_ms() });
         broker.due.checked();
+        if keys.timings() == Timings::Fast && !keys.is_explicit("transactionCheckInterval") {
+            broker.allows(crate::broker::strict::Convenience::EarlyTransactionCheck, "", "");
+        }
         if half.unsent {
             let due_ms = due_ms(&keys, state.started_ms, half.check_times, now_ms, None);
             state.table.put_off(queue_offset, due_ms, false);

@@ -34,6 +34,9 @@ pub(super) fn resource() -> Resource {
 pub(crate) struct Findings {
     /// Sorted by severity, errors first.
     pub(crate) findings: Vec<CodedFinding>,
+    /// With `provision=true`: a shell script that sets up Apache RocketMQ for the conveniences that clients relied on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) provision: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -42,6 +45,12 @@ pub(crate) struct Findings {
 struct DoctorQuery {
     /// How long a consumer may take for one message before it counts as stuck, such as `5s`. Default: `1m`.
     patience: Option<String>,
+    /// Also lists the conveniences that Apache RocketMQ 5.5 has by default, such as auto-created groups.
+    #[serde(default)]
+    all: bool,
+    /// Adds the script of `rmq-lite doctor --provision`.
+    #[serde(default)]
+    provision: bool,
 }
 
 async fn doctor(
@@ -61,10 +70,17 @@ async fn doctor(
         let _turn = turn;
         let mut findings = brokers::findings(&health::local_brokers(&state));
         findings.extend(broker.iter().flat_map(|broker| broker.coded_findings(patience)));
+        findings.extend(
+            broker.iter().filter(|_| query.all).flat_map(|broker| broker.convenience_findings(false)),
+        );
+        let provision = (broker.as_ref().filter(|_| query.provision))
+            .map(|broker| broker.provision_script(&|evidence| caller.sees_finding(evidence)));
         findings.retain(|coded| caller.sees_finding(&coded.finding.evidence));
         let with =
             |severity| findings.iter().filter(move |coded| coded.finding.severity == severity).cloned();
-        [Severity::Error, Severity::Warning, Severity::Note].into_iter().flat_map(with).collect()
+        let findings =
+            [Severity::Error, Severity::Warning, Severity::Note].into_iter().flat_map(with).collect();
+        Findings { findings, provision }
     });
-    Ok(Json(Findings { findings: findings.await? }))
+    Ok(Json(findings.await?))
 }
