@@ -18,6 +18,7 @@ use self::schema::Schema;
 use self::status::{Failure, done, status};
 use self::v2::messaging_service_server::MessagingService;
 use crate::broker::Broker;
+use crate::broker::strict::Convenience;
 use crate::clock::Clock;
 use crate::config::endpoint_limits::EndpointLimits;
 use crate::lifecycle::Lifecycle;
@@ -34,6 +35,7 @@ mod handle;
 mod health;
 mod in_flight;
 mod intercept;
+mod lite;
 mod message;
 pub(crate) mod opening;
 mod port;
@@ -83,6 +85,7 @@ pub struct Proxy {
     limits: EndpointLimits,
     clients: Clients,
     renewals: renewal::Renewals,
+    lite_adds: lite::AddRate,
     /// Notified when a topic gets its first message group.
     order_began: Notify,
     schema: Schema,
@@ -110,6 +113,7 @@ impl Proxy {
             limits,
             clients: Clients::default(),
             renewals: renewal::Renewals::default(),
+            lite_adds: lite::AddRate::default(),
             order_began: Notify::new(),
             schema: Schema::of_service(),
             inflater: Inflater::default(),
@@ -324,8 +328,16 @@ impl MessagingService for Arc<Proxy> {
 
     async fn sync_lite_subscription(
         &self,
-        _: Request<v2::SyncLiteSubscriptionRequest>,
+        request: Request<v2::SyncLiteSubscriptionRequest>,
     ) -> Result<Response<v2::SyncLiteSubscriptionResponse>, Status> {
-        Err(status::unimplemented("SyncLiteSubscription"))
+        if self.broker().is_ok_and(|broker| !broker.offers(Convenience::LiteTopics)) {
+            return Err(status::unimplemented("SyncLiteSubscription"));
+        }
+        let outcome = self
+            .committed(async { lite::sync_subscription(self, &Caller::of(&request)?, request.get_ref()) })
+            .await;
+        Ok(Response::new(v2::SyncLiteSubscriptionResponse {
+            status: outcome.map_or_else(status, |()| done()),
+        }))
     }
 }

@@ -58,6 +58,9 @@ pub(super) const METHODS: [(&str, Needs); 17] = [
             broker.with_acl_context(|context| of_message(offset.0, &group, Actions::SUB, context, visit))
         }))
     }),
+    ("SyncLiteSubscription", |_, bytes, visit| {
+        decode(bytes).map(|it: v2::SyncLiteSubscriptionRequest| consuming(it.group, it.topic, visit))
+    }),
     ("Heartbeat", |_, bytes, visit| {
         let request = decode::<v2::HeartbeatRequest>(bytes)?;
         let is_producer = request.client_type() == ClientType::Producer;
@@ -73,7 +76,6 @@ pub(super) const METHODS: [(&str, Needs); 17] = [
     ("UpdateOffset", NOTHING),
     ("GetOffset", NOTHING),
     ("QueryOffset", NOTHING),
-    ("SyncLiteSubscription", NOTHING),
 ];
 
 const NOTHING: Needs = |_, _, _| Some(Ok(()));

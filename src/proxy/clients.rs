@@ -22,6 +22,7 @@ use super::in_flight::InFlight;
 use super::status::{Failure, done};
 use super::v2::{self, ClientType, Code, telemetry_command as command};
 use super::{Proxy, checks, message};
+use crate::broker::group::attributes::lite_bind_topic;
 use crate::broker::strict::Convenience;
 use crate::broker::{Broker, client as members};
 use crate::config::endpoint_limits::EndpointLimits;
@@ -304,6 +305,20 @@ pub(super) fn group_of(settings: &v2::Settings) -> Option<&str> {
     Some(&subscription.group.as_ref()?.name)
 }
 
+/// Says whether settings are those of a lite consumer.
+pub(super) fn is_lite_type(settings: &v2::Settings) -> bool {
+    matches!(settings.client_type(), ClientType::LitePushConsumer | ClientType::LiteSimpleConsumer)
+}
+
+/// Says whether a client consumes lite topics in a group. After a restart its calls can arrive before its settings; then the
+/// group decides, so that the client never gets the whole parent topic.
+pub(super) fn is_lite_consumer(broker: &Broker, client: Option<&Client>, group: &str) -> bool {
+    match client.and_then(Client::settings).filter(|settings| group_of(settings) == Some(group)) {
+        Some(settings) => is_lite_type(&settings),
+        None => lite_bind_topic(&broker.group_config_or_default(group)).is_some(),
+    }
+}
+
 fn is_simple_consumer(settings: &v2::Settings) -> bool {
     matches!(settings.client_type(), ClientType::SimpleConsumer | ClientType::LiteSimpleConsumer)
 }
@@ -408,6 +423,14 @@ fn ask(client: &Client, Outgoing { request, opaque, .. }: &Outgoing) {
                 command::Command::PrintThreadStackTraceCommand(v2::PrintThreadStackTraceCommand { nonce });
             if !(with_stack && client.command(print)) {
                 answer_running_info(client, *opaque, String::new());
+            }
+        }
+        request::NOTIFY_UNSUBSCRIBE_LITE => {
+            let json = format!("{{{}}}", request.fields.as_json());
+            let fields: Option<serde_json::Value> = serde_json::from_str(&json).ok();
+            if let Some(lite_topic) = fields.as_ref().and_then(|fields| fields["liteTopic"].as_str()) {
+                let unsubscribe = v2::NotifyUnsubscribeLiteCommand { lite_topic: lite_topic.to_owned() };
+                client.command(command::Command::NotifyUnsubscribeLiteCommand(unsubscribe));
             }
         }
         // Changes of a group and resets need no word: the next receive sees them.

@@ -28,6 +28,25 @@ pub struct Handle {
     pub(super) physical_offset: Option<PhysicalOffset>,
 }
 
+/// Where a group has received a message from, which its handle does not say.
+#[derive(Clone, Copy)]
+pub(super) struct Origin<'a> {
+    pub(super) group: &'a str,
+    pub(super) topic: &'a str,
+    /// `None` unless a lite consumer has received it.
+    pub(super) lite_topic: Option<&'a str>,
+}
+
+/// Whether the next delivery of a message counts as another attempt.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Redelivery {
+    NextAttempt,
+    /// `suspend` in ChangeInvisibleDuration.
+    SameAttempt,
+    /// The client never got the message.
+    Unread,
+}
+
 impl Handle {
     /// Returns the handle of a message that was just popped.
     pub(super) fn of(popped: &PoppedMessage) -> Self {
@@ -84,8 +103,13 @@ impl Handle {
     }
 
     /// Acknowledges the message.
-    pub(super) fn ack(&self, broker: &Broker, peer: &Peer, group: &str, topic: &str) -> Result<(), Failure> {
-        broker.ack_popped(group, topic, &self.pop, peer.address()).map_err(invalid)
+    pub(super) fn ack(&self, broker: &Broker, peer: &Peer, origin: Origin<'_>) -> Result<(), Failure> {
+        let (Origin { group, topic, lite_topic }, client) = (origin, peer.address());
+        match lite_topic {
+            Some(lite_topic) => broker.ack_lite(group, topic, lite_topic, &self.pop, client),
+            None => broker.ack_popped(group, topic, &self.pop, client),
+        }
+        .map_err(invalid)
     }
 
     /// Makes the message visible after `invisible_ms`, and returns its new handle.
@@ -93,11 +117,19 @@ impl Handle {
         &self,
         broker: &Broker,
         peer: &Peer,
-        group: &str,
-        topic: &str,
+        Origin { group, topic, lite_topic }: Origin<'_>,
         invisible_ms: i64,
+        redelivery: Redelivery,
     ) -> Result<Self, Failure> {
-        let changed = broker.set_invisible_time(group, topic, &self.pop, invisible_ms, peer.address());
+        let (suspend, pop, client) = (redelivery != Redelivery::NextAttempt, &self.pop, peer.address());
+        let changed = match lite_topic {
+            Some(name) => broker.set_lite_invisible_time(group, topic, name, pop, invisible_ms, suspend),
+            None if redelivery == Redelivery::Unread => {
+                broker.release_popped(group, topic, pop, invisible_ms, client)
+            }
+            None if suspend => broker.suspend_popped(group, topic, pop, invisible_ms, client),
+            None => broker.set_invisible_time(group, topic, pop, invisible_ms, client),
+        };
         let Some(receipt) = changed.map_err(invalid)? else {
             let text = "the receipt handle is no longer valid for this message";
             return Err(Failure::new(Code::InvalidReceiptHandle, text));
@@ -110,23 +142,23 @@ impl Handle {
         &self,
         broker: &Arc<Broker>,
         peer: &Arc<Peer>,
-        group: &str,
-        topic: &str,
+        origin: Origin<'_>,
     ) -> Result<(), Failure> {
         let Some(offset) = self.physical_offset else {
             return Err(Failure::new(Code::InvalidReceiptHandle, "commit log offset is empty"));
         };
-        broker.copy_to_dlq(group, topic, offset, peer).await?;
-        self.ack(broker, peer, group, topic)
+        broker.copy_to_dlq(origin.group, origin.topic, offset, peer).await?;
+        self.ack(broker, peer, origin)
     }
 }
 
 /// Translates a refusal. If the message is not where the handle says, a retry cannot help.
 fn invalid(refusal: Refusal) -> Failure {
     match refusal.code {
-        response::MESSAGE_ILLEGAL | response::NO_MESSAGE | response::TOPIC_NOT_EXIST => {
-            Failure::new(Code::InvalidReceiptHandle, refusal.remark)
-        }
+        response::MESSAGE_ILLEGAL
+        | response::NO_MESSAGE
+        | response::INVALID_PARAMETER
+        | response::TOPIC_NOT_EXIST => Failure::new(Code::InvalidReceiptHandle, refusal.remark),
         _ => refusal.into(),
     }
 }

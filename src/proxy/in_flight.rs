@@ -9,8 +9,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
-use super::handle::Handle;
+use super::handle::{Handle, Origin, Redelivery};
 use super::status::Failure;
 use super::v2::Code;
 use crate::broker::Broker;
@@ -33,7 +34,11 @@ const RENEWALS_AT_ONCE: usize = 256;
 /// The messages that are kept invisible for one client, by group and commit log offset. Locked while one is
 /// acknowledged or prolonged, so that its handle stays the newest one.
 #[derive(Default)]
-pub(super) struct InFlight(Mutex<InFlightTable>);
+pub(super) struct InFlight {
+    table: Mutex<InFlightTable>,
+    /// Notified when the client has finished a message of a lite topic.
+    lite_finished: Notify,
+}
 
 /// A consumer group and a commit log offset.
 type MessageKey = (Arc<str>, PhysicalOffset);
@@ -89,6 +94,7 @@ impl InFlightTable {
 
 struct Message {
     topic: Box<str>,
+    lite_topic: Option<Box<str>>,
     /// The attempt id of the receive that delivered it.
     attempt: Option<Arc<str>>,
     /// The newest handle.
@@ -102,18 +108,37 @@ struct Message {
 
 impl InFlight {
     /// Adds a message that was just popped; returns when it must be renewed.
-    pub(super) fn add(&self, group: &str, topic: &str, attempt: Option<&str>, handle: Handle) -> Option<i64> {
-        let key = (group.into(), handle.physical_offset?);
+    pub(super) fn add(&self, origin: Origin<'_>, attempt: Option<&str>, handle: Handle) -> Option<i64> {
+        let key = (origin.group.into(), handle.physical_offset?);
         let since_ms = handle.pop.receipt.pop_time_ms;
         let due_ms = since_ms + RENEWED_MS - AHEAD_MS;
-        let (topic, attempt) = (topic.into(), attempt.map(Into::into));
-        self.0.lock().insert(key, Message { topic, attempt, handle, since_ms, times: 0, due_ms });
+        let (topic, lite_topic) = (origin.topic.into(), origin.lite_topic.map(Into::into));
+        let attempt = attempt.map(Into::into);
+        self.table
+            .lock()
+            .insert(key, Message { topic, lite_topic, attempt, handle, since_ms, times: 0, due_ms });
         Some(due_ms)
+    }
+
+    /// Returns the number of messages.
+    pub(super) fn count(&self) -> usize {
+        self.table.lock().messages.len()
+    }
+
+    /// Waits until a lite consumer has at most `max` messages.
+    pub(super) async fn until_at_most(&self, max: usize) {
+        loop {
+            let finished = self.lite_finished.notified();
+            if self.count() <= max {
+                return;
+            }
+            finished.await;
+        }
     }
 
     /// Forgets all messages; the broker redelivers them when their invisible time ends.
     pub(super) fn clear(&self) {
-        *self.0.lock() = InFlightTable::default();
+        *self.table.lock() = InFlightTable::default();
     }
 
     /// Calls `act` with the message's newest handle, and stops renewing the message if that succeeds. A handle of an
@@ -124,7 +149,7 @@ impl InFlight {
         handle: &Handle,
         act: impl FnOnce(&Handle) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let mut table = self.0.lock();
+        let mut table = self.table.lock();
         let key = (group.into(), handle.physical_offset.unwrap_or(PhysicalOffset(-1)));
         let Some(message) =
             table.messages.get(&key).filter(|message| handle.pop.receipt.pop_time_ms >= message.since_ms)
@@ -133,8 +158,10 @@ impl InFlight {
             return act(handle);
         };
         let done = act(&message.handle);
-        if matches!(&done, Ok(_) | Err(Failure { code: Code::InvalidReceiptHandle, .. })) {
-            table.remove(&key);
+        if matches!(&done, Ok(_) | Err(Failure { code: Code::InvalidReceiptHandle, .. }))
+            && table.remove(&key).is_some_and(|message| message.lite_topic.is_some())
+        {
+            self.lite_finished.notify_waiters();
         }
         done
     }
@@ -142,9 +169,10 @@ impl InFlight {
     /// Makes all messages visible, because the client is gone. With `attempt`, only those of that receive: its response
     /// was lost, and the client is repeating it.
     pub(super) fn give_back(&self, broker: &Broker, peer: &Peer, attempt: Option<&str>) {
-        let messages = self.0.lock().take(attempt);
-        for ((group, _), Message { topic, handle, .. }) in messages {
-            if let Err(failure) = handle.set_invisible_time(broker, peer, &group, &topic, 0) {
+        let messages = self.table.lock().take(attempt);
+        for ((group, _), message) in messages {
+            if let Err(failure) = message.set_invisible_time(broker, peer, &group, 0) {
+                let topic = message.topic;
                 tracing::debug!(topic, %group, problem = failure.message, "cannot release a message now; it will be redelivered when its invisible time ends");
             }
         }
@@ -155,12 +183,12 @@ impl InFlight {
         while self.renew_batch(broker, peer) {
             tokio::task::yield_now().await;
         }
-        self.0.lock().by_due.first().map(|(due_ms, _)| *due_ms)
+        self.table.lock().by_due.first().map(|(due_ms, _)| *due_ms)
     }
 
     /// Says whether more may be due.
     fn renew_batch(&self, broker: &Broker, peer: &Peer) -> bool {
-        let (mut table, now_ms) = (self.0.lock(), broker.clock().now_ms());
+        let (mut table, now_ms) = (self.table.lock(), broker.clock().now_ms());
         for _ in 0..RENEWALS_AT_ONCE {
             let Some((key, mut message)) = table.take_due(now_ms + TOGETHER_MS) else { return false };
             if message.prolong(broker, peer, &key.0, now_ms) {
@@ -172,6 +200,17 @@ impl InFlight {
 }
 
 impl Message {
+    fn set_invisible_time(
+        &self,
+        broker: &Broker,
+        peer: &Peer,
+        group: &str,
+        ms: i64,
+    ) -> Result<Handle, Failure> {
+        let origin = Origin { group, topic: &self.topic, lite_topic: self.lite_topic.as_deref() };
+        self.handle.set_invisible_time(broker, peer, origin, ms, Redelivery::NextAttempt)
+    }
+
     /// Prolongs the time of the message; says whether it is still in flight.
     fn prolong(&mut self, broker: &Broker, peer: &Peer, group: &str, now_ms: i64) -> bool {
         let left_ms = self.since_ms + IN_FLIGHT_MS_MAX - now_ms;
@@ -179,7 +218,7 @@ impl Message {
         if more_ms <= AHEAD_MS || peer.is_closed() {
             return false;
         }
-        match self.handle.set_invisible_time(broker, peer, group, &self.topic, more_ms) {
+        match self.set_invisible_time(broker, peer, group, more_ms) {
             Ok(handle) => {
                 (self.handle, self.times, self.due_ms) =
                     (handle, self.times + 1, now_ms + more_ms - AHEAD_MS);
@@ -209,7 +248,15 @@ mod tests {
         let mut table = InFlightTable::default();
         for (offset, attempt, due_ms) in [(1, "a", 30), (2, "a", 20), (3, "b", 10), (2, "c", 40)] {
             let attempt = Some(attempt.into());
-            let message = Message { topic: "T".into(), attempt, handle, since_ms: 0, times: 0, due_ms };
+            let message = Message {
+                topic: "T".into(),
+                lite_topic: None,
+                attempt,
+                handle,
+                since_ms: 0,
+                times: 0,
+                due_ms,
+            };
             table.insert(("g".into(), PhysicalOffset(offset)), message);
         }
         let offsets =

@@ -1,4 +1,4 @@
-//! ReceiveMessage: a pop of any queue of a topic, answered as soon as there is a message. Mirrors
+//! ReceiveMessage: a pop of any queue of a topic, or of a client's lite topics, answered as soon as there is a message. Mirrors
 //! `ReceiveMessageActivity`, `ReceiveMessageResponseStreamWriter` and `PopMessageResultFilterImpl`.
 
 use std::sync::Arc;
@@ -11,14 +11,17 @@ use tonic::Status;
 
 use super::caller::Caller;
 use super::clients::{self, Client};
-use super::handle::Handle;
+use super::handle::{Handle, Origin, Redelivery};
 use super::in_flight::RENEWED_MS;
 use super::status::{Failure, done, status};
 use super::v2::{self, Code, receive_message_response::Content};
-use super::{Proxy, checks, message, route, telemetry, time};
+use super::{Proxy, checks, lite, message, route, telemetry, time};
+use crate::broker::lite::LiteReceive;
+use crate::broker::pop::PoppedMessage;
 use crate::broker::strict::Convenience;
 use crate::broker::{Broker, pop};
 use crate::config::endpoint_limits::{EndpointLimits, Limit};
+use crate::remoting::Refusal;
 use crate::wire::code::request::POP_MESSAGE;
 use crate::wire::header::pop::PopMessageRequestHeader;
 
@@ -87,6 +90,8 @@ struct Delivery {
     invisible_ms: i64,
     /// The delivery attempt of an ordered message.
     attempt: Option<i32>,
+    /// The offset in the lite topic, for a lite consumer.
+    lite_offset: Option<i64>,
     /// Whether the broker behaves like RocketMQ 5.3.
     is_5_3: bool,
 }
@@ -99,6 +104,9 @@ impl Delivery {
         }
         let system = message.system_properties.get_or_insert_default();
         system.delivery_attempt = self.attempt.or(system.delivery_attempt);
+        if self.lite_offset.is_some() {
+            (system.queue_id, system.queue_offset) = (0, self.lite_offset);
+        }
         system.invisible_duration = Some(prost_types::Duration {
             seconds: self.invisible_ms / 1_000,
             nanos: (self.invisible_ms % 1_000 * 1_000_000) as i32,
@@ -108,27 +116,30 @@ impl Delivery {
     }
 }
 
-/// Messages on their way to a client. If the client goes away before it has taken the answer they are offered again at once.
+/// Messages on their way to a client. If the client goes away before it has taken the answer they are offered again at once,
+/// as the same attempt.
 struct Unread {
     proxy: Arc<Proxy>,
     client: Arc<Client>,
     group: String,
-    topic: String,
-    handles: Vec<Handle>,
+    topic: Arc<str>,
+    /// Each with its lite topic, for a lite consumer.
+    handles: Vec<(Handle, Option<Arc<str>>)>,
 }
 
 impl Drop for Unread {
     fn drop(&mut self) {
         let Self { proxy, client, group, topic, handles } = self;
         let Ok(broker) = proxy.broker() else { return };
-        for handle in handles {
+        for (handle, lite_topic) in handles {
+            let origin = Origin { group, topic, lite_topic: lite_topic.as_deref() };
             let given_back = client.in_flight.finish(group, handle, |handle| {
-                handle.set_invisible_time(&broker, &client.peer, group, topic, 0)
+                handle.set_invisible_time(&broker, &client.peer, origin, 0, Redelivery::Unread)
             });
             if let Err(failure) = given_back {
                 let problem = failure.message;
                 tracing::debug!(
-                    topic,
+                    topic = &**topic,
                     group,
                     problem,
                     "cannot release an unread message now; it will be redelivered when its invisible time ends"
@@ -136,6 +147,20 @@ impl Drop for Unread {
             }
         }
     }
+}
+
+/// A request whose checks have passed.
+struct Receive<'a> {
+    proxy: &'a Arc<Proxy>,
+    caller: &'a Caller,
+    request: &'a v2::ReceiveMessageRequest,
+    broker: Arc<Broker>,
+    client: Arc<Client>,
+    group: &'a str,
+    topic: Arc<str>,
+    invisible_ms: i64,
+    /// By [`crate::clock::Clock::unskewed_ms`].
+    poll_until_ms: i64,
 }
 
 async fn receive(
@@ -146,108 +171,208 @@ async fn receive(
 ) -> Result<Vec<Delivery>, Failure> {
     let broker = proxy.broker()?;
     let topic =
-        checks::topic(&broker, request.message_queue.as_ref().and_then(|queue| queue.topic.as_ref()))?;
+        checks::topic(&broker, request.message_queue.as_ref().and_then(|queue| queue.topic.as_ref()))?.into();
     let group = checks::group(&broker, request.group.as_ref())?;
     let invisible_ms = invisible_ms(&proxy.limits(caller)?, request)?;
     let client = proxy.client(caller)?;
     let poll = poll_time(&broker, &client, caller, group, request)?;
-    let (expression_type, expression) = checks::expression(request.filter_expression.as_ref());
-    let header = PopMessageRequestHeader {
-        consumer_group: group.into(),
-        topic: topic.into(),
-        queue_id: -1,
-        max_msg_nums: request.batch_size.clamp(1, BATCH_MAX),
-        invisible_time: invisible_ms,
-        poll_time: 0,
-        born_time: 0,
-        init_mode: INIT_MAX,
-        exp_type: Some(expression_type.into()),
-        exp: Some(expression.into()),
-        order: false,
-        attempt_id: request.attempt_id.as_deref().map(Into::into),
-    };
-    if let Some(attempt) = request.attempt_id.as_deref().filter(|_| request.auto_renew) {
-        client.in_flight.give_back(&broker, &client.peer, Some(attempt));
-    }
     let poll_until_ms = proxy.clock.unskewed_ms() + poll.as_millis() as i64;
-    loop {
-        let config = route::find_topic(proxy, &broker, caller, topic)?;
-        let order_began = proxy.order_began.notified();
-        tokio::pin!(order_began);
-        order_began.as_mut().enable();
-        let mut call = client.call(POP_MESSAGE, header.clone());
-        // A pop that begins again waits only for the rest of the time.
-        call.header.poll_time = (poll_until_ms - proxy.clock.unskewed_ms()).max(0);
-        if broker.delivers_in_order(group, &config) {
-            call.header.order = true;
-            if request.auto_renew {
+    let is_lite = clients::is_lite_consumer(&broker, Some(&client), group);
+    let receive =
+        Receive { proxy, caller, request, broker, client, group, topic, invisible_ms, poll_until_ms };
+    // In a box, or every receive would have room for both.
+    if is_lite { Box::pin(receive.lite_topics(unread)).await } else { receive.queues(unread).await }
+}
+
+impl Receive<'_> {
+    /// Receives from the queues of the topic, and its retries.
+    async fn queues(&self, unread: &mut Option<Unread>) -> Result<Vec<Delivery>, Failure> {
+        let Self { proxy, caller, request, ref broker, ref client, group, .. } = *self;
+        let topic = &*self.topic;
+        let (expression_type, expression) = checks::expression(request.filter_expression.as_ref());
+        let header = PopMessageRequestHeader {
+            consumer_group: group.into(),
+            topic: topic.into(),
+            queue_id: -1,
+            max_msg_nums: request.batch_size.clamp(1, BATCH_MAX),
+            invisible_time: self.invisible_ms,
+            poll_time: 0,
+            born_time: 0,
+            init_mode: INIT_MAX,
+            exp_type: Some(expression_type.into()),
+            exp: Some(expression.into()),
+            order: false,
+            attempt_id: request.attempt_id.as_deref().map(Into::into),
+        };
+        if let Some(attempt) = request.attempt_id.as_deref().filter(|_| request.auto_renew) {
+            client.in_flight.give_back(broker, &client.peer, Some(attempt));
+        }
+        loop {
+            let config = route::find_topic(proxy, broker, caller, topic)?;
+            let order_began = proxy.order_began.notified();
+            tokio::pin!(order_began);
+            order_began.as_mut().enable();
+            let mut call = client.call(POP_MESSAGE, header.clone());
+            // A pop that begins again waits only for the rest of the time.
+            call.header.poll_time = self.poll_left().as_millis() as i64;
+            call.header.order = broker.delivers_in_order(group, &config);
+            if call.header.order && request.auto_renew {
                 // Clients choose once, at their start, whether they consume in order. One that does not know of the order
                 // would hand the messages of one answer to several threads.
                 call.header.max_msg_nums = 1;
             }
-        }
-        let queues = broker.queues_of_grpc_members(group, &config);
-        let popped = tokio::select! {
-            biased;
-            // A pop that waits has taken nothing, and begins again with the order.
-            () = order_began, if !call.header.order => continue,
-            () = client.gone.cancelled() => {
-                broker.pop_cancelled(group, topic);
-                return Err(clients::terminated_client());
-            }
-            popped = pop::pop(&broker, &call, queues) => popped?,
-        };
-        if popped.met_fifo {
-            telemetry::announce_order(proxy, &broker, topic);
-        }
-        if call.header.order && !popped.messages.is_empty() && !broker.is_orderly_group(group) {
-            broker.allows(Convenience::FifoWithoutOrderlyGroup, group, "");
-        }
-        let unread = unread.insert(Unread {
-            proxy: proxy.clone(),
-            client: client.clone(),
-            group: group.to_owned(),
-            topic: topic.to_owned(),
-            handles: popped.messages.iter().map(Handle::of).collect(),
-        });
-        if client.gone.is_cancelled() {
-            return Err(clients::terminated_client());
-        }
-        let mut may_have_more = popped.met_fifo || !popped.messages.is_empty();
-        let (mut deliveries, shared_topic) = (Vec::with_capacity(popped.messages.len()), Arc::from(topic));
-        for popped in popped.messages {
-            let handle = Handle::of(&popped);
-            match broker.discard_undeliverable(&call, &popped).await {
-                Ok(false) => {}
-                Ok(true) => continue,
-                Err(refusal) => {
-                    let problem = refusal.remark;
-                    tracing::warn!(topic, group, problem, "cannot remove an undeliverable message yet");
-                    may_have_more = false;
-                    continue;
+            let queues = broker.queues_of_grpc_members(group, &config);
+            let popped = tokio::select! {
+                biased;
+                // A pop that waits has taken nothing, and begins again with the order.
+                () = order_began, if !call.header.order => continue,
+                () = client.gone.cancelled() => {
+                    broker.pop_cancelled(group, topic);
+                    return Err(clients::terminated_client());
                 }
+                popped = pop::pop(broker, &call, queues) => popped?,
+            };
+            if popped.met_fifo {
+                telemetry::announce_order(proxy, broker, topic);
             }
-            if request.auto_renew
-                && let Some(due_ms) =
-                    client.in_flight.add(group, topic, request.attempt_id.as_deref(), handle)
-            {
-                proxy.renewals.schedule(due_ms);
+            if call.header.order && !popped.messages.is_empty() && !broker.is_orderly_group(group) {
+                broker.allows(Convenience::FifoWithoutOrderlyGroup, group, "");
             }
-            deliveries.push(Delivery {
-                record: popped.record,
-                topic: Arc::clone(&shared_topic),
-                handle: handle.text(&broker.keys().broker_name),
-                invisible_ms,
-                attempt: popped.deliveries,
-                is_5_3: !broker.offers(Convenience::PriorityMessages),
-            });
+            let unread =
+                self.hold(unread, popped.messages.iter().map(|it| (Handle::of(it), None)).collect())?;
+            let mut may_have_more = popped.met_fifo || !popped.messages.is_empty();
+            let mut deliveries = Vec::with_capacity(popped.messages.len());
+            for popped in popped.messages {
+                let discarded = broker.discard_undeliverable(&call, &popped).await;
+                may_have_more &= discarded.is_ok();
+                deliveries.extend(self.deliver(discarded, popped, None));
+            }
+            if !deliveries.is_empty() || !may_have_more {
+                return Ok(deliveries);
+            }
+            // Every message was discarded, and one for the client may be behind them.
+            unread.handles.clear();
+            tokio::task::yield_now().await;
         }
-        if !deliveries.is_empty() || !may_have_more {
-            return Ok(deliveries);
+    }
+
+    /// Receives from the lite topics that the client has subscribed to.
+    async fn lite_topics(&self, unread: &mut Option<Unread>) -> Result<Vec<Delivery>, Failure> {
+        let Self { proxy, caller, request, ref broker, ref client, group, .. } = *self;
+        let topic = &*self.topic;
+        let ("TAG", tags) = checks::expression(request.filter_expression.as_ref()) else {
+            return Err(Failure::new(
+                Code::IllegalFilterExpression,
+                "a lite consumer can filter only by tag",
+            ));
+        };
+        route::find_topic(proxy, broker, caller, topic)?;
+        let receive = async || {
+            self.until_room().await?;
+            let receive = LiteReceive {
+                client_id: &client.id,
+                group,
+                topic,
+                max: request.batch_size.clamp(1, BATCH_MAX),
+                invisible_ms: self.invisible_ms,
+                poll: self.poll_left(),
+                attempt_id: request.attempt_id.as_deref(),
+                client: client.peer.address(),
+            };
+            broker.receive_lite(&receive).await.map_err(|refusal| lite::coded_as(Code::IllegalTopic, refusal))
+        };
+        loop {
+            let messages = tokio::select! {
+                biased;
+                () = client.gone.cancelled() => return Err(clients::terminated_client()),
+                messages = receive() => messages?,
+            };
+            let handles = messages.iter().map(|it| (Handle::of(&it.popped), Some(it.lite_topic.clone())));
+            let unread = self.hold(unread, handles.collect())?;
+            let mut may_have_more = !messages.is_empty();
+            let mut deliveries = Vec::with_capacity(messages.len());
+            for message in messages {
+                let discarded =
+                    broker.discard_undeliverable_lite(group, topic, tags, &message, &client.peer).await;
+                may_have_more &= discarded.is_ok();
+                deliveries.extend(self.deliver(discarded, message.popped, Some(&message.lite_topic)));
+            }
+            if !deliveries.is_empty() || !may_have_more {
+                return Ok(deliveries);
+            }
+            unread.handles.clear();
+            tokio::task::yield_now().await;
         }
-        // Every message was discarded, and one for the client may be behind them.
-        unread.handles.clear();
-        tokio::task::yield_now().await;
+    }
+
+    /// Waits while too many of a lite push consumer's messages are being renewed. Apache rejects the call at once, which makes
+    /// the client pause for a second.
+    async fn until_room(&self) -> Result<(), Failure> {
+        let Client { id, in_flight, limits, .. } = &*self.client;
+        let max = usize::try_from(limits.get(Limit::LiteInFlight)).unwrap_or_default();
+        if in_flight.count() > max {
+            let _ = tokio::time::timeout(self.poll_left(), in_flight.until_at_most(max)).await;
+        }
+        let count = in_flight.count();
+        if count > max {
+            let text = format!("The client [{id}] has too many unacked messages. Unacked count: {count}");
+            return Err(Failure::new(Code::Forbidden, text));
+        }
+        Ok(())
+    }
+
+    fn poll_left(&self) -> Duration {
+        Duration::from_millis((self.poll_until_ms - self.proxy.clock.unskewed_ms()).max(0) as u64)
+    }
+
+    /// Keeps the handles of what was taken until the client has read the response. Fails if the client has left.
+    fn hold<'u>(
+        &self,
+        unread: &'u mut Option<Unread>,
+        handles: Vec<(Handle, Option<Arc<str>>)>,
+    ) -> Result<&'u mut Unread, Failure> {
+        let unread = unread.insert(Unread {
+            proxy: self.proxy.clone(),
+            client: self.client.clone(),
+            group: self.group.to_owned(),
+            topic: self.topic.clone(),
+            handles,
+        });
+        if self.client.gone.is_cancelled() { Err(clients::terminated_client()) } else { Ok(unread) }
+    }
+
+    /// Starts renewing a message if the client wants that, and returns its delivery, unless it was discarded or should have
+    /// been.
+    fn deliver(
+        &self,
+        discarded: Result<bool, Refusal>,
+        popped: PoppedMessage,
+        lite_topic: Option<&str>,
+    ) -> Option<Delivery> {
+        let (handle, group, topic) = (Handle::of(&popped), self.group, &*self.topic);
+        match discarded {
+            Ok(false) => {}
+            Ok(true) => return None,
+            Err(Refusal { remark: problem, .. }) => {
+                tracing::warn!(topic, group, problem, "cannot remove an undeliverable message yet");
+                return None;
+            }
+        }
+        let (origin, attempt_id) = (Origin { group, topic, lite_topic }, self.request.attempt_id.as_deref());
+        if self.request.auto_renew
+            && let Some(due_ms) = self.client.in_flight.add(origin, attempt_id, handle)
+        {
+            self.proxy.renewals.schedule(due_ms);
+        }
+        Some(Delivery {
+            record: popped.record,
+            topic: self.topic.clone(),
+            handle: handle.text(&self.broker.keys().broker_name),
+            invisible_ms: self.invisible_ms,
+            attempt: popped.deliveries,
+            lite_offset: lite_topic.map(|_| handle.pop.queue_offset.0),
+            is_5_3: !self.broker.offers(Convenience::PriorityMessages),
+        })
     }
 }
 

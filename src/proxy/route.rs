@@ -11,7 +11,7 @@ use prost::Message as _;
 use super::caller::Caller;
 use super::status::Failure;
 use super::v2::{self, AddressScheme, Code, Permission};
-use super::{Proxy, checks};
+use super::{Proxy, checks, clients};
 use crate::broker::Broker;
 use crate::broker::topic::perm;
 use crate::escape::shell_word;
@@ -62,7 +62,8 @@ pub(super) fn query_route(
         .collect())
 }
 
-/// QueryAssignment: what a push consumer receives from. One queue stands for all; an orderly group has each by itself.
+/// QueryAssignment: what a push consumer receives from. One queue stands for all; an orderly group has each by itself,
+/// unless it consumes lite topics.
 pub(super) fn query_assignment(
     proxy: &Arc<Proxy>,
     caller: &Caller,
@@ -75,7 +76,9 @@ pub(super) fn query_assignment(
     if config.perm & perm::READ == 0 || config.read_queue_nums <= 0 {
         return Err(Failure::new(Code::Forbidden, "no readable queue"));
     }
-    let is_orderly = broker.delivers_in_order(group, &config);
+    let client = proxy.clients.known(&caller.client_id);
+    let is_orderly = broker.delivers_in_order(group, &config)
+        && !clients::is_lite_consumer(&broker, client.as_deref(), group);
     let queues = if is_orderly { 0..config.read_queue_nums } else { ANY_QUEUE..0 };
     let at = proxy.own_address(&broker, caller, request.endpoints.as_ref());
     check_size(request.topic.as_ref(), &at, queues.len())?;

@@ -29,7 +29,7 @@ fn bytes_max(method: &str) -> usize {
     match method {
         "SendMessage" => SEND_BYTES_MAX,
         // A telemetry command may carry the stack traces of all threads.
-        "AckMessage" | "Telemetry" => 4 << 20,
+        "AckMessage" | "SyncLiteSubscription" | "Telemetry" => 4 << 20,
         // It carries a filter expression.
         "ReceiveMessage" => 256 << 10,
         _ => REQUEST_BYTES_MAX,
@@ -46,6 +46,7 @@ fn elements_max(message: &str, field: &str) -> (usize, Code) {
         ("AckMessageRequest", "entries") | ("Subscription", "subscriptions") => {
             (10_000, Code::PayloadTooLarge)
         }
+        ("SyncLiteSubscriptionRequest", "lite_topic_set") => (50_000, Code::LiteSubscriptionQuotaExceeded),
         ("Publishing", "topics") => (2_000, Code::PayloadTooLarge),
         ("Endpoints", "addresses") => (128, Code::IllegalAccessPoint),
         _ => (1_024, Code::PayloadTooLarge),

@@ -17,9 +17,11 @@ use super::status::{Failure, status};
 use super::v2::{
     self, ClientType, Code, retry_policy::Strategy, settings::PubSub, telemetry_command::Command,
 };
-use super::{Proxy, checks};
+use super::{Proxy, checks, lite};
 use crate::broker::Broker;
-use crate::config::endpoint_limits::EndpointLimits;
+use crate::broker::group::attributes::lite_client_quota;
+use crate::broker::strict::Convenience;
+use crate::config::endpoint_limits::{EndpointLimits, Limit};
 use crate::config::keys::Timings;
 use crate::wire::body::group::{GroupRetryPolicyType, SubscriptionGroupConfig};
 
@@ -175,12 +177,16 @@ fn check_settings(broker: &Broker, settings: &v2::Settings) -> Result<(), Failur
             publishing.topics.iter().try_for_each(|topic| checks::topic(broker, Some(topic)).map(drop))?;
         }
         Some(PubSub::Subscription(subscription)) => {
-            checks::group(broker, subscription.group.as_ref())?;
-            if !matches!(settings.client_type(), ClientType::PushConsumer | ClientType::SimpleConsumer) {
+            let group = checks::group(broker, subscription.group.as_ref())?;
+            let is_lite = clients::is_lite_type(settings) && broker.offers(Convenience::LiteTopics);
+            if !is_lite
+                && !matches!(settings.client_type(), ClientType::PushConsumer | ClientType::SimpleConsumer)
+            {
                 let kind = settings.client_type().as_str_name();
                 let text = format!("Client type is not consumer, type: {kind}");
                 return Err(Failure::new(Code::InternalServerError, text));
             }
+            lite::check_pairing(broker, group, &subscription.subscriptions, is_lite)?;
         }
         None => {
             let text = "there is no publishing or subscription data in settings";
@@ -193,6 +199,7 @@ fn check_settings(broker: &Broker, settings: &v2::Settings) -> Result<(), Failur
 /// Returns a client's settings with those of the server written over them.
 fn answered(broker: &Broker, limits: &EndpointLimits, mut settings: v2::Settings) -> v2::Settings {
     settings.metric = Some(v2::Metric { on: false, endpoints: None });
+    let is_lite = clients::is_lite_type(&settings);
     match &mut settings.pub_sub {
         Some(PubSub::Publishing(publishing)) => {
             publishing.max_body_size = checks::body_bytes_max(broker, limits) as i32;
@@ -211,12 +218,21 @@ fn answered(broker: &Broker, limits: &EndpointLimits, mut settings: v2::Settings
             let name = subscription.group.as_ref().map(|group| group.name.clone()).unwrap_or_default();
             let topics =
                 subscription.subscriptions.iter().filter_map(|entry| Some(&*entry.topic.as_ref()?.name));
-            subscription.fifo = Some(broker.consumes_in_order(&name, topics));
+            subscription.fifo = Some(if is_lite {
+                broker.is_orderly_group(&name)
+            } else {
+                broker.consumes_in_order(&name, topics)
+            });
             subscription.receive_batch_size = Some(RECEIVE_BATCH);
             let long_polling =
                 if broker.keys().timings() == Timings::Fast { LONG_POLLING.1 } else { LONG_POLLING.0 };
             subscription.long_polling_timeout = Some(span(long_polling));
             let group = broker.group_config_or_default(&name);
+            if broker.offers(Convenience::LiteTopics) {
+                subscription.lite_subscription_quota = Some(lite_client_quota(&group));
+                subscription.max_lite_topic_size =
+                    Some(limits.get(Limit::LiteTopicBytes).try_into().unwrap_or(i32::MAX));
+            }
             settings.backoff_policy = Some(v2::RetryPolicy {
                 max_attempts: group.retry_max_times.saturating_add(1),
                 strategy: Some(strategy(&group)),

@@ -27,6 +27,7 @@ mod first_sight;
 mod fuzz_corpus;
 mod golden;
 mod grpc_limits;
+mod grpc_types;
 mod ha;
 mod ha_sim;
 mod ha_slaves;

@@ -14,6 +14,7 @@ use super::order::GroupQueue;
 use super::receipt::{PopHandle, ReceiptHandle};
 use crate::broker::filter::is_tag;
 use crate::broker::filter::tag::asks_for;
+use crate::broker::strict::Convenience;
 use crate::broker::{Broker, retry};
 use crate::remoting::{Call, Peer, Refusal};
 use crate::store::PhysicalOffset;
@@ -66,6 +67,20 @@ impl Broker {
         client: SocketAddr,
     ) -> Result<Option<ReceiptHandle>, Refusal> {
         self.change_popped(group, topic, handle, invisible_ms, client, redelivery(self, group, true))
+    }
+
+    /// As [`Broker::suspend_popped`], for a message that never reached its client, so that no client relies on `suspend`.
+    pub(crate) fn release_popped(
+        &self,
+        group: &str,
+        topic: &str,
+        handle: &PopHandle,
+        invisible_ms: i64,
+        client: SocketAddr,
+    ) -> Result<Option<ReceiptHandle>, Refusal> {
+        let redelivery =
+            if self.offers(Convenience::Suspend) { Redelivery::Suspended } else { Redelivery::Counted };
+        self.change_popped(group, topic, handle, invisible_ms, client, redelivery)
     }
 
     fn change_popped(

@@ -34,7 +34,7 @@ impl ReceiptHandle {
         Self { start_offset: 0, pop_time_ms, invisible_ms, revive_queue_id: ORDERLY }
     }
 
-    pub(in crate::broker) fn is_orderly(&self) -> bool {
+    pub(crate) fn is_orderly(&self) -> bool {
         self.revive_queue_id == ORDERLY
     }
 

@@ -46,7 +46,7 @@ const CALLS: &[Row] = &[
     ("UpdateOffset", 64 * KIB, Vec::new),
     ("GetOffset", 64 * KIB, Vec::new),
     ("QueryOffset", 64 * KIB, Vec::new),
-    ("SyncLiteSubscription", 64 * KIB, Vec::new),
+    ("SyncLiteSubscription", 4 * MIB, || [field(2, &wide()), field(3, &field(2, b"lite"))].concat()),
     ("/grpc.health.v1.Health/Check", 64 * KIB, Vec::new),
     ("/grpc.health.v1.Health/Watch", 64 * KIB, Vec::new),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", 64 * KIB, || field(7, b"*")),
