@@ -1,7 +1,7 @@
 #!/bin/bash
-# Tests of rmq-lite with unmodified Apache clients: Java 5.3.3 and 4.9.8 (Maven, JDK 11 or newer), Go.
-#   RMQ_LITE_BIN=target/debug/rmq-lite tests/clients/run.sh [java-5.3.3|java-4.9.8|go|first-steps|grpc|lessons|kill-loop|raft-kill-loop]...
-# Without arguments the three kinds of clients. first-steps runs the programs of docs/clients.md, but for those by gRPC in other
+# Tests of rmq-lite with unmodified Apache clients: Java 5.5.0, 5.3.3 and 4.9.8 (Maven, JDK 11 or newer), Go.
+#   RMQ_LITE_BIN=target/debug/rmq-lite tests/clients/run.sh [java-5.5.0|java-5.3.3|java-4.9.8|go|first-steps|grpc|lessons|kill-loop|raft-kill-loop]...
+# Without arguments the first four kinds of clients. first-steps runs the programs of docs/clients.md, but for those by gRPC in other
 # languages than Java, which grpc runs, with tests of what else their clients can do. kill-loop kills the server ROUNDS times (50)
 # under load, raft-kill-loop kills and stops members of a Raft group as often; SEED repeats a run. lessons runs the snippets and
 # commands that `rmq-lite demo` prints. `make test-all` runs all of them.
@@ -15,7 +15,7 @@ if [ -n "${RMQ_LITE_BIN:-}" ]; then
 elif [ -z "${NAMESRV_ADDR:-}" ]; then
     echo "set RMQ_LITE_BIN to the rmq-lite executable, or NAMESRV_ADDR to a running server" >&2; exit 2
 fi
-[ $# -gt 0 ] || set -- java-5.3.3 java-4.9.8 go
+[ $# -gt 0 ] || set -- java-5.5.0 java-5.3.3 java-4.9.8 go
 failed=
 acl=
 # What passed, for the table in docs/reference/clients.md.
@@ -109,23 +109,28 @@ for part; do
             first_steps go go run ./firststeps
         fi ;;
     grpc)
+        installed=()
         if needs python3; then
             python_client
             first_steps first-steps/python-grpc "$python/bin/python" first_steps.py
             features first-steps/python-grpc "$python/bin/python" features.py
             secured first-steps/python-grpc "$python/bin/python" acl.py
+            installed+=(Python)
         fi
         if needs npm; then
             (cd "$here/first-steps/node" && npm install --silent --no-audit --no-fund --no-package-lock)
             first_steps first-steps/node node first-steps.js
             features first-steps/node node features.js
             secured first-steps/node node acl.js
+            installed+=(Node)
         fi
         if needs go; then
             first_steps first-steps/go-grpc go run .
-            features first-steps/go-grpc go test -count=1 -v -skip '^TestAcl'
+            features first-steps/go-grpc go test -count=1 -v -skip '^Test(Acl|V55)'
             secured first-steps/go-grpc go test -count=1 -v -run '^TestAcl'
+            installed+=(Go)
         fi
+        [ ${#installed[@]} = 0 ] || features . ./priority-and-lite.sh "${installed[@]}"
         if needs cargo; then
             (cd "$here/first-steps/rust" && cargo build --quiet --locked --examples --test features)
             first_steps first-steps/rust cargo run --locked --example first-steps
@@ -164,7 +169,7 @@ for part; do
     echo "$part: $((SECONDS - began)) s"
 done
 # Only a run of all clients can tell what is proved.
-if [ -z "$failed" ] && [ "$(cut -f 1 "$results" | sort -u | wc -l)" = 3 ]; then
+if [ -z "$failed" ] && [ "$(cut -f 1 "$results" | sort -u | wc -l)" = 4 ]; then
     "$here/table.sh" "$results" || failed=" table"
 fi
 [ -z "$failed" ] || { echo "failed:$failed" >&2; exit 1; }

@@ -24,10 +24,10 @@ made=$(
     echo "<!-- Generated from a test run by \`UPDATE_DOCS=1 make clients\`. -->"
     echo
     echo "Each cell counts the tests that pass with an unmodified client. A dash means that the client lacks the feature, or has"
-    echo "no separate test for it."
+    echo "no separate test for it. The newest Java clients run only the tests of features that are new in RocketMQ 5.4 and 5.5."
     echo
-    echo "| Feature | Java 5.3.3 | Java 4.9.8 | Go |"
-    echo "|---|---|---|---|"
+    echo "| Feature | Java 5.5.0, gRPC 5.2.2 | Java 5.3.3 | Java 4.9.8 | Go |"
+    echo "|---|---|---|---|---|"
     cut -f 2 "$1" | sort -u | while read -r class; do
         name=$(feature "$class") || exit 1
         printf '%s\t%s\n' "$class" "$name"
@@ -35,7 +35,7 @@ made=$(
         NR == FNR { feature[$1] = $2; next }
         $4 == "passed" { rows[feature[$2]] = 1; count[feature[$2], $1]++ }
         END {
-            clients = split("java-5.3.3 java-4.9.8 go", client, " ")
+            clients = split("java-5.5.0 java-5.3.3 java-4.9.8 go", client, " ")
             for (row in rows) {
                 line = "| " row
                 for (at = 1; at <= clients; at++)

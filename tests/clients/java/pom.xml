@@ -11,6 +11,11 @@
   <packaging>jar</packaging>
   <properties>
     <rocketmq.version>5.3.3</rocketmq.version>
+    <grpc.client.version>5.2.0</grpc.client.version>
+    <!-- the sources to compile; the profile below swaps them -->
+    <sources.included>**/*.java</sources.included>
+    <sources.excluded>**/V55*.java</sources.excluded>
+    <parallel.tests>4</parallel.tests>
     <junit.version>5.11.4</junit.version>
     <maven.compiler.release>11</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
@@ -49,7 +54,7 @@
     <dependency>
       <groupId>org.apache.rocketmq</groupId>
       <artifactId>rocketmq-client-java</artifactId>
-      <version>5.2.0</version>
+      <version>${grpc.client.version}</version>
       <scope>test</scope>
     </dependency>
     <dependency>
@@ -71,6 +76,10 @@
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-compiler-plugin</artifactId>
         <version>3.13.0</version>
+        <configuration>
+          <testIncludes><include>${sources.included}</include></testIncludes>
+          <testExcludes><exclude>${sources.excluded}</exclude></testExcludes>
+        </configuration>
       </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
@@ -90,7 +99,7 @@
               junit.jupiter.execution.parallel.mode.default = same_thread
               junit.jupiter.execution.parallel.mode.classes.default = concurrent
               junit.jupiter.execution.parallel.config.strategy = fixed
-              junit.jupiter.execution.parallel.config.fixed.parallelism = 4
+              junit.jupiter.execution.parallel.config.fixed.parallelism = ${parallel.tests}
               junit.jupiter.execution.timeout.default = 200 s
             </configurationParameters>
           </properties>
@@ -98,4 +107,18 @@
       </plugin>
     </plugins>
   </build>
+  <profiles>
+    <!-- with the newest clients, only the tests of what is new in RocketMQ 5.4 and 5.5, and the classes that they use -->
+    <profile>
+      <id>v55</id>
+      <activation><property><name>rocketmq.version</name><value>5.5.0</value></property></activation>
+      <properties>
+        <grpc.client.version>5.2.2</grpc.client.version>
+        <sources.included>**/V55*.java</sources.included>
+        <sources.excluded>none</sources.excluded>
+        <parallel.tests>6</parallel.tests>
+        <test>V55*Test</test>
+      </properties>
+    </profile>
+  </profiles>
 </project>
