@@ -126,7 +126,12 @@ fn messages(response: &Command) -> Vec<Received> {
             body: String::from_utf8_lossy(record.body).into(),
             lite_topic: record.property("__LITE_TOPIC").unwrap().to_owned(),
             attempt: retries.parse::<i32>().unwrap() + 1,
-            receipt: format!("0 {} {} 999 0 b 0 {offset}", field("popTime"), field("invisibleTime")),
+            receipt: format!(
+                "0 {} {} 999 0 b 0 {offset} {}",
+                field("popTime"),
+                field("invisibleTime"),
+                record.physical_offset
+            ),
             physical_offset: record.physical_offset,
             offset,
         }

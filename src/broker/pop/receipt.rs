@@ -45,7 +45,8 @@ impl ReceiptHandle {
         revive_queue_nums: i32,
     ) -> Result<Self, Refusal> {
         let items: Vec<&str> = text.split(' ').collect();
-        if !(6..=8).contains(&items.len()) {
+        // Apache's proxy passes on a gRPC handle, which ends with the message's offset in the commit log.
+        if !(6..=10).contains(&items.len()) {
             let remark = format!("the receipt has {} fields instead of 8: {}", items.len(), shorten(text));
             return Err(Refusal::new(response::MESSAGE_ILLEGAL, remark));
         }
