@@ -347,16 +347,16 @@ pub fn main() -> ExitCode {
             Command::Cluster(args) => against(target, commands::cluster(args, target)),
             Command::Completions(args) => client_runtime(async { shell::completions(args) }),
             Command::Man(args) => client_runtime(async { shell::man(args) }),
-            Command::Send(args) => against(target, commands::send(args, target)),
-            Command::Tail(args) => against(target, commands::tail(args, target)),
-            Command::Consume(args) => against(target, commands::consume(args, target)),
+            Command::Send(args) => against(target, commands::send(args, type_flags(), target)),
+            Command::Tail(args) => against(target, commands::tail(args, type_flags(), target)),
+            Command::Consume(args) => against(target, commands::consume(args, type_flags(), target)),
             Command::Dlq(args) => against(target, commands::dlq(args, target)),
             Command::Clock(args) => against(target, clock::clock(args, target)),
             Command::Doctor(args) => against(target, doctor::doctor(args, target)),
             Command::Record(args) => against(target, record::record(args, target)),
             Command::Replay(args) => against(target, record::replay(args, target, record::has_admin_flag())),
             Command::Store(args) => store::run(&args),
-            Command::Demo(args) => demo::run(&args),
+            Command::Demo(_) => demo::run(&subcommand_matches()),
             Command::Replication(args) => against(target, replication::replication(args, target)),
             Command::Raft(args) => against(target, raft::raft(args, target)),
             Command::Env(args) => against(target, instance::env(args, target)),
@@ -385,6 +385,15 @@ fn run_added(words: &[OsString]) -> Option<ExitCode> {
         }
         _ => client_runtime(tls::ca(flags)),
     })
+}
+
+/// Returns the matches of this process's subcommand, for arguments that its exported struct has no field for.
+fn subcommand_matches() -> clap::ArgMatches {
+    command().get_matches().remove_subcommand().map(|(_, matches)| matches).unwrap_or_default()
+}
+
+fn type_flags() -> commands::TypeFlags {
+    commands::TypeFlags::from_matches(&subcommand_matches())
 }
 
 fn run_around(args: RunArgs) -> ExitCode {

@@ -4,23 +4,21 @@ import {render} from 'preact';
 import {useEffect, useLayoutEffect, useRef, useState} from 'preact/hooks';
 import {SIGNED_OUT} from './api.js';
 import {alertsOf, Brokers, NoBroker} from './brokers.js';
-import {ClientsPage} from './clients.js';
 import {clientAddress, Connect, grpcAddress} from './connect.js';
 import {span} from './format.js';
 import {GroupPage} from './groups.js';
 import {Hold} from './hold.js';
-import {LabPage} from './lab.js';
 import {LessonLink, LessonPage} from './lessons.js';
 import {LettersPage} from './letters.js';
-import {LiveContext, useFresh, useLive} from './live.js';
+import {LiveContext, useLive} from './live.js';
 import {MessagesPage} from './messages.js';
-import {Dialog, html, Nothing} from './parts.js';
+import {onDemand} from './on-demand.js';
+import {Dialog, html} from './parts.js';
 import {FindPage, isUnused, ListPage, Outside, OverviewPage} from './overview.js';
 import {currentRoute, to, useRoute} from './route.js';
 import {AccessNotice, ApiLink, NeedsCluster, seesCluster, SignedIn, SignIn} from './session.js';
 import {TailPage} from './tail.js';
 import {TopicPage} from './topics.js';
-import {WaitingPage} from './waiting.js';
 import {language, say, sayCoded, translate} from './words.js';
 
 /** @import {Overview} from './api-types.js' */
@@ -38,6 +36,11 @@ const OF_A_SERVER = ['live', 'waiting', 'clients', 'lab', 'access', 'lessons'];
 const OF_THE_CLUSTER = ['clients', 'lab', 'lessons'];
 /** The pages that work while no broker runs. */
 const WITHOUT_A_BROKER = ['', 'lab', 'access', 'lessons'];
+
+const AccessPage = onDemand(async () => (await import('./access/page.js')).AccessPage);
+const ClientsPage = onDemand(async () => (await import('./on-demand/clients.js')).ClientsPage);
+const LabPage = onDemand(async () => (await import('./on-demand/lab.js')).LabPage);
+const WaitingPage = onDemand(async () => (await import('./on-demand/waiting.js')).WaitingPage);
 
 const root = document.documentElement;
 
@@ -166,19 +169,13 @@ function Page({route: {page, name, query}, live, overview}) {
   if (page === 'find' && name.trim()) return html`<${FindPage} text=${name.trim()} live=${live} />`;
   if (overview.server.cluster && OF_A_SERVER.includes(page)) return html`<${Outside} />`;
   if (!seesCluster(overview) && OF_THE_CLUSTER.includes(page)) return html`<${NeedsCluster} title=${places().find(([one]) => one === page)?.[2]} />`;
-  if (page === 'access') return html`<${Access} name=${name} overview=${overview} />`;
+  if (page === 'access') return html`<${AccessPage} name=${name} overview=${overview} />`;
   if (page === 'live') return html`<${TailPage} key=${query.get('topic')} topic=${query.get('topic') ?? ''} live=${live} />`;
   if (page === 'waiting') return html`<${WaitingPage} query=${query} live=${live} />`;
   if (page === 'clients') return html`<${ClientsPage} live=${live} />`;
   if (page === 'lab') return html`<${LabPage} live=${live} />`;
   if (page === 'lessons') return html`<${LessonPage} name=${name} />`;
   return html`<${OverviewPage} live=${live} overview=${overview} />`;
-}
-
-/** Loads the Access page's code, which most servers never need. @param {{name: string, overview: Overview}} props */
-function Access(props) {
-  const {value, error} = useFresh(() => import('./access/page.js'), null);
-  return value ? html`<${value.AccessPage} ...${props} />` : html`<${Nothing} error=${error && say`The server is not responding`} />`;
 }
 
 const LanguageButton = () => html`<button type="button" class="plain" lang=${language === 'zh' ? 'en' : 'zh-CN'} onClick=${translate}>${language === 'zh' ? 'English' : '中文'}</button>`;

@@ -3,7 +3,9 @@
 /** @type {Record<string, string>} */
 export const admin = {
   // Parameters
+  'compaction-fixed': '主题“{topic}”是否压缩只能在创建时设置；请删除后重新创建',
   'count-out-of-range': '{name} 为 {value}，必须在 1 到 {max} 之间',
+  'group-not-bound': '消费者组“{group}”未绑定主题“{topic}”，在其 Lite Topic 中没有位点',
   'invalid-cursor': '`{name}` 必须是之前的响应给出的游标',
   'invalid-position': '`since` 必须是之前的响应给出的 `position`',
   'invalid-sort': '不能按“{sort}”排序；请使用 name, rate, {known} 之一',
@@ -11,6 +13,14 @@ export const admin = {
   'invalid-time': '{name} 必须是 2027-01-01T00:00:00Z 这样的时间，而不是“{value}”',
 
   // Topics
+  'lite-expiration-out-of-range': 'Lite Topic 的过期时间应在 0 到 {max} 分钟之间，而不是 {minutes}',
+  'lite-group-not-cloned': '无法复制 Lite 组“{group}”的位点；请改为创建绑定同一父主题的组',
+  'lite-model-without-parent': '消费者组“{group}”不是 Lite 组，不能设置 Lite 订阅模式；请先绑定父主题',
+  'lite-topic-name-invalid': 'Lite Topic 名称“{name}”无效；请使用 1 到 {max} 个字母、数字、`_` 和 `-`',
+  'lite-topic-not-found': '主题“{topic}”没有 Lite Topic“{name}”',
+  'message-types-conflict': '一条消息不能同时有 `{first}` 和 `{second}`；请去掉一个',
+  'priority-selects-queue': '消息的队列由 `priority` 决定；请去掉 `queue_id`',
+  'reset-needs-lite-topic': 'Lite 组“{group}”在“{topic}”的每个 Lite Topic 中各有位点；请用 `--lite-topic` 或 `lite_topic` 选择一个',
   'topic-not-found': '主题“{topic}”不存在{suggestion}',
 
   // Groups and their offsets

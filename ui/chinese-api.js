@@ -73,7 +73,7 @@ export const api = {
   'await-count-out-of-range': 'count 为 {count}，必须在 1 到 {max} 之间',
   'await-timed-out': '等待 {timeout} 后超时：需要 {count} 条消息，匹配到 {matched} 条{reasons}{diagnosis}',
   'invalid-expected-count': '请用 `none`、`count` 或 `min` 和 `max` 指定数量，且 `min` 不能大于 `max`',
-  'invalid-expected-order': 'order：`by` 应为 key、sharding_key 或 property:<name>，`ascending_by` 应为 queue_offset 或 property:<name>',
+  'invalid-expected-order': 'order：`by` 应为 key、sharding_key、lite_topic 或 property:<name>，`ascending_by` 应为 queue_offset 或 property:<name>',
   'expectation-failed': '断言不成立：{reasons}{diagnosis}',
   'expectation-interrupted': '检查完成前 Broker 已停止',
   'idle-group-not-found': '消费者组“{group}”不存在',

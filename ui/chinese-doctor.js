@@ -3,6 +3,8 @@
 /** @type {Record<string, string>} */
 export const doctor = {
   // Parts of several findings
+  'lite-topic-blocked': '消费者组“{group}”的消费者“{client}”尚未确认消息 {id}（第 {attempt} 次投递），阻塞了 Lite Topic“{name}”中的 {messages}；“{topic}”中被阻塞的 Lite Topic：{count} 个',
+  'lite-topic-unsubscribed': '主题“{topic}”有 {messages}位于没有客户端订阅的 Lite Topic 中：{names}',
   'pending-messages': '{messages}{in_flight}{retrying}{delayed}',
   'pending-in-flight': '，{count} 条已投递给消费者',
   'pending-retrying': '，{count} 条曾消费失败',
@@ -14,6 +16,8 @@ export const doctor = {
   'list-of-three': '{first}、{second} 和 {third}',
   'list-of-more': '{first}、{second}、{third}，另有 {more} 个',
   'list-item-name': '“{name}”',
+  'remedy-subscribe-lite': '请对每个名称调用 subscribeLite，或使用通配组；`rmq-lite topic lite {topic_argument}` 可列出 Lite Topic',
+  'remedy-unblock-lite-topic': 'Lite Topic 按顺序消费：请修复监听器，或用 `rmq-lite offset reset --topic {topic} --lite-topic={name} --to {next} {group_argument}` 跳过该消息',
   'subject-group': '消费者组 {group}',
   'subject-topic': '主题 {topic}',
   'subject-group-and-topic': '消费者组 {group}，主题 {topic}',

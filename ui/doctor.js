@@ -46,6 +46,8 @@ const FIXES = {
   'client-clock-ahead': connectedClients,
   'ordered-queue-blocked': unblock,
   'consumer-stands-still': unblock,
+  'lite-topic-blocked': (evidence) => [[say`View the message`, to('messages', evidence.message)],
+    [say`Skip the message`, resetDialog(evidence, {lite: evidence.lite_topic, offset: `${evidence.at + 1}`})]],
   'offset-outside-queue': resetOffsets,
   'messages-before-group': resetOffsets,
   'unfinished-messages': resetOffsets,

@@ -47,7 +47,9 @@ function pendingParts({in_flight, retrying, delayed}) {
 
 /** @param {{group: Group}} props */
 const Marks = ({group}) => html`${group.system && html`<${Badge}>${say`System`}<//>`}
-  ${group.message_model === 'BROADCASTING' && html`<${Badge} tone="info" title=${say`Every consumer receives every message`}>${say`broadcasting`}<//>`}`;
+  ${group.message_model === 'BROADCASTING' && html`<${Badge} tone="info" title=${say`Every consumer receives every message`}>${say`broadcasting`}<//>`}
+  ${group.lite && html`<${Badge} tone="info" title=${say`Consumes the lite topics of topic "${group.lite.topic}"`}>${
+    {shared: say`lite, shared`, exclusive: say`lite, exclusive`, wildcard: say`lite, wildcard`}[group.lite.model]}<//>`}`;
 
 /** @param {{group: Group}} props */
 function TopicNames({group}) {
@@ -88,7 +90,7 @@ export function GroupPage({name, live: {overview, now}}) {
   return html`<div class="title"><h2>${name}</h2><${GroupHealth} group=${value} /><${Marks} group=${value} />
       <p class="choices"><a class="plain" href=${to('letters', name)}>${say`Dead letters`}${Boolean(value.dead_letters) && html`<${Badge} tone="bad">${brief(value.dead_letters)}<//>`}</a>
         <button type="button" class="plain" disabled=${pending === null || value.topics.length === 0} onClick=${() => open('reset')}>${say`Reset offsets`}</button>
-        ${!isRemote && !value.system && html`<button type="button" class="plain" onClick=${() => open('clone')}>${say`Clone group`}</button>`}
+        ${!isRemote && !value.system && !value.lite && html`<button type="button" class="plain" onClick=${() => open('clone')}>${say`Clone group`}</button>`}
         ${!value.system && html`<button type="button" class="plain danger" disabled=${value.online} title=${value.online ? say`Stop the group's consumers first` : undefined}
           onClick=${() => open('delete')}>${say`Delete group`}</button>`}</p></div>
     ${dialog.open === 'reset' && html`<${ResetOffsets} group=${value} proposed=${dialog} onClose=${close} onReset=${setUndo} />`}
@@ -173,6 +175,7 @@ function Progress({group, locks, now}) {
       <th scope="col" class="number" title=${say`Messages past the committed offset, as Apache's tools count them`}>${say`Lag`}</th></tr></thead>
     <tbody>${retriesLast.map((topic) => html`<tr key=${topic.topic} class="sum">
       <td colspan="2"><a href=${to('topics', topic.topic)}>${isRetry(topic.topic) ? say`Retries` : topic.topic}</a>
+        ${group.lite?.topic === topic.topic && html`<span class="under">${say`Its page has the offsets in each lite topic.`}</span>`}
         ${topic.subscription && topic.subscription !== '*' && html` <code>${topic.subscription}</code>`}</td>
       <td></td><td class="wide"></td><td class="number"><${Lag} value=${topic.lag} /></td></tr>
       ${!isRetry(topic.topic) && group.queues.filter((queue) => queue.topic === topic.topic).map(queueRow)}`)}</tbody>

@@ -53,6 +53,8 @@ function Parts({message, overview, now}) {
       [say`Message ID`, html`<${Copy} text=${id} />`],
       [say`Topic`, html`<a href=${to('topics', topic)}>${topic}</a>`],
       [say`Queue`, queueName(message)], [say`Offset`, message.queue_offset],
+      [say`Priority`, message.priority],
+      [say`Lite topic`, message.lite_topic && html`<a href=${to('messages', '', {topic, lite: message.lite_topic})}>${message.lite_topic}</a>`],
       [say`Tag`, tag], [say`Keys`, keys.join(' ')],
       [say`Born time`, clock(message.born_ms, now)], [say`Store time`, clock(message.stored_ms, now)],
       [say`Failed attempts`, message.reconsume_times > 0 ? count(message.reconsume_times) : ''],
@@ -68,15 +70,15 @@ const lines = (/** @type {(string | null | false)[]} */ ...all) => all.filter(Bo
 
 /** Returns code that sends the same message, by client. @param {Message} message @param {Overview | null} overview @returns {[string, string][]} */
 function snippets(message, overview) {
-  const {topic, tag, keys, body, body_encoding} = message;
+  const {topic, tag, keys, body, body_encoding, priority, lite_topic} = message;
   const own = ownProperties(message);
   const pairs = own.map((pair) => pair.map((part) => JSON.stringify(part)).join(', '));
   const [name, text, label] = [topic, body, tag].map((part) => JSON.stringify(part ?? ''));
-  const request = JSON.stringify({topic, body, body_encoding, tag: tag ?? undefined, keys, properties: Object.fromEntries(own)});
+  const request = JSON.stringify({topic, body, body_encoding, tag: tag ?? undefined, keys, priority, lite_topic, properties: Object.fromEntries(own)});
   /** @type {[string, string]} */
   const curl = ['curl', `curl ${overview?.access?.user ? `-u ${quoted(overview.access.user)} ` : ''}${location.origin}/api/v1/messages -H 'Content-Type: application/json' -d ${quoted(request)}`];
-  // The other snippets only handle text.
-  if (body_encoding !== 'text') return [curl];
+  // The other snippets only handle text, and their clients have neither priorities nor lite topics.
+  if (body_encoding !== 'text' || priority !== undefined || lite_topic) return [curl];
   return [
     ['Java', lines(`Message message = new Message(${name}, ${label}, ${JSON.stringify(keys.join(' '))}, ${text}.getBytes(StandardCharsets.UTF_8));`,
       ...pairs.map((pair) => `message.putUserProperty(${pair});`), 'producer.send(message);')],

@@ -5,7 +5,7 @@ import {html, useDraft} from './parts.js';
 import {say} from './words.js';
 
 /** The API's name of each URL parameter. */
-const FIELDS = {q: 'search', tag: 'tag', key: 'key', body: 'body_contains', json: 'json', sql: 'sql', from: 'from', until: 'until'};
+const FIELDS = {q: 'search', tag: 'tag', key: 'key', priority: 'priority', lite: 'lite_topic', body: 'body_contains', json: 'json', sql: 'sql', from: 'from', until: 'until'};
 const FOLDED = Object.keys(FIELDS).filter((name) => name !== 'q');
 /** The pause in typing after which the search runs. */
 const TYPING_MS = 200;
@@ -57,6 +57,7 @@ function Filters({query, link, isRemote}) {
     html`<${Field} label=${label} value=${local(query.get(name) ?? '')} name=${name} type="datetime-local" step="1" />`;
   return html`<form class="filter full" onSubmit=${submit} onReset=${clear}>
     ${text('key', say`Exact key or ID`)} ${text('tag', say`Exact tag`)} ${text('body', say`Body contains`)}
+    ${text('priority', say`Priority`)} ${text('lite', say`Lite topic`)}
     ${text('json', say`JSON path`, 'order.id=42')} ${text('sql', say`SQL92 filter`, 'price > 10')}
     ${!isRemote && time('from', say`Stored from`)} ${time('until', say`Stored before`)}
     <button type="submit" class="plain">${say`Apply`}</button><button type="reset" class="plain">${say`Clear`}</button></form>`;

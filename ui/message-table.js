@@ -54,7 +54,7 @@ export function MessageTable({messages, open, href, onOpen, letters, now}) {
 function Row({message, isOpen, href, onOpen, letters, now}) {
   const [isChecked, wasResent] = [letters?.checked.has(message.offset_id), letters?.resent.has(message.offset_id)];
   return useMemo(() => {
-    const {topic, tag, keys, body, body_encoding, dead_letter} = message;
+    const {topic, tag, keys, body, body_encoding, dead_letter, priority, lite_topic} = message;
     const [time, name] = [clock(message.stored_ms, now), nameOf(message)];
     return html`<tr aria-current=${isOpen ? 'true' : undefined}>
       ${letters && html`<td class="check"><label><input type="checkbox" aria-label=${say`Select "${name}"`} checked=${isChecked}
@@ -63,7 +63,8 @@ function Row({message, isOpen, href, onOpen, letters, now}) {
       <td class="topic" title=${topic}>${topic}</td>
       <td class="tag" title=${tag}>${tag && html`<${Badge} tone="info">${tag}<//>`}</td>
       <td class="key" title=${keys.join(' ')}>${keys.join(' ')}</td>
-      <td class="text">${body_encoding === 'text' ? html`<code>${body.slice(0, PREVIEW)}</code>` : html`<span class="quiet">${say`binary, ${bytes(atob(body).length)}`}</span>`}</td>
+      <td class="text">${priority !== undefined && html`<${Badge}>${say`priority ${priority}`}<//> `}${lite_topic && html`<${Badge} title=${say`Lite topic`}>${lite_topic}<//> `}${
+        body_encoding === 'text' ? html`<code>${body.slice(0, PREVIEW)}</code>` : html`<span class="quiet">${say`binary, ${bytes(atob(body).length)}`}</span>`}</td>
       <td class="state">${dead_letter || wasResent ? html`<${LetterState} state=${dead_letter} wasResent=${wasResent} />` : html`<${State} state=${message.state} />`}</td>
       <td class="number place" title=${queueName(message)}>${queueName(message)}</td><td class="number place offset">${message.queue_offset}</td>
       ${letters && html`<td class="action"><button type="button" class="plain" onClick=${() => letters.resend(message)}>${say`Resend`}</button></td>`}</tr>`;

@@ -10,25 +10,28 @@ import {say} from './words.js';
 
 /**
  * @param {{group: GroupDetail, proposed: Record<string, string>, onClose: () => void, onReset: (undo: ResetOffsetsRequest) => void}} props
- *   `proposed` may have a `topic`, `queue` and `offset` from a link
+ *   `proposed` may have a `topic`, `queue` or `lite` topic, and `offset` from a link
  */
 export function ResetOffsets({group, proposed, onClose, onReset}) {
   const [topic, setTopic] = useState(proposed.topic ?? (group.topics.find(({kind}) => kind !== 'retry') ?? group.topics[0])?.topic ?? '');
   const [queue, setQueue] = useState(proposed.queue ?? '');
+  const [lite, setLite] = useState(proposed.lite ?? '');
   const [target, setTarget] = useState(proposed.offset ? 'offset' : 'begin');
   const [time, setTime] = useState('');
   const [offset, setOffset] = useState(proposed.offset ?? '');
   const [preview, setPreview] = useState(/** @type {{of: string, queues?: MovedOffset[], problem?: string} | null} */ (null));
   const {busy, problem, run} = useAction();
   const queues = group.queues.filter((one) => one.topic === topic);
+  const isLite = group.lite?.topic === topic;
+  const place = {topic, lite_topic: isLite ? lite.trim() : undefined};
   const to = target === 'time' ? new Date(time).toJSON() ?? '' : target === 'offset' ? offset : target;
   const selected = queues.filter((one) => queue === '' || one.queue_id === Number(queue));
-  const request = target === 'offset' ? {topic, offsets: Object.fromEntries(selected.map((one) => [queueName(one), Number(offset)]))}
-    : {topic, to, queue_id: queue === '' ? undefined : Number(queue)};
-  const choices = JSON.stringify([topic, queue, to]);
+  const request = target === 'offset' ? {...place, offsets: Object.fromEntries((isLite ? ['0'] : selected.map(queueName)).map((name) => [name, Number(offset)]))}
+    : {...place, to, queue_id: queue === '' ? undefined : Number(queue)};
+  const choices = JSON.stringify([place, queue, to]);
   useEffect(() => {
     let isCurrent = true;
-    if (to) {
+    if (to && place.lite_topic !== '') {
       api.moveOffsets(group.name, {...request, dry_run: true})
         .then(({queues}) => ({queues}), (cause) => ({problem: cause.message}))
         .then((result) => { if (isCurrent) setPreview({...result, of: choices}); });
@@ -40,7 +43,7 @@ export function ResetOffsets({group, proposed, onClose, onReset}) {
   const before = (moved) => moved.before ?? queues.find((one) => queueName(one) === queueName(moved))?.min_offset ?? 0;
   const reset = () => run(async () => {
     const moved = await api.moveOffsets(group.name, request);
-    onReset({topic, offsets: Object.fromEntries(moved.queues.map((one) => [queueName(one), before(one)]))});
+    onReset({...place, offsets: Object.fromEntries(moved.queues.map((one) => [queueName(one), before(one)]))});
     onClose();
   });
   const total = (/** @type {number} */ sign) => (current?.queues ?? []).reduce((sum, one) => sum + Math.max(0, sign * (one.after - before(one))), 0);
@@ -55,8 +58,9 @@ export function ResetOffsets({group, proposed, onClose, onReset}) {
     <p>${say`Choose where consumer group "${group.name}" resumes.`}</p>
     <label>${say`Topic`}<select value=${topic} onChange=${(/** @type {Event} */ event) => { setTopic(typed(event)); setQueue(''); }}>
       ${[...new Set([...group.topics.map((one) => one.topic), topic])].map((name) => html`<option key=${name} value=${name}>${name}</option>`)}</select></label>
-    <label>${say`Queue`}<select value=${queue} onChange=${(/** @type {Event} */ event) => setQueue(typed(event))}><option value="">${say`All queues`}</option>
-      ${[...new Set(queues.map((one) => one.queue_id))].map((id) => html`<option key=${id} value=${id}>${id}</option>`)}</select></label>
+    ${isLite ? html`<label>${say`Lite topic`}<input autocomplete="off" spellcheck=${false} value=${lite}
+      onInput=${(/** @type {InputEvent} */ event) => setLite(typed(event))} /></label>` : html`<label>${say`Queue`}<select value=${queue} onChange=${(/** @type {Event} */ event) => setQueue(typed(event))}><option value="">${say`All queues`}</option>
+      ${[...new Set(queues.map((one) => one.queue_id))].map((id) => html`<option key=${id} value=${id}>${id}</option>`)}</select></label>`}
     <fieldset class="targets"><legend>${say`Reset to`}</legend>
       ${radio('begin', say`Earliest`)} ${radio('end', say`Latest`)} ${radio('time', say`Timestamp`)} ${radio('offset', say`Offset`)}</fieldset>
     ${target === 'offset' && html`<label>${say`Offset of the next message to consume`}<input type="number" min="0" value=${offset}

@@ -9,7 +9,7 @@ import {say} from './words.js';
 /** @import {Message, NewMessage} from './api-types.js' */
 
 /** Properties that clients or the broker give to a message, and that have no place in a new one. */
-const NOT_OWN = /^(1ST_POP_TIME|CLUSTER|CONSUME_START_TIME|DELAY|DLQ_.*|INSTANCE_ID|KEYS|MAX_OFFSET|MAX_RECONSUME_TIMES|MIN_OFFSET|MSG_REGION|ORIGIN_MESSAGE_ID|PGROUP|REAL_QID|REAL_TOPIC|RECONSUME_TIME|RETRY_TOPIC|TAGS|TIMER_.*|TRACE_ON|TRAN_MSG|TRANSACTION_.*|UNIQ_KEY|WAIT|__.*)$/;
+const NOT_OWN = /^(1ST_POP_TIME|CLUSTER|CONSUME_START_TIME|DELAY|DLQ_.*|INNER_MULTI_.*|INSTANCE_ID|KEYS|MAX_OFFSET|MAX_RECONSUME_TIMES|MIN_OFFSET|MSG_REGION|ORIGIN_GROUP|ORIGIN_MESSAGE_ID|PGROUP|REAL_QID|REAL_TOPIC|RECONSUME_TIME|RETRY_TOPIC|TAGS|TIMER_.*|TRACE_ON|TRAN_MSG|TRANSACTION_.*|UNIQ_KEY|WAIT|_SYS_MSG_PRIORITY_|__.*)$/;
 
 /** The properties that its producer chose. @param {Message} message */
 export const ownProperties = ({properties}) => Object.entries(properties).filter(([name]) => !NOT_OWN.test(name));
@@ -19,7 +19,7 @@ export function Send({topic, message, onClose}) {
   const isBinary = message?.body_encoding === 'base64';
   const [form, setForm] = useState({
     topic, body: message?.body ?? '', tag: message?.tag ?? '', keys: message?.keys.join(' ') ?? '', delay: '', transaction: '',
-    sharding_key: message?.properties.__SHARDINGKEY ?? '',
+    sharding_key: message?.properties.__SHARDINGKEY ?? '', priority: `${message?.priority ?? ''}`, lite_topic: message?.lite_topic ?? '',
     properties: message ? ownProperties(message).map(([name, value]) => `${name}=${value}`).join('\n') : '',
   });
   const [sent, setSent] = useState('');
@@ -35,6 +35,7 @@ export function Send({topic, message, onClose}) {
       const {messages} = await api.send({
         topic: form.topic.trim(), body: form.body, body_encoding: isBinary ? 'base64' : 'text', tag: form.tag || undefined,
         keys: form.keys.split(/\s+/).filter(Boolean), delay: form.delay || undefined, sharding_key: form.sharding_key || undefined,
+        priority: form.priority ? Number(form.priority) : undefined, lite_topic: form.lite_topic.trim() || undefined,
         transaction: /** @type {NewMessage['transaction']} */ (form.transaction || undefined), properties: Object.fromEntries(properties),
       });
       setSent(messages[0].id);
@@ -53,6 +54,7 @@ export function Send({topic, message, onClose}) {
       ${text('body', isBinary ? say`Body (base64)` : say`Body`, 6)}
       <div class="pair">${field('tag', say`Tag`)} ${field('keys', say`Keys (separated by spaces)`)}</div>
       <div class="pair">${field('delay', say`Delay`, {placeholder: '10s'})} ${field('sharding_key', say`Sharding key (message group)`)}</div>
+      <div class="pair">${field('priority', say`Priority`, {type: 'number', min: 0})} ${field('lite_topic', say`Lite topic`)}</div>
       <label>${say`Transaction`}<select value=${form.transaction} onChange=${(/** @type {Event} */ event) => change('transaction', event)}>
         ${[['', say`none`], ['pending', say`leave pending`], ['commit', say`commit`], ['rollback', say`roll back`]]
           .map(([value, name]) => html`<option key=${value} value=${value}>${name}</option>`)}</select></label>

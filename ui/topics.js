@@ -11,6 +11,7 @@ import {ago, brief, count, queueName, rate} from './format.js';
 import {GroupHealth, Lag} from './health.js';
 import {List, Quiet} from './list.js';
 import {useFresh, useRate} from './live.js';
+import {onDemand} from './on-demand.js';
 import {Badge, Dialog, html, Nothing, Panel, Problem, report, Sure, typed, useAction} from './parts.js';
 import {to} from './route.js';
 import {Send} from './send.js';
@@ -22,7 +23,10 @@ import {say} from './words.js';
 /** @typedef {import('./live.js').Live} Live */
 
 /** @type {Record<string, string>} */
-const TYPES = {NORMAL: say`Normal`, FIFO: say`FIFO`, DELAY: say`Delay`, TRANSACTION: say`Transaction`, MIXED: say`Mixed`};
+const TYPES = {NORMAL: say`Normal`, FIFO: say`FIFO`, DELAY: say`Delay`, TRANSACTION: say`Transaction`, PRIORITY: say`Priority`, LITE: say`Lite`,
+  MIXED: say`Mixed`};
+
+const LiteTopics = onDemand(async () => (await import('./on-demand/lite-topics.js')).LiteTopicsPanel);
 
 /** @param {{filter: import('./list.js').Filter, live: Live}} props */
 export function Topics({filter, live: {overview, rates, now}}) {
@@ -77,6 +81,7 @@ function Marks({topic, inList = false}) {
   return [
     !(inList && isPlain) && html`<${Type} topic=${topic} small=${inList} />`,
     topic.order && html`<${Badge} tone="info" title=${say`Messages stay ordered across brokers`}>${say`ordered`}<//>`,
+    topic.compacted && html`<${Badge} tone="info" title=${say`Compaction keeps only the newest message of each key`}>${say`compacted`}<//>`,
     permission && html`<${Badge} tone="warn" title=${say`Topic permission`}>${permission}<//>`,
   ];
 }
@@ -123,6 +128,7 @@ export function TopicPage({name, query, live: {overview, now}}) {
       </table><//>
       <${Readers} topic=${name} readers=${value.groups} overview=${overview} />
     </div>
+    ${value.lite_parent && html`<${LiteTopics} topic=${name} overview=${overview} now=${now} />`}
     <${History} topic=${name} />
     <${Browser} topic=${name} query=${query} page=${(/** @type {Record<string, string>} */ wish) => to('topics', name, wish)}
       overview=${overview} now=${now} />`;
@@ -148,13 +154,18 @@ function Settings({topic, proposed = {}, onClose}) {
   const [type, setType] = useState(Object.hasOwn(TYPES, proposed.type) ? proposed.type : topic?.message_type ?? 'NORMAL');
   const [readable, setReadable] = useState(topic?.readable ?? true);
   const [writable, setWritable] = useState(topic?.writable ?? true);
+  const [compacted, setCompacted] = useState(false);
+  const [minutes, setMinutes] = useState(`${topic?.lite_expiration_minutes ?? 0}`);
   const {busy, problem, run} = useAction();
   const submit = (/** @type {SubmitEvent} */ event) => {
     event.preventDefault();
     const target = topic?.name ?? name.trim();
     run(async () => {
       if (!topic && await api.topic(target).then(({provisional}) => !provisional, () => false)) throw new Error(say`Topic "${target}" already exists.`);
-      await api.putTopic(target, /** @type {TopicRequest} */ ({queues: Number(queues), message_type: type, readable, writable}));
+      await api.putTopic(target, /** @type {TopicRequest} */ ({
+        queues: Number(queues), message_type: type, readable, writable, compacted: compacted || undefined,
+        lite_expiration_minutes: type === 'LITE' ? Number(minutes) : undefined,
+      }));
       onClose();
       report(topic ? say`Saved the settings of topic "${target}".` : say`Created topic "${target}".`);
       if (!topic) location.hash = to('topics', target);
@@ -166,10 +177,13 @@ function Settings({topic, proposed = {}, onClose}) {
     <form class="fields" onSubmit=${submit}>
       ${!topic && html`<label>${say`Name`}<input required autocomplete="off" spellcheck=${false} value=${name}
         onInput=${(/** @type {InputEvent} */ event) => setName(typed(event))} /></label>`}
-      <label>${say`Write queues`}<input type="number" min="1" max="1000" required value=${queues}
+      <label>${type === 'PRIORITY' ? say`Write queues (priority levels)` : say`Write queues`}<input type="number" min="1" max="1000" required value=${queues}
         onInput=${(/** @type {InputEvent} */ event) => setQueues(typed(event))} /></label>
       <label>${say`Message type (for 5.x clients)`}<select value=${type} onChange=${(/** @type {Event} */ event) => setType(typed(event))}>
         ${Object.keys(TYPES).map((one) => html`<option key=${one} value=${one}>${one}</option>`)}</select></label>
+      ${type === 'LITE' && html`<label>${say`Minutes until an unused lite topic expires (0: never)`}<input type="number" min="0" max="43200" required
+        value=${minutes} onInput=${(/** @type {InputEvent} */ event) => setMinutes(typed(event))} /></label>`}
+      ${!topic && html`<p>${check(say`Compacted (keeps the newest message of each key)`, compacted, setCompacted)}</p>`}
       <p>${check(say`Consumers can read`, readable, setReadable)} ${check(say`Producers can write`, writable, setWritable)}</p>
       <${Problem} problem=${problem} />
       <p class="choices"><button type="submit" class="plain main-choice" disabled=${busy}>${topic ? say`Save` : say`Create`}</button>

@@ -5,8 +5,8 @@ import sys
 import threading
 import time
 
-from rocketmq import (ClientConfiguration, ConsumeResult, Credentials, FilterExpression, Message, MessageListener,
-                      Producer, PushConsumer, SimpleConsumer, TransactionChecker, TransactionResolution)
+from rocketmq import (ClientConfiguration, ConsumeResult, Credentials, FilterExpression, LitePushConsumer, Message,
+                      MessageListener, Producer, PushConsumer, SimpleConsumer, TransactionChecker, TransactionResolution)
 from rocketmq.v5.util import Misc
 
 # Otherwise the client opens a UDP socket towards a public address to learn its own.
@@ -128,8 +128,33 @@ def pop(topics, group):
         # end
 
 
+def types(topic, parent, group):
+    producer = Producer(server, (topic, parent))
+    producer.startup()
+    message = Message()
+    message.topic, message.body = topic, b"alert"
+    # snippet send-priority
+    message.priority = 2
+    producer.send(message)
+    # end
+    message = Message()
+    message.topic, message.body = parent, b"hello"
+    # snippet send-lite
+    message.lite_topic = "ann"
+    producer.send(message)
+    # end
+    consumer = LitePushConsumer(server, group, parent, Listener())
+    consumer.startup()
+    # snippet subscribe-lite
+    # A LitePushConsumer, bound to the parent.
+    consumer.subscribe_lite("ann")
+    # end
+
+
 def main(snippet, topic, group):
-    if snippet == "pop":
+    if snippet == "types":
+        types(*topic.split(","), group)
+    elif snippet == "pop":
         pop({topic: FilterExpression()}, group)
     elif snippet in ("consume", "orderly", "broadcast"):
         consume(snippet, {topic: FilterExpression()}, group)

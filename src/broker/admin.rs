@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use rmq_lite_admin::Problem;
+use rmq_lite_admin::backend::copy_request;
 use rmq_lite_admin::errors::group_not_found;
 use rmq_lite_admin::model::{BrokerState, StoreState};
 use rmq_lite_text::CodedText;
@@ -15,6 +17,7 @@ use crate::store::QueueOffset;
 use crate::wire::body::group::SubscriptionGroupConfig;
 
 pub(crate) mod census;
+mod lite_topics;
 #[cfg(test)]
 mod schemas;
 pub(crate) mod traffic;
@@ -73,15 +76,15 @@ impl Broker {
         (max.0 > 0).then(|| self.store.store_timestamp_at(topic, queue_id, QueueOffset(max.0 - 1)))?
     }
 
+    /// Returns the configuration of a group that exists.
+    pub(crate) fn group_config(&self, group: &str) -> Option<Arc<SubscriptionGroupConfig>> {
+        self.groups.get(group)
+    }
+
     /// Creates the group `target` with the settings of `source`, and with its committed offsets in these topics.
     pub(crate) fn copy_group(&self, source: &str, target: &str, topics: &[String]) -> Result<(), Problem> {
         let config = self.groups.get(source).ok_or_else(|| group_not_found(source, &[]))?;
-        let config = SubscriptionGroupConfig {
-            group_name: target.to_owned(),
-            attributes: super::group::attributes::as_changes(&config.attributes),
-            ..SubscriptionGroupConfig::clone(&config)
-        };
-        self.groups.apply(vec![config]).map_err(Problem::bad_request)?;
+        self.groups.apply(vec![copy_request(&config, target)]).map_err(Problem::bad_request)?;
         for topic in topics {
             self.offsets.clone_group(source, target, topic);
         }

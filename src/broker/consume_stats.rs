@@ -265,18 +265,17 @@ fn reset_here(broker: &Broker, header: &ResetOffsetRequestHeader) -> Result<Offs
     if broker.is_slave() {
         return Err(failed("Can not reset offset in slave broker".to_owned()));
     }
-    let config = broker.real_topic(topic).ok_or_else(|| {
+    // An LMQ has one queue and no config.
+    let queue_nums = broker.real_topic(topic).map(|config| config.read_queue_nums);
+    let queue_nums = queue_nums.or_else(|| broker.store.lmq(topic).map(|_| 1)).ok_or_else(|| {
         Refusal::new(response::TOPIC_NOT_EXIST, format!("Topic {} does not exist", shorten(topic)))
     })?;
     broker.groups.get(group).ok_or_else(|| unknown_group(group))?;
     let mut offsets = BTreeMap::new();
     if header.queue_id >= 0 {
         let queue_id = header.queue_id;
-        if queue_id >= config.read_queue_nums {
-            return Err(failed(format!(
-                "queueId {queue_id} is illegal, the topic has {} queues",
-                config.read_queue_nums
-            )));
+        if queue_id >= queue_nums {
+            return Err(failed(format!("queueId {queue_id} is illegal, the topic has {queue_nums} queues")));
         }
         let min = broker.store.min_offset_in_queue(topic, queue_id).0;
         let max = broker.store.max_offset_in_queue(topic, queue_id).0;
@@ -291,7 +290,7 @@ fn reset_here(broker: &Broker, header: &ResetOffsetRequestHeader) -> Result<Offs
         offsets.insert(queue_id, offset);
     } else {
         let at = |queue_id| (queue_id, broker.offset_at(topic, queue_id, header.timestamp));
-        offsets.extend((0..config.read_queue_nums).map(at));
+        offsets.extend((0..queue_nums).map(at));
     }
     if offsets.is_empty() {
         return Err(failed("No queues to reset.".to_owned()));

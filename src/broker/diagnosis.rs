@@ -9,7 +9,13 @@ use super::name::{DLQ_PREFIX, RETRY_PREFIX};
 /// Most findings of one response.
 const FINDINGS_MAX: usize = 3;
 /// Notes that can say why a group gets no message; the other notes cannot.
-const NOTES: [&str; 4] = ["unread-topic", "empty-topic", "filter-without-match", "messages-before-group"];
+const NOTES: [&str; 5] = [
+    "unread-topic",
+    "lite-topic-unsubscribed",
+    "empty-topic",
+    "filter-without-match",
+    "messages-before-group",
+];
 
 /// The findings about the subject of an assertion, the worst first.
 #[derive(Debug, Default)]

@@ -33,6 +33,7 @@ mod condition;
 mod connections;
 mod filters;
 mod limits;
+mod lite_topics;
 mod members;
 mod message_types;
 mod progress;
@@ -88,6 +89,7 @@ static KINDS: &[Kind] = &[
     warning("queue-without-consumer", standstill::queue_without_consumer).in_memory(),
     warning("ordered-queue-blocked", standstill::ordered_queue_blocked).in_memory(),
     warning("consumer-stands-still", standstill::consumer_stands_still).in_memory(),
+    warning("lite-topic-blocked", lite_topics::lite_topic_blocked),
     warning("offset-outside-queue", progress::offset_outside_queue),
     warning("retries-fail", progress::retries_fail),
     warning("dead-letters", progress::dead_letters),
@@ -99,6 +101,7 @@ static KINDS: &[Kind] = &[
     warning("client-clock-ahead", topics::client_clock_ahead),
     note("unfinished-messages", progress::unfinished_messages),
     note("unread-topic", topics::unread_topic),
+    note("lite-topic-unsubscribed", lite_topics::lite_topic_unsubscribed),
     note("empty-topic", topics::empty_topic),
     note("filter-without-match", filters::filter_without_match),
     note("messages-before-group", progress::messages_before_group),

@@ -43,7 +43,7 @@ impl Broker {
 }
 
 /// UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200).
-pub(super) fn update_and_create_subscription_group(
+pub(crate) fn update_and_create_subscription_group(
     broker: &Arc<Broker>,
     call: Call<NoHeader>,
 ) -> CodedOutcome {

@@ -3,13 +3,14 @@
 //! Configuration, subscriptions, committed offsets and queue bounds go in, plain numbers come out. The inputs are read
 //! one after the other, so the numbers of one answer may be a few messages apart. Messages that were popped and not
 //! acknowledged count as not consumed; [`InvisibleMessages`] says what is not known of them. Mirrors `ConsumerLagCalculator`, but
-//! counts offline groups and retries too.
+//! counts offline groups and retries too. A lite group has no lag in the queues of its parent topic, only in its lite topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
 use rmq_lite_admin::report::read_topics;
+use rmq_lite_protocol::group_attributes::lite_bind_topic;
 
 use super::Broker;
 use super::client::ConsumerGroup;
@@ -135,11 +136,29 @@ impl Broker {
     /// Topics that an online group no longer subscribes to are left out: no member will consume their messages.
     pub fn topics_read_by(&self, group: &str) -> Vec<ReadTopic> {
         let filters = self.consumers.with_group(group, filters_of).unwrap_or_default();
-        let topics = read_topics(group, filters, self.offsets.topics_of_group(group));
+        let topics = read_topics(group, filters, self.committed_topics(group));
         let known = |(topic, subscription): (String, _)| {
             Some(ReadTopic { config: self.topics.get(&topic)?, subscription })
         };
         topics.into_iter().filter_map(known).collect()
+    }
+
+    /// Returns the parent topic of a lite group.
+    pub(crate) fn parent_topic_of(&self, group: &str) -> Option<String> {
+        lite_bind_topic(&*self.groups.get(group)?).map(str::to_owned)
+    }
+
+    /// Says whether a group reads the lite topics of a topic, and not its queues.
+    pub(crate) fn is_bound_to(&self, group: &str, topic: &str) -> bool {
+        self.groups.get(group).is_some_and(|config| lite_bind_topic(&config) == Some(topic))
+    }
+
+    /// Returns the topics in which a group has committed offsets. The parent of a lite group stands for its lite topics.
+    pub(crate) fn committed_topics(&self, group: &str) -> Vec<String> {
+        let mut topics = self.offsets.topics_of_group(group);
+        let parent = self.parent_topic_of(group).filter(|parent| !topics.contains(parent));
+        topics.extend(parent);
+        topics
     }
 
     /// Says whether a group's offsets are kept here; clients that consume by broadcasting keep their own.
@@ -162,6 +181,9 @@ impl Broker {
         config: &TopicConfig,
     ) -> Vec<(i32, QueueLag)> {
         let topic = &config.topic_name;
+        if self.is_bound_to(group, topic) {
+            return Vec::new();
+        }
         let of_queue = |queue_id| {
             let (min, max) = self.queue_bounds(topic, queue_id);
             (queue_id, self.lag_in_queue(popped, group, topic, queue_id, QueueOffset(min)..QueueOffset(max)))
@@ -180,10 +202,21 @@ impl Broker {
     ) -> QueueLag {
         let pulled = self.offsets.last_pulled(group, topic, queue_id).map(|offset| offset.0);
         let next = self.offsets.begun(group, topic, queue_id).unwrap_or(bounds.start);
-        let (out, end) = (popped.of(group, topic, queue_id), bounds.end.0);
-        let lag = queue_lag(Some(next.0), pulled, out, bounds.start.0, end);
-        let removed_from = |first: i64| self.store.compacted_in(topic, queue_id, first..end);
-        let removed = if lag.messages > 0 { removed_from(next.max(bounds.start).0) } else { 0 };
+        let lag =
+            queue_lag(Some(next.0), pulled, popped.of(group, topic, queue_id), bounds.start.0, bounds.end.0);
+        self.without_compacted(lag, topic, queue_id, next.max(bounds.start).0..bounds.end.0)
+    }
+
+    /// Takes the messages that compaction has removed out of a lag. `unread` begins at the group's offset.
+    pub(super) fn without_compacted(
+        &self,
+        lag: QueueLag,
+        topic: &str,
+        queue_id: i32,
+        unread: Range<i64>,
+    ) -> QueueLag {
+        let removed_from = |first: i64| self.store.compacted_in(topic, queue_id, first..unread.end);
+        let removed = if lag.messages > 0 { removed_from(unread.start) } else { 0 };
         if removed == 0 {
             return lag;
         }
@@ -195,6 +228,9 @@ impl Broker {
 
     /// Returns how many messages of a topic a group has not consumed.
     pub fn lag(&self, popped: &InvisibleMessages, group: &str, config: &TopicConfig) -> i64 {
+        if self.is_bound_to(group, &config.topic_name) {
+            return self.lite_group(group).map_or(0, |lite| lite.lag);
+        }
         self.queue_lags(popped, group, config).iter().map(|(_, lag)| lag.messages).sum()
     }
 
@@ -217,13 +253,15 @@ impl Broker {
         let oldest_ms = |first: fn(&QueueLag) -> Option<i64>| {
             queues.iter().filter_map(|(queue_id, lag)| stored_ms(*queue_id, first(lag)?)).min()
         };
-        let sum = |count: fn(&QueueLag) -> i64| queues.iter().map(|(_, lag)| count(lag)).sum();
+        let sum = |count: fn(&QueueLag) -> i64| queues.iter().map(|(_, lag)| count(lag)).sum::<i64>();
+        let lite = self.is_bound_to(group, &config.topic_name).then(|| self.lite_group(group)).flatten();
+        let (lite_lag, lite_in_flight) = lite.map_or((0, 0), |lite| (lite.lag, lite.in_flight));
         Lag {
             group: group.to_owned(),
             topic: config.topic_name.clone(),
-            messages: sum(|lag| lag.messages),
-            in_flight: sum(|lag| lag.in_flight),
-            ready: sum(|lag| lag.ready),
+            messages: sum(|lag| lag.messages) + lite_lag,
+            in_flight: sum(|lag| lag.in_flight) + lite_in_flight,
+            ready: sum(|lag| lag.ready) + lite_lag - lite_in_flight,
             oldest_ms: oldest_ms(|lag| lag.first),
             oldest_ready_ms: oldest_ms(|lag| lag.first_ready),
         }

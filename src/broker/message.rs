@@ -7,6 +7,7 @@ mod by_tag;
 mod copies;
 mod dead_letters;
 pub mod feed;
+mod lite_position;
 mod log_order;
 pub(crate) mod matches;
 pub(super) mod pending;

@@ -100,6 +100,7 @@ impl Broker {
             self.consumers.with_group(group, |group| group.consume_type == ConsumeType::ConsumePassively);
         topic.starts_with(RETRY_PREFIX)
             || is_pushed != Some(true)
+            || self.is_bound_to(group, topic)
             || queue_ids(config).all(|queue_id| {
                 let (min, max) = self.queue_bounds(topic, queue_id);
                 min == max || self.offsets.begun(group, topic, queue_id).is_some()
@@ -135,6 +136,12 @@ impl Broker {
         topics.extend(retries);
         topics.insert(name::retry_topic(group));
         let mut left = Outstanding::default();
+        if let Some(lite) = self.lite_group(group) {
+            topics.remove(&lite.parent);
+            // No consumer of an online group will receive the lite topics that none of them subscribes to.
+            let waiting = if lite.clients.is_empty() { lite.lag } else { lite.subscribed_lag };
+            (left.messages, left.in_flight) = (waiting.max(lite.in_flight), lite.in_flight);
+        }
         for config in topics.iter().filter_map(|topic| self.topics.get(topic)) {
             let topic = &config.topic_name;
             let is_retry = topic.starts_with(RETRY_PREFIX);
@@ -148,6 +155,7 @@ impl Broker {
                     .or(is_retry.then_some(min));
                 let pulled = progress.and_then(|progress| at(&progress.pulled));
                 let lag = queue_lag(begin, pulled, popped.of(group, topic, queue_id), min, max);
+                let lag = self.without_compacted(lag, topic, queue_id, begin.unwrap_or(max).max(min)..max);
                 left.messages += lag.messages;
                 left.in_flight += lag.in_flight;
                 left.retrying += if is_retry { lag.messages } else { 0 };

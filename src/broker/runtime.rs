@@ -29,6 +29,9 @@ pub(super) fn get_broker_runtime_info(broker: &Arc<Broker>, call: Call<RuntimeIn
     if let Some(wanted) = &call.header.progress_of {
         blocking(|| broker.add_progress_report(wanted, &mut table));
     }
+    if let Some(request) = &call.header.lite_topics {
+        blocking(|| broker.add_page_of_lite_topics(request, &mut table));
+    }
     broker.add_traffic(&mut table);
     broker.add_store(&mut table);
     broker.add_queues(&mut table);

@@ -7,10 +7,10 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::process::ExitCode;
 use std::rc::Rc;
 
+use clap::FromArgMatches as _;
+pub use rmq_lite_lessons::Language;
 use rmq_lite_lessons::exercise::{self, Exercise, ExerciseArgs, Practice};
-pub use rmq_lite_lessons::lesson::Lesson;
 use rmq_lite_lessons::lesson::{self, Code, Ending, Programs, Session, Topology};
-pub use rmq_lite_lessons::{DemoArgs, Language};
 
 use super::args::StartArgs;
 use super::start::Running;
@@ -22,8 +22,10 @@ use crate::server_file;
 use crate::web::api::lesson::install;
 
 mod host;
+mod released;
 
 use host::DemoServer;
+pub use released::{DemoArgs, Lesson};
 
 /// Name by which other commands find the server of a lesson.
 const NAME: &str = "demo";
@@ -32,16 +34,25 @@ const NAME: &str = "demo";
 const PROGRAMS: Programs = &[
     (Code::Java, include_str!("../../examples/lessons/Lessons.java")),
     (Code::Java, include_str!("../../examples/lessons/Pop.java")),
+    (Code::Java, include_str!("../../examples/lessons/Types.java")),
     (Code::Go, include_str!("../../examples/lessons/lessons.go")),
     (Code::Go, include_str!("../../examples/lessons/pop.go")),
+    (Code::Go, include_str!("../../examples/lessons/types.go")),
     (Code::Python, include_str!("../../examples/lessons/lessons.py")),
 ];
 
 /// `rmq-lite demo [LESSON]` and `rmq-lite demo exercise [NUMBER]`
-pub(super) fn run(args: &DemoArgs) -> ExitCode {
+pub(super) fn run(matches: &clap::ArgMatches) -> ExitCode {
+    let args = &match rmq_lite_lessons::DemoArgs::from_arg_matches(matches) {
+        Ok(args) => args,
+        Err(cause) => return misused(&cause),
+    };
     match (&args.practice, args.lesson) {
         (Some(Practice::Exercise(args)), _) => run_exercise(args),
         (None, None) => exit_code(lesson::list(args).map(|()| ExitCode::SUCCESS)),
+        (None, Some(lesson)) if args.bring.is_some() && !lesson.takes_own_clients() => {
+            misused(&"this lesson cannot be run with your own client; remove `--bring`")
+        }
         (None, Some(lesson)) => match lesson_settings(lesson, None) {
             Ok(settings) => super::runtime(&settings, None, |settings| serve_lesson(settings, lesson, args)),
             Err(cause) => misused(&cause),
@@ -51,7 +62,7 @@ pub(super) fn run(args: &DemoArgs) -> ExitCode {
 
 /// Returns the settings of a lesson's server. It gets the ports of a `former` one if they are still free, so that the console's
 /// page and copied commands keep working.
-fn lesson_settings(lesson: Lesson, former: Option<&Endpoints>) -> anyhow::Result<Settings> {
+fn lesson_settings(lesson: lesson::Lesson, former: Option<&Endpoints>) -> anyhow::Result<Settings> {
     let port = |of: fn(&Endpoints) -> &Option<String>| {
         let port = former.and_then(|former| of(former).as_ref()?.rsplit(':').next()?.parse().ok());
         port.filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok()).or(Some(0))
@@ -86,7 +97,11 @@ fn free_name(former: Option<&Endpoints>) -> String {
 }
 
 /// Runs a lesson on a server, and on a new one whenever the reader goes back.
-async fn serve_lesson(mut settings: Settings, lesson: Lesson, args: &DemoArgs) -> ExitCode {
+async fn serve_lesson(
+    mut settings: Settings,
+    lesson: lesson::Lesson,
+    args: &rmq_lite_lessons::DemoArgs,
+) -> ExitCode {
     let mut session = Session::new(lesson, args, PROGRAMS);
     install(session.driver());
     let mut signals = match Signals::new() {

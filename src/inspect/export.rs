@@ -8,7 +8,7 @@
 //! | `clock` | `aheadMs`: how far the server's clock was ahead of the machine's |
 //! | `topic` | `config`: a TopicConfig as in topics.json |
 //! | `group` | `config`: a SubscriptionGroupConfig as in subscriptionGroup.json |
-//! | `offset` | `topic`, `group`, `queueId`, `offset`: the next message that the group wants |
+//! | `offset` | `topic`, `group`, `queueId`, `offset`: the next message that the group wants; the `topic` of a lite topic is `%LMQ%$parent$name` |
 //! | `unacknowledged` | `topic`, `group`, `queueId`, `offsets`: messages before that offset which the group has popped and not acknowledged |
 //! | `requestMode` | `topic`, `consumerGroup`, `mode` (`POP` or `PULL`), `popShareQueueNum` |
 //! | `forbidden` | `group`, `topic`: the group may not read the topic |
@@ -26,6 +26,7 @@ use std::io::Write;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use rmq_lite_protocol::lite::split_lmq_name;
 use serde::{Deserialize, Serialize};
 
 use super::users::UserLine;
@@ -228,7 +229,7 @@ pub(crate) fn export(
     for (key, queues) in &offsets.offset_table {
         let Some((topic, group)) = key.split_once('@') else { continue };
         for (&queue_id, &offset) in queues {
-            if is_wanted(topic) {
+            if is_wanted(split_lmq_name(topic).map_or(topic, |(parent, _)| parent)) {
                 let (topic, group) = (topic.to_owned(), group.to_owned());
                 put_line(out, &Line::Offset { topic, group, queue_id, offset })?;
                 done.offsets += 1;

@@ -22,6 +22,7 @@ use anyhow::{Context as _, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rmq_lite_acl::{Users, copies, user};
+use rmq_lite_protocol::message_type::{is_lmq, lmq_positions};
 
 use super::Listener;
 use super::export::{Line, MessageLine, VERSION};
@@ -39,7 +40,8 @@ use crate::wire::body::offset::ConsumerOffsetSerializeWrapper;
 use crate::wire::body::pop::{MessageRequestModeSerializeWrapper, SetMessageRequestModeRequestBody};
 use crate::wire::body::topic::{TopicConfig, TopicConfigSerializeWrapper};
 use crate::wire::message::{
-    NAME_VALUE_SEPARATOR, PROPERTIES_BYTES_MAX, PROPERTY_SEPARATOR, append_property, sys_flag,
+    NAME_VALUE_SEPARATOR, PROPERTIES_BYTES_MAX, PROPERTY_SEPARATOR, append_property, property, property_name,
+    sys_flag,
 };
 use rmq_lite_text::CodedText;
 
@@ -97,6 +99,8 @@ pub(crate) struct Plan {
     forbidden: Vec<(String, String)>,
     users: Users,
     queues: BTreeMap<(String, i32), QueuePart>,
+    /// The same for LMQs, such as lite topics, whose offsets are always assigned anew.
+    lmqs: BTreeMap<String, QueuePart>,
     messages: u64,
     /// Bytes of log that the messages will take, roughly.
     bytes: u64,
@@ -250,7 +254,7 @@ impl Plan {
     fn add(&mut self, line: &Line, body_max: usize, source: Source<'_>) -> anyhow::Result<()> {
         let entries = self.topics.len() + self.groups.len() + self.offsets.len() + self.queues.len();
         let entries = entries + self.unacknowledged.len() + self.request_modes.len() + self.forbidden.len();
-        let entries = entries + self.users.len();
+        let entries = entries + self.users.len() + self.lmqs.len();
         ensure!(
             entries < ENTRIES_MAX,
             "the file has more than {ENTRIES_MAX} topics, groups, offsets and queues"
@@ -285,7 +289,7 @@ impl Plan {
                 );
             }
             Line::Offset { topic, group, queue_id, offset } => {
-                legal_topic(topic)?;
+                if is_lmq(topic) { legal_lmq(topic, *queue_id) } else { legal_topic(topic) }?;
                 legal_group(group)?;
                 legal_queue(*queue_id)?;
                 ensure!(*offset >= 0, "the offset {offset} is negative");
@@ -380,6 +384,19 @@ impl Plan {
             );
         }
         part.push(queue_offset);
+        let text = |name| property(&ready.properties, name);
+        let (names, offsets) =
+            (text(property_name::INNER_MULTI_DISPATCH), text(property_name::INNER_MULTI_QUEUE_OFFSET));
+        for (lmq, offset) in lmq_positions(names, offsets) {
+            let Some(offset) = offset.filter(|offset| (0..=i64::MAX / 64).contains(offset)) else { continue };
+            let part = self.lmqs.entry(lmq.to_owned()).or_default();
+            if part.last().is_some_and(|last| offset <= last) {
+                // The LMQ expired and began again, so its groups are past all of these.
+                let count = part.before(i64::MAX / 2);
+                part.runs = vec![(-count - 1, count)];
+            }
+            part.push(offset);
+        }
         self.messages += 1;
         self.bytes += (ready.body.len() + ready.properties.len() + 512) as u64;
         Ok(())
@@ -398,6 +415,15 @@ fn place(message: &MessageLine) -> anyhow::Result<(i32, i64)> {
 pub(super) fn legal_topic(topic: &str) -> anyhow::Result<()> {
     validate_kept_topic(topic).map_err(anyhow::Error::msg)?;
     ensure!(holds_topic(topic), "topic \"{topic}\" is a system topic");
+    Ok(())
+}
+
+pub(super) fn legal_lmq(lmq: &str, queue_id: i32) -> anyhow::Result<()> {
+    ensure!(
+        lmq.len() <= usize::from(u8::MAX) && !lmq.contains(['/', ',']),
+        "{lmq:?} is not a valid LMQ name"
+    );
+    ensure!(queue_id == 0, "a lite topic or LMQ has only queue 0, not {queue_id}");
     Ok(())
 }
 
@@ -484,6 +510,7 @@ fn fill(
         done.renumbered += usize::from(begins != first || part.runs.len() > 1);
         firsts.insert((topic.clone(), *queue_id), begins);
     }
+    firsts.extend(plan.lmqs.keys().map(|lmq| ((lmq.clone(), 0), store.max_offset_in_queue(lmq, 0).0)));
     let put = for_each_line(file, options.max_message_bytes, ("importing", listener), |line| {
         let Line::Message(message) = line else { return Ok(()) };
         let ready = ready(message, options.max_message_bytes)?;
@@ -574,7 +601,7 @@ fn configure(
     for (place @ (topic, group, queue_id), offset) in &plan.offsets {
         let offset = plan.unacknowledged.get(place).map_or(offset, |first| first.min(offset));
         let key = (topic.clone(), *queue_id);
-        let moved = match (plan.queues.get(&key), firsts.get(&key)) {
+        let moved = match (plan.queues.get(&key).or_else(|| plan.lmqs.get(topic)), firsts.get(&key)) {
             (Some(part), Some(first)) => first + part.before(*offset),
             // The file has no message of this queue, so the group begins at its start.
             _ => 0,

@@ -11,9 +11,10 @@ use std::sync::Arc;
 use anyhow::ensure;
 use bytes::Bytes;
 use rmq_lite_acl::{Users, user};
+use rmq_lite_protocol::message_type::is_lmq;
 
 use super::export::{Line, MessageLine, VERSION, put_line};
-use super::import::{ADDRESS_FLAGS, Ready, SYS_FLAGS, legal_group, legal_topic, ready};
+use super::import::{ADDRESS_FLAGS, Ready, SYS_FLAGS, legal_group, legal_lmq, legal_topic, ready};
 use super::typed_seed;
 use super::users::{self, Source, UserLine};
 use crate::broker::group::GROUPS_MAX;
@@ -127,7 +128,8 @@ fn print_tables(snapshot: &Snapshot, with_passwords: bool, out: &mut impl Write)
         put_line(out, &Line::Forbidden { group: group.clone(), topic: topic.clone() })?;
     }
     for (name, queues) in &snapshot.progress {
-        let Some((topic, group)) = name.split_once('@').filter(|(topic, group)| is_legal(topic, group))
+        let Some((topic, group)) =
+            name.rsplit_once('@').filter(|(topic, group)| is_legal(topic, group) || is_lmq(topic))
         else {
             continue;
         };
@@ -243,7 +245,12 @@ impl Seed<'_> {
                 self.groups.insert(config.group_name.clone(), config);
             }
             Line::Offset { topic, group, queue_id, offset } => {
-                legal_pair(&topic, &group)?;
+                if is_lmq(&topic) {
+                    legal_lmq(&topic, queue_id)?;
+                    legal_group(&group)?;
+                } else {
+                    legal_pair(&topic, &group)?;
+                }
                 if holds_topic(&topic) {
                     self.progress.entry(format!("{topic}@{group}")).or_default().insert(queue_id, offset);
                 }

@@ -20,7 +20,10 @@ use crate::document::{
 use crate::wire::body::group::SubscriptionGroupConfig;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::{self, property_name};
-use rmq_lite_client::message::{Decision, NEW_TOPIC_QUEUES, NewMessage, valid_name};
+use rmq_lite_client::message::{Decision, NEW_TOPIC_QUEUES, NewMessage, lite_topic_invalid, valid_name};
+use rmq_lite_protocol::group_attributes;
+use rmq_lite_protocol::lite::{lmq_name, split_lmq_name};
+use rmq_lite_protocol::message_type::{self as types, is_compacted, is_lite_topic_name};
 use rmq_lite_text::suggest::nearest;
 use rmq_lite_text::{CodedText, coded};
 
@@ -81,6 +84,8 @@ pub(crate) fn read(
         ahead_ms: 0,
         topics: HashMap::new(),
         offsets: Vec::new(),
+        lite_lengths: HashMap::new(),
+        parents: HashMap::new(),
         warnings: Vec::new(),
         warnings_left_out: 0,
     };
@@ -106,6 +111,10 @@ struct Reader<'a> {
     topics: HashMap<String, Queues>,
     /// The offsets with plain fields, each with its line.
     offsets: Vec<(usize, Line)>,
+    /// The number of messages in each lite topic, by its LMQ name.
+    lite_lengths: HashMap<String, i64>,
+    /// The parent topic of each lite group.
+    parents: HashMap<String, String>,
     warnings: Vec<String>,
     warnings_left_out: usize,
 }
@@ -114,6 +123,7 @@ struct Reader<'a> {
 struct Queues {
     count: i32,
     next: i32,
+    is_compacted: bool,
     /// The number of messages in each queue; `None` if a line of an export places its message itself.
     lengths: Option<HashMap<i32, i64>>,
 }
@@ -148,7 +158,14 @@ impl Reader<'_> {
     fn emit(&mut self, number: usize, line: Line) -> Result<(), Error> {
         self.note(&line);
         match &line {
-            Line::Message(message) => self.queues(&message.topic).count_message(message),
+            Line::Message(message) => {
+                self.queues(&message.topic).count_message(message);
+                if let Some((_, name)) =
+                    message.properties.iter().find(|(key, _)| key == property_name::LITE_TOPIC)
+                {
+                    *self.lite_lengths.entry(lmq_name(&message.topic, name)).or_default() += 1;
+                }
+            }
             Line::Clock { ahead_ms } => check_skew_ms(*ahead_ms).map_err(|text| Error::new(number, text))?,
             _ => {}
         }
@@ -161,13 +178,27 @@ impl Reader<'_> {
     fn note(&mut self, line: &Line) {
         match line {
             Line::Clock { ahead_ms } => self.ahead_ms = (*ahead_ms).max(0),
-            Line::Topic { config } => self.queues(&config.topic_name).count = config.write_queue_nums.max(1),
+            Line::Topic { config } => {
+                let queues = self.queues(&config.topic_name);
+                (queues.count, queues.is_compacted) = (config.write_queue_nums.max(1), is_compacted(config));
+            }
+            Line::Group { config } => {
+                self.parents.extend(
+                    group_attributes::lite_bind_topic(config)
+                        .map(|it| (config.group_name.clone(), it.to_owned())),
+                );
+            }
             _ => {}
         }
     }
 
     fn queues(&mut self, topic: &str) -> &mut Queues {
-        let new = || Queues { count: NEW_TOPIC_QUEUES, next: 0, lengths: Some(HashMap::new()) };
+        let new = || Queues {
+            count: NEW_TOPIC_QUEUES,
+            next: 0,
+            is_compacted: false,
+            lengths: Some(HashMap::new()),
+        };
         self.topics.entry(topic.to_owned()).or_insert_with(new)
     }
 
@@ -226,7 +257,14 @@ impl Reader<'_> {
     /// Warns of offsets that point at nothing in the file, and so cannot take effect as they are written.
     fn warn_of_misplaced_offsets(&mut self) {
         for (number, line) in std::mem::take(&mut self.offsets) {
-            let Line::Offset { topic, queue_id, offset, .. } = line else { continue };
+            let Line::Offset { topic, group, queue_id, offset } = line else { continue };
+            if let Some(text) = self.lite_offset_warning(&group, &topic, offset) {
+                self.warn(number, format_args!("{text}"));
+                continue;
+            }
+            if split_lmq_name(&topic).is_some() {
+                continue;
+            }
             let text = match self.topics.get(&topic) {
                 None => format!(
                     "this offset is ignored because the file has no topic \"{topic}\"; add it to `topics`"
@@ -250,6 +288,27 @@ impl Reader<'_> {
             };
             self.warn(number, format_args!("{text}"));
         }
+    }
+
+    /// Says why an offset in a lite topic, or one of a lite group, has no effect as it is written.
+    fn lite_offset_warning(&self, group: &str, topic: &str, offset: i64) -> Option<String> {
+        let bound = self.parents.get(group).map(String::as_str);
+        let Some((parent, name)) = split_lmq_name(topic) else {
+            return (bound == Some(topic)).then(|| {
+                format!("this offset has no effect because \"{group}\" is a lite group; add `lite_topic`")
+            });
+        };
+        let end = self.lite_lengths.get(topic).copied().unwrap_or(0);
+        if offset > end {
+            return Some(format!(
+                "`offset` is {offset}, but lite topic \"{name}\" of topic \"{parent}\" ends at {end}"
+            ));
+        }
+        (bound != Some(parent)).then(|| {
+            format!(
+                "group \"{group}\" is not bound to topic \"{parent}\"; add it to `groups` with `bind_topic`"
+            )
+        })
     }
 
     /// A `config` may come from any version of Apache's, so an unknown key in it is not an error.
@@ -349,7 +408,16 @@ impl Reader<'_> {
             ));
         }
         let queues = self.queues(&message.topic);
-        let queue_id = message.queue(queues.count)?.unwrap_or_else(|| {
+        if queues.is_compacted && message.keys.is_empty() {
+            return Err(coded!(
+                "seed-key-missing",
+                "topic \"{topic}\" is compacted, so each message needs a key; add `key`",
+                topic = message.topic
+            ));
+        }
+        let by_priority = message.priority.map(|priority| priority.min(queues.count - 1));
+        let by_keys = message.queue_by_keys(queues.count).filter(|_| queues.is_compacted);
+        let queue_id = message.queue(queues.count)?.or(by_priority).or(by_keys).unwrap_or_else(|| {
             let queue_id = queues.next % queues.count;
             queues.next = queue_id + 1;
             queue_id
@@ -456,36 +524,61 @@ fn named(item: &Item) -> Vec<Node> {
 }
 
 fn topic(node: &Node) -> Result<Line, Error> {
-    let known: [&[&str]; 5] = [
+    let known: [&[&str]; 7] = [
         &["name", "topic", "topic_name"],
         &["queues"],
         &["message_type", "type"],
         &["readable"],
         &["writable"],
+        &["compacted"],
+        &["lite_expiration_minutes", "lite_expiration"],
     ];
     let fields = node.fields(coded!("seed-topic", "a topic"), &known)?;
     let queues = fields.whole_number("queues", 1..=QUEUES_MAX)?.unwrap_or(NEW_TOPIC_QUEUES);
     let bit = |name, bit| fields.boolean(name).map(|allowed| if allowed == Some(false) { 0 } else { bit });
     let perm = bit("readable", perm::READ)? | bit("writable", perm::WRITE)?;
     let mut config = TopicConfig::new(valid_name(&fields, "name", check_kept_topic)?, queues, perm);
-    let types = ["NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED"].map(|word| (word, word));
-    if let Some(message_type) = fields.word("message_type", &types)? {
-        config.attributes.insert("message.type".to_owned(), message_type.to_owned());
-    }
+    let words =
+        ["NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "LITE", "MIXED"].map(|word| (word, word));
+    let minutes = fields.whole_number("lite_expiration_minutes", 0..=types::LITE_EXPIRATION_MINUTES_MAX)?;
+    let attributes = [
+        (types::MESSAGE_TYPE, fields.word("message_type", &words)?.map(str::to_owned)),
+        (
+            types::CLEANUP_POLICY,
+            (fields.boolean("compacted")? == Some(true)).then(|| types::COMPACTION.to_owned()),
+        ),
+        (types::LITE_EXPIRATION, minutes.map(|minutes| minutes.to_string())),
+    ];
+    config
+        .attributes
+        .extend(attributes.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))));
     Ok(Line::Topic { config })
 }
 
 fn group(node: &Node) -> Result<Line, Error> {
-    let known: [&[&str]; 3] = [
+    let known: [&[&str]; 5] = [
         &["name", "group", "group_name"],
         &["max_retries", "retries", "retry_max_times"],
         &["fifo", "ordered", "orderly", "consume_message_orderly"],
+        &["bind_topic"],
+        &["lite_model"],
     ];
     let fields = node.fields(coded!("seed-group", "a consumer group"), &known)?;
     let mut config = SubscriptionGroupConfig::new(valid_name(&fields, "name", check_group)?);
     config.retry_max_times =
         fields.whole_number("max_retries", 0..=i32::MAX)?.unwrap_or(config.retry_max_times);
     config.consume_message_orderly = fields.boolean("fifo")?.unwrap_or(config.consume_message_orderly);
+    let models = [
+        ("shared", (group_attributes::LITE_SUB_MODEL, "Shared")),
+        ("exclusive", (group_attributes::LITE_SUB_MODEL, "Exclusive")),
+        ("wildcard", (group_attributes::LITE_SUB_WILDCARD, "true")),
+    ];
+    let model = fields.word("lite_model", &models)?;
+    if model.is_some() || fields.get("bind_topic").is_some() {
+        let parent = valid_name(&fields, "bind_topic", check_kept_topic)?;
+        config.attributes.insert(group_attributes::LITE_BIND_TOPIC.to_owned(), parent);
+        config.attributes.extend(model.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    }
     Ok(Line::Group { config })
 }
 
@@ -497,13 +590,21 @@ fn offset(node: &Node) -> Result<Line, Error> {
     node.take_fields(|name| same_name(name, "kind"));
     let fields = node.fields(
         coded!("seed-offset", "an offset"),
-        &[&["group"], &["topic"], &["queue_id", "queue"], &["offset"]],
+        &[&["group"], &["topic"], &["lite_topic"], &["queue_id", "queue"], &["offset"]],
     )?;
     fields.required("offset")?;
+    let (mut topic, mut last_queue) = (valid_name(&fields, "topic", check_kept_topic)?, QUEUES_MAX - 1);
+    if let Some(node) = fields.get("lite_topic") {
+        let name = node.text("lite_topic")?;
+        if !is_lite_topic_name(name) {
+            return Err(node.error(lite_topic_invalid(name)));
+        }
+        (topic, last_queue) = (lmq_name(&topic, name), 0);
+    }
     Ok(Line::Offset {
-        topic: valid_name(&fields, "topic", check_kept_topic)?,
+        topic,
         group: valid_name(&fields, "group", check_group)?,
-        queue_id: fields.whole_number("queue_id", 0..=QUEUES_MAX - 1)?.unwrap_or(0),
+        queue_id: fields.whole_number("queue_id", 0..=last_queue)?.unwrap_or(0),
         offset: fields.whole_number("offset", 0..=i64::MAX)?.unwrap_or(0),
     })
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use rmq_lite_protocol::message_type::consistent_hash;
 
 use super::caller::Caller;
 use super::clients::Client;
@@ -236,21 +237,6 @@ fn entry(sent: Result<send::Sent, Failure>, message_id: &str) -> v2::SendResultE
             }
         },
         Err(failure) => v2::SendResultEntry { status: status(failure), ..v2::SendResultEntry::default() },
-    }
-}
-
-/// Maps a number to one of `buckets`, so that few move when there are more of them (Guava's `Hashing.consistentHash`, with
-/// which Apache finds the queue of a message group).
-pub(super) fn consistent_hash(input: i32, buckets: i32) -> i32 {
-    let (mut state, mut candidate) = (i64::from(input), 0);
-    loop {
-        state = state.wrapping_mul(2_862_933_555_777_941_757).wrapping_add(1);
-        let drawn = f64::from((((state as u64) >> 33) as i32).wrapping_add(1)) / f64::from(1_u32 << 31);
-        let next = (f64::from(candidate + 1) / drawn) as i32;
-        if !(0..buckets).contains(&next) {
-            return candidate;
-        }
-        candidate = next;
     }
 }
 

@@ -14,7 +14,7 @@ use tonic::Request;
 use super::v2::messaging_service_server::MessagingService as _;
 use super::v2::receive_message_response::Content;
 use super::v2::{self, Code, MessageType, TransactionResolution, TransactionSource};
-use super::{Proxy, ProxyOptions, send, telemetry};
+use super::{Proxy, ProxyOptions, telemetry};
 use crate::broker::tests::kit::{Kit, START_MS};
 use crate::lifecycle::Lifecycle;
 use crate::wire::message::java_string_hash;

@@ -144,6 +144,7 @@ for part; do
             javac -proc:none -cp "$(< "$built/classpath")" -d "$built" "$examples"/*.java "$here/lessons/Mqadmin.java" &&
             go -C "$here/go" build -o "$built/lessons" "$examples/lessons.go" &&
             go -C "$here/first-steps/go-grpc" build -o "$built/pop" "$examples/pop.go" &&
+            go -C "$here/first-steps/go-grpc" build -o "$built/types" "$examples/types.go" &&
             python_client && "$python/bin/python" "$here/lessons/test.py" || failed="$failed $part" ;;
     java-*)
         { needs mvn && needs javac; } || continue

@@ -178,6 +178,7 @@ async fn every_operation_matches_the_openapi_document() {
     let _recording = checker.open("/acl/recordings/stream?id=ID").await;
 
     rig.send("T", 0, "body", "KEYS\u{1}K\u{2}UNIQ_KEY\u{1}ID\u{2}").await;
+    rig.send("T", 1, "lite", "__LITE_TOPIC\u{1}L\u{2}UNIQ_KEY\u{1}LITE\u{2}").await;
     rig.send("T", 0, "later", "DELAY\u{1}18\u{2}KEYS\u{1}K\u{2}UNIQ_KEY\u{1}LATER\u{2}").await;
     rig.send("T", 0, "half", "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}p\u{2}UNIQ_KEY\u{1}HALF\u{2}").await;
     for _ in 0..2 {
@@ -186,6 +187,8 @@ async fn every_operation_matches_the_openapi_document() {
     let _consumer = consumer(&rig).await;
     commit(&rig, "G", "T", 0, 0).await;
     rig.ask(pull_request("T", 0, 0, "*", 0)).await;
+    change(&rig.server, "PUT", "/api/v1/groups/lite", r#"{"bind_topic": "T"}"#).await;
+    crate::surfaces::subscribe(&rig, "lite", "T", &["L"]).await;
     let fault = json!({"name": "s", "at": {"request": "GET_MAX_OFFSET"}, "then": {"delay": "1ms"}});
     checker.call("POST /faults", fault).await;
     rig.ask(request(request::GET_MAX_OFFSET, &[("topic", "T"), ("queueId", "0")])).await;
@@ -247,6 +250,7 @@ async fn every_operation_matches_the_openapi_document() {
         ("POST /groups/{group}/clients/{client}/consume", json!({"id": "ID"})),
         ("POST /groups/{group}/clone", json!({"to": "copy"})),
         ("DELETE /groups/{group}/clients/{client}", Value::Null),
+        ("PUT /groups/{group}", json!({"bind_topic": "T"})),
         ("PUT /topics/{topic}", json!({"queues": 8})),
         ("DELETE /faults/{name}", Value::Null),
         ("DELETE /faults", Value::Null),

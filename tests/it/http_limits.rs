@@ -79,6 +79,8 @@ const OPERATIONS: &[(&str, &str, &str)] = &[
     ("POST", "/api/v1/groups/{group}/offsets", r#"{"topic": "T", "to": "begin"}"#),
     ("POST", "/api/v1/groups/{group}/clients/{client}/consume", r#"{"id": "ID"}"#),
     ("DELETE", "/api/v1/groups/{group}/clients/{client}", ""),
+    ("PUT", "/api/v1/groups/{group}", "{}"),
+    ("GET", "/api/v1/topics/{topic}/lite-topics", ""),
     ("PUT", "/api/v1/topics/{topic}", "{}"),
     (
         "POST",

@@ -171,6 +171,23 @@ fn pop() {
     both("pop", 5);
 }
 
+/// Higher priorities overtake lower ones, but only for consumers that pop.
+#[test]
+fn priority() {
+    let told = both("priority", 5);
+    assert!(told.contains("│ B·2 D·2 C·1 A·0 E·0"), "{told}");
+}
+
+/// Each consumer receives its own lite topics. The lesson has no steps for the reader's client.
+#[test]
+fn lite() {
+    let told = both("lite", 5);
+    assert!(told.contains("│ cem-1 cem-2"), "{told}");
+    let mut terminal = Terminal::run("demo lite --bring consumer", 80);
+    assert_eq!(terminal.end(""), Some(2));
+    assert!(terminal.screen().contains("remove `--bring`"), "{}", terminal.screen());
+}
+
 /// Each missing link loses a message, and the whole chain none.
 #[test]
 fn zero_loss() {

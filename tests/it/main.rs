@@ -62,6 +62,7 @@ mod selection;
 mod signals;
 mod store;
 mod strict;
+mod surfaces;
 mod teaching;
 mod terminal;
 mod tidy;

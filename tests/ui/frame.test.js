@@ -67,7 +67,8 @@ test('every text has a Chinese translation, and every module is preloaded', asyn
   // And every module is asked for at once, not when another one names it.
   const index = await readFile(new URL('index.html', folder), 'utf8');
   for (const name of modules) assert.ok(index.includes(`href="/${name}"`) || name === 'start.js', `${name} is not preloaded`);
-  const texts = await Promise.all(modules.map(async (name) => said(await readFile(new URL(name, folder), 'utf8'))));
+  const onDemand = (await readdir(new URL('on-demand/', folder))).map((name) => `on-demand/${name}`);
+  const texts = await Promise.all([...modules, ...onDemand].map(async (name) => said(await readFile(new URL(name, folder), 'utf8'))));
   assert.deepEqual([...new Set(texts.flat())].toSorted(), Object.keys(chinese).toSorted());
   // Two meanings need two English texts, because one catalog would override the other.
   const catalogs = await Promise.all(['frame', 'lessons', 'messages', 'topics'].map(async (name) => (await import(new URL(`chinese-${name}.js`, folder)))[name]));

@@ -194,9 +194,9 @@ export async function inspect(page, name) {
   return [...cut, ...(await judge(page)).map(({id, nodes}) => `${id}: ${nodes[0].html}`)].map((fault) => `${name}: ${fault}`);
 }
 
-/** Returns the bytes of the page's files as the server has them, plain and by gzip. The Access page's are left out: only that page loads them. */
+/** Returns the bytes of the page's files as the server has them, plain and by gzip. Those that are loaded on demand are left out. */
 export async function weight() {
-  const names = (await readdir(UI, {recursive: true})).filter((name) => /\.(js|css|html|svg)$/.test(name) && !name.startsWith('access'));
+  const names = (await readdir(UI, {recursive: true})).filter((name) => /\.(js|css|html|svg)$/.test(name) && !/^(access|on-demand)\//.test(name));
   const files = await Promise.all(names.map(async (name) => Buffer.from(await (await fetch(`${ports.web}/${name}`)).arrayBuffer())));
   const sum = (all) => all.reduce((bytes, file) => bytes + file.length, 0);
   return {plain: sum(files), packed: sum(files.map((file) => gzipSync(file)))};

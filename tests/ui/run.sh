@@ -59,6 +59,7 @@ else
     part frame
     part messages
     part topics
+    part types
     part access
     part chinese
     part size

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use rmq_lite_acl::{Actions, Protection};
+use rmq_lite_protocol::message_type::{LITE_EXPIRATION_MINUTES_MAX, is_compacted};
 use rmq_lite_system::lifecycle::spawn_blocking;
 use rmq_lite_text::coded;
 
@@ -14,8 +15,9 @@ use crate::backend::{Access, Backend, QueueState, View};
 use crate::errors::check_count;
 use crate::list::{List, ListQuery, Rates, Row};
 use crate::model::{
-    BrokerState, ClientRole, ClusterState, ConnectedClient, ConsumeResult, DeletedTopic, Group, Membership,
-    Overview, RunningClient, StoreState, Topic, TopicDetail, TopicRequest, Totals,
+    BrokerState, ClientRole, ClusterState, ConnectedClient, ConsumeResult, DeletedTopic, Group, LiteTopics,
+    LiteTopicsQuery, Membership, Overview, RunningClient, StoreState, Topic, TopicDetail, TopicRequest,
+    Totals,
 };
 use crate::problem::Problem;
 use crate::report;
@@ -141,9 +143,39 @@ impl Admin {
         if let Some(queues) = request.queues {
             check_count("queues", queues.into(), Self::QUEUES_MAX as usize)?;
         }
-        self.backend.view(Access::Change).await?;
+        let minutes_max = LITE_EXPIRATION_MINUTES_MAX;
+        if let Some(minutes) = request.lite_expiration_minutes.filter(|it| !(0..=minutes_max).contains(it)) {
+            return Err(Problem::bad_request(coded!(
+                "lite-expiration-out-of-range",
+                "the expiration of lite topics must be between 0 and {max} minutes, not {minutes}",
+                max = minutes_max,
+                minutes
+            )));
+        }
+        let current = self.backend.view(Access::Change).await?.topic(topic).filter(|it| !it.is_provisional);
+        if current.zip(request.compacted).is_some_and(|(it, wanted)| is_compacted(&it.configs[0]) != wanted) {
+            let text = coded!(
+                "compaction-fixed",
+                "compaction of topic \"{topic}\" can be set only when it is created; delete the topic and create it again",
+                topic
+            );
+            return Err(Problem::new(StatusCode::CONFLICT, text));
+        }
         self.backend.put_topic(topic, request).await?;
         self.topic(topic).await
+    }
+
+    /// Returns a page of the lite topics of a parent topic.
+    pub async fn lite_topics(&self, topic: &str, query: &LiteTopicsQuery) -> Result<LiteTopics, Problem> {
+        if let Some(max) = query.max {
+            check_count("max", max as i128, LiteTopicsQuery::PAGE_MAX)?;
+        }
+        self.find(topic, |view, topic| report::require_topic(view, topic).map(drop)).await?;
+        let mut page = self.backend.lite_topics(topic, query).await?;
+        for lite_topic in &mut page.lite_topics {
+            lite_topic.groups.retain(|reader| shows_reader(&self.principal, topic, &reader.group));
+        }
+        Ok(page)
     }
 
     /// Deletes a topic with its messages and the offsets of groups in it.

@@ -8,7 +8,10 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use rmq_lite_client::message::{NEW_TOPIC_QUEUES, NewMessage};
 use rmq_lite_protocol::extension::progress::GroupCondition;
+use rmq_lite_protocol::group_attributes::{LITE_BIND_TOPIC, LITE_SUB_MODEL, LITE_SUB_WILDCARD, as_changes};
+use rmq_lite_protocol::message_type::{CLEANUP_POLICY, COMPACTION, LITE_EXPIRATION, MESSAGE_TYPE};
 use rmq_lite_protocol::name::AUTO_CREATE_TOPIC;
+use rmq_lite_protocol::wire::body::group::SubscriptionGroupConfig;
 use rmq_lite_protocol::wire::body::heartbeat::{ConsumeType, MessageModel};
 use rmq_lite_protocol::wire::body::running::{ConsumeMessageDirectlyResult, ConsumerRunningInfo};
 use rmq_lite_protocol::wire::body::topic::{TopicConfig, perm};
@@ -17,7 +20,10 @@ use rmq_lite_protocol::wire::header::topic::CreateTopicRequestHeader;
 use rmq_lite_protocol::wire::message::{property, property_name};
 use rmq_lite_text::CodedText;
 
-use crate::model::{ClusterState, FirstPendingMessage, GroupMember, Membership, ResendRequest, TopicRequest};
+use crate::model::{
+    ClusterState, FirstPendingMessage, GroupMember, GroupSettings, LiteBinding, LiteModel, LiteTopics,
+    LiteTopicsQuery, Membership, ResendRequest, TopicRequest,
+};
 use crate::problem::Problem;
 
 /// The result of a primitive that may wait.
@@ -39,7 +45,11 @@ pub trait Backend: Send + Sync {
     fn put_topic<'a>(&'a self, topic: &'a str, request: &'a TopicRequest) -> Reply<'a, ()>;
     /// Deletes a topic and its route.
     fn delete_topic<'a>(&'a self, topic: &'a str) -> Reply<'a, ()>;
+    /// Returns a page of the lite topics of a topic.
+    fn lite_topics<'a>(&'a self, topic: &'a str, query: &'a LiteTopicsQuery) -> Reply<'a, LiteTopics>;
 
+    /// Sends [`GroupSettings::request`] to the masters that have the group, or to all masters if it is new.
+    fn put_group<'a>(&'a self, group: &'a str, settings: &'a GroupSettings) -> Reply<'a, ()>;
     /// Creates `target` with the settings of `source`, and with its offsets in these topics.
     fn copy_group<'a>(&'a self, source: &'a str, target: &'a str, topics: &'a [String]) -> Reply<'a, ()>;
     /// Deletes a group with its offsets.
@@ -111,6 +121,8 @@ pub trait View: Send + Sync {
             }
         }
     }
+    /// Says whether a topic is known to have lite topics.
+    fn has_lite_topics(&self, topic: &str) -> bool;
     /// Returns the store time of a queue's last message.
     fn last_stored_ms(&self, topic: &str, queue: &QueueState) -> Option<i64>;
     /// Returns the ID and store time of a message.
@@ -130,13 +142,17 @@ pub trait View: Send + Sync {
     fn has_group(&self, group: &str, broker: Option<&str>) -> bool;
     /// Returns what the consumers of a group have registered; `None` if it is offline.
     fn online_group(&self, group: &str) -> Option<OnlineGroup>;
+    /// Returns the settings of a lite group; `None` for any other group.
+    fn lite_binding(&self, group: &str) -> Option<LiteBinding>;
+    /// Returns a lite group's lag in all of its lite topics.
+    fn lite_lag(&self, group: &str) -> Option<i64>;
     /// Returns the consumers of a group.
     fn members(&self, group: &str) -> Vec<GroupMember>;
     /// Returns every consumer and then every producer, once for each of its groups.
     fn memberships(&self) -> Vec<Membership>;
-    /// Returns the groups that subscribe to a topic or have committed offsets in it.
+    /// Returns the groups that subscribe to a topic, are bound to it or have committed offsets in it.
     fn readers(&self, topic: &str) -> BTreeSet<String>;
-    /// Returns the topics in which a group has committed offsets.
+    /// Returns the topics in which a group has committed offsets; of a lite group its parent topic, and no lite topic.
     fn committed_topics(&self, group: &str) -> Vec<String>;
     /// Returns a group's committed offset; `None` before its first commit.
     fn committed(&self, group: &str, topic: &str, queue: &QueueState) -> Option<i64>;
@@ -175,6 +191,8 @@ pub struct QueueState {
     pub is_read_queue: bool,
     /// `None` until its broker has reported them.
     pub bounds: Option<Bounds>,
+    /// The messages within the bounds that compaction has removed; 0 if its broker does not say.
+    pub compacted_away: i64,
 }
 
 impl QueueState {
@@ -184,7 +202,7 @@ impl QueueState {
     }
 
     pub(crate) fn messages(&self) -> Option<i64> {
-        self.bounds.map(|bounds| bounds.max - bounds.min)
+        self.bounds.map(|bounds| bounds.max - bounds.min - self.compacted_away)
     }
 }
 
@@ -302,6 +320,13 @@ impl TopicRequest {
             .queues
             .unwrap_or_else(|| current.map_or(NEW_TOPIC_QUEUES, |current| current.write_queue_nums));
         let message_type = self.message_type.map(|name| format!("{name:?}").to_uppercase());
+        // The policy cannot be changed, not even to its present value.
+        let compaction = (self.compacted == Some(true) && current.is_none()).then(|| COMPACTION.to_owned());
+        let expiration = self.lite_expiration_minutes.map(|minutes| minutes.to_string());
+        let attributes =
+            [(MESSAGE_TYPE, message_type), (CLEANUP_POLICY, compaction), (LITE_EXPIRATION, expiration)];
+        let attributes: Vec<_> =
+            attributes.into_iter().filter_map(|(key, value)| Some(format!("+{key}={}", value?))).collect();
         CreateTopicRequestHeader {
             topic: topic.into(),
             default_topic: AUTO_CREATE_TOPIC.into(),
@@ -317,8 +342,42 @@ impl TopicRequest {
                 .into(),
             topic_sys_flag: current.map(|current| current.topic_sys_flag),
             order: current.is_some_and(|current| current.order),
-            attributes: message_type.map(|name| format!("+message.type={name}").into()),
+            attributes: (!attributes.is_empty()).then(|| attributes.join(",").into()),
             force: false,
         }
     }
+}
+
+impl GroupSettings {
+    /// Returns the request for a broker on which the group has the configuration `current`. Its attributes are the changes, each
+    /// with `+` or `-`.
+    pub fn request(&self, group: &str, current: Option<&SubscriptionGroupConfig>) -> SubscriptionGroupConfig {
+        let mut config = current.cloned().unwrap_or_else(|| SubscriptionGroupConfig::new(group));
+        config.retry_max_times = self.retries.unwrap_or(config.retry_max_times);
+        config.consume_enable = self.enabled.unwrap_or(config.consume_enable);
+        config.consume_message_orderly = self.ordered.unwrap_or(config.consume_message_orderly);
+        let stored = std::mem::take(&mut config.attributes);
+        let mut change = |key: &str, value: Option<&str>| match value {
+            Some(value) => drop(config.attributes.insert(format!("+{key}"), value.to_owned())),
+            // Brokers refuse to remove an attribute that is not set.
+            None if stored.contains_key(key) => {
+                drop(config.attributes.insert(format!("-{key}"), String::new()))
+            }
+            None => {}
+        };
+        if let Some(topic) = self.bind_topic.as_deref() {
+            change(LITE_BIND_TOPIC, Some(topic).filter(|topic| !topic.is_empty()));
+        }
+        if self.lite_model.is_some() || self.bind_topic.as_deref() == Some("") {
+            change(LITE_SUB_MODEL, (self.lite_model == Some(LiteModel::Exclusive)).then_some("Exclusive"));
+            change(LITE_SUB_WILDCARD, (self.lite_model == Some(LiteModel::Wildcard)).then_some("true"));
+        }
+        config
+    }
+}
+
+/// Returns the request that creates `target` with the configuration of another group.
+pub fn copy_request(source: &SubscriptionGroupConfig, target: &str) -> SubscriptionGroupConfig {
+    let attributes = as_changes(&source.attributes);
+    SubscriptionGroupConfig { group_name: target.to_owned(), attributes, ..source.clone() }
 }

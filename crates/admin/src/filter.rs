@@ -29,8 +29,9 @@ impl MessagesQuery {
 
     /// Returns the conditions on each message.
     pub fn conditions(&self) -> Wanted {
-        let Self { topic, tag, key, body_contains, json, sql, .. } = self.clone();
+        let Self { topic, tag, key, priority, lite_topic, body_contains, json, sql, .. } = self.clone();
         Wanted { topic: topic.unwrap_or_default(), tag, key, body_contains, json, sql, ..Wanted::default() }
+            .of_type(priority, lite_topic)
     }
 }
 

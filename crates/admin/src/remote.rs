@@ -15,7 +15,7 @@ use crate::backend::{
     Access, Backend, OriginCounts, PreparedMessage, QueueState, Reply, ResendProgress, Seek, View,
 };
 use crate::errors::invalid_position;
-use crate::model::{ClusterState, ResendRequest, TopicRequest};
+use crate::model::{ClusterState, GroupSettings, LiteTopics, LiteTopicsQuery, ResendRequest, TopicRequest};
 use crate::problem::Problem;
 
 pub mod brokers;
@@ -23,6 +23,7 @@ mod cache;
 pub mod dead_letters;
 mod groups;
 mod index;
+mod lite_topics;
 mod messages;
 pub mod reader;
 mod retry_topic;
@@ -151,6 +152,14 @@ impl Backend for RemoteBackend {
 
     fn delete_topic<'a>(&'a self, topic: &'a str) -> Reply<'a, ()> {
         self.change(self.delete_topic_on_masters(topic))
+    }
+
+    fn lite_topics<'a>(&'a self, topic: &'a str, query: &'a LiteTopicsQuery) -> Reply<'a, LiteTopics> {
+        Box::pin(async move { Ok(self.lite_topics_of_brokers(topic, query).await?) })
+    }
+
+    fn put_group<'a>(&'a self, group: &'a str, settings: &'a GroupSettings) -> Reply<'a, ()> {
+        self.change(self.put_group_on_masters(group, settings))
     }
 
     fn copy_group<'a>(&'a self, source: &'a str, target: &'a str, topics: &'a [String]) -> Reply<'a, ()> {

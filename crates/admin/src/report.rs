@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use rmq_lite_protocol::message_type::{LITE_EXPIRATION, is_compacted, type_of};
 use rmq_lite_protocol::name::{self, DLQ_PREFIX, RETRY_PREFIX, TOOLS_CONSUMER_GROUP};
 use rmq_lite_protocol::wire::body::heartbeat::MessageModel;
 use rmq_lite_protocol::wire::body::topic::{TopicConfig, perm};
@@ -79,13 +80,14 @@ fn topic(view: &dyn View, name: String, state: &TopicState, queues: &[QueueState
     let most = |count: fn(&TopicConfig) -> i32| configs().map(count).max().unwrap_or(0);
     // Rates need only the growth of this counter, so the max offsets can stand in for it.
     let max_offsets = || queues.iter().map(|queue| Some(queue.bounds?.max as u64)).sum();
+    let expiration = state.configs[0].attributes.get(LITE_EXPIRATION);
     Topic {
         kind: TopicKind::of(&name, state.is_system),
-        message_type: state.configs[0]
-            .attributes
-            .get("message.type")
-            .map_or("NORMAL", String::as_str)
-            .to_owned(),
+        message_type: type_of(&state.configs[0]).to_owned(),
+        compacted: is_compacted(&state.configs[0]).then_some(true),
+        lite_expiration_minutes: expiration
+            .and_then(|minutes| minutes.parse().ok())
+            .filter(|minutes| *minutes > 0),
         order: configs().any(|config| config.order),
         readable: allows(perm::READ),
         writable: allows(perm::WRITE),
@@ -152,7 +154,11 @@ pub(crate) fn topic_detail(view: &dyn View, name: &str) -> Result<TopicDetail, P
     let readers: Vec<&str> = readers.iter().map(String::as_str).collect();
     let mut topic = topic(view, name.to_owned(), &state, &queues);
     add_usage(view, &mut std::iter::once(&mut topic));
+    let is_parent = topic.message_type == "LITE"
+        || view.has_lite_topics(name)
+        || readers.iter().any(|group| is_bound_to(view, group, name));
     Ok(TopicDetail {
+        lite_parent: is_parent.then_some(true),
         topic,
         provisional: state.is_provisional,
         messages_out: view.delivered_from(name),
@@ -176,7 +182,15 @@ fn lag(view: &dyn View, group: &str, topic: &str) -> Option<i64> {
 }
 
 fn lag_in(view: &dyn View, group: &str, topic: &str, queues: &[QueueState]) -> Option<i64> {
+    if is_bound_to(view, group, topic) {
+        return view.lite_lag(group);
+    }
     queues.iter().map(|queue| Some(queue_lag(view, group, topic, queue)?.messages)).sum()
+}
+
+/// Says whether a group reads the lite topics of a topic, and not its queues.
+fn is_bound_to(view: &dyn View, group: &str, topic: &str) -> bool {
+    view.lite_binding(group).is_some_and(|binding| binding.topic == topic)
 }
 
 pub(crate) fn groups(view: &dyn View) -> Vec<Group> {
@@ -232,6 +246,7 @@ fn group(view: &dyn View, name: &str, pending: Option<PendingCounts>) -> Group {
         delayed,
         dead_letters,
         messages_out: view.delivered_to(name, &topic_names),
+        lite: view.lite_binding(name),
         topics,
     }
 }
@@ -241,7 +256,7 @@ pub(crate) fn group_detail(view: &dyn View, name: &str) -> Result<GroupDetail, P
     let group = group(view, name, view.pending(&[name]).remove(0));
     let has_offsets = group.message_model != Some(MessageModel::Broadcasting);
     let mut queues = Vec::new();
-    for GroupTopic { topic, .. } in &group.topics {
+    for GroupTopic { topic, .. } in group.topics.iter().filter(|read| !is_bound_to(view, name, &read.topic)) {
         for queue in view.queues(topic) {
             let lag = queue_lag(view, name, topic, &queue).filter(|_| has_offsets);
             queues.push(GroupQueue {

@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
 use rmq_lite_protocol::dead_letter::properties_of_resent;
+use rmq_lite_protocol::message_type::{LITE_TOPIC_BYTES_MAX, consistent_hash, is_lite_topic_name};
 use rmq_lite_protocol::name::{AUTO_CREATE_TOPIC, check_kept_topic};
 use rmq_lite_protocol::wire::header::send::SendMessageRequestHeader;
 use rmq_lite_protocol::wire::message::{
@@ -24,7 +25,7 @@ pub const NEW_TOPIC_QUEUES: i32 = 4;
 /// The producer group of these messages.
 const GROUP: &str = "rmq-lite-http";
 /// The fields, each with its aliases.
-const FIELDS: [&[&str]; 11] = [
+const FIELDS: [&[&str]; 13] = [
     &["topic"],
     &["body", "text"],
     &["body_encoding"],
@@ -36,6 +37,8 @@ const FIELDS: [&[&str]; 11] = [
     &["sharding_key", "message_group", "order_key"],
     &["queue_id", "queue"],
     &["transaction"],
+    &["priority"],
+    &["lite_topic"],
 ];
 /// The fields of a printed message that a copy of it has too.
 const COPIED: [&str; 6] = ["topic", "body", "body_encoding", "tag", "keys", "properties"];
@@ -67,6 +70,9 @@ pub struct NewMessage {
     pub sharding_key: Option<String>,
     pub queue_id: Option<i32>,
     pub transaction: Option<Decision>,
+    pub priority: Option<i32>,
+    /// The lite topic inside `topic`.
+    pub lite_topic: Option<String>,
 }
 
 /// How a transaction is decided right after its half message.
@@ -143,6 +149,10 @@ impl NewMessage {
         if is_printed {
             let sharding_key = message.properties.remove(property_name::SHARDING_KEY);
             message.sharding_key = sharding_key.or(message.sharding_key);
+            let priority = message.properties.remove(property_name::PRIORITY);
+            let priority = priority.and_then(|text| text.parse().ok()).filter(|priority| *priority >= 0);
+            message.priority = priority.or(message.priority);
+            message.lite_topic = message.properties.remove(property_name::LITE_TOPIC).or(message.lite_topic);
             message.properties.retain(|name, _| is_copied(name));
         }
         message.properties_text().map_err(|text| node.error(text))?;
@@ -181,6 +191,12 @@ impl NewMessage {
         if fields.has("transaction") {
             self.transaction = fields.word("transaction", &Decision::WORDS)?;
         }
+        if fields.has("priority") {
+            self.priority = fields.whole_number("priority", 0..=i32::MAX)?;
+        }
+        if fields.has("lite_topic") {
+            self.lite_topic = fields.text("lite_topic")?;
+        }
         self.queue_id = fields.whole_number("queue_id", 0..=i32::MAX)?;
         Ok(())
     }
@@ -216,8 +232,46 @@ impl NewMessage {
                 queues
             )),
             Some(queue_id) => Ok(Some(queue_id)),
-            // As Java's `SelectMessageQueueByHash`.
-            None => Ok(self.sharding_key.as_ref().map(|key| (java_string_hash(key) % queues.max(1)).abs())),
+            None => {
+                let by_key = self.sharding_key.as_ref().map(|key| queue_of_key(key, queues));
+                // As Apache's proxy, so that a lite topic stays on one broker.
+                let by_name = |name: &String| consistent_hash(java_string_hash(name), queues.max(1));
+                Ok(by_key.or_else(|| self.lite_topic.as_ref().map(by_name)))
+            }
+        }
+    }
+
+    /// Returns its queue in a compacted topic, where a message replaces only those with its keys in the same queue.
+    pub fn queue_by_keys(&self, queues: i32) -> Option<i32> {
+        (!self.keys.is_empty()).then(|| queue_of_key(&self.keys.join(" "), queues))
+    }
+
+    /// Rejects a priority or a lite topic that the broker would ignore, or that no consumer could subscribe to.
+    fn check_type(&self) -> Result<(), CodedText> {
+        if let Some(name) = self.lite_topic.as_ref().filter(|name| !is_lite_topic_name(name)) {
+            return Err(lite_topic_invalid(name));
+        }
+        let fields = [
+            ("priority", self.priority.is_some()),
+            ("lite_topic", self.lite_topic.is_some()),
+            ("delay", self.delay.is_some()),
+            ("deliver_at", self.deliver_at_ms.is_some()),
+            ("sharding_key", self.sharding_key.is_some()),
+            ("transaction", self.transaction.is_some()),
+        ];
+        let mut given = fields.into_iter().filter(|(_, is_given)| *is_given).map(|(field, _)| field);
+        match (given.next(), given.next()) {
+            (Some(first @ ("priority" | "lite_topic")), Some(second)) => Err(coded!(
+                "message-types-conflict",
+                "a message cannot have both `{first}` and `{second}`; remove one",
+                first,
+                second
+            )),
+            (Some("priority"), None) if self.queue_id.is_some() => Err(coded!(
+                "priority-selects-queue",
+                "a message's `priority` selects its queue; remove `queue_id`"
+            )),
+            _ => Ok(()),
         }
     }
 
@@ -244,6 +298,7 @@ impl NewMessage {
 
     /// Returns all its properties as they are sent, with a new message ID.
     pub fn properties_text(&self) -> Result<String, CodedText> {
+        self.check_type()?;
         let mut text = String::new();
         let mut add = |name: &str, value: &str| {
             if name.is_empty()
@@ -278,7 +333,17 @@ impl NewMessage {
             add(property_name::TRAN_MSG, "true")?;
             add(property_name::PGROUP, GROUP)?;
         }
+        let priority = self.priority.map(|priority| priority.to_string());
+        let typed = [(property_name::PRIORITY, &priority), (property_name::LITE_TOPIC, &self.lite_topic)];
+        for (name, value) in typed {
+            if let Some(value) = value {
+                add(name, value)?;
+            }
+        }
         for (name, value) in &self.properties {
+            if typed.iter().any(|(property, value)| property == name && value.is_some()) {
+                continue;
+            }
             match WITH_FIELD.iter().find(|(property, _)| property == name) {
                 Some((_, Some(field))) => {
                     return Err(coded!(
@@ -302,11 +367,28 @@ impl NewMessage {
     }
 }
 
+/// Says why a text cannot be the name of a lite topic.
+pub fn lite_topic_invalid(name: &str) -> CodedText {
+    coded!(
+        "lite-topic-name-invalid",
+        "lite topic \"{name}\" is not a valid name; use 1 to {max} letters, digits, `_` and `-`",
+        name = shown(name),
+        max = LITE_TOPIC_BYTES_MAX
+    )
+}
+
+/// As Java's `SelectMessageQueueByHash`.
+fn queue_of_key(key: &str, queues: i32) -> i32 {
+    (java_string_hash(key) % queues.max(1)).abs()
+}
+
 /// Says whether a copy of a message has this property: the user's do, those of its delivery do not.
 fn is_copied(name: &str) -> bool {
     let mut alone = String::new();
     append_property(&mut alone, name, "x");
-    WITH_FIELD.iter().all(|(property, _)| *property != name) && !properties_of_resent(&alone).is_empty()
+    ![property_name::INNER_MULTI_DISPATCH, property_name::INNER_MULTI_QUEUE_OFFSET].contains(&name)
+        && WITH_FIELD.iter().all(|(property, _)| *property != name)
+        && !properties_of_resent(&alone).is_empty()
 }
 
 fn body(fields: &Fields<'_>) -> Result<Bytes, Error> {

@@ -22,6 +22,7 @@ const UNKNOWN: &str = "unknown";
   rmq-lite group list
   rmq-lite group show billing
   rmq-lite group create archive --retries 3   # dead-letter after 3 retries
+  rmq-lite group create assistants --bind-topic sessions  # a lite group
   rmq-lite group set archive --enabled false  # stop deliveries
   rmq-lite group delete archive --yes")]
 pub struct GroupArgs {
@@ -85,6 +86,12 @@ pub struct GroupFlags {
     /// Whether 5.x consumers receive the messages of each message group in order
     #[arg(long, value_name = "true|false")]
     pub ordered: Option<bool>,
+    /// Make it a lite group, which consumes the lite topics of this parent topic; '' makes it an ordinary group
+    #[arg(long, value_name = "TOPIC")]
+    pub bind_topic: Option<String>,
+    /// Whether several consumers can subscribe to one lite topic, only the latest one, or the group gets all lite topics
+    #[arg(long, value_name = "MODEL", value_parser = ["shared", "exclusive", "wildcard"])]
+    pub lite_model: Option<String>,
 }
 
 /// The output of `group show`.
@@ -115,12 +122,12 @@ async fn run(session: &Session, command: GroupCommand) -> anyhow::Result<()> {
             if remote.group_settings(&group).await?.is_some() {
                 bail!("group \"{group}\" already exists; update it with `rmq-lite group set`");
             }
-            remote.put_group(&group, &settings.request()).await?;
+            admin.put_group(&group, &settings.request()?).await?;
             group
         }
         GroupCommand::Set { group, settings } => {
             admin.group(&group).await?;
-            remote.put_group(&group, &settings.request()).await?;
+            admin.put_group(&group, &settings.request()?).await?;
             group
         }
         GroupCommand::Delete { group, yes } => {
@@ -136,8 +143,15 @@ async fn run(session: &Session, command: GroupCommand) -> anyhow::Result<()> {
 }
 
 impl GroupFlags {
-    fn request(&self) -> GroupSettings {
-        GroupSettings { retries: self.retries, enabled: self.enabled, ordered: self.ordered }
+    fn request(self) -> anyhow::Result<GroupSettings> {
+        let Self { retries, enabled, ordered, bind_topic, lite_model } = self;
+        Ok(GroupSettings {
+            retries,
+            enabled,
+            ordered,
+            bind_topic,
+            lite_model: serde_json::from_value(lite_model.into())?,
+        })
     }
 }
 
@@ -182,6 +196,8 @@ fn text(group: &GroupWithSettings) -> String {
             ("group", |row| row.detail.group.name.as_str().into()),
             ("enabled", |row| row.settings.enabled.into()),
             ("ordered", |row| row.settings.ordered.into()),
+            ("parent topic", |row| row.settings.bind_topic.as_ref().into()),
+            ("lite model", |row| Cell::name_of(row.settings.lite_model)),
             ("max retries", |row| row.settings.retries.into()),
             ("pending", |row| figure(row.detail.group.outstanding)),
             ("lag", |row| figure(row.detail.group.lag)),

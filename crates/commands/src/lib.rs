@@ -26,8 +26,10 @@ pub mod send;
 pub mod sign_in;
 pub mod table;
 pub mod topic;
+mod type_flags;
 
 pub use key_value::key_value;
+pub use type_flags::TypeFlags;
 
 /// A boxed future. Unlike the future of an `async fn`, it is compiled in this crate and not where it is awaited.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = anyhow::Result<T>> + 'a>>;
@@ -42,10 +44,10 @@ pub trait Target {
 }
 
 macro_rules! commands {
-    ($($module:ident::$command:ident($args:ident);)*) => {$(
+    ($($module:ident::$command:ident($args:ident $(, $flags:ident)?);)*) => {$(
         #[doc = concat!("Runs `rmq-lite ", stringify!($command), "`.")]
-        pub fn $command(args: $module::$args, target: &dyn Target) -> Pending<'_, ExitCode> {
-            Box::pin($module::$command(args, target))
+        pub fn $command(args: $module::$args, $($flags: TypeFlags,)? target: &dyn Target) -> Pending<'_, ExitCode> {
+            Box::pin($module::$command(args, $($flags,)? target))
         }
     )*};
 }
@@ -58,8 +60,8 @@ commands! {
     group::group(GroupArgs);
     message::message(MessageArgs);
     offset::offset(OffsetArgs);
-    read::consume(ConsumeArgs);
-    read::tail(TailArgs);
-    send::send(SendArgs);
+    read::consume(ConsumeArgs, types);
+    read::tail(TailArgs, types);
+    send::send(SendArgs, types);
     topic::topic(TopicArgs);
 }

@@ -69,6 +69,12 @@ pub struct ListArgs {
     /// Only messages with this tag
     #[arg(long)]
     pub tag: Option<String>,
+    /// Only messages with this priority
+    #[arg(long, value_name = "NUMBER")]
+    pub priority: Option<i32>,
+    /// Only messages of this lite topic
+    #[arg(long, value_name = "NAME")]
+    pub lite_topic: Option<String>,
     /// Only messages whose body contains this text
     #[arg(long, value_name = "TEXT")]
     pub contains: Option<String>,
@@ -96,13 +102,26 @@ pub(super) async fn message(args: MessageArgs, target: &dyn Target) -> anyhow::R
 }
 
 async fn list(session: &Session, web: Option<&str>, flags: ListArgs) -> anyhow::Result<()> {
-    let ListArgs { topic, topic_flag, key, tag, contains: body_contains, json_body: json, sql, max, before } =
-        flags;
+    let ListArgs {
+        topic,
+        topic_flag,
+        key,
+        tag,
+        priority,
+        lite_topic,
+        contains: body_contains,
+        json_body: json,
+        sql,
+        max,
+        before,
+    } = flags;
     let topic = topic.or(topic_flag).unwrap_or_default();
     super::names::check_readable_topic(&topic)?;
     let query = MessagesQuery {
         tag,
         key,
+        priority,
+        lite_topic,
         body_contains,
         json,
         sql,
@@ -193,6 +212,8 @@ fn page_text(page: &Messages, topic: &str) -> String {
             ("broker", |row| row.broker_name.as_ref().into()),
             ("queue", |row| row.queue_id.into()),
             ("offset", |row| row.queue_offset.into()),
+            ("priority", |row| row.priority.into()),
+            ("lite topic", |row| row.lite_topic.as_ref().into()),
             ("tag", |row| row.tag.as_ref().into()),
             ("keys", |row| row.keys.join(" ").as_str().into()),
             ("id", |row| row.id.as_str().into()),
@@ -220,6 +241,8 @@ fn text(MessageWithTimeline { message, timeline, history }: &MessageWithTimeline
             ("broker", |row| row.broker_name.as_ref().into()),
             ("queue", |row| row.queue_id.into()),
             ("offset", |row| row.queue_offset.into()),
+            ("priority", |row| row.priority.into()),
+            ("lite topic", |row| row.lite_topic.as_ref().into()),
             ("tag", |row| row.tag.as_ref().into()),
             ("keys", |row| row.keys.join(" ").as_str().into()),
             ("born time", |row| Cell::time(row.born_ms)),

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use clap::{Args, Subcommand};
 use rmq_lite_admin::list::ListQuery;
-use rmq_lite_admin::model::{MovedOffset, MovedOffsets, ResetOffsetsRequest};
+use rmq_lite_admin::model::{GroupDetail, MovedOffset, MovedOffsets, ResetOffsetsRequest};
 use rmq_lite_admin::remote::reader::QueuePosition;
 use serde::Serialize;
 
@@ -56,6 +56,9 @@ pub struct ResetArgs {
     /// Topic whose offsets to reset
     #[arg(long)]
     pub topic: String,
+    /// Lite topic inside TOPIC; required for a lite group
+    #[arg(long, value_name = "NAME")]
+    pub lite_topic: Option<String>,
     /// `earliest` (or `begin`), `latest` (or `end`), a timestamp such as 2027-01-01T08:00:00Z, a duration ago such as 2h,
     /// or the offset of the next message to consume
     #[arg(long, value_name = "POSITION")]
@@ -115,10 +118,16 @@ async fn list(session: &Session) -> anyhow::Result<()> {
 }
 
 async fn show(session: &Session, group: &str, topic: Option<&str>) -> anyhow::Result<()> {
-    let mut queues = session.admin.group(group).await?.queues;
+    let GroupDetail { group: summary, mut queues, .. } = session.admin.group(group).await?;
     queues.retain(|queue| topic.is_none_or(|topic| topic == queue.topic));
     let of_topic = topic.map(|topic| format!(" for topic \"{topic}\"")).unwrap_or_default();
-    let if_empty = format!("group \"{group}\" has no offsets{of_topic}");
+    let if_empty = match summary.lite {
+        Some(lite) => format!(
+            "lite group \"{group}\" has an offset in each lite topic; run `rmq-lite topic lite {}` to see them",
+            rmq_lite_text::escape::shell_operand(&lite.topic)
+        ),
+        None => format!("group \"{group}\" has no offsets{of_topic}"),
+    };
     session.print(&queues, |queues| {
         table(
             queues,
@@ -138,8 +147,12 @@ async fn show(session: &Session, group: &str, topic: Option<&str>) -> anyhow::Re
 
 async fn reset(session: &Session, flags: &ResetArgs, to: QueuePosition) -> anyhow::Result<()> {
     let (admin, group, topic) = (&session.admin, &flags.group, &flags.topic);
-    let request =
-        ResetOffsetsRequest { topic: topic.clone(), dry_run: true, ..ResetOffsetsRequest::default() };
+    let request = ResetOffsetsRequest {
+        topic: topic.clone(),
+        lite_topic: flags.lite_topic.clone(),
+        dry_run: true,
+        ..ResetOffsetsRequest::default()
+    };
     let target = match to {
         QueuePosition::Begin => "begin".to_owned(),
         QueuePosition::End | QueuePosition::Offset(_) => "end".to_owned(),
@@ -173,15 +186,20 @@ async fn reset(session: &Session, flags: &ResetArgs, to: QueuePosition) -> anyho
         let queue = queues
             .iter()
             .find(|queue| (&queue.broker_name, queue.queue_id) == (&moved.broker_name, moved.queue_id));
-        Some(moved.after - moved.before.max(queue.and_then(|queue| queue.min_offset))?)
+        let min_offset =
+            if flags.lite_topic.is_some() { Some(0) } else { queue.and_then(|queue| queue.min_offset) };
+        Some(moved.after - moved.before.max(min_offset)?)
     };
     let distances = || preview.queues.iter().filter_map(distance);
     let skipped: i64 = distances().map(|distance| distance.max(0)).sum();
     let repeated: i64 = distances().map(|distance| (-distance).max(0)).sum();
     let repeated = counted(repeated, "message");
+    let place = flags.lite_topic.as_ref().map_or(String::new(), |name| format!("lite topic \"{name}\" of "));
     confirm(
         flags.yes,
-        &format!("group \"{group}\" will consume {repeated} of topic \"{topic}\" again and skip {skipped}"),
+        &format!(
+            "group \"{group}\" will consume {repeated} of {place}topic \"{topic}\" again and skip {skipped}"
+        ),
     )?;
     // The offsets that were confirmed, even if more messages have arrived since.
     let offsets = Some(preview.queues.iter().map(|queue| (queue.key(), queue.after)).collect());

@@ -18,10 +18,10 @@ use rmq_lite_terminal::print_unescaped_line;
 use rmq_lite_terminal::{print_line, screen as terminal};
 use serde::Serialize;
 
-use super::Target;
 use super::admin::{parse_position, warn};
 use super::message::preview;
 use super::table::one_line;
+use super::{Target, TypeFlags};
 
 /// Polls between two requests for the list of topics.
 const POLLS_PER_TOPIC_LIST: u32 = 5;
@@ -62,6 +62,7 @@ pub struct Selection {
   rmq-lite tail -f  # follow all topics
   rmq-lite tail orders --last 100 --tag new
   rmq-lite tail orders -f --json | jq .body")]
+#[command(args(TypeFlags::of_filter()))]
 pub struct TailArgs {
     /// Topics to read [default: all user, retry and dead-letter topics]
     pub topics: Vec<String>,
@@ -83,6 +84,7 @@ pub struct TailArgs {
   rmq-lite consume orders --group billing --from 2h  # the last two hours
   rmq-lite consume orders --group billing --peek     # do not commit offsets
   rmq-lite consume orders --group billing --nack     # fail, to cause retries")]
+#[command(args(TypeFlags::of_filter()))]
 pub struct ConsumeArgs {
     /// Topic to consume; the group's retries from any topic are consumed too
     pub topic: String,
@@ -123,13 +125,17 @@ struct ReadMessage<'a> {
 }
 
 impl Selection {
-    fn has_filter(&self) -> bool {
-        [&self.tag, &self.key, &self.sql, &self.json_body].iter().any(|flag| flag.is_some())
+    fn has_filter(&self, types: &TypeFlags) -> bool {
+        [&self.tag, &self.key, &self.sql, &self.json_body, &types.lite_topic]
+            .iter()
+            .any(|flag| flag.is_some())
+            || types.priority.is_some()
     }
 
-    fn filter(&self) -> anyhow::Result<MessageFilter> {
+    fn filter(&self, types: &TypeFlags) -> anyhow::Result<MessageFilter> {
         let Self { tag, key, sql, json_body: json, .. } = self.clone();
-        MessageFilter::new(Wanted { key, json, sql, ..Wanted::default() }, tag).context("--sql")
+        let wanted = Wanted { key, json, sql, ..Wanted::default() };
+        MessageFilter::new(wanted.of_type(types.priority, types.lite_topic.clone()), tag).context("--sql")
     }
 
     /// Returns the function that prints a message, given the topic that stores it.
@@ -156,18 +162,25 @@ fn line(stored_in: &str, message: &Message, has_colour: bool) -> anyhow::Result<
         (false, true) => format!("\u{1b}[{}m{keys}\u{1b}[0m  ", 31 + crc32fast::hash(keys.as_bytes()) % 6),
     };
     let position = format!("{}/{}@{}", plain(stored_in), message.queue_id, message.queue_offset);
-    Ok(format!("{}  {position}  {tag}{keys}{}", at.strftime("%T%.3f"), preview(message, PREVIEW_CHARS)))
+    let priority = message.priority.map_or(String::new(), |priority| format!("priority={priority}  "));
+    let lite_topic =
+        message.lite_topic.as_ref().map_or(String::new(), |name| format!("lite={}  ", plain(name)));
+    Ok(format!(
+        "{}  {position}  {priority}{lite_topic}{tag}{keys}{}",
+        at.strftime("%T%.3f"),
+        preview(message, PREVIEW_CHARS)
+    ))
 }
 
 /// `rmq-lite tail [TOPIC]…`
-pub(super) async fn tail(args: TailArgs, target: &dyn Target) -> anyhow::Result<ExitCode> {
+pub(super) async fn tail(args: TailArgs, types: TypeFlags, target: &dyn Target) -> anyhow::Result<ExitCode> {
     args.topics.iter().try_for_each(|topic| super::names::check_readable_topic(topic))?;
-    let (filter, print) = (args.selection.filter()?, args.selection.printer());
+    let (filter, print) = (args.selection.filter(&types)?, args.selection.printer());
     let cluster = Cluster::behind(&target.name_servers().await?);
     let of_users = |topics: Vec<String>| topics.into_iter().filter(|topic| !is_system_topic(topic)).collect();
     let (known, all) = (cluster.topics_with(&args.topics).await?, args.topics.is_empty());
     let mut tail = Tail::new(&cluster, (all || args.follow).then_some(warn));
-    let last = if args.selection.has_filter() { args.last.max(SEARCHED_PER_QUEUE) } else { args.last };
+    let last = if args.selection.has_filter(&types) { args.last.max(SEARCHED_PER_QUEUE) } else { args.last };
     tail.add(if all { of_users(known) } else { args.topics }, i64::try_from(last).unwrap_or(i64::MAX))
         .await?;
     let messages = tail.read(&filter).await?;
@@ -194,11 +207,15 @@ pub(super) async fn tail(args: TailArgs, target: &dyn Target) -> anyhow::Result<
 }
 
 /// `rmq-lite consume TOPIC --group GROUP`
-pub(super) async fn consume(args: ConsumeArgs, target: &dyn Target) -> anyhow::Result<ExitCode> {
+pub(super) async fn consume(
+    args: ConsumeArgs,
+    types: TypeFlags,
+    target: &dyn Target,
+) -> anyhow::Result<ExitCode> {
     let ConsumeArgs { topic, group, selection, peek, nack, .. } = &args;
     super::names::check_readable_topic(topic)?;
     super::names::check_group(group)?;
-    let (filter, name_servers) = (selection.filter()?, target.name_servers().await?);
+    let (filter, name_servers) = (selection.filter(&types)?, target.name_servers().await?);
     let cluster = &Cluster::behind(&name_servers);
     cluster.topics_with(&[topic]).await?;
     let from = match &args.from {

@@ -15,8 +15,7 @@ use rmq_lite_terminal::NameServerOf;
 use rmq_lite_terminal::print_line;
 use rmq_lite_text::suggest::did_you_mean;
 
-use super::Target;
-use super::key_value;
+use super::{Target, TypeFlags, key_value};
 
 mod input;
 
@@ -29,10 +28,13 @@ const PAUSE_MAX_SECONDS: f64 = 86_400.0;
   rmq-lite send orders 'two books' --tag new --key order-1
   rmq-lite send orders 'later' --delay 10s
   rmq-lite send orders 'never' --transaction rollback
+  rmq-lite send alerts 'disk full' --priority 3
+  rmq-lite send chats 'hello' --lite-topic session-1
   rmq-lite send orders - < bodies.txt  # one message per line
   echo '{\"body\": \"hi\", \"keys\": [\"order-1\"]}' | rmq-lite send orders --json-lines
   echo 'body: two books' | rmq-lite send orders --json-lines  # YAML works too
   rmq-lite tail orders --json | rmq-lite send copies --json-lines")]
+#[command(args(TypeFlags::of_send()))]
 pub struct SendArgs {
     /// Topic to send to
     pub topic: String,
@@ -84,8 +86,8 @@ pub struct SendArgs {
 }
 
 /// `rmq-lite send TOPIC BODY`
-pub(super) async fn send(args: SendArgs, target: &dyn Target) -> anyhow::Result<ExitCode> {
-    let defaults = args.message()?;
+pub(super) async fn send(args: SendArgs, types: TypeFlags, target: &dyn Target) -> anyhow::Result<ExitCode> {
+    let defaults = NewMessage { priority: types.priority, lite_topic: types.lite_topic, ..args.message()? };
     let with_body = |body: &[u8]| NewMessage { body: body.to_vec().into(), ..defaults.clone() };
     let cluster = Cluster::behind(&target.name_servers().await?);
     let Some(mut sender) = Sender::open(&cluster, &args.topic).await? else {
@@ -177,6 +179,10 @@ async fn send_copies(args: &SendArgs, sender: &mut Sender<'_>, message: &NewMess
                 format!("sent half message {id} to topic \"{topic}\"; the transaction was rolled back")
             }
             _ if message.is_delayed() => format!("sent delayed message {id} to topic \"{topic}\""),
+            _ if message.lite_topic.is_some() => {
+                let name = message.lite_topic.as_deref().unwrap_or_default();
+                format!("sent {id} to lite topic \"{name}\" of topic \"{topic}\"")
+            }
             (.., Some(offset)) => {
                 format!("sent {id} to topic \"{topic}\", queue {queue_id}, offset {offset}")
             }

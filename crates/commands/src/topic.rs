@@ -5,7 +5,10 @@ use std::process::ExitCode;
 use anyhow::bail;
 use clap::{Args, Subcommand};
 use rmq_lite_admin::list::ListQuery;
-use rmq_lite_admin::model::{TopicDetail, TopicKind, TopicRequest};
+use rmq_lite_admin::model::{
+    LiteReader, LiteTopic, LiteTopics, LiteTopicsQuery, TopicDetail, TopicKind, TopicRequest,
+};
+use rmq_lite_text::escape;
 
 use super::Target;
 use super::admin::{AdminArgs, Session, confirm};
@@ -17,6 +20,10 @@ use super::table::{Cell, counted, fields, table};
   rmq-lite topic list
   rmq-lite topic show orders
   rmq-lite topic create invoices --queues 8 --type fifo
+  rmq-lite topic create tasks --queues 3 --type priority  # priorities 0 to 2
+  rmq-lite topic create sessions --type lite --lite-expiration 60
+  rmq-lite topic lite sessions
+  rmq-lite topic create prices --compacted
   rmq-lite topic set invoices --writable false  # reject sends
   rmq-lite topic delete invoices --yes")]
 pub struct TopicArgs {
@@ -42,6 +49,20 @@ pub enum TopicCommand {
         /// Topic name
         topic: String,
     },
+    /// List the lite topics of a parent topic, with their lag and subscribers
+    Lite {
+        /// Parent topic
+        topic: String,
+        /// Only names that contain this text
+        #[arg(long, value_name = "TEXT")]
+        contains: Option<String>,
+        /// List the names after this one, as the previous page printed
+        #[arg(long, value_name = "NAME", allow_hyphen_values = true)]
+        after: Option<String>,
+        /// Maximum number of lite topics, up to 1000
+        #[arg(long, value_name = "NUMBER", default_value_t = 100)]
+        max: usize,
+    },
     /// Create a topic on every master broker
     Create {
         /// Topic name
@@ -49,6 +70,9 @@ pub enum TopicCommand {
         /// Its settings.
         #[command(flatten)]
         settings: TopicFlags,
+        /// Keep only the newest message of each key; this cannot be changed later
+        #[arg(long)]
+        compacted: bool,
     },
     /// Update a topic; settings that are not specified stay unchanged
     Set {
@@ -71,11 +95,11 @@ pub enum TopicCommand {
 /// The settings of a topic.
 #[derive(Clone, Debug, Args)]
 pub struct TopicFlags {
-    /// Number of queues on each master broker [default for a new topic: 4]
+    /// Number of queues on each master broker, and of levels in a priority topic [default for a new topic: 4]
     #[arg(long, value_name = "NUMBER")]
     pub queues: Option<i32>,
     /// Message type, which 5.x clients check
-    #[arg(long = "type", value_name = "TYPE", value_parser = ["normal", "fifo", "delay", "transaction", "mixed"])]
+    #[arg(long = "type", value_name = "TYPE", value_parser = ["normal", "fifo", "delay", "transaction", "priority", "lite", "mixed"])]
     pub message_type: Option<String>,
     /// Whether consumers can read from the topic
     #[arg(long, value_name = "true|false")]
@@ -83,6 +107,9 @@ pub struct TopicFlags {
     /// Whether producers can send to the topic
     #[arg(long, value_name = "true|false")]
     pub writable: Option<bool>,
+    /// Delete a lite topic this many minutes after its last message; 0 for never
+    #[arg(long, value_name = "MINUTES")]
+    pub lite_expiration: Option<i32>,
 }
 
 /// `rmq-lite topic …`
@@ -102,6 +129,7 @@ async fn run(session: &Session, command: TopicCommand) -> anyhow::Result<()> {
                     &[
                         ("topic", |row| row.name.as_str().into()),
                         ("type", |row| row.message_type.as_str().into()),
+                        ("compacted", |row| row.compacted.into()),
                         ("queues", |row| row.write_queues.into()),
                         ("messages", |row| row.messages.into()),
                         ("readable", |row| row.readable.into()),
@@ -112,13 +140,20 @@ async fn run(session: &Session, command: TopicCommand) -> anyhow::Result<()> {
             });
         }
         TopicCommand::Show { topic } => admin.topic(&topic).await?,
-        TopicCommand::Create { topic, settings } => {
+        TopicCommand::Lite { topic, contains, after, max } => {
+            let page =
+                admin.lite_topics(&topic, &LiteTopicsQuery { contains, after, max: Some(max) }).await?;
+            return session.print(&page, |page| lite_topics_text(page, &topic));
+        }
+        TopicCommand::Create { topic, settings, compacted } => {
             super::names::check_topic(&topic)?;
             let query = ListQuery { name: Some(topic.clone()), ..ListQuery::default() };
             if !admin.topics(query).await?.into_rows().is_empty() {
                 bail!("topic \"{topic}\" already exists; update it with `rmq-lite topic set`");
             }
-            admin.put_topic(&topic, &settings.request()?).await?
+            admin
+                .put_topic(&topic, &TopicRequest { compacted: Some(compacted), ..settings.request()? })
+                .await?
         }
         TopicCommand::Set { topic, settings } => {
             admin.topic(&topic).await?;
@@ -148,6 +183,8 @@ impl TopicFlags {
             message_type,
             readable: self.readable,
             writable: self.writable,
+            compacted: None,
+            lite_expiration_minutes: self.lite_expiration,
         })
     }
 }
@@ -163,6 +200,10 @@ fn text(detail: &TopicDetail) -> String {
         &[
             ("topic", |row| row.name.as_str().into()),
             ("type", |row| row.message_type.as_str().into()),
+            ("compacted", |row| row.compacted.into()),
+            ("lite expiration", |row| {
+                row.lite_expiration_minutes.map(|it| counted(it, "minute")).as_ref().into()
+            }),
             ("readable", |row| row.readable.into()),
             ("writable", |row| row.writable.into()),
             ("messages", |row| row.messages.into()),
@@ -190,4 +231,36 @@ fn text(detail: &TopicDetail) -> String {
         "no consumer group subscribes to the topic",
     );
     format!("{topic}\n{queues}\n{groups}")
+}
+
+/// Formats a page of lite topics, with a row for each of their groups.
+fn lite_topics_text(page: &LiteTopics, topic: &str) -> String {
+    let mut rows: Vec<(&LiteTopic, Option<&LiteReader>)> = Vec::new();
+    for lite_topic in &page.lite_topics {
+        rows.extend(lite_topic.groups.iter().map(|reader| (lite_topic, Some(reader))));
+        rows.extend(lite_topic.groups.is_empty().then_some((lite_topic, None)));
+    }
+    let matching = if page.total == 0 { "" } else { "matching " };
+    let rows = table(
+        &rows,
+        &[
+            ("lite topic", |(row, _)| row.name.as_str().into()),
+            ("broker", |(row, _)| row.broker_name.as_ref().into()),
+            ("messages", |(row, _)| (row.max_offset - row.min_offset).into()),
+            ("group", |(_, reader)| reader.map(|reader| &reader.group).into()),
+            ("lag", |(_, reader)| reader.map(|reader| reader.lag).into()),
+            ("in flight", |(_, reader)| reader.and_then(|reader| reader.in_flight).into()),
+            ("subscribers", |(_, reader)| reader.map(|reader| reader.subscribers.join(" ")).as_ref().into()),
+            ("last message", |(row, _)| Cell::time(row.last_stored_ms)),
+        ],
+        &format!("topic \"{topic}\" has no {matching}lite topics"),
+    );
+    let total = counted(page.total, "lite topic");
+    let more = page.next.as_ref().map(|next| {
+        format!("\n{total} in all; for the next page, add: {}\n", escape::shell_option("--after", next))
+    });
+    let partial = page.partial.then(|| {
+        format!("\nApache brokers report only the lite topics in which a group has an offset; the topic has {total}\n")
+    });
+    rows + &more.unwrap_or_default() + &partial.unwrap_or_default()
 }

@@ -42,6 +42,7 @@ use crate::language::Text;
 
 mod brokers;
 pub(crate) mod events;
+pub(crate) mod lite;
 pub(crate) mod pop;
 pub(crate) mod responses;
 pub(crate) mod trace;
@@ -93,8 +94,18 @@ impl Context {
 
     /// Creates a topic with this number of queues.
     pub(crate) async fn topic(&self, name: &str, queues: i32) -> anyhow::Result<Vec<Queue>> {
+        self.typed_topic(name, queues, None).await
+    }
+
+    /// Does the same with attributes, such as `+message.type=LITE`.
+    pub(crate) async fn typed_topic(
+        &self,
+        name: &str,
+        queues: i32,
+        attributes: Option<&str>,
+    ) -> anyhow::Result<Vec<Queue>> {
         let config = TopicConfig::new(name, queues, perm::READ | perm::WRITE);
-        self.cluster.ask(&self.broker, requests::create_topic(&config, None)).await?;
+        self.cluster.ask(&self.broker, requests::create_topic(&config, attributes)).await?;
         Ok((0..queues).map(|queue_id| self.queue(name, queue_id)).collect())
     }
 
@@ -318,8 +329,10 @@ impl Producer {
         let response = self.connection.ask(request).await?;
         let field =
             |name| response.fields.get(name).with_context(|| format!("the response has no field {name}"));
+        let has_priority = property(&properties, property_name::PRIORITY).is_some();
+        let queue_id = if has_priority { field("queueId")?.parse()? } else { queue.queue_id };
         let message = Message {
-            queue: queue.clone(),
+            queue: Queue { queue_id, ..queue.clone() },
             offset: field("queueOffset")?.parse()?,
             key: key.to_owned(),
             body: body.to_owned(),

@@ -76,7 +76,7 @@ impl Session {
             remote.follow_stdin();
         }
         let stage = Stage::new(args, programs, remote.slides(), clicks, is_hosted);
-        Self { lesson, user_client: args.bring, stage, remote, jumps }
+        Self { lesson, user_client: args.bring.filter(|_| lesson.takes_own_clients()), stage, remote, jumps }
     }
 
     /// Returns the lesson of the next run.

@@ -8,6 +8,7 @@ pub mod extension;
 pub mod filter;
 pub mod group_attributes;
 pub mod lite;
+pub mod message_type;
 pub mod name;
 pub mod properties;
 #[allow(missing_docs)] // fields that their names explain

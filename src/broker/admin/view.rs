@@ -1,11 +1,12 @@
 //! The broker's facts, as the rules of the admin interface read them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use rmq_lite_admin::backend::{Bounds, CountedLag, OnlineGroup, PendingCounts, QueueState, TopicState, View};
 use rmq_lite_admin::model::{
-    Client, ClientProtocol, ClientRole, FirstPendingMessage, GroupMember, Membership,
+    Client, ClientProtocol, ClientRole, FirstPendingMessage, GroupMember, LiteBinding, Membership,
 };
 use rmq_lite_client::message::NEW_TOPIC_QUEUES;
 
@@ -22,17 +23,23 @@ use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::version_name;
 use crate::wire::message::MessageRecord;
 
-/// Reads the live tables, except for popped messages, which are expensive to collect and so are read once.
+/// Reads the live tables, except for popped messages and the lag of lite groups, which are expensive to collect and so are read once.
 struct BrokerView {
     broker: Arc<Broker>,
     name: Arc<str>,
     popped: OnceLock<InvisibleMessages>,
+    lite_lags: Mutex<HashMap<String, Option<i64>>>,
 }
 
 impl Broker {
     /// Returns a view for one request.
     pub(crate) fn admin_view(self: Arc<Self>) -> Arc<dyn View> {
-        Arc::new(BrokerView { name: self.name().into(), broker: self, popped: OnceLock::new() })
+        Arc::new(BrokerView {
+            name: self.name().into(),
+            broker: self,
+            popped: OnceLock::new(),
+            lite_lags: Mutex::default(),
+        })
     }
 }
 
@@ -46,6 +53,11 @@ impl BrokerView {
                 queue_id,
                 is_read_queue: queue_id < config.read_queue_nums,
                 bounds: Some(Bounds { min, max }),
+                compacted_away: if min < max {
+                    self.broker.store.compacted_in(&config.topic_name, queue_id, min..max)
+                } else {
+                    0
+                },
             }
         };
         queue_ids(config).map(queue).collect()
@@ -99,6 +111,10 @@ impl View for BrokerView {
         }
     }
 
+    fn has_lite_topics(&self, topic: &str) -> bool {
+        self.broker.has_lite_topics(topic)
+    }
+
     fn last_stored_ms(&self, topic: &str, queue: &QueueState) -> Option<i64> {
         self.broker.last_stored_ms(topic, queue.queue_id, QueueOffset(queue.bounds?.max))
     }
@@ -144,6 +160,15 @@ impl View for BrokerView {
         })
     }
 
+    fn lite_binding(&self, group: &str) -> Option<LiteBinding> {
+        LiteBinding::of(&*self.broker.groups.get(group)?)
+    }
+
+    fn lite_lag(&self, group: &str) -> Option<i64> {
+        let read = || self.broker.lite_group(group).map(|lite| lite.lag);
+        *self.lite_lags.lock().entry(group.to_owned()).or_insert_with(read)
+    }
+
     fn members(&self, group: &str) -> Vec<GroupMember> {
         let reads = self.broker.reads_of(group);
         let describe = |member: Member| {
@@ -183,11 +208,12 @@ impl View for BrokerView {
             .groups_of_topic(topic)
             .into_iter()
             .chain(self.broker.consumers.groups_of_topic(topic))
+            .chain(self.broker.lite_groups(topic))
             .collect_tree()
     }
 
     fn committed_topics(&self, group: &str) -> Vec<String> {
-        self.broker.offsets.topics_of_group(group)
+        self.broker.committed_topics(group)
     }
 
     fn committed(&self, group: &str, topic: &str, queue: &QueueState) -> Option<i64> {

@@ -63,7 +63,7 @@ pub(super) fn unfinished_messages(look: &Look<'_>) -> Vec<Symptom> {
 /// Says whether the broker knows how far a group is: its members share the messages and report what they have consumed.
 fn counts_here(look: &Look<'_>, group: &str) -> bool {
     let broker = look.broker;
-    let reports = || !broker.offsets.topics_of_group(group).is_empty();
+    let reports = || !broker.committed_topics(group).is_empty();
     broker.consumers.lately(group, broker.clock.liveness_ms()).map_or_else(reports, |known| {
         known.message_model == MessageModel::Clustering
             && (known.consume_type != ConsumeType::ConsumeActively || reports())

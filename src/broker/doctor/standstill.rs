@@ -17,6 +17,8 @@ use crate::broker::event::What;
 use crate::broker::filter::Filter;
 use crate::broker::filter::tag::TagFilter;
 use crate::broker::lag::InvisibleMessages;
+use crate::broker::name::normal_topic;
+use crate::broker::priority::QueueOrder;
 use crate::broker::topic::queue_ids;
 use crate::escape::shell_word;
 use crate::store::QueueOffset;
@@ -90,7 +92,8 @@ impl Broker {
         let (since_ms, popped) = (self.clock.liveness_ms(), self.pop.log.unanswered());
         let mut now = HashMap::new();
         let stand_in = |place: &Place| {
-            self.standing(place, &popped).map(|(at, waiting)| Stand { at, waiting, since_ms })
+            let (at, waiting) = self.standing(place, &popped)?;
+            (!self.waits_by_design(place, &popped)).then_some(Stand { at, waiting, since_ms })
         };
         for group in self.consumers.push_groups() {
             for read in self.topics_read_by(&group) {
@@ -132,6 +135,29 @@ impl Broker {
         let count = |wanted| now.values().filter(|stand| stand.condition(since_ms) == wanted).count();
         let counts = (count(GroupCondition::Stalled), count(GroupCondition::Blocked));
         *sample = Sample { taken_ms: Some(since_ms), stands: now, counts };
+    }
+
+    /// Says whether a group is not expected to read a queue now: it is a lite group, or higher priorities come first.
+    fn waits_by_design(&self, Place { group, topic, queue_id }: &Place, popped: &InvisibleMessages) -> bool {
+        if self.is_bound_to(group, topic) {
+            return true;
+        }
+        let own = normal_topic(topic, group);
+        let order = self.topics.with(own, |known| self.queue_order_of(&known.config, known.marks()));
+        let Some(config) = self.topics.get(own).filter(|_| order == Some(QueueOrder::Priority)) else {
+            return false;
+        };
+        // Retries are read after all queues of the topic.
+        let is_before = |other: &i32| {
+            own != topic || if self.keys().priority_order_asc { other > queue_id } else { other < queue_id }
+        };
+        let has_backlog = |other| {
+            let (min, max) = self.queue_bounds(own, other);
+            self.offsets.begun(group, own, other).map_or(min, |next| next.0) < max
+        };
+        popped.of(group, topic, *queue_id).is_none()
+            && queue_ids(&config).filter(is_before).any(has_backlog)
+            && self.has_popping_member(group)
     }
 
     /// Samples the positions unless housekeeping has just done so.
@@ -192,9 +218,10 @@ impl Broker {
         let begun = self.offsets.begun(group, topic, *queue_id).map(|next| next.0);
         let out = popped.of(group, topic, *queue_id);
         let (min, max) = self.queue_bounds(topic, *queue_id);
-        let next = begun.unwrap_or(min).max(min);
+        let next = self.store.skip_compacted(topic, *queue_id, begun.unwrap_or(min).max(min));
         let next = if begun.is_some() && next < max { self.first_wanted(place, next) } else { next };
-        let waiting = (max - next).max(0) + out.map_or(0, |out| out.messages);
+        let removed = self.store.compacted_in(topic, *queue_id, next.min(max)..max);
+        let waiting = (max - next).max(0) - removed + out.map_or(0, |out| out.messages);
         let first = out.map(|out| out.first).into_iter().chain(begun.map(|_| next)).min();
         (waiting > 0).then_some((first, waiting))
     }

@@ -42,7 +42,7 @@ impl Look<'_> {
             let mut readers: BTreeMap<String, BTreeSet<&String>> = BTreeMap::new();
             for group in &self.groups {
                 let subscribed = self.group(group).map(|group| group.subscriptions).unwrap_or_default();
-                let topics = subscribed.into_keys().chain(broker.offsets.topics_of_group(group));
+                let topics = subscribed.into_keys().chain(broker.committed_topics(group));
                 for topic in topics.filter(|topic| self.is_own(topic)) {
                     readers.entry(topic).or_default().insert(group);
                 }

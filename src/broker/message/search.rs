@@ -102,6 +102,10 @@ pub struct FoundMessage {
     pub tag: Option<String>,
     /// Its keys.
     pub keys: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    priority: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lite_topic: Option<String>,
     /// All its properties.
     pub properties: BTreeMap<String, String>,
     /// Its body, inflated if it was compressed.
@@ -569,6 +573,8 @@ impl FoundMessage {
             stored_ms: message.stored_ms,
             tag: message.tag,
             keys: message.keys,
+            priority: message.priority,
+            lite_topic: message.lite_topic,
             properties: message.properties,
             body: message.body,
             body_encoding: match message.body_encoding {

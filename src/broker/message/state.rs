@@ -11,6 +11,7 @@ use rmq_lite_admin::model::{ConsumptionState, DeadLetterState, DeadLetterStatus}
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::copies::{Copies, RetryCopy};
+use super::lite_position::{LitePosition, LitePositions};
 use crate::broker::Broker;
 use crate::broker::event::{LedgerEntry, ReadFilter, ReadOutcome};
 use crate::broker::name::{
@@ -41,7 +42,7 @@ pub(crate) enum State {
     /// The group has yet to receive it.
     #[default]
     Pending,
-    /// The group's offset was moved past it, or the group began after it.
+    /// The group's offset was moved past it, the group began after it, or compaction removed it.
     Skipped,
     /// It failed, and waits for a retry or is being retried.
     Retrying,
@@ -107,6 +108,9 @@ pub(crate) struct GroupState {
     /// The filter of the read that decided the state.
     #[serde(skip)]
     filter: ReadFilter,
+    /// Only for a lite group.
+    #[serde(skip)]
+    lite: Option<LitePosition>,
 }
 
 fn serialize_name<S: Serializer>(name: &str, serializer: S) -> Result<S::Ok, S::Error> {
@@ -116,13 +120,26 @@ fn serialize_name<S: Serializer>(name: &str, serializer: S) -> Result<S::Ok, S::
 impl GroupState {
     pub(crate) fn new(group: Arc<str>, state: State) -> Self {
         let has_failed = matches!(state, State::Retrying | State::Dead);
-        Self { group, state, was_delivered: has_failed, has_failed, filter: ReadFilter::All }
+        Self { group, state, was_delivered: has_failed, has_failed, filter: ReadFilter::All, lite: None }
     }
 
     /// Explains a state that a test is unlikely to expect.
     pub(crate) fn explanation(&self, record: &MessageRecord<'_>) -> Option<String> {
         let group = &self.group;
+        let lite_topic = || shorten(record.property(property_name::LITE_TOPIC).unwrap_or_default());
         Some(match (self.state, &self.filter) {
+            (State::Filtered, _) if self.lite == Some(LitePosition::Outside) => {
+                format!("\"{group}\" is a lite group, but the message is in no lite topic")
+            }
+            (State::Pending, _) if self.lite == Some(LitePosition::Unsubscribed) => {
+                format!("no consumer of group \"{group}\" subscribes to lite topic {:?}", lite_topic())
+            }
+            (State::Skipped, _) if self.lite.is_some() => {
+                format!(
+                    "lite topic {:?} has expired, or the offset of group \"{group}\" was moved past it",
+                    lite_topic()
+                )
+            }
             (State::Filtered, ReadFilter::Tags(tags)) => {
                 let tag = record.property(property_name::TAGS);
                 let tag = tag.map_or_else(|| "no tag".to_owned(), |tag| format!("tag {:?}", shorten(tag)));
@@ -252,6 +269,7 @@ pub(crate) struct StateReader<'a> {
     group: Option<Arc<str>>,
     copies: Copies<'a>,
     resent: ResentFinder<'a>,
+    lite: LitePositions<'a>,
     /// The groups of each topic.
     readers: HashMap<String, Arc<[Arc<str>]>>,
     presence: HashMap<Arc<str>, Presence>,
@@ -275,6 +293,7 @@ impl<'a> StateReader<'a> {
             group: group.map(Arc::from),
             copies: Copies::new(broker, group),
             resent: ResentFinder::new(broker, PhysicalOffset(0)),
+            lite: LitePositions::new(broker),
             readers: HashMap::new(),
             presence: HashMap::new(),
             has_other_readers: broker.member().is_some()
@@ -327,6 +346,7 @@ impl<'a> StateReader<'a> {
             }
             _ => {}
         }
+        self.lite.renew();
         let copies = self.copies.latest(record, &[]);
         let states = self.with_copies(record, &copies);
         // A client stores a copy before it commits, so a copy that the first query missed is there now.
@@ -364,6 +384,11 @@ impl<'a> StateReader<'a> {
         let mut states: Vec<GroupState> = states.collect();
         if self.group.is_none() {
             states.retain(|it| it.state != State::Pending || !self.has_unsubscribed(&it.group, record.topic));
+            // A lite group reads only some of its parent's messages.
+            states.retain(|it| {
+                it.was_delivered
+                    || !matches!(it.lite, Some(LitePosition::Outside | LitePosition::Unsubscribed))
+            });
         }
         MessageStates::of_groups(states)
     }
@@ -406,7 +431,11 @@ impl<'a> StateReader<'a> {
         let (topic, queue_id, offset) = (record.topic, record.queue_id, record.queue_offset);
         // Read before the ledger, which has every delivery that the offset has passed.
         let committed = self.broker.offsets.query(group, topic, queue_id);
-        let entry = self.broker.events.entry(group, record);
+        let lite = self.lite.of(group, record);
+        let mut entry = self.broker.events.entry(group, record);
+        let is_delivered =
+            entry.outcome.is_some_and(|outcome| !matches!(outcome, ReadOutcome::Skipped { .. }));
+        entry.outcome = lite.map_or(entry.outcome, |position| position.current(entry.outcome));
         let admitted = entry.filter.admits(record);
         let mut state = match (entry.outcome, admitted) {
             _ if [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic) => State::Retrying,
@@ -425,27 +454,35 @@ impl<'a> StateReader<'a> {
                 Presence { has_left: true, .. } => State::Pending,
                 _ => State::InFlight,
             },
+            (None, _) if lite == Some(LitePosition::Outside) => State::Filtered,
             (None, _) => {
                 // A new group that has pulled and not committed yet has passed everything before its first pull.
                 let next = committed.or_else(|| self.broker.offsets.begun(group, topic, queue_id));
                 let is_recorded = !entry.is_evicted
                     && !self.has_other_readers
                     && self.broker.events.has_observed(record.physical_offset);
-                match State::from_offsets(next.map(|QueueOffset(next)| next), offset) {
+                let by_offsets = match lite {
+                    Some(LitePosition::Past) => State::Unknown,
+                    Some(_) => State::Pending,
+                    None => State::from_offsets(next.map(|QueueOffset(next)| next), offset),
+                };
+                match by_offsets {
                     State::Unknown if is_recorded => State::Skipped,
                     state => state,
                 }
             }
         };
+        if state == State::Pending && self.broker.store.is_compacted_away(topic, queue_id, offset) {
+            state = State::Skipped;
+        }
         let is_retry = topic.starts_with(RETRY_PREFIX) && record.reconsume_times > 0;
         if is_retry && matches!(state, State::Pending | State::InFlight) {
             state = State::Retrying;
         }
         let mut found = GroupState::new(group.clone(), state);
-        found.was_delivered |= admitted == Some(true)
-            && entry.outcome.is_some_and(|outcome| !matches!(outcome, ReadOutcome::Skipped { .. }));
+        found.was_delivered |= admitted == Some(true) && is_delivered;
         found.has_failed |= is_retry || entry.is_repeated;
-        found.filter = entry.filter.clone();
+        (found.filter, found.lite) = (entry.filter.clone(), lite);
         (found, entry)
     }
 
@@ -459,7 +496,10 @@ impl<'a> StateReader<'a> {
             Arc::from([group.clone()])
         } else {
             let online = broker.consumers.groups_of_topic(topic).into_iter();
-            let named = online.chain(broker.offsets.groups_of_topic(topic)).map(Arc::from);
+            let named = online
+                .chain(broker.offsets.groups_of_topic(topic))
+                .chain(broker.lite_groups(topic))
+                .map(Arc::from);
             let owner = topic.strip_prefix(DLQ_PREFIX).map(Arc::from);
             let all: BTreeSet<Arc<str>> =
                 named.chain(broker.events.readers(topic)).chain(owner).collect_tree();

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rmq_lite_protocol::extension::progress::{ALL_GROUPS, GroupProgress, ProgressReport};
+use rmq_lite_protocol::message_type::is_compacted;
 
 use crate::broker::Broker;
+use crate::broker::topic::queue_ids;
 use crate::collect::CollectTree as _;
 use crate::remoting::Protocol;
 use crate::wire::body::heartbeat::ConsumeType;
@@ -43,10 +45,22 @@ impl Broker {
                 lags: lags(name),
                 pops: (wanted != ALL_GROUPS).then(|| self.has_popping_member(name)),
                 condition,
+                lite_lag: self.lite_group(name).map(|lite| lite.lag),
             };
             ((*name).to_owned(), progress)
         });
+        let topics = self.topics.all();
+        let compacted = topics.iter().filter(|config| is_compacted(config)).map(|config| {
+            let in_queue = |queue_id| {
+                let (min, max) = self.queue_bounds(&config.topic_name, queue_id);
+                (queue_id, self.store.compacted_in(&config.topic_name, queue_id, min..max))
+            };
+            (config.topic_name.clone(), queue_ids(config).map(in_queue).collect_tree())
+        });
+        let parents = topics.iter().filter(|config| self.has_lite_topics(&config.topic_name));
         let report = ProgressReport {
+            compacted_away: compacted.collect_tree(),
+            lite_parents: parents.map(|config| config.topic_name.clone()).collect_tree(),
             skew_ms: self.clock.skew_ms(),
             scale: self.clock.rate(),
             groups: groups.collect_tree(),
@@ -60,7 +74,8 @@ impl Broker {
         report.put_into(table);
     }
 
-    fn has_popping_member(&self, group: &str) -> bool {
+    /// Says whether a consumer of a group uses POP or gRPC.
+    pub(in crate::broker) fn has_popping_member(&self, group: &str) -> bool {
         let says_so = self.consumers.group(group).is_some_and(|online| {
             online.consume_type == ConsumeType::ConsumePop
                 || online.members.values().any(|member| member.peer.protocol() == Protocol::Grpc)

@@ -190,7 +190,8 @@ fn queues_of_message_groups() {
         ("group", [0, 0, 0, 8]),
         ("客户", [0, 3, 3, 3]),
     ] {
-        let found = [1, 4, 8, 16].map(|queues| send::consistent_hash(java_string_hash(group), queues));
+        let found = [1, 4, 8, 16]
+            .map(|queues| rmq_lite_protocol::message_type::consistent_hash(java_string_hash(group), queues));
         assert_eq!(found, expected, "{group}");
     }
 }

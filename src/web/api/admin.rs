@@ -8,8 +8,8 @@ use axum::{Extension, Json};
 use bytes::Bytes;
 use rmq_lite_admin::list::ListQuery;
 use rmq_lite_admin::model::{
-    CloneGroupRequest, ConsumeRequest, MessageDocument, Overview, OverviewQuery, PartlySent, ResendRequest,
-    ResetOffsetsRequest, TopicRequest,
+    CloneGroupRequest, ConsumeRequest, GroupSettings, LiteTopicsQuery, MessageDocument, Overview,
+    OverviewQuery, PartlySent, ResendRequest, ResetOffsetsRequest, TopicRequest,
 };
 use rmq_lite_admin::{Admin, Problem, parse_messages};
 
@@ -70,6 +70,14 @@ fn topics() -> Resource<()> {
             async |admin: Interface, InPath(topic): Name| admin.topic(&topic).await.map(Json),
         )
         .on(
+            Method::GET,
+            "/topics/{topic}/lite-topics",
+            "Returns a page of the lite topics of a parent topic, with the lag and the subscribers of each group",
+            async |admin: Interface, InPath(topic): Name, InQuery(query): InQuery<LiteTopicsQuery>| {
+                admin.lite_topics(&topic, &query).await.map(Json)
+            },
+        )
+        .on(
             Method::PUT,
             "/topics/{topic}",
             "Creates or changes a topic, as `mqadmin updateTopic` does",
@@ -98,6 +106,14 @@ fn groups() -> Resource<()> {
             "/groups/{group}",
             "Returns a consumer group with its clients and its progress in each queue",
             async |admin: Interface, InPath(group): Name| admin.group(&group).await.map(Json),
+        )
+        .on(
+            Method::PUT,
+            "/groups/{group}",
+            "Creates or changes a consumer group, as `mqadmin updateSubGroup` does",
+            async |admin: Interface, InPath(group): Name, JsonBody(settings): JsonBody<GroupSettings>| {
+                admin.put_group(&group, &settings).await.map(Json)
+            },
         )
         .on(
             Method::DELETE,

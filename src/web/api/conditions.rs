@@ -172,6 +172,10 @@ impl Deadline {
 struct AwaitRequest {
     #[serde(flatten)]
     wanted: Wanted,
+    /// The message's priority.
+    priority: Option<i32>,
+    /// The message's lite topic inside `topic`.
+    lite_topic: Option<String>,
     /// The consumer group that `state` refers to. Default: any group.
     group: Option<String>,
     /// The state to wait for. `consumed` without `group` also requires that no group has the message retrying or dead.
@@ -221,8 +225,9 @@ async fn until(
     }
     let since = cursor("since", request.since.as_deref())?;
     let timeout = span("timeout", request.timeout.as_deref(), Duration::from_secs(5))?;
+    let wanted = request.wanted.of_type(request.priority, request.lite_topic);
     let Watch { broker, search } =
-        Watch::begin(running_broker(&state)?, request.wanted, MessageState::Stored, request.group, since)?;
+        Watch::begin(running_broker(&state)?, wanted, MessageState::Stored, request.group, since)?;
     let mut wait = Wait::new(broker, Matches::new(search, request.state, count));
     let deadline = Deadline::after(&state.clock, timeout);
     if wait.until(&deadline, GRACE, |matches| matches.count() >= count).await? {
@@ -514,6 +519,10 @@ impl CommitPrompts {
 struct ExpectRequest {
     #[serde(flatten)]
     wanted: Wanted,
+    /// The message's priority.
+    priority: Option<i32>,
+    /// The message's lite topic inside `topic`.
+    lite_topic: Option<String>,
     /// The `cursor` of an earlier response; older messages are ignored.
     since: Option<String>,
     /// Exactly this many messages.
@@ -568,8 +577,13 @@ async fn expect(
     let since = cursor("since", request.since.as_deref())?;
     let settle = span("settle", request.settle.as_deref(), Duration::from_millis(200))?;
     let timeout = span("timeout", request.timeout.as_deref(), Duration::from_secs(5))?;
-    let Watch { broker, search } =
-        Watch::begin(running_broker(&state)?, request.wanted, MessageState::Stored, None, since)?;
+    let Watch { broker, search } = Watch::begin(
+        running_broker(&state)?,
+        request.wanted.of_type(request.priority, request.lite_topic),
+        MessageState::Stored,
+        None,
+        since,
+    )?;
     let mut wait = Wait::new(broker, Matches::new(search, Goal::Stored, MESSAGES_MAX));
     wait.checks = Checks::new(request.order, request.unique);
     let has_at_least = |count: usize| {

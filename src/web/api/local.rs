@@ -13,7 +13,10 @@ use rmq_lite_admin::backend::{
     Access, Backend, Bounds, OriginCounts, PreparedMessage, QueueState, Reply, ResendProgress, Seek, View,
 };
 use rmq_lite_admin::errors::{invalid_position, message_not_found};
-use rmq_lite_admin::model::{ClusterState, RegisteredBroker, ResendRequest, ServerState, TopicRequest};
+use rmq_lite_admin::model::{
+    ClusterState, GroupSettings, LiteTopics, LiteTopicsQuery, RegisteredBroker, ResendRequest, ServerState,
+    TopicRequest,
+};
 use rmq_lite_text::{CodedText, coded};
 use serde::de::DeserializeOwned;
 
@@ -28,6 +31,7 @@ use crate::web::{AppState, health, read};
 use crate::wire::body::running::{ConsumeMessageDirectlyResult, ConsumerRunningInfo};
 use crate::wire::code::{request, response};
 use crate::wire::command::Body;
+use crate::wire::fields::NoHeader;
 use crate::wire::header::client::{
     ConsumeMessageDirectlyResultRequestHeader, GetConsumerRunningInfoRequestHeader,
 };
@@ -144,6 +148,24 @@ impl Backend for LocalBackend {
             if let Some(name_server) = &self.0.name_server {
                 name_server.forget_topic(name, &cluster);
             }
+            Ok(())
+        })
+    }
+
+    fn lite_topics<'a>(&'a self, topic: &'a str, query: &'a LiteTopicsQuery) -> Reply<'a, LiteTopics> {
+        let (topic, query) = (topic.to_owned(), query.clone());
+        Box::pin(self.blocking(move |broker| broker.page_of_lite_topics(&topic, &query)))
+    }
+
+    fn put_group<'a>(&'a self, name: &'a str, settings: &'a GroupSettings) -> Reply<'a, ()> {
+        Box::pin(async move {
+            let broker = running_broker(&self.0)?;
+            let config = settings.request(name, broker.group_config(name).as_deref());
+            let call = Call {
+                body: crate::wire::fastjson::to_string(&config).into(),
+                ..inside(&broker, request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, NoHeader)
+            };
+            group::update_and_create_subscription_group(&broker, call).answer().await?;
             Ok(())
         })
     }

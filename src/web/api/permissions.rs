@@ -58,6 +58,7 @@ pub(in crate::web) fn of(method: &Method, path: &str) -> Option<Permission> {
         }
 
         ("GET", "/groups/{group}") => Permission::ViewGroup,
+        ("PUT", "/groups/{group}") => Group(Actions::CREATE),
         ("DELETE", "/groups/{group}") => Group(Actions::DELETE),
         ("POST", "/groups/{group}/offsets") => Permission::ResetOffsets,
         ("POST", "/groups/{group}/clone") => Permission::CloneGroup,
@@ -67,7 +68,7 @@ pub(in crate::web) fn of(method: &Method, path: &str) -> Option<Permission> {
         ("GET", "/history") => Permission::History,
 
         ("POST", "/messages") => Permission::Send,
-        ("GET", "/topics/{topic}/messages") => Permission::Messages,
+        ("GET", "/topics/{topic}/messages" | "/topics/{topic}/lite-topics") => Permission::Messages,
         ("GET", "/messages" | "/timeline" | "/events" | "/transactions" | "/delayed") => Permission::Search,
         ("GET", "/messages/{id}" | "/messages/{id}/record") => Permission::Message,
         ("POST", "/await" | "/expect" | "/idle") => Permission::Assertion,

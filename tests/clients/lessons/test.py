@@ -3,6 +3,7 @@
 ../run.sh builds the programs of examples/lessons into target/, and runs this with a Python that has the client.
 """
 import contextlib
+import json
 import os
 import re
 import subprocess
@@ -10,6 +11,7 @@ import sys
 import tempfile
 import threading
 import unittest
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -54,6 +56,8 @@ SPOILT = [
     ("transaction", "producer", "transaction transfers tellers", ("half.keys <= booked", "True"), "Your producer committed D", 1),
     ("ordered", "consumer", "orderly orders delivery", ('message.body != b"bad"', "True"), "returned success for H", 2),
 ]
+# The snippets of the lessons without `--bring`.
+OF_TYPES = {"send-priority", "send-lite", "subscribe-lite"}
 
 
 @contextlib.contextmanager
@@ -111,9 +115,25 @@ class Lessons(unittest.TestCase):
                     self.assertIn(text, told)
                     self.assertEqual((code, steps), (ended, told.count("[result]")), told)
 
+    def test_snippets_for_priorities_and_lite_topics_work(self):
+        start = [BIN, "start", "--ephemeral", "--free-ports", "--json", "--log", "off", "--until-stdin-closes"]
+        with tempfile.TemporaryDirectory() as home, running(start, home) as server, contextlib.ExitStack() as programs:
+            addresses = json.loads(server.stdout.readline())
+            commands = {"java": [*java(home, "Types"), "java-alerts", "java-chats"], "go": [BUILT / "types", "go-alerts", "go-chats"],
+                        "python": [sys.executable, EXAMPLES / "lessons.py", "types", "python-alerts,python-chats"]}
+            for name, command in commands.items():
+                programs.enter_context(running([*command, name], home, subprocess.DEVNULL, ROCKETMQ_ENDPOINTS=addresses["grpc"]))
+            for name in commands:
+                for wanted in ({"topic": f"{name}-alerts", "priority": 2},
+                               {"topic": f"{name}-chats", "lite_topic": "ann", "group": name, "state": "consumed"}):
+                    body = json.dumps({**wanted, "timeout": "60s"}).encode()
+                    request = urllib.request.Request(f"{addresses['web']}/api/v1/await", body, {"Content-Type": "application/json"})
+                    with self.subTest(wanted):
+                        urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request).close()
+
     def test_no_snippet_is_left_out(self):
         marked = {name for file in EXAMPLES.glob("*.*") for name in re.findall(r"(?://|#) snippet (\S+)", file.read_text())}
-        self.assertEqual(marked, {arguments.split()[0] for *_, arguments, _ in RIGHT} | {"check", "extend"})
+        self.assertEqual(marked, {arguments.split()[0] for *_, arguments, _ in RIGHT} | {"check", "extend"} | OF_TYPES)
 
     def test_mqadmin_commands_work_at_their_steps(self):
         names = re.findall(r"rmq-lite demo (?!exercise)(\S+)", subprocess.check_output([BIN, "demo"], encoding="utf-8"))

@@ -1,9 +1,10 @@
-//! The rules for listing, deleting and cloning consumer groups, and for resetting their offsets.
+//! The rules for listing, changing, deleting and cloning consumer groups, and for resetting their offsets.
 
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
-use rmq_lite_protocol::name::{RETRY_PREFIX, check_group, is_system_group};
+use rmq_lite_protocol::lite::lmq_name;
+use rmq_lite_protocol::name::{RETRY_PREFIX, check_group, check_topic, is_system_group};
 use rmq_lite_protocol::wire::fields::shorten;
 use rmq_lite_text::coded;
 
@@ -11,7 +12,7 @@ use super::Admin;
 use crate::backend::{Access, QueueState, Seek, View};
 use crate::errors::time_ms;
 use crate::list::{List, ListQuery};
-use crate::model::{Group, GroupDetail, MovedOffset, MovedOffsets, ResetOffsetsRequest};
+use crate::model::{Group, GroupDetail, GroupSettings, MovedOffset, MovedOffsets, ResetOffsetsRequest};
 use crate::problem::Problem;
 use crate::report::{self, keeps_offsets, require_group, require_topic};
 
@@ -28,6 +29,26 @@ impl Admin {
             self.backend.watch(&read.topic);
         }
         Ok(detail)
+    }
+
+    /// Creates or changes a group.
+    pub async fn put_group(&self, group: &str, settings: &GroupSettings) -> Result<GroupDetail, Problem> {
+        check_group(group).map_err(Problem::bad_request)?;
+        let view = self.backend.view(Access::Change).await?;
+        let is_bound = match settings.bind_topic.as_deref() {
+            Some("") => false,
+            Some(topic) => check_topic(topic).map(|()| true).map_err(Problem::bad_request)?,
+            None => view.lite_binding(group).is_some(),
+        };
+        if settings.lite_model.is_some() && !is_bound {
+            return Err(Problem::bad_request(coded!(
+                "lite-model-without-parent",
+                "group \"{group}\" is not a lite group, so it has no lite model; bind it to a parent topic",
+                group
+            )));
+        }
+        self.backend.put_group(group, settings).await?;
+        self.group(group).await
     }
 
     /// Deletes a group with its offsets, and returns its last state. Rejects an online group, which would be back at once.
@@ -58,6 +79,14 @@ impl Admin {
             if view.has_group(&group, None) {
                 let text = coded!("group-exists", "consumer group \"{group}\" already exists", group);
                 return Err(Problem::new(StatusCode::CONFLICT, text));
+            }
+            if view.lite_binding(&source).is_some() {
+                return Err(Problem::bad_request(coded!(
+                    "lite-group-not-cloned",
+                    "the offsets of lite group \"{group}\" cannot be copied; create a group with the same parent \
+                     topic instead",
+                    group = source
+                )));
             }
             check_group(&group).map_err(Problem::bad_request)?;
             let mut topics = view.committed_topics(&source);
@@ -92,11 +121,23 @@ impl Admin {
             }
         };
         let queues: Vec<QueueState> = selected.iter().map(|selected| selected.queue.clone()).collect();
-        let seeks = self.backend.seek(topic, &queues, time_ms).await?;
+        let stored_in = &stored_in(request);
+        let seeks = self.backend.seek(stored_in, &queues, time_ms).await?;
+        let mut found: Vec<_> = selected.into_iter().zip(seeks).collect();
+        if let Some(name) = &request.lite_topic {
+            // Only one of the parent's brokers has it, as a rule.
+            found.retain(|(_, seek)| seek.bounds.max > 0);
+            if found.is_empty() {
+                return Err(Problem::not_found(coded!(
+                    "lite-topic-not-found",
+                    "topic \"{topic}\" has no lite topic \"{name}\"",
+                    topic,
+                    name = shorten(name)
+                )));
+            }
+        }
         let (mut offsets, mut moved) = (Vec::new(), Vec::new());
-        for (SelectedQueue { queue, committed, offset }, Seek { bounds, at_time }) in
-            selected.into_iter().zip(seeks)
-        {
+        for (SelectedQueue { queue, committed, offset }, Seek { bounds, at_time }) in found {
             let queue_id = queue.queue_id;
             if let Some(offset) = offset.filter(|offset| *offset > bounds.max) {
                 let text = coded!(
@@ -117,7 +158,7 @@ impl Admin {
             offsets.push((queue, after));
         }
         if !request.dry_run {
-            self.backend.reset_offsets(group, topic, &offsets).await?;
+            self.backend.reset_offsets(group, stored_in, &offsets).await?;
         }
         Ok(MovedOffsets {
             group: group.to_owned(),
@@ -138,6 +179,33 @@ fn reject_system_group(group: &str) -> Result<(), Problem> {
         )));
     }
     Ok(())
+}
+
+/// Returns the name under which the broker keeps the offsets of a request.
+fn stored_in(request: &ResetOffsetsRequest) -> String {
+    request.lite_topic.as_ref().map_or_else(|| request.topic.clone(), |name| lmq_name(&request.topic, name))
+}
+
+/// Rejects a reset in the parent's queues for a lite group, which does not read them, and one in a lite topic for other groups.
+fn check_lite_topic(view: &dyn View, group: &str, request: &ResetOffsetsRequest) -> Result<(), Problem> {
+    let topic = &request.topic;
+    let is_bound = view.lite_binding(group).is_some_and(|binding| binding.topic == *topic);
+    match (is_bound, &request.lite_topic) {
+        (true, None) => Err(Problem::bad_request(coded!(
+            "reset-needs-lite-topic",
+            "lite group \"{group}\" has an offset in each lite topic of \"{topic}\"; select one with `--lite-topic` \
+             or `lite_topic`",
+            group,
+            topic
+        ))),
+        (false, Some(_)) => Err(Problem::bad_request(coded!(
+            "group-not-bound",
+            "group \"{group}\" is not bound to topic \"{topic}\", so it has no offsets in its lite topics",
+            group,
+            topic
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// A queue whose offset is to be reset.
@@ -164,7 +232,9 @@ fn select_queues(
         return Err(Problem::new(StatusCode::CONFLICT, text));
     }
     require_topic(view, topic)?;
-    let mut queues = view.queues(topic);
+    check_lite_topic(view, group, request)?;
+    let (mut queues, stored_in) = (view.queues(topic), stored_in(request));
+    queues.retain(|queue| request.lite_topic.is_none() || queue.queue_id == 0);
     // Skip brokers that do not know the group.
     queues.retain(|queue| queue.is_read_queue && view.has_group(group, Some(&queue.broker)));
     if queues.is_empty() {
@@ -209,7 +279,7 @@ fn select_queues(
     let select = |queue: QueueState| {
         let offset =
             if selects_all { None } else { *offsets.get(&(queue.broker.clone(), queue.queue_id))? };
-        Some(SelectedQueue { committed: view.committed(group, topic, &queue), offset, queue })
+        Some(SelectedQueue { committed: view.committed(group, &stored_in, &queue), offset, queue })
     };
     Ok(queues.into_iter().filter_map(select).collect())
 }

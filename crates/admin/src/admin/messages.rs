@@ -1,6 +1,7 @@
 //! The rules for sending messages.
 
 use rmq_lite_client::message::NewMessage;
+use rmq_lite_protocol::message_type::is_compacted;
 use rmq_lite_text::{coded, document};
 use serde_json::json;
 
@@ -42,8 +43,14 @@ impl Admin {
         let mut prepared = Vec::with_capacity(messages.len());
         for message in messages {
             self.backend.check_message(message)?;
-            let request = message.request(view.writable_queues(&message.topic), view.born_ms());
-            let (header, body) = request.map_err(|text| document::Error::new(message.line, text))?;
+            let queues = view.writable_queues(&message.topic);
+            let request = message.request(queues, view.born_ms());
+            let (mut header, body) = request.map_err(|text| document::Error::new(message.line, text))?;
+            if header.queue_id < 0
+                && view.topic(&message.topic).is_some_and(|it| is_compacted(&it.configs[0]))
+            {
+                header.queue_id = message.queue_by_keys(queues).unwrap_or(-1);
+            }
             prepared.push(PreparedMessage { header, body, commit: message.decision() });
         }
         let mut sent = Vec::with_capacity(messages.len());

@@ -35,6 +35,16 @@ pub struct Wanted {
 }
 
 impl Wanted {
+    /// Adds conditions on the priority and the lite topic.
+    #[doc(hidden)] // for the HTTP API and the commands
+    #[must_use]
+    pub fn of_type(mut self, priority: Option<i32>, lite_topic: Option<String>) -> Self {
+        let priority = priority.map(|priority| (property_name::PRIORITY.to_owned(), priority.to_string()));
+        self.property.extend(priority);
+        self.property.extend(lite_topic.map(|name| (property_name::LITE_TOPIC.to_owned(), name)));
+        self
+    }
+
     /// Says what a message lacks to be wanted, in words.
     #[doc(hidden)] // for the broker
     pub fn difference(&self, record: &MessageRecord<'_>, body: &[u8]) -> Option<String> {
@@ -69,7 +79,12 @@ impl Wanted {
             return Some(format!("its keys are {own}, not {}", quoted(key)));
         }
         let (name, value) = self.property.iter().find(|(name, value)| has(name) != Some(value))?;
-        Some(format!("its property {} is {}, not {}", shorten(name), shown(has(name)), quoted(value)))
+        let noun = match name.as_str() {
+            property_name::PRIORITY => "priority".to_owned(),
+            property_name::LITE_TOPIC => "lite topic".to_owned(),
+            _ => format!("property {}", shorten(name)),
+        };
+        Some(format!("its {noun} is {}, not {}", shown(has(name)), quoted(value)))
     }
 
     #[doc(hidden)] // for the broker

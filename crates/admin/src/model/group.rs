@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::client::Client;
 use super::health::GroupHealth;
+use super::lite::{LiteBinding, LiteModel};
 use super::topic::TopicKind;
 
 /// A consumer group.
@@ -41,6 +42,9 @@ pub struct Group {
     /// Messages delivered to the group since the broker started; not available from Apache brokers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub messages_out: Option<u64>,
+    /// Only for a lite group. Its figures are those of the lite topics that it subscribes to or has an offset in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lite: Option<LiteBinding>,
     pub topics: Vec<GroupTopic>,
 }
 
@@ -62,6 +66,7 @@ pub struct GroupDetail {
     #[serde(flatten)]
     pub group: Group,
     pub clients: Vec<GroupMember>,
+    /// A lite group has none in its parent topic; see `/topics/{topic}/lite-topics`.
     pub queues: Vec<GroupQueue>,
 }
 
@@ -118,6 +123,12 @@ pub struct GroupSettings {
     pub retries: Option<i32>,
     pub enabled: Option<bool>,
     pub ordered: Option<bool>,
+    /// Makes it a lite group, which consumes the lite topics of this parent topic; an empty name makes it an ordinary group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bind_topic: Option<String>,
+    /// Only for a lite group. Default: `shared`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lite_model: Option<LiteModel>,
 }
 
 /// The group to create.
@@ -135,6 +146,8 @@ pub struct CloneGroupRequest {
 #[serde(deny_unknown_fields)]
 pub struct ResetOffsetsRequest {
     pub topic: String,
+    /// The lite topic inside `topic`, which has the one queue 0. Required for a lite group, and only for that.
+    pub lite_topic: Option<String>,
     /// `begin` (earliest), `end` (latest), or a timestamp such as 2027-01-01T00:00:00Z for the first message stored at or after it.
     pub to: Option<String>,
     /// Only this queue, on every broker; all queues by default.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use rmq_lite_protocol::message_type::{lite_topic_of, priority_of};
 use rmq_lite_protocol::name::{
     DLQ_PREFIX, RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC,
 };
@@ -22,6 +23,10 @@ pub struct MessagesQuery {
     pub tag: Option<String>,
     /// A message key, or the message ID.
     pub key: Option<String>,
+    /// Only messages with this priority.
+    pub priority: Option<i32>,
+    /// Only messages of this lite topic.
+    pub lite_topic: Option<String>,
     pub body_contains: Option<String>,
     /// A path in its JSON body, such as `order.lines[0].sku`; optionally followed by `=` and a value.
     pub json: Option<String>,
@@ -92,6 +97,12 @@ pub struct Message {
     pub stored_ms: i64,
     pub tag: Option<String>,
     pub keys: Vec<String>,
+    /// Only for a priority message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub priority: Option<i32>,
+    /// Only for a message of a lite topic; `queue_id` and `queue_offset` are those in the parent topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lite_topic: Option<String>,
     pub properties: BTreeMap<String, String>,
     /// The body, decompressed if necessary.
     pub body: String,
@@ -131,6 +142,8 @@ impl Message {
             stored_ms: record.store_timestamp,
             tag: record.property(property_name::TAGS).map(str::to_owned),
             keys: keys_of(record).map(str::to_owned).collect(),
+            priority: priority_of(record),
+            lite_topic: lite_topic_of(record).map(str::to_owned),
             properties: properties.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
             body: text.map_or_else(|| STANDARD.encode(body), str::to_owned),
             body_encoding: if text.is_some() { BodyEncoding::Text } else { BodyEncoding::Base64 },
@@ -361,6 +374,12 @@ pub struct MessageDocument {
     /// Sends it in a transaction, which is committed or rolled back at once, or left pending.
     #[cfg_attr(feature = "schema", schemars(extend("enum" = ["commit", "rollback", "pending", null])))]
     pub transaction: Option<String>,
+    /// Its priority, which selects the queue. In a `PRIORITY` topic, 5.x and POP consumers receive higher ones first.
+    #[cfg_attr(feature = "schema", schemars(range(min = 0)))]
+    pub priority: Option<i32>,
+    /// The lite topic inside `topic`. A message with this or `priority` can have no other of the two, and no delay, sharding key
+    /// or transaction.
+    pub lite_topic: Option<String>,
 }
 
 /// A message that was sent.

@@ -21,8 +21,14 @@ pub enum TopicKind {
 pub struct Topic {
     pub name: String,
     pub kind: TopicKind,
-    /// `NORMAL`, `FIFO`, `DELAY`, `TRANSACTION` or `MIXED`.
+    /// `NORMAL`, `FIFO`, `DELAY`, `TRANSACTION`, `PRIORITY`, `LITE` or `MIXED`.
     pub message_type: String,
+    /// Present and true if compaction keeps only the newest message of each key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compacted: Option<bool>,
+    /// Present if lite topics expire: the minutes after their last message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lite_expiration_minutes: Option<i32>,
     /// Whether it is an ordered topic across brokers.
     pub order: bool,
     pub readable: bool,
@@ -54,6 +60,9 @@ pub struct TopicDetail {
     pub topic: Topic,
     /// Created because a client requested its route, and deleted unless it is used. Lists omit such topics.
     pub provisional: bool,
+    /// Present and true if its type is `LITE`, or it has lite topics or lite groups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lite_parent: Option<bool>,
     /// Messages delivered to all groups since the broker started; not available in `rmq-lite console`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub messages_out: Option<u64>,
@@ -93,12 +102,18 @@ pub struct Reader {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TopicRequest {
-    /// The number of write queues; 4 by default. After a decrease, consumers still read the other queues.
+    /// The number of write queues; 4 by default. After a decrease, consumers still read the other queues. In a `PRIORITY` topic, the
+    /// number of priority levels.
     #[cfg_attr(feature = "schema", schemars(range(min = 1)))]
     pub queues: Option<i32>,
     pub message_type: Option<MessageType>,
     pub readable: Option<bool>,
     pub writable: Option<bool>,
+    /// Whether compaction keeps only the newest message of each key. It can be set only when the topic is created.
+    pub compacted: Option<bool>,
+    /// The minutes after its last message at which a lite topic expires; 0 for never.
+    #[cfg_attr(feature = "schema", schemars(range(min = 0, max = 43200)))]
+    pub lite_expiration_minutes: Option<i32>,
 }
 
 /// The type of the messages in a topic, as 5.x clients see it.
@@ -110,6 +125,8 @@ pub enum MessageType {
     Fifo,
     Delay,
     Transaction,
+    Priority,
+    Lite,
     Mixed,
 }
 

@@ -1,7 +1,6 @@
 //! Changes of consumer groups on all masters of a cluster, and requests that a broker passes on to a consumer.
 
 use axum::http::StatusCode;
-use rmq_lite_protocol::wire::body::group::SubscriptionGroupConfig;
 use rmq_lite_protocol::wire::body::running::{ConsumeMessageDirectlyResult, ConsumerRunningInfo};
 use rmq_lite_protocol::wire::code::request;
 use rmq_lite_protocol::wire::command::Request;
@@ -14,9 +13,9 @@ use rmq_lite_text::coded;
 
 use super::RemoteBackend;
 use super::snapshot::{BrokerSnapshot, ClusterSnapshot, addresses};
-use crate::backend::{Access, Bounds, QueueState, Seek, View as _};
+use crate::backend::{Access, Bounds, QueueState, Seek, View as _, copy_request};
 use crate::errors::client_not_found;
-use crate::model::GroupSettings;
+use crate::model::{GroupSettings, LiteBinding};
 use crate::problem::Problem;
 
 impl RemoteBackend {
@@ -27,31 +26,28 @@ impl RemoteBackend {
             retries: Some(config.retry_max_times),
             enabled: Some(config.consume_enable),
             ordered: Some(config.consume_message_orderly),
+            bind_topic: LiteBinding::of(config).map(|binding| binding.topic),
+            lite_model: LiteBinding::of(config).map(|binding| binding.model),
         }))
     }
 
-    /// Changes a group on the masters that have it, or creates it on all masters.
-    pub async fn put_group(&self, group: &str, settings: &GroupSettings) -> Result<(), Problem> {
-        let change = async {
-            let snapshot = self.snapshot(Access::Cached).await?;
-            let masters = self.masters_with_group(&snapshot, group).await?;
-            let mut configs: Vec<_> =
-                masters.iter().map(|master| (master.address.clone(), master.groups[group].clone())).collect();
-            if configs.is_empty() {
-                let masters = self.cluster.running_masters().await?.into_iter();
-                configs = masters.map(|address| (address, SubscriptionGroupConfig::new(group))).collect();
-            }
-            for (address, mut config) in configs {
-                // In a request they are changes.
-                config.attributes.clear();
-                config.retry_max_times = settings.retries.unwrap_or(config.retry_max_times);
-                config.consume_enable = settings.enabled.unwrap_or(config.consume_enable);
-                config.consume_message_orderly = settings.ordered.unwrap_or(config.consume_message_orderly);
-                self.cluster.put_group(&address, &config).await?;
-            }
-            anyhow::Ok(())
-        };
-        self.change(change).await
+    pub(super) async fn put_group_on_masters(
+        &self,
+        group: &str,
+        settings: &GroupSettings,
+    ) -> anyhow::Result<()> {
+        let snapshot = self.checked_snapshot().await?;
+        let masters = self.masters_with_group(&snapshot, group).await?;
+        let mut targets: Vec<_> =
+            masters.iter().map(|master| (master.address.clone(), master.groups.get(group))).collect();
+        if targets.is_empty() {
+            targets =
+                self.cluster.running_masters().await?.into_iter().map(|address| (address, None)).collect();
+        }
+        for (address, current) in targets {
+            self.cluster.put_group(&address, &settings.request(group, current)).await?;
+        }
+        Ok(())
     }
 
     /// Returns the brokers that have a group; fails if one of them is a slave.
@@ -75,10 +71,7 @@ impl RemoteBackend {
     ) -> anyhow::Result<()> {
         let snapshot = self.checked_snapshot().await?;
         for master in self.masters_with_group(&snapshot, source).await? {
-            let mut config =
-                SubscriptionGroupConfig { group_name: target.to_owned(), ..master.groups[source].clone() };
-            config.attributes = rmq_lite_protocol::group_attributes::as_changes(&config.attributes);
-            self.cluster.put_group(&master.address, &config).await?;
+            self.cluster.put_group(&master.address, &copy_request(&master.groups[source], target)).await?;
             for topic in topics {
                 for queue in snapshot.queues(topic) {
                     if let Some(offset) =

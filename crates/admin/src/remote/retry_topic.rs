@@ -18,7 +18,7 @@ pub(super) async fn is_read(cluster: &Cluster, group: &str, retries: &Queue) -> 
         return Ok(true);
     }
     // A push consumer that pulls will subscribe. One that uses gRPC looks the same, except to an rmq-lite broker.
-    let header = RuntimeInfoRequestHeader { progress_of: Some(group.into()) };
+    let header = RuntimeInfoRequestHeader { progress_of: Some(group.into()), lite_topics: None };
     let mut runtime: KVTable =
         cluster.read(&retries.address, request::GET_BROKER_RUNTIME_INFO, &header).await?;
     let pops =

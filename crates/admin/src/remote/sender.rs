@@ -2,8 +2,11 @@
 
 use rmq_lite_client::message::NewMessage;
 use rmq_lite_client::{Cluster, Queue};
+use rmq_lite_protocol::message_type::is_compacted;
+use rmq_lite_protocol::wire::body::topic::TopicConfig;
 use rmq_lite_protocol::wire::code::request;
 use rmq_lite_protocol::wire::command::Request;
+use rmq_lite_protocol::wire::header::topic::GetTopicConfigRequestHeader;
 use rmq_lite_protocol::wire::header::transaction::EndTransactionRequestHeader;
 use rmq_lite_protocol::wire::message::{parse_offset_message_id, sys_flag};
 use rmq_lite_system::clock::Clock;
@@ -20,6 +23,8 @@ pub struct Sender<'a> {
     queues: Vec<Queue>,
     /// The index of the last queue. It starts at random, as in `TopicPublishInfo.selectOneMessageQueue`.
     last_index: usize,
+    /// Whether the topic is compacted, once a message has needed that.
+    is_compacted: Option<bool>,
     clock: Clock,
 }
 
@@ -43,6 +48,7 @@ impl<'a> Sender<'a> {
             cluster,
             last_index: fastrand::usize(..queues.len()),
             queues,
+            is_compacted: None,
             clock: Clock::new(),
         }))
     }
@@ -50,6 +56,12 @@ impl<'a> Sender<'a> {
     /// Sends a message, and ends its transaction if it has a decision.
     pub async fn send(&mut self, message: &NewMessage) -> anyhow::Result<SendResult> {
         let (mut header, body) = message.request(self.queues.len() as i32, self.clock.now_ms())?;
+        if header.queue_id < 0
+            && let Some(index) = message.queue_by_keys(self.queues.len() as i32)
+            && self.is_compacted().await?
+        {
+            header.queue_id = index;
+        }
         let index = usize::try_from(header.queue_id).unwrap_or_else(|_| {
             self.last_index = (self.last_index + 1) % self.queues.len();
             self.last_index
@@ -58,9 +70,22 @@ impl<'a> Sender<'a> {
         header.queue_id = queue_id;
         let prepared = PreparedMessage { header, body, commit: message.decision() };
         let id = prepared.id();
-        let queue_offset = send_to(self.cluster, &address, prepared).await?;
+        let (stored_in, queue_offset) = send_to(self.cluster, &address, prepared).await?;
         let queue_offset = queue_offset.filter(|_| !message.is_transactional() && !message.is_delayed());
+        // The broker moves a priority message to the queue of its priority.
+        let queue_id = queue_offset.and(stored_in).unwrap_or(queue_id);
         Ok(SendResult { id, topic, broker_name, queue_id, queue_offset })
+    }
+
+    /// Says whether the topic is compacted. A user who may only send cannot find out.
+    async fn is_compacted(&mut self) -> anyhow::Result<bool> {
+        let Queue { topic, address, .. } = &self.queues[0];
+        if self.is_compacted.is_none() && !self.cluster.is_restricted(address).await? {
+            let header = GetTopicConfigRequestHeader { topic: topic.as_str().into() };
+            let config = self.cluster.read::<TopicConfig>(address, request::GET_TOPIC_CONFIG, &header).await;
+            self.is_compacted = Some(config.is_ok_and(|config| is_compacted(&config)));
+        }
+        Ok(self.is_compacted == Some(true))
     }
 }
 
@@ -83,12 +108,16 @@ impl RemoteBackend {
             message.header.queue_id = *queue_id;
         }
         self.message_topics.remember(&message.id(), &topic);
-        Ok(send_to(&self.cluster, address, message).await?)
+        Ok(send_to(&self.cluster, address, message).await?.1)
     }
 }
 
-/// Sends a message to a broker, and returns its queue offset.
-async fn send_to(cluster: &Cluster, address: &str, message: PreparedMessage) -> anyhow::Result<Option<i64>> {
+/// Sends a message to a broker, and returns its queue and its queue offset.
+async fn send_to(
+    cluster: &Cluster,
+    address: &str,
+    message: PreparedMessage,
+) -> anyhow::Result<(Option<i32>, Option<i64>)> {
     let id = message.id();
     let PreparedMessage { header, body, commit } = message;
     let response =
@@ -112,5 +141,5 @@ async fn send_to(cluster: &Cluster, address: &str, message: PreparedMessage) -> 
         };
         cluster.ask(address, Request::new(request::END_TRANSACTION, &header)).await?;
     }
-    Ok(queue_offset)
+    Ok((response.fields.get("queueId").and_then(|queue_id| queue_id.parse().ok()), queue_offset))
 }

@@ -14,15 +14,18 @@ use futures_util::stream::{self, StreamExt as _};
 use rmq_lite_client::denial::{is_denial, unless_failed};
 use rmq_lite_client::{Cluster, Queue, error_text};
 use rmq_lite_protocol::extension::progress::{ALL_GROUPS, ProgressReport, RuntimeInfoRequestHeader};
+use rmq_lite_protocol::group_attributes::lite_bind_topic;
 use rmq_lite_protocol::name::INNER_PRODUCERS;
 use rmq_lite_protocol::wire::body::connection::{ConsumerConnection, ProducerInfo, ProducerTableInfo};
 use rmq_lite_protocol::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupWrapper};
 use rmq_lite_protocol::wire::body::kv::KVTable;
+use rmq_lite_protocol::wire::body::lite::GetLiteGroupInfoResponseBody;
 use rmq_lite_protocol::wire::body::offset::ConsumerOffsetSerializeWrapper;
 use rmq_lite_protocol::wire::body::stats::{TopicOffset, TopicStatsTable};
 use rmq_lite_protocol::wire::body::topic::{TopicConfig, TopicConfigSerializeWrapper};
 use rmq_lite_protocol::wire::code::request;
 use rmq_lite_protocol::wire::fields::NoHeader;
+use rmq_lite_protocol::wire::header::lite::GetLiteGroupInfoRequestHeader;
 use rmq_lite_protocol::wire::header::topic::GetTopicStatsInfoRequestHeader;
 use rmq_lite_system::clock::Clock;
 use rmq_lite_text::{CodedText, coded};
@@ -69,6 +72,8 @@ pub(super) struct BrokerSnapshot {
     pub(super) runtime: BTreeMap<String, String>,
     /// Only a master of rmq-lite gives one.
     pub(super) report: Option<ProgressReport>,
+    /// By lite group; missing if the broker did not report it.
+    pub(super) lite_lags: BTreeMap<String, i64>,
     /// By producer group.
     pub(super) producers: BTreeMap<String, Vec<ProducerInfo>>,
     /// By topic and queue.
@@ -179,7 +184,8 @@ impl BrokerSnapshot {
             let read = cluster.read::<ProducerTableInfo>(address, request::GET_ALL_PRODUCER_INFO, &NoHeader);
             Ok(unless_failed(read.await)?.unwrap_or_default())
         };
-        let with_report = RuntimeInfoRequestHeader { progress_of: Some(ALL_GROUPS.into()) };
+        let with_report =
+            RuntimeInfoRequestHeader { progress_of: Some(ALL_GROUPS.into()), lite_topics: None };
         let (topics, groups, committed, mut runtime, mut producers) = tokio::try_join!(
             cluster.read::<TopicConfigSerializeWrapper>(address, request::GET_ALL_TOPIC_CONFIG, &NoHeader),
             cluster.read::<SubscriptionGroupWrapper>(
@@ -216,13 +222,34 @@ impl BrokerSnapshot {
             offsets,
             report: ProgressReport::take_from(&mut runtime.table),
             runtime: runtime.table,
+            lite_lags: BTreeMap::new(),
             producers: producers.data,
             bounds: previous.map(|previous| previous.bounds.clone()).unwrap_or_default(),
             consumers: previous.map(|previous| previous.consumers.clone()).unwrap_or_default(),
         };
         snapshot.bounds.retain(|topic, _| snapshot.topics.contains_key(topic));
         snapshot.consumers.retain(|group, _| snapshot.groups.contains_key(group));
+        snapshot.lite_lags = snapshot.read_lite_lags(cluster).await?;
         Ok(snapshot)
+    }
+
+    /// Returns the lag of each lite group, from the report or else from a request of its own.
+    async fn read_lite_lags(&self, cluster: &Cluster) -> anyhow::Result<BTreeMap<String, i64>> {
+        let bound = self.groups.iter().filter(|(_, config)| lite_bind_topic(config).is_some());
+        let reads = bound.map(async |(group, _)| {
+            if let Some(report) = &self.report {
+                return Ok(report.groups.get(group).and_then(|it| Some((group.clone(), it.lite_lag?))));
+            }
+            let header =
+                GetLiteGroupInfoRequestHeader { group: group.as_str().into(), lite_topic: None, top_k: 1 };
+            let read = cluster.read::<GetLiteGroupInfoResponseBody>(
+                &self.address,
+                request::GET_LITE_GROUP_INFO,
+                &header,
+            );
+            anyhow::Ok(unless_failed(read.await)?.map(|info| (group.clone(), info.total_lag_count.max(0))))
+        });
+        join_all(reads).await.into_iter().filter_map(Result::transpose).collect()
     }
 
     pub(super) fn bounds(&self, topic: &str, queue_id: i32) -> Option<&TopicOffset> {

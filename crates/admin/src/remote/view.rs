@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use rmq_lite_client::message::NEW_TOPIC_QUEUES;
 use rmq_lite_protocol::extension::progress::{GroupCondition, GroupProgress};
+use rmq_lite_protocol::group_attributes::lite_bind_topic;
+use rmq_lite_protocol::message_type::is_lmq;
 use rmq_lite_protocol::name::{is_system_topic, own_topics};
 use rmq_lite_protocol::wire::body::connection::Connection;
 use rmq_lite_protocol::wire::body::topic::perm;
@@ -12,7 +14,7 @@ use rmq_lite_system::clock::Clock;
 
 use super::snapshot::{BrokerSnapshot, ClusterSnapshot};
 use crate::backend::{Bounds, CountedLag, OnlineGroup, PendingCounts, QueueState, TopicState, View};
-use crate::model::{Client, ClientRole, FirstPendingMessage, GroupMember, Membership};
+use crate::model::{Client, ClientRole, FirstPendingMessage, GroupMember, LiteBinding, Membership};
 
 impl ClusterSnapshot {
     /// Returns the address and ID of each queue that takes messages. A new topic gets its queues with its first message.
@@ -56,6 +58,7 @@ impl View for ClusterSnapshot {
         let mut queues = Vec::new();
         for broker in self.brokers_of(topic) {
             let config = &broker.topics[topic];
+            let removed = broker.report.as_ref().and_then(|report| report.compacted_away.get(topic));
             queues.extend((0..config.read_queue_nums.max(config.write_queue_nums)).map(|queue_id| {
                 QueueState {
                     broker: broker.name.clone(),
@@ -65,10 +68,17 @@ impl View for ClusterSnapshot {
                     bounds: broker
                         .bounds(topic, queue_id)
                         .map(|bounds| Bounds::new(bounds.min_offset, bounds.max_offset)),
+                    compacted_away: removed.and_then(|queues| queues.get(&queue_id)).copied().unwrap_or(0),
                 }
             }));
         }
         queues
+    }
+
+    fn has_lite_topics(&self, topic: &str) -> bool {
+        self.brokers_of(topic)
+            .filter_map(|broker| broker.report.as_ref())
+            .any(|it| it.lite_parents.contains(topic))
     }
 
     fn last_stored_ms(&self, topic: &str, queue: &QueueState) -> Option<i64> {
@@ -122,6 +132,16 @@ impl View for ClusterSnapshot {
         })
     }
 
+    fn lite_binding(&self, group: &str) -> Option<LiteBinding> {
+        self.brokers.iter().find_map(|broker| LiteBinding::of(broker.groups.get(group)?))
+    }
+
+    fn lite_lag(&self, group: &str) -> Option<i64> {
+        let is_bound =
+            |broker: &&BrokerSnapshot| broker.groups.get(group).and_then(lite_bind_topic).is_some();
+        self.brokers.iter().filter(is_bound).map(|broker| broker.lite_lags.get(group)).sum()
+    }
+
     fn members(&self, group: &str) -> Vec<GroupMember> {
         let connections = self.consumers(group).into_iter().flat_map(|consumers| consumers.connection_set);
         connections
@@ -161,6 +181,7 @@ impl View for ClusterSnapshot {
             let committed = broker.offsets.iter().filter(|(_, topics)| topics.contains_key(topic));
             let subscribes = |group: &&String| {
                 broker.consumers(group).is_some_and(|all| all.subscription_table.contains_key(topic))
+                    || lite_bind_topic(&broker.groups[*group]) == Some(topic)
             };
             readers.extend(
                 committed.map(|(group, _)| group).chain(broker.groups.keys().filter(subscribes)).cloned(),
@@ -170,12 +191,9 @@ impl View for ClusterSnapshot {
     }
 
     fn committed_topics(&self, group: &str) -> Vec<String> {
-        distinct(
-            self.brokers
-                .iter()
-                .filter_map(|broker| broker.offsets.get(group))
-                .flat_map(|topics| topics.keys()),
-        )
+        let parent = self.lite_binding(group).map(|binding| binding.topic);
+        let topics = self.brokers.iter().filter_map(|broker| broker.offsets.get(group));
+        distinct(topics.flat_map(|topics| topics.keys()).filter(|topic| !is_lmq(topic)).chain(&parent))
     }
 
     fn committed(&self, group: &str, topic: &str, queue: &QueueState) -> Option<i64> {

@@ -67,6 +67,7 @@ impl Task {
             Lesson::Rebalance => ("parcels", "drivers", Spread, All),
             Lesson::Backlog => ("photos", "crew", Spread, All),
             Lesson::Pop => ("calls", "agents", Spread, Pop),
+            Lesson::Priority | Lesson::Lite => unreachable!("`Lesson::takes_own_clients` excludes these"),
             Lesson::ZeroLoss => ("payments", "ledger", Transactions, Failing),
             Lesson::Ha => ("tickets", "gates", Numbered, All),
             Lesson::Failover => ("bids", "auction", Numbered, All),

@@ -25,6 +25,10 @@ pub enum Lesson {
     Backlog,
     /// POP consumption
     Pop,
+    /// Priority messages
+    Priority,
+    /// Lite topics
+    Lite,
     /// Zero message loss
     ZeroLoss,
     /// Master-slave replication
@@ -80,6 +84,19 @@ impl Lesson {
                 ["POP consumption", "POP 消费"],
                 ["Shared queues, invisible time, late acknowledgements", "共享队列、不可见时间、过期的确认"],
             ),
+            Self::Priority => (
+                5,
+                ["Priority messages", "优先级消息"],
+                ["Levels, starvation, retries, pull consumers", "优先级的级数、饥饿、重试、Pull 消费者"],
+            ),
+            Self::Lite => (
+                5,
+                ["Lite topics", "Lite Topic"],
+                [
+                    "A queue per conversation, subscriptions, takeover, expiry",
+                    "每个会话一个队列、订阅、接管、过期",
+                ],
+            ),
             Self::ZeroLoss => (
                 6,
                 ["Zero message loss", "消息零丢失"],
@@ -99,6 +116,11 @@ impl Lesson {
                 ],
             ),
         }
+    }
+
+    /// Says whether it has steps for `--bring`.
+    pub fn takes_own_clients(self) -> bool {
+        !matches!(self, Self::Priority | Self::Lite)
     }
 
     pub(super) fn step_count(self) -> usize {

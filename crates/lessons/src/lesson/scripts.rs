@@ -10,8 +10,10 @@ mod broadcast;
 mod delay;
 mod failover;
 mod ha;
+mod lite;
 mod ordered;
 mod pop;
+mod priority;
 mod rebalance;
 mod retry;
 mod transaction;
@@ -28,6 +30,8 @@ pub(super) async fn teach(lesson: Lesson, stage: &mut Stage, context: &Context) 
         Lesson::Rebalance => rebalance::teach(stage, context).await,
         Lesson::Backlog => backlog::teach(stage, context).await,
         Lesson::Pop => pop::teach(stage, context).await,
+        Lesson::Priority => priority::teach(stage, context).await,
+        Lesson::Lite => lite::teach(stage, context).await,
         Lesson::ZeroLoss => zero_loss::teach(stage, context).await,
         Lesson::Ha => ha::teach(stage, context).await,
         Lesson::Failover => failover::teach(stage, context).await,

@@ -6,9 +6,9 @@ use clap::ValueEnum;
 /// The languages of the snippets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Code {
-    /// rocketmq-client, and rocketmq-client-java (gRPC) for POP
+    /// rocketmq-client, and rocketmq-client-java (gRPC) for POP, priorities and lite topics
     Java,
-    /// rocketmq-client-go, and rocketmq-clients (gRPC) for POP
+    /// rocketmq-client-go, and rocketmq-clients (gRPC) for POP, priorities and lite topics
     Go,
     /// rocketmq-python-client (gRPC)
     Python,
@@ -57,6 +57,9 @@ pub(super) enum Snippet {
     Broadcast,
     Pop,
     Extend,
+    SendPriority,
+    SendLite,
+    SubscribeLite,
 }
 
 impl Snippet {

@@ -4,7 +4,7 @@
 //! GET_BROKER_RUNTIME_INFO (28), and a master of rmq-lite adds a [`ProgressReport`] to its response. Apache ignores the
 //! field, and the commands then show those figures as unknown.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +14,8 @@ use crate::wire::fields::ByteString;
 
 /// Key of the report in the response's table; the value is JSON.
 const KEY: &str = "rmqLiteProgress";
+/// Key of a page of lite topics in the response's table; the value is JSON.
+pub const LITE_TOPICS_KEY: &str = "rmqLiteLiteTopics";
 /// Asks for every group.
 pub const ALL_GROUPS: &str = "*";
 /// A longer report is left out, because it would not fit into a frame once it is quoted.
@@ -24,6 +26,8 @@ header! {
     RuntimeInfoRequestHeader {
         /// The group to report on, or `*`.
         "rmqLiteProgress" => progress_of: Option<ByteString>,
+        /// A request for a page of lite topics, as JSON.
+        "rmqLiteLiteTopics" => lite_topics: Option<ByteString>,
     }
 }
 
@@ -38,6 +42,12 @@ pub struct ProgressReport {
     pub groups: BTreeMap<String, GroupProgress>,
     /// Messages stored in each topic since the broker started.
     pub messages_in: BTreeMap<String, u64>,
+    /// The topics that have lite topics; missing from the reports of earlier releases.
+    #[serde(default)]
+    pub lite_parents: BTreeSet<String>,
+    /// The messages that compaction has removed between the min and the max offset, by compacted topic and queue.
+    #[serde(default)]
+    pub compacted_away: BTreeMap<String, BTreeMap<i32, i64>>,
 }
 
 /// The figures of one group.
@@ -59,6 +69,8 @@ pub struct GroupProgress {
     pub pops: Option<bool>,
     /// Missing from the reports of earlier releases.
     pub condition: Option<GroupCondition>,
+    /// Of a lite group: the lag in all of its lite topics.
+    pub lite_lag: Option<i64>,
 }
 
 /// What a broker sees of a group's consumers, from best to worst.

@@ -27,7 +27,7 @@ const VIOLATIONS_MAX: usize = 100;
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, schemars(rename = "ExpectedOrder"))]
 pub(super) struct Order {
-    /// `key`, `sharding_key` or `property:<name>`.
+    /// `key`, `sharding_key`, `lite_topic` or `property:<name>`.
     by: String,
     /// `queue_offset` (the default), or `property:<name>` for a numeric property.
     ascending_by: Option<String>,
@@ -35,14 +35,15 @@ pub(super) struct Order {
 
 impl Order {
     pub(super) fn validate(&self) -> Result<(), Problem> {
-        let is_known = |by: &str| ["key", "sharding_key"].contains(&by) || by.starts_with("property:");
+        let is_known =
+            |by: &str| ["key", "sharding_key", "lite_topic"].contains(&by) || by.starts_with("property:");
         let ascending_by = self.ascending_by();
         if is_known(&self.by) && (ascending_by == "queue_offset" || ascending_by.starts_with("property:")) {
             return Ok(());
         }
         Err(Problem::bad_request(coded!(
             "invalid-expected-order",
-            "invalid order: `by` must be key, sharding_key or property:<name>, and `ascending_by` must be \
+            "invalid order: `by` must be key, sharding_key, lite_topic or property:<name>, and `ascending_by` must be \
              queue_offset or property:<name>"
         )))
     }
@@ -223,6 +224,7 @@ fn value_of<'a>(record: &MessageRecord<'a>, by: &str) -> Option<&'a str> {
     match by.strip_prefix("property:") {
         Some(name) => record.property(name),
         None if by == "sharding_key" => record.property(property_name::SHARDING_KEY),
+        None if by == "lite_topic" => record.property(property_name::LITE_TOPIC),
         None => record.property(property_name::KEYS)?.split_whitespace().next(),
     }
 }

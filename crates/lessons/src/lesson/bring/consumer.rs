@@ -219,6 +219,7 @@ pub(super) async fn teach(task: Task, stage: &mut Stage, context: &Context) -> a
             other.change_invisible_time(&mut lent, 12 * 3_600_000).await?;
             start(stage).await?.gets_what_was_lent(stage, other, lent).await
         }
+        Lesson::Priority | Lesson::Lite => unreachable!("these have no task"),
         Lesson::Ha => {
             context.reconnect_slave().await?;
             start(stage).await?.reads_from_the_slave(stage).await

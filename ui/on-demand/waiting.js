@@ -1,18 +1,18 @@
 // Messages that cannot be consumed yet: half messages, and delayed messages and retries that are not due.
 
 import {useRef, useState} from 'preact/hooks';
-import * as api from './api.js';
-import {NothingYet} from './connect.js';
-import {ago, clock, count, span} from './format.js';
-import {useFresh} from './live.js';
-import {Badge, html, Narrow, Nothing, Panel, Problem, report, Sure, useAction} from './parts.js';
-import {to} from './route.js';
-import {NewRows, useFrozen, useSteady} from './steady.js';
-import {checkedTimes} from './timeline.js';
-import {say} from './words.js';
+import * as api from '../api.js';
+import {NothingYet} from '../connect.js';
+import {ago, clock, count, span} from '../format.js';
+import {useFresh} from '../live.js';
+import {Badge, html, Narrow, Nothing, Panel, Problem, report, Sure, useAction} from '../parts.js';
+import {to} from '../route.js';
+import {NewRows, useFrozen, useSteady} from '../steady.js';
+import {checkedTimes} from '../timeline.js';
+import {say} from '../words.js';
 
-/** @import {DelayedMessage, HalfMessage, Overview} from './api-types.js' */
-/** @typedef {import('./live.js').Live} Live */
+/** @import {DelayedMessage, HalfMessage, Overview} from '../api-types.js' */
+/** @typedef {import('../live.js').Live} Live */
 /** @typedef {{title: string, text: string, does: string, done: string, work: () => Promise<unknown>, harmless?: boolean, cancel?: string}} Confirmation */
 /** @typedef {{query: URLSearchParams, confirm: (confirmation: Confirmation) => void, isFrozen: boolean, overview: Overview | null, now: number}} ListProps */
 
@@ -36,7 +36,7 @@ export function WaitingPage({query, live: {overview, now}}) {
 const nameOf = ({keys, id}) => keys || id;
 
 /** The server's total ignores the topic filter and the user's policies.
- * @param {{total: number} | null} page @param {string} topic @param {import('./api-types.js').Overview | null} overview */
+ * @param {{total: number} | null} page @param {string} topic @param {import('../api-types.js').Overview | null} overview */
 const tally = (page, topic, overview) => page && (topic || overview?.access?.restricted ? say`${count(page.total)} in all topics` : count(page.total));
 
 /** @param {ListProps} props */
@@ -125,7 +125,7 @@ const MessageCell = ({message, now}) => html`<td><a href=${to('messages', messag
 
 /**
  * @template R
- * @param {{steady: import('./steady.js').Steady<R>, page: {value: {total: number} | null, error: string | null}, heads: string[], row: (row: R) => any,
+ * @param {{steady: import('../steady.js').Steady<R>, page: {value: {total: number} | null, error: string | null}, heads: string[], row: (row: R) => any,
  *   isFiltered: boolean, overview: Overview | null, flag: string, none: string}} props `flag` makes `rmq-lite send` send such a message
  */
 function Rows({steady, page: {value, error}, isFiltered, heads, row, overview, flag, none}) {

@@ -1,18 +1,18 @@
 // The connected clients, and a live log of their requests.
 
 import {useEffect, useRef, useState} from 'preact/hooks';
-import * as api from './api.js';
-import {NothingYet} from './connect.js';
-import {ago, clientKind, clock, count} from './format.js';
-import {useFresh} from './live.js';
-import {html, Narrow, Nothing, Panel, save, useAction} from './parts.js';
-import {to} from './route.js';
-import {NewRows, useSteady} from './steady.js';
-import {say} from './words.js';
+import * as api from '../api.js';
+import {NothingYet} from '../connect.js';
+import {ago, clientKind, clock, count} from '../format.js';
+import {useFresh} from '../live.js';
+import {html, Narrow, Nothing, Panel, save, useAction} from '../parts.js';
+import {to} from '../route.js';
+import {NewRows, useSteady} from '../steady.js';
+import {say} from '../words.js';
 
-/** @import {LostLines, RecordedAnswer, RecordedRequest} from './api-types.js' */
+/** @import {LostLines, RecordedAnswer, RecordedRequest} from '../api-types.js' */
 /** @typedef {RecordedRequest & Partial<LostLines> & {answer?: RecordedAnswer, row: number}} Frame a request or a gap; `row` identifies it */
-/** @typedef {import('./live.js').Live} Live */
+/** @typedef {import('../live.js').Live} Live */
 
 /** Requests that are shown at a time. */
 const FRAMES_MAX = 200;

@@ -1,17 +1,17 @@
 // Controls for experiments: the server's clock, replication and fault injection.
 
 import {useRef, useState} from 'preact/hooks';
-import * as api from './api.js';
-import {bytes, clock, count, span} from './format.js';
-import {useFresh} from './live.js';
-import {html, Nothing, Panel, Problem, report, typed, useAction} from './parts.js';
-import {Raft} from './raft.js';
-import {to} from './route.js';
-import {NewRows, useSteady} from './steady.js';
-import {say} from './words.js';
+import * as api from '../api.js';
+import {bytes, clock, count, span} from '../format.js';
+import {useFresh} from '../live.js';
+import {html, Nothing, Panel, Problem, report, typed, useAction} from '../parts.js';
+import {Raft} from '../raft.js';
+import {to} from '../route.js';
+import {NewRows, useSteady} from '../steady.js';
+import {say} from '../words.js';
 
-/** @import {DelayedMessage, HalfMessage} from './api-types.js' */
-/** @typedef {import('./live.js').Live} Live */
+/** @import {DelayedMessage, HalfMessage} from '../api-types.js' */
+/** @typedef {import('../live.js').Live} Live */
 
 /** Example faults, by their labels. @type {Record<string, object>} */
 const EXAMPLES = {
