@@ -10,7 +10,7 @@ import (
 )
 
 func TestCallerMayPassAFlagThatThePackageSets(t *testing.T) {
-	for _, flag := range []string{"--ephemeral", "--free-ports", "--json", "--until-stdin-closes", "--log=warn"} {
+	for _, flag := range []string{"--ephemeral", "--free-ports", "--json", "--until-stdin-closes", "--log=warn", "--strict"} {
 		t.Run(flag, func(t *testing.T) { equal(t, "findings", 0, len(rmqlite.Start(t, flag).Doctor())) })
 	}
 }
