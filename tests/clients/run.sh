@@ -95,6 +95,7 @@ for part; do
             first_steps first-steps/java-grpc mvn -q -B compile exec:java
             first_steps first-steps/spring-grpc mvn -q -B spring-boot:run
             first_steps first-steps/spring mvn -q -B spring-boot:run
+            first_steps first-steps/spring-cloud-stream mvn -q -B spring-boot:run
             secured first-steps/spring mvn -q -B spring-boot:test-run
             if needs python3; then
                 export ROCKETMQ_JARS=$here/first-steps/java/target/jars
