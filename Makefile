@@ -107,6 +107,7 @@ bench: PROFILE := dist
 bench: build
 	./benches/compare.sh
 	./benches/acl.py $(BIN)
+	./benches/message_types.py $(BIN)
 	./benches/fixture.py $(BIN)
 	./benches/raft.py $(BIN)
 	RMQ_LITE_BIN=$(BIN) ./tests/ui/run.sh --bench
