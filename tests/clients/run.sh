@@ -92,6 +92,8 @@ for part; do
     first-steps)
         if needs mvn && needs javac; then
             first_steps first-steps/java mvn -q -B compile exec:java
+            # Strict, or the route lookup would create the shuffle topic before the library does.
+            RMQ_LITE_STRICT=5.5 first_steps streams mvn -q -B compile exec:java
             first_steps first-steps/java-grpc mvn -q -B compile exec:java
             first_steps first-steps/spring-grpc mvn -q -B spring-boot:run
             first_steps first-steps/spring mvn -q -B spring-boot:run

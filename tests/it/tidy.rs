@@ -80,7 +80,7 @@ fn each_thing_has_its_place() {
         ("tokio::spawn", &["system/lifecycle"]),
         ("task::spawn_blocking", &["system/lifecycle"]),
         // These packages shadow it with the macro that escapes control characters.
-        ("println!", &["root/cli", "root/runner", "terminal", "commands", "bench"]),
+        ("println!", &["root/cli", "root/runner", "terminal", "commands", "bench", "mqadmin"]),
         ("rustix", &["system/os"]),
         ("libc::", &["system/os"]),
         ("windows_sys", &["system/os"]),

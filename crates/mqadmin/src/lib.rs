@@ -4,6 +4,9 @@
 //! file has a table of commands and their code; [`elsewhere`] explains the rest. Unlike Apache's tool, a failure is one
 //! line and exit code 1, rows are sorted, and long names are not cut.
 
+#[macro_use]
+extern crate rmq_lite_terminal;
+
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -105,7 +108,7 @@ pub fn parse(mut words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
     }
     let matches = program.try_get_matches_from(words)?;
     for warning in warnings {
-        rmq_lite_terminal::eprintln!("mqadmin: {warning}");
+        eprintln!("mqadmin: {warning}");
     }
     Ok(matches)
 }
