@@ -31,6 +31,7 @@ export const api = {
   'request-head-too-large': '请求的 URL 和请求头合计最多 {max} 字节',
   'too-many-headers': '一个请求最多有 {max} 个请求头',
   'seed-too-large': '通过 HTTP 提交的种子文件最多 {max} 字节；`rmq-lite start --seed FILE` 没有此限制',
+  'seed-key-missing': '主题“{topic}”是压缩主题，每条消息都需要 Key；请添加 `key`',
   'request-body-too-large': '此请求的请求体最多 {max} 字节',
   'request-body-incomplete': '请求体不完整或格式错误',
   'too-many-seed-requests': '服务最多同时读取 {max} 个种子文件，此文件已等待 {seconds} 秒；请重试',
