@@ -86,7 +86,7 @@ dependencies:
 	./tests/dependencies.sh
 
 clients: build
-	RMQ_LITE_BIN=$(BIN) ./tests/clients/run.sh java-5.3.3 java-4.9.8 go first-steps grpc lessons kill-loop raft-kill-loop
+	RMQ_LITE_BIN=$(BIN) ./tests/clients/run.sh java-5.5.0 java-5.3.3 java-4.9.8 go first-steps grpc lessons kill-loop raft-kill-loop
 
 releases: build
 	cd tests/releases && RMQ_LITE_BIN=$(BIN) python3 -m unittest
