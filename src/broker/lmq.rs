@@ -9,9 +9,11 @@ use std::sync::Arc;
 use super::Broker;
 use super::refusal::put_refused;
 use super::strict::Convenience;
+use super::topic::perm;
 use crate::remoting::{CodedRefusal, Refusal};
-use crate::store::lmq::{DELETIONS_TOPIC, LmqDeletion, is_lite, parent_of};
+use crate::store::lmq::{DELETIONS_TOPIC, LmqDeletion, is_lite, is_valid, parent_of};
 use crate::store::{QueueOffset, ReadLimits};
+use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::MessageRecord;
 
 /// The group whose offset says how many deletions the consumer offsets reflect.
@@ -33,6 +35,14 @@ impl Broker {
             && self.allows(Convenience::LiteWithoutLmq, "", "");
         is_listed
             .then(|| if keys.enable_lmq_quota { keys.max_lmq_consume_queue_num as usize } else { usize::MAX })
+    }
+
+    /// Returns a topic that consumers may read. Every LMQ exists, with one queue, but is in no table.
+    pub(super) fn readable_topic(&self, topic: &str) -> Option<Arc<TopicConfig>> {
+        self.topics.get(topic).or_else(|| {
+            let is_lmq = is_valid(topic) && self.lmq_enabled();
+            is_lmq.then(|| Arc::new(TopicConfig::new(topic, 1, perm::READ | perm::WRITE)))
+        })
     }
 
     /// Prepares the store for an Apache broker, at the last save before a stop.
@@ -136,3 +146,6 @@ impl Broker {
         self.offsets.trim_lite_topics(&self.store);
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -12,15 +12,46 @@ use super::refusal::put_refused;
 use super::topic::Topic;
 use crate::config::keys::BrokerKeys;
 use crate::remoting::CodedRefusal;
+use crate::store::lmq::Admit;
 use crate::store::{NewMessage, Receipt};
+use crate::wire::code::response;
 use crate::wire::message::sys_flag;
 
 impl Broker {
     /// Stores a message and counts it.
     pub(crate) fn put(&self, message: &NewMessage<'_>, keys: &BrokerKeys) -> Result<Receipt, CodedRefusal> {
+        self.put_admitting(message, keys, &|is_lite| self.admit_to_lmq(message.topic, is_lite))
+    }
+
+    /// As [`Broker::put`], for a message that was accepted earlier. The quota of LMQs does not apply, because a refusal would
+    /// hold up every later delivery; at the store's own limit the message reaches only its topic.
+    pub(super) fn put_accepted(
+        &self,
+        message: &NewMessage<'_>,
+        keys: &BrokerKeys,
+    ) -> Result<Receipt, CodedRefusal> {
+        let admit = |is_lite| self.admit_to_lmq(message.topic, is_lite).map(|_| usize::MAX);
+        self.put_admitting(message, keys, &admit).or_else(|refusal| {
+            if refusal.code != response::LMQ_QUOTA_EXCEEDED {
+                return Err(refusal);
+            }
+            tracing::warn!(
+                topic = message.topic,
+                "stored a message without its LMQs: the broker has too many"
+            );
+            self.put_admitting(message, keys, &|_| None)
+        })
+    }
+
+    fn put_admitting(
+        &self,
+        message: &NewMessage<'_>,
+        keys: &BrokerKeys,
+        admit: Admit<'_>,
+    ) -> Result<Receipt, CodedRefusal> {
         let receipt = self
             .store
-            .put_one(message, None, None, &|is_lite| self.admit_to_lmq(message.topic, is_lite))
+            .put_one(message, None, None, admit)
             .map_err(|cause| put_refused(&self.store, &cause, keys.max_message_size as usize))?;
         self.keep_topic_of(message);
         self.stats.put(message.topic, 1, receipt.size);
@@ -70,7 +101,7 @@ impl Broker {
     /// Stores one of the broker's own messages at once, even if its properties ask for a later delivery.
     pub(super) fn put_as_it_is(&self, message: &mut InnerMessage) -> Result<Receipt, CodedRefusal> {
         message.fit();
-        self.put(&message.new_message(&[&message.properties]), &self.keys())
+        self.put_accepted(&message.new_message(&[&message.properties]), &self.keys())
     }
 
     /// Moves a message that is due later to the topic where it waits. A half message stays where it is: its delay

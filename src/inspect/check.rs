@@ -10,6 +10,7 @@ use std::path::PathBuf;
 
 use crate::broker::name::SCHEDULE_TOPIC;
 use crate::collect::CollectTree as _;
+use crate::store::lmq::SavedLmqs;
 use crate::store::offline::{
     CheckpointFields, DeletedTopics, DirFile, IndexReader, Listing, LogPiece, LogReader, QueueReader,
     QueueTable, entry_of, index_hashes_of, index_sizes, list, list_index,
@@ -54,6 +55,7 @@ struct Check<'a> {
     options: &'a StoreOptions,
     report: Report,
     queues: QueueTable,
+    lmqs: SavedLmqs,
     tallies: BTreeMap<(String, i32), Tally>,
     /// Deleted topics, whose older messages are skipped, and how many were skipped of each.
     deleted: DeletedTopics,
@@ -85,6 +87,7 @@ pub(crate) fn check(options: &StoreOptions, listener: super::Listener<'_>) -> Re
         options,
         report,
         queues: QueueTable::load(&options.consume_queue_dir)?,
+        lmqs: SavedLmqs::load(options)?,
         tallies: BTreeMap::new(),
         deleted: DeletedTopics::load(options),
         of_deleted: BTreeMap::new(),
@@ -104,6 +107,7 @@ pub(crate) fn check(options: &StoreOptions, listener: super::Listener<'_>) -> Re
     check.log()?;
     check.checkpoint_file();
     check.queues()?;
+    check.lmqs()?;
     check.index()?;
     check.offsets()?;
     check.timers()?;
@@ -253,6 +257,7 @@ impl Check<'_> {
         if record.properties_str().is_err() {
             self.report.damage(&file.path, position, "the message's properties are not UTF-8");
         }
+        self.lmqs.add(record);
         if self.deleted.covers(record.topic, at) {
             *self.of_deleted.entry(record.topic.to_owned()).or_default() += 1;
             return Ok(());
@@ -423,6 +428,24 @@ impl Check<'_> {
             }
         }
         self.queues = table;
+        Ok(())
+    }
+
+    fn lmqs(&mut self) -> Result<(), Error> {
+        if let Some(path) = &self.lmqs.unreadable {
+            self.report.note(path, "the table of LMQs is damaged; the next start will rebuild it");
+        }
+        let checked = self.lmqs.check(self.log_min)?;
+        self.report.figures.queues += checked.lmqs;
+        self.report.figures.queue_entries += checked.entries;
+        if let Some(first) = checked.damaged.first() {
+            let what = format!(
+                "the entries of {} of {} LMQs do not match the commit log; the first is {first:?}",
+                checked.damaged.len(),
+                checked.lmqs
+            );
+            self.report.damage(&checked.dir, None, what);
+        }
         Ok(())
     }
 

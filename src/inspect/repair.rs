@@ -10,7 +10,7 @@
 //!   of the right length;
 //! - files that do not belong into the log are moved out;
 //! - consume queues, index, checkpoint and abort file are moved out: the next start makes them again from the log; a
-//!   lost message leaves its place in the queue empty.
+//!   lost message leaves its place in the queue empty. Without the checkpoint, that start rebuilds the LMQs too.
 //!
 //! Configuration files are not touched: a start takes the `.bak` of one that is broken.
 

@@ -12,9 +12,10 @@
 //! | 72 | physical offset below which log, queues and index are on the disk |
 //! | 80 | `RMQWHOLE`, if the next field is there; the reference leaves both alone |
 //! | 88 | physical offset below which every record of the log is on the disk, whole |
-//! | 96 | `RMQL_LMQ`, if the store has LMQs and the next two fields are there |
+//! | 96 | `RMQL_LMQ`, if the store has LMQs and the next three fields are there |
 //! | 104 | version of `lmq/table` |
 //! | 112 | physical offset of the first record that this version does not reflect |
+//! | 120 | 1 from a clean stop until the next start |
 //!
 //! Byte 32 lets a start find the end of the log without reading it from the beginning; the reference writes it too, at
 //! recovery, and ignores it otherwise. Byte 72 says the same as the timestamps, but stays right when the clock is set
@@ -54,10 +55,12 @@ pub(crate) enum Field {
     Logics = 8,
     Index = 16,
     Confirm = 32,
+    ApacheLogics = 40,
     Safe = 72,
     Whole = 88,
     LmqVersion = 104,
     LmqReplay = 112,
+    LmqClosed = 120,
 }
 
 /// What the checkpoint says about the LMQs.
@@ -117,6 +120,10 @@ impl Checkpoint {
 
     /// Notes the offset below which log, queues and index are on the disk.
     pub(crate) fn set_safe(&self, offset: i64) {
+        if self.get(Field::ApacheLogics) > offset {
+            // After a crash Apache would dispatch only from there on. With 0 it uses the timestamps.
+            self.set(Field::ApacheLogics, 0);
+        }
         self.set_marked(SAFE, Field::Safe, offset);
     }
 
@@ -142,11 +149,12 @@ impl Checkpoint {
         Some(LmqMark { version, replay_from: self.get(Field::LmqReplay) })
     }
 
-    /// Notes the state of the LMQs, or that there are none.
+    /// Notes the state of the LMQs of a running store, or that there are none.
     pub(crate) fn set_lmq(&self, mark: Option<LmqMark>) {
         let Some(LmqMark { version, replay_from }) = mark else {
             return self.map()[LMQ.0..LMQ.0 + LMQ.1.len()].fill(0);
         };
+        self.set(Field::LmqClosed, 0);
         self.set(Field::LmqReplay, replay_from);
         self.set_marked(LMQ, Field::LmqVersion, version);
     }

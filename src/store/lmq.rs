@@ -14,21 +14,29 @@ mod entries;
 mod index;
 mod listing;
 mod name;
+mod offline;
 mod recovery;
 mod table;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use bytes::Bytes;
+
 pub(super) use apache::directories;
 pub(super) use entries::LmqView;
 pub(super) use index::{LmqIndex, dir};
 pub(super) use listing::Listing;
-pub(crate) use listing::{Admit, admit_all, entries_of, offset_in};
-pub(crate) use name::{DELETIONS_TOPIC, LmqDeletion, PREFIX, is_lite, is_lmq, lite_prefix, parent_of};
+pub(crate) use listing::{Admit, admit_all, entries_of, offset_in, offset_when_read_from};
+pub(crate) use name::{
+    DELETIONS_TOPIC, LmqDeletion, PREFIX, is_lite, is_lmq, is_valid, lite_prefix, parent_of,
+};
+pub(crate) use offline::SavedLmqs;
 pub(super) use recovery::Recovery;
 
+use super::checkpoint::Field;
 use super::{Error, MessageStore, NewMessage, PutError, QueueOffset};
+use crate::wire::message::MessageRecord;
 
 /// Most LMQs of one store, whatever the configuration says.
 pub(crate) const LMQS_MAX: usize = 1_000_000;
@@ -95,6 +103,23 @@ impl MessageStore {
         Ok(receipt.queue_offset)
     }
 
+    /// Returns a record such that a copy of it is listed only in the LMQs that still list the original.
+    pub(crate) fn without_deleted_lmqs(&self, bytes: Bytes) -> Bytes {
+        let rewritten = MessageRecord::decode(&bytes).ok().and_then(|record| {
+            let lists = |name: &str, offset| {
+                let entry = self.queue_entries(name, 0, QueueOffset(offset), 1).pop();
+                entry.is_some_and(|entry| entry.physical_offset.0 == record.physical_offset)
+            };
+            let properties = listing::for_copy(&record, &lists)?;
+            let pieces = [properties.as_str()];
+            let new = record.rewritten(record.topic, &pieces);
+            let mut encoded = vec![0; new.encoded_len().ok()?];
+            new.encode(encoded.len(), &mut encoded);
+            Some(Bytes::from(encoded))
+        });
+        rewritten.unwrap_or(bytes)
+    }
+
     /// Sets how many changed LMQs a stop writes in Apache's format.
     pub(crate) fn set_lmq_export_limit(&self, limit: usize) {
         self.lmqs.export_limit.store(limit, Ordering::Relaxed);
@@ -130,7 +155,7 @@ impl MessageStore {
                 tracing::warn!(%error, "cannot save the LMQs; the next start will read them from the commit log");
                 Ok(())
             }
-            saved => saved,
+            saved => saved.map(|()| self.checkpoint.set(Field::LmqClosed, 1)),
         }
     }
 }

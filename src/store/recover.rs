@@ -254,7 +254,7 @@ impl OnDisk {
         let last_exit = LastExit::read(&options.abort_file);
         let log_min = appenders.first().map_or(0, |first| first.file().offset());
         let mut topics = list_topics(&options.consume_queue_dir)?;
-        let lmq_dirs = lmq::directories(options, &topics);
+        let lmq_dirs = lmq::directories(&options.consume_queue_dir, &topics);
         topics.retain(|topic| !lmq_dirs.contains(topic));
         let after_apache = checkpoint.lmq().is_some()
             && match last_exit {

@@ -5,6 +5,7 @@ mod basics;
 mod crash;
 mod flushing;
 pub(crate) mod fragile;
+mod lmq;
 mod lost_queues;
 mod model;
 mod moody;

@@ -20,7 +20,7 @@ use crate::terminal::shell;
 use crate::web;
 
 /// A directory in memory, if possible: a disk that other tests keep busy would make members miss their leader.
-fn directory() -> tempfile::TempDir {
+pub fn directory() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
 
@@ -34,7 +34,7 @@ fn settings(role: Role, choices: Choices, keys: &[(&str, &str)]) -> Settings {
     .unwrap()
 }
 
-async fn start(dir: &Path, raft: Option<usize>, keys: &[(&str, &str)]) -> Server {
+pub async fn start(dir: &Path, raft: Option<usize>, keys: &[(&str, &str)]) -> Server {
     let choices = Choices { data_dir: Some(dir.to_owned()), raft, ..Choices::default() };
     Server::start(settings(Role::Everything, choices, keys)).await.unwrap()
 }
@@ -45,7 +45,7 @@ async fn call(server: &Server, address: &str, request: Request) -> Command {
 }
 
 /// Asks again and again, a round trip each time, until there is something.
-async fn until<T>(what: &str, look: impl AsyncFn() -> Option<T>) -> T {
+pub async fn until<T>(what: &str, look: impl AsyncFn() -> Option<T>) -> T {
     let found = async {
         loop {
             if let Some(found) = look().await {
@@ -66,7 +66,7 @@ async fn route(server: &Server) -> Vec<(i64, String)> {
 }
 
 /// Asks the master, as soon as there is one that does not reject the request.
-async fn ask(server: &Server, request: Request) -> Command {
+pub async fn ask(server: &Server, request: Request) -> Command {
     until("a master answers", async || {
         let (_, master) = route(server).await.into_iter().find(|(id, _)| *id == 0)?;
         Some(call(server, &master, request.clone()).await)
@@ -137,7 +137,7 @@ async fn assert_goes_on(server: &Server) {
     assert_eq!(pull(server, "T", 0).await, ["now", "1m", "2m", "1h", "2h"]);
 }
 
-async fn run(server: &Server, words: &str) -> String {
+pub async fn run(server: &Server, words: &str) -> String {
     let output = shell(server, &format!("rmq-lite {words}")).await;
     assert!(output.status.success(), "{words}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()

@@ -39,6 +39,7 @@ mod kit;
 #[cfg(unix)]
 mod lessons;
 mod lite;
+mod lmq;
 mod message_states;
 mod message_types;
 mod model;

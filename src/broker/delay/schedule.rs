@@ -496,7 +496,7 @@ fn deliver_one(broker: &Broker, record: &MessageRecord<'_>) -> Result<(), CodedR
     let properties = fit::whole(&broker.store, record, properties);
     let properties = [&*properties];
     let message = NewMessage::copy_of(record, topic, queue_id, &properties);
-    broker.put(&message, &broker.keys())?;
+    broker.put_accepted(&message, &broker.keys())?;
     broker.due.delivered();
     Ok(())
 }

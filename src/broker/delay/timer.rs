@@ -301,8 +301,10 @@ impl Timers {
     /// Writes the checkpoint if something has changed since the last write, and when the broker `ends` also wheel and
     /// log. Also fails while a delivery is not on the disk. Blocks.
     pub(crate) fn save(&self, broker: &Broker, ends: bool) -> io::Result<()> {
-        let state = self.lock();
+        let mut state = self.lock();
         let ends = ends && state.waiting.is_restored();
+        // A recall may have come since the task has ended.
+        while ends && self.enabled && read(&mut state, &broker.store, broker.clock.now_ms()).1 {}
         if !self.enabled || state.saved == Some(state.version) && !ends {
             return Ok(());
         }
@@ -312,7 +314,8 @@ impl Timers {
         let now_ms = broker.clock.unskewed_ms();
         let mut checkpoint = self.checkpoint_of(&state, progress.first_waiting, now_ms);
         let (version, metrics) = (state.version, metrics_of(&state));
-        let waiting = (ends && !state.waiting.is_empty()).then(|| state.waiting.offsets());
+        let waiting =
+            (ends && !state.waiting.is_empty()).then(|| still_wanted(&state.waiting, &broker.store));
         // Until it is written again, the checkpoint on the disk names the wheel and log of the last stop.
         let named = state.saved.is_none();
         drop(state);
@@ -373,6 +376,22 @@ fn metrics_of(state: &State) -> String {
     };
     let timing_count = state.waiting.counts().iter().map(metric).collect_tree();
     fastjson::to_string(&Metrics { data_version: state.version, timing_count })
+}
+
+/// Returns the queue offsets for Apache's wheel, without the recalled timers: 5.3 and 5.4 expect different values in
+/// `TIMER_DEL_UNIQKEY`, and each would deliver a timer that was recalled in the other form.
+fn still_wanted(waiting: &Waiting, store: &MessageStore) -> Vec<i64> {
+    let is_recalled = |offset: &i64| {
+        let read =
+            store.read(TIMER_TOPIC, 0, QueueOffset(*offset), &ReadLimits::messages(1), &|_| true, None);
+        let record = read.records.first().and_then(|bytes| MessageRecord::decode(bytes).ok());
+        record.is_some_and(|record| !waiting.is_wanted(&record))
+    };
+    let (mut offsets, mut recalled) = (waiting.offsets(), waiting.maybe_unwanted());
+    recalled.retain(is_recalled);
+    recalled.sort_unstable();
+    offsets.retain(|offset| recalled.binary_search(offset).is_err());
+    offsets
 }
 
 /// Reads what wheel and log note of a waiting message.
@@ -519,9 +538,11 @@ fn put(broker: &Broker, record: &MessageRecord<'_>, now_ms: i64) -> Result<(), C
     let pieces = [properties, &*times];
     let message = NewMessage::copy_of(record, topic, queue_id, &pieces);
     let keys = broker.keys();
-    let put = broker.put(&message, &keys).or_else(|refusal| match refusal.code {
+    let put = broker.put_accepted(&message, &keys).or_else(|refusal| match refusal.code {
         // The properties may have no room for the two times.
-        response::MESSAGE_ILLEGAL => broker.put(&NewMessage { properties: &[properties], ..message }, &keys),
+        response::MESSAGE_ILLEGAL => {
+            broker.put_accepted(&NewMessage { properties: &[properties], ..message }, &keys)
+        }
         _ => Err(refusal),
     });
     match put {

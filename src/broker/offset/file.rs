@@ -80,7 +80,7 @@ pub(super) fn save_copy(
     }
     let mut copy = LmqOffsets { offset_table: ordinary.offset_table, ..LmqOffsets::default() };
     for (key, queues) in &copy.offset_table {
-        if key.split_once('@').is_some_and(|(_, group)| is_lmq(group)) {
+        if key.rsplit_once('@').is_some_and(|(_, group)| is_lmq(group)) {
             copy.lmq_offset_table.extend(queues.get(&0).map(|offset| (key.clone(), *offset)));
         }
     }

@@ -75,11 +75,6 @@ impl LiteOffsets {
         self.groups.keys().map(String::as_str)
     }
 
-    /// Returns group, lite topic and offset of every row.
-    pub(super) fn all(&self) -> impl Iterator<Item = (&str, &Arc<str>, i64)> {
-        self.groups().flat_map(|group| self.of_group(group).map(move |(name, at)| (group, name, at)))
-    }
-
     pub(super) fn remove_group(&mut self, group: &str) {
         self.groups.remove(group);
     }

@@ -90,6 +90,28 @@ fn file(options: &StoreOptions, name: &str) -> PathBuf {
     options.root.join(name)
 }
 
+#[test]
+fn damaged_lmq_entries_are_found_and_repaired() {
+    let (_dir, options) = made();
+    let store = open(&options).unwrap();
+    let plain = NewMessage::plain("Orders", 0, "127.0.0.1:10911".parse().unwrap(), b"lite");
+    for _ in 0..5 {
+        store.put(&NewMessage { properties: &["__LITE_TOPIC\u{1}x\u{2}"], ..plain }).unwrap();
+    }
+    store.stop();
+    drop(store);
+    let report = check(&options, UNWATCHED).unwrap();
+    assert_eq!((damages(&report), report.figures.queues), (vec![], 5));
+    write_at(&file(&options, "lmq/entries/00000000000000000000"), 40, &[0xff; 40]);
+    let report = check(&options, UNWATCHED).unwrap();
+    assert_finds(&report, "lmq/entries", "1 of 1 LMQs");
+    let repaired = crate::inspect::repair::repair(&options, &report, true, 1, UNWATCHED).unwrap();
+    fs::remove_dir_all(repaired.backup).unwrap();
+    let store = open(&options).unwrap();
+    let read = store.read("%LMQ%$Orders$x", 0, QueueOffset(0), &ReadLimits::messages(9), &|_| true, None);
+    assert_eq!(read.message_count, 5);
+}
+
 pub(crate) fn write_at(path: &Path, at: u64, bytes: &[u8]) {
     File::options().write(true).open(path).unwrap().write_all_at(bytes, at).unwrap();
 }

@@ -5,6 +5,7 @@
 //! directories only say which LMQs Apache has deleted and where those without messages end.
 
 use std::collections::HashSet;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -20,12 +21,13 @@ use crate::store::{Error, PhysicalOffset, QueueEntry, StoreOptions};
 /// Entries that a stop writes at most, for each LMQ that it may write.
 const ENTRIES_PER_LMQ: i64 = 10_000;
 
-/// Returns those of the `topics` with a directory that are LMQs. A user can give an ordinary topic a name with the same
+/// Returns those of the `topics` with a directory in `queues` that are LMQs. A user can give an ordinary topic a name with the same
 /// prefix; then it is in `topics.json`.
-pub(crate) fn directories(options: &StoreOptions, topics: &[String]) -> HashSet<String> {
+pub(crate) fn directories(queues: &Path, topics: &[String]) -> HashSet<String> {
     let mut configured = None;
     let mut is_topic = |name: &str| {
-        let read = || std::fs::read_to_string(options.root.join("config/topics.json")).unwrap_or_default();
+        let read =
+            || std::fs::read_to_string(queues.with_file_name("config/topics.json")).unwrap_or_default();
         let names = configured.get_or_insert_with(|| {
             read().split('"').filter(|word| is_lmq(word)).map(str::to_owned).collect::<HashSet<_>>()
         });
@@ -36,7 +38,7 @@ pub(crate) fn directories(options: &StoreOptions, topics: &[String]) -> HashSet<
 
 /// Brings the directories up to date, unless that would delay the stop. Nothing is dispatched any more.
 pub(super) fn export(index: &LmqIndex, options: &StoreOptions, log_min: i64) -> Result<(), Error> {
-    let mut obsolete = directories(options, &list_topics(&options.consume_queue_dir)?);
+    let mut obsolete = directories(&options.consume_queue_dir, &list_topics(&options.consume_queue_dir)?);
     let (mut changed, mut entries) = (Vec::new(), 0);
     for row in index.table().rows().filter(|row| row.max > 0) {
         if !obsolete.remove(&*row.name) || !row.is_exported {

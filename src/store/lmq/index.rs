@@ -170,7 +170,7 @@ impl LmqIndex {
         let mut table = self.table();
         table.retain(&mut |row| {
             (row.min, row.is_cleared) = (row.max, true);
-            !goes(parent_of(&row.name).unwrap_or(&row.name))
+            !row.is_being_deleted() && !goes(parent_of(&row.name).unwrap_or(&row.name))
         });
         table.floor = end;
         table.version += 1;
@@ -210,6 +210,7 @@ impl LmqIndex {
     /// Deletes every LMQ of a log that is gone. The caller stops dispatch, and flushes the checkpoint.
     pub(crate) fn delete_all(&self, checkpoint: &Checkpoint) -> Result<(), Error> {
         if !self.is_used() {
+            self.forget_puts();
             return Ok(());
         }
         let mut saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);

@@ -12,7 +12,7 @@ use rmq_lite_protocol::name::{
     TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC,
 };
 
-use super::name::{is_valid, lite_prefix};
+use super::name::{is_lmq, is_valid, lite_prefix};
 use crate::store::NewMessage;
 use crate::wire::message::property_name::{INNER_MULTI_DISPATCH, INNER_MULTI_QUEUE_OFFSET, LITE_TOPIC};
 use crate::wire::message::{MessageRecord, append_property, for_each_property, remove_property, sys_flag};
@@ -131,6 +131,35 @@ pub(crate) fn entries_of<'a>(record: &MessageRecord<'a>) -> impl Iterator<Item =
         _ => {}
     });
     pairs(record.topic, names, offsets)
+}
+
+/// Returns the properties for a copy of a record, if they must differ because `lists` denies one of its LMQs and offsets.
+pub(super) fn for_copy(record: &MessageRecord<'_>, lists: &dyn Fn(&str, i64) -> bool) -> Option<String> {
+    if !PROPERTY_NAMES.iter().any(|name| name.find(record.properties).is_some())
+        || !is_listed_from(record.topic)
+    {
+        return None;
+    }
+    let names = record.property(INNER_MULTI_DISPATCH).or_else(|| record.property(LITE_TOPIC))?;
+    let mut listed = entries_of(record).peekable();
+    let offset_of = |name: &str| {
+        let entry =
+            listed.next_if(|(listed, _)| *listed == name).filter(|(name, offset)| lists(name, *offset));
+        entry.map_or_else(|| UNLISTED.to_owned(), |(_, offset)| offset.to_string())
+    };
+    let offsets = names.split(',').map(offset_of).collect::<Vec<_>>().join(",");
+    if record.property(INNER_MULTI_QUEUE_OFFSET) == Some(&offsets) {
+        return None;
+    }
+    let mut properties = remove_property(record.properties_str().ok()?, INNER_MULTI_QUEUE_OFFSET);
+    append_property(&mut properties, INNER_MULTI_QUEUE_OFFSET, &offsets);
+    Some(properties)
+}
+
+/// Returns the offset of a record that was read from a queue of `topic`, which may be an LMQ.
+#[inline]
+pub(crate) fn offset_when_read_from(topic: &str, record: &MessageRecord<'_>) -> i64 {
+    if is_lmq(topic) { offset_in(record, topic).unwrap_or(record.queue_offset) } else { record.queue_offset }
 }
 
 /// Returns the offset of a stored record in an LMQ.

@@ -36,7 +36,7 @@ pub(crate) fn parent_of(name: &str) -> Option<&str> {
 }
 
 /// Says whether an LMQ can have this name.
-pub(super) fn is_valid(name: &str) -> bool {
+pub(crate) fn is_valid(name: &str) -> bool {
     is_lmq(name) && name.len() <= NAME_BYTES_MAX && !name.bytes().any(|byte| matches!(byte, b'/' | b',' | 0))
 }
 

@@ -12,7 +12,7 @@ use super::apache;
 use super::entries;
 use super::index::{ENTRIES_DIR, LmqIndex, TABLE_FILE, dir};
 use super::table::{Header, Row, Table};
-use crate::store::checkpoint::{Checkpoint, LmqMark};
+use crate::store::checkpoint::{Checkpoint, Field, LmqMark};
 use crate::store::consume_queue::QueueSpace;
 use crate::store::deleted::{DeletedTopics, DeletionKind};
 use crate::store::disk::FileSystem;
@@ -42,6 +42,8 @@ impl Recovery {
         (dirs, after_apache): (HashSet<String>, bool),
     ) -> Result<Self, Error> {
         let (dir, mark) = (dir(options), checkpoint.lmq());
+        // Otherwise a missing directory does not mean that Apache has deleted the LMQ.
+        let was_closed = checkpoint.get(Field::LmqClosed) != 0;
         let path = dir.join(TABLE_FILE);
         let bytes = match std::fs::read(&path) {
             Ok(bytes) => Some(bytes),
@@ -90,8 +92,8 @@ impl Recovery {
         };
         new_mark.replay_from = new_mark.replay_from.min(log_end);
         let is_used = is_rebuilt || mark.is_some();
-        if is_used && checkpoint.lmq() != Some(new_mark) {
-            // New records will take the place of those that were cut.
+        if is_used && (was_closed || checkpoint.lmq() != Some(new_mark)) {
+            // Before new records take the place of those that were cut.
             checkpoint.set_lmq(Some(new_mark));
             checkpoint.flush(&**disk)?;
         }
@@ -100,7 +102,8 @@ impl Recovery {
         Ok(Self {
             index: LmqIndex::new(dir, Arc::clone(disk), (files, table), new_mark.version, is_used),
             replay_from: new_mark.replay_from.max(log_min),
-            apache_dirs: (is_used && (is_import || after_apache) && log_end > 0).then_some(dirs),
+            apache_dirs: (is_used && (is_import || after_apache && was_closed && !is_rebuilt) && log_end > 0)
+                .then_some(dirs),
             is_rebuilt,
         })
     }
@@ -136,13 +139,17 @@ fn discard(disk: &dyn FileSystem, dir: &Path, checkpoint: &Checkpoint, mark: Lmq
     dir.parent().map_or(Ok(()), |root| disk.sync_dir(root))
 }
 
-/// Returns a table in which each LMQ of `former` ends where it began, because the log cannot say that.
+/// Returns a table in which each LMQ of `former` ends where its messages in the log begin. The log cannot say that of
+/// an LMQ without messages.
 fn beginnings(former: &Table, log_min: i64, log_end: i64) -> Table {
     let mut table = Table::default();
-    for row in former.rows().filter(|row| row.min > 0 && log_end > log_min) {
-        let mut empty = Row::empty(Arc::clone(&row.name), row.min);
-        (empty.last_store_ms, empty.is_cleared) = (row.last_store_ms, row.is_cleared);
-        table.insert(empty);
+    for row in former.rows().filter(|_| log_end > 0) {
+        let first = if row.last_physical < log_min { row.max } else { row.min };
+        if first > 0 {
+            let mut empty = Row::empty(Arc::clone(&row.name), first);
+            (empty.last_store_ms, empty.is_cleared) = (row.last_store_ms, row.is_cleared);
+            table.insert(empty);
+        }
     }
     table
 }

@@ -3,7 +3,7 @@
 //! | bytes | content |
 //! |---|---|
 //! | 8 | `RMQLMQ01` |
-//! | 4 × 8 | the fields of [`Header`] |
+//! | 4 × 8 | the fields of [`Header`], and [`Table::floor`] |
 //! | for each LMQ | length of its name (1), the name, flags (1), then 5 × 8: position of the last entry, min offset, max offset, physical offset and store time of the last message |
 //! | 4 | CRC-32 of all before |
 
@@ -73,6 +73,11 @@ impl Row {
             visibility: Visibility::New,
         }
     }
+
+    /// Says whether the record that deletes it waits for dispatch.
+    pub(super) fn is_being_deleted(&self) -> bool {
+        self.visibility == Visibility::Deleted
+    }
 }
 
 /// What the rows of a saved table belong to.
@@ -84,8 +89,6 @@ pub(super) struct Header {
     pub(super) log_end: i64,
     /// Where the entries end.
     pub(super) entries_end: i64,
-    /// No LMQ begins with a record before this offset of the log.
-    pub(super) floor: i64,
 }
 
 /// All LMQs of a store.
@@ -99,7 +102,7 @@ pub(super) struct Table {
     pub(super) version: i64,
     /// Dispatch skips records before this offset, because the loaded rows reflect them.
     pub(super) loaded_until: i64,
-    /// [`Header::floor`].
+    /// No LMQ begins with a record before this offset of the log.
     pub(super) floor: i64,
 }
 
@@ -318,7 +321,7 @@ impl Table {
             table.insert(Row { head, min, last_physical, last_store_ms, is_cleared, is_exported, ..empty });
         }
         (table.version, table.floor) = (version, floor);
-        Some((Header { version, log_end, entries_end, floor }, table))
+        Some((Header { version, log_end, entries_end }, table))
     }
 }
 

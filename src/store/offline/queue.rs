@@ -8,7 +8,7 @@ use super::{DirFile, Listing, files_in, list};
 use crate::os::{self, FileExt as _};
 use crate::store::consume_queue::{UNIT_BYTES, decode_unit, is_blank};
 use crate::store::disk::{list_dirs, list_topics, topic_dir};
-use crate::store::{Error, QueueEntry, dispatch};
+use crate::store::{Error, QueueEntry, dispatch, lmq};
 use crate::wire::message::MessageRecord;
 
 /// Bytes of a consume queue read at a time; a multiple of the entry.
@@ -38,10 +38,12 @@ pub struct QueueTable {
 }
 
 impl QueueTable {
-    /// Lists every queue.
+    /// Lists every queue, except the copies of LMQs that are kept for Apache.
     pub fn load(dir: &Path) -> Result<Self, Error> {
         let mut table = Self { queues: BTreeMap::new(), foreign_files: files_in(dir)? };
-        for topic in list_topics(dir)? {
+        let topics = list_topics(dir)?;
+        let lmqs = lmq::directories(dir, &topics);
+        for topic in topics.into_iter().filter(|topic| !lmqs.contains(topic)) {
             let topic_dir = topic_dir(dir, &topic);
             table.foreign_files.extend(files_in(&topic_dir)?);
             for name in list_dirs(&topic_dir)? {

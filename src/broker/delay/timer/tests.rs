@@ -176,6 +176,25 @@ async fn cancelled() {
     assert_eq!(kit.broker.store.max_offset_in_queue("T", 0).0, 3);
 }
 
+/// Apache's versions differ in the key of a recall, so a stop leaves recalled timers out of its wheel.
+#[tokio::test]
+async fn a_stop_omits_recalled_timers() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    let at = format!("TIMER_DELIVER_MS\u{1}{}\u{2}", START_MS + 60_000);
+    for key in ["UNIQ_KEY\u{1}A", "UNIQ_KEY\u{1}B", "TIMER_DEL_UNIQKEY\u{1}T+A"] {
+        assert_eq!(client.send_message("T", 0, "m", &format!("{at}{key}\u{2}")).await.code, 0);
+    }
+    let entries = kit.broker.store.queue_entries(TIMER_TOPIC, 0, QueueOffset(0), 3);
+    let (files, path) = (kit.broker.timers.files.clone(), kit.config_path(TIMERS_FILE));
+    let _folder = kit.stopped().await;
+    let (checkpoint, _) = TimerCheckpoint::load(&path).unwrap().unwrap();
+    let wheel =
+        files.read(checkpoint.last_timer_log_flush_pos, checkpoint.last_read_time_ms).unwrap().unwrap();
+    let is_in_wheel: Vec<_> = entries.iter().map(|entry| wheel.contains(&entry.physical_offset.0)).collect();
+    assert_eq!(is_in_wheel, [false, true, true]);
+}
+
 /// Of several timers with one key each can be cancelled.
 #[tokio::test]
 async fn cancelled_one_by_one() {

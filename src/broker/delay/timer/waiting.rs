@@ -248,7 +248,7 @@ impl Waiting {
         let (Some(key), false) = (record.property(UNIQ_KEY), self.cancelled.is_empty()) else { return true };
         let Some(out_ms) = out_ms(record) else { return true };
         let (topic, slot) = (record.property(REAL_TOPIC).unwrap_or_default(), self.slot(out_ms));
-        // Before 5.3 the property had only the key, without the topic.
+        // Only 5.3 has the topic in the property.
         let names = [format!("{topic}+{key}"), key.to_owned()];
         names.into_iter().all(|name| !self.cancelled.contains(&(name, slot)))
     }
