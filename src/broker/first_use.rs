@@ -187,6 +187,9 @@ impl FirstUse {
 impl Broker {
     /// Answers a route request for a topic that the NameServer does not know.
     pub(super) fn offer_topic(&self, topic: &str, peer: &Peer, requester: Requester) -> Option<FirstSight> {
+        if crate::store::lmq::is_lmq(topic) {
+            return None;
+        }
         let (keys, is_dlq) = (self.keys(), topic.starts_with(DLQ_PREFIX));
         if !(keys.auto_create_topic_enable || is_dlq) || self.is_stopping() || self.has_lost_lease() {
             return None;

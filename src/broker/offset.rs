@@ -602,7 +602,7 @@ pub(super) fn update_consumer_offset(broker: &Arc<Broker>, call: Call<CommitRequ
         let remark = format!("Group {} not exist!", shown(&consumer_group));
         return refuse(response::SUBSCRIPTION_GROUP_NOT_EXIST, remark);
     }
-    let Some(config) = broker.topics.get(&topic) else {
+    let Some(config) = broker.readable_topic(&topic) else {
         return refuse(response::TOPIC_NOT_EXIST, format!("Topic {} not exist!", shown(&topic)));
     };
     let queues = config.read_queue_nums.max(config.write_queue_nums);

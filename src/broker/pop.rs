@@ -35,6 +35,7 @@ use super::topic::perm;
 use super::{Broker, name};
 use crate::clock::NEVER_MS;
 use crate::remoting::{Call, Outcome, Refusal};
+use crate::store::lmq;
 use crate::store::{GetMessageStatus, PhysicalOffset, QueueOffset, ReadLimits, ReadOutcome, RecordFilter};
 use crate::wire::body::group::SubscriptionGroupConfig;
 use crate::wire::body::pop::MessageRequestMode;
@@ -362,6 +363,10 @@ fn check(broker: &Arc<Broker>, call: &Call<PopMessageRequestHeader>) -> Result<R
         broker.groups.complain(&header.consumer_group, &problem);
         return Err(invalid(problem));
     }
+    if !header.order && lmq::is_lmq(&header.topic) {
+        // The name becomes part of that of a retry topic.
+        name::validate_topic(&header.topic).map_err(invalid)?;
+    }
     // An orderly pop stores it with each queue.
     not_endless("attemptId", header.attempt_id.as_deref().unwrap_or_default())?;
     let filter =
@@ -415,7 +420,7 @@ fn check_names<H>(
     topic: &str,
     queue_id: i32,
 ) -> Result<Names, Refusal> {
-    let config = broker.topics.get(topic).ok_or_else(|| topic_not_exist(topic))?;
+    let config = broker.readable_topic(topic).ok_or_else(|| topic_not_exist(topic))?;
     if config.perm & perm::READ == 0 {
         let remark = format!("the topic[{topic}] peeking message is forbidden");
         return Err(Refusal::new(response::NO_PERMISSION, remark));
@@ -652,7 +657,8 @@ impl Request {
         let next = found.next_begin_offset;
         popped.is_closed =
             popped.queue_order == QueueOrder::Priority && offset < next && next < found.max_offset;
-        let offsets: Offsets = records(&found).map(|(_, record)| record.queue_offset).collect();
+        let offsets: Offsets =
+            records(&found).map(|(_, record)| lmq::offset_when_read_from(topic, &record)).collect();
         // Recorded before the committed offset passes the messages, which would look skipped otherwise.
         let read = QueueRead {
             at_ms: popped.pop_time_ms,

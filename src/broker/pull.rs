@@ -302,7 +302,7 @@ fn check(
     let topic_config: &TopicConfig = if let Some(known) = known {
         &known.config
     } else {
-        counted = broker.topics.get(topic).ok_or_else(|| super::refusal::topic_not_exist(topic))?;
+        counted = broker.readable_topic(topic).ok_or_else(|| super::refusal::topic_not_exist(topic))?;
         &counted
     };
     if topic_config.perm & perm::READ == 0 {

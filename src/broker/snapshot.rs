@@ -282,7 +282,7 @@ impl Broker {
             let Ok(record) = MessageRecord::decode(&bytes) else { continue };
             let topic = destination(&record);
             if holds_topic(topic) {
-                snapshot.records.push(bytes);
+                snapshot.records.push(self.store.without_deleted_lmqs(bytes));
             } else if topic.starts_with(REVIVE_TOPIC_PREFIX) {
                 pops.add(&record);
             }

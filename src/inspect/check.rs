@@ -13,7 +13,7 @@ use crate::collect::CollectTree as _;
 use crate::store::lmq::SavedLmqs;
 use crate::store::offline::{
     CheckpointFields, DeletedTopics, DirFile, IndexReader, Listing, LogPiece, LogReader, QueueReader,
-    QueueTable, entry_of, index_hashes_of, index_sizes, list, list_index,
+    QueueTable, entry_of, index_hashes_of, index_sizes, list, list_index, tag_hash_of,
 };
 use crate::store::{Error, QueueEntry, StoreOptions};
 use crate::wire::message::MessageRecord;
@@ -651,7 +651,9 @@ impl Check<'_> {
             }
             if last.0 != physical {
                 let hashes = match looking.piece(physical)? {
-                    Some(LogPiece::Message(record)) => index_hashes_of(&record),
+                    Some(LogPiece::Message(record)) => {
+                        index_hashes_of(&record).into_iter().chain(tag_hash_of(&record)).collect()
+                    }
                     _ => Vec::new(),
                 };
                 last = (physical, hashes);

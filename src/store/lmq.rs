@@ -28,9 +28,7 @@ pub(super) use entries::LmqView;
 pub(super) use index::{LmqIndex, dir};
 pub(super) use listing::Listing;
 pub(crate) use listing::{Admit, admit_all, entries_of, offset_in, offset_when_read_from};
-pub(crate) use name::{
-    DELETIONS_TOPIC, LmqDeletion, PREFIX, is_lite, is_lmq, is_valid, lite_prefix, parent_of,
-};
+pub(crate) use name::{DELETIONS_TOPIC, LmqDeletion, is_lite, is_lmq, is_valid, parent_of};
 pub(crate) use offline::SavedLmqs;
 pub(super) use recovery::Recovery;
 

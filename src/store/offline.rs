@@ -22,6 +22,7 @@ mod index;
 mod log;
 mod queue;
 
+pub(crate) use index::tag_hash_of;
 pub use index::{IndexEntry, IndexReader, IndexSizes, index_hashes_of, index_sizes, list_index};
 pub use log::{Damage, LogPiece, LogReader, describe};
 pub use queue::{QueueReader, QueueTable, entry_of};

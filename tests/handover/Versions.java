@@ -27,8 +27,8 @@ import org.apache.rocketmq.remoting.protocol.header.QueryConsumerOffsetRequestHe
 import org.apache.rocketmq.remoting.protocol.header.UpdateConsumerOffsetRequestHeader;
 
 /**
- * Hands a directory to each version of Apache with {@code enableLmq}, and back: lite topics, other LMQs, offsets and recalled timers.
- * {@code Versions <rmq-lite> <oracle/apache> <jars>...}, see run.sh.
+ * Hands a directory to one version of Apache with {@code enableLmq}, and back: lite topics, other LMQs, offsets and recalled timers.
+ * {@code Versions <rmq-lite> <oracle/apache> <jars>}, see run.sh.
  */
 @SuppressWarnings("deprecation")
 public final class Versions extends Scene {
@@ -57,23 +57,22 @@ public final class Versions extends Scene {
 
     public static void main(String[] args) throws Exception {
         int status = 0;
-        for (int jars = 2; jars < args.length; jars++) {
-            Versions versions = new Versions(args[0]);
-            try {
-                System.out.println("-- LMQs and recalls with Apache's " + Path.of(args[jars]).getFileName());
-                versions.run(args[1], args[jars]);
-            } catch (Throwable e) {
-                status = 1;
-                e.printStackTrace();
-                versions.showLogs();
-            } finally {
-                versions.close();
-            }
+        Versions versions = new Versions(args[0]);
+        try {
+            versions.run(args[1], args[2]);
+        } catch (Throwable e) {
+            status = 1;
+            System.err.println("-- failed with " + args[2]);
+            e.printStackTrace();
+            versions.showLogs();
+        } finally {
+            versions.close();
         }
         System.exit(status);
     }
 
     private void run(String apache, String jars) throws Exception {
+        String version = Path.of(jars).getFileName() + ": ";
         Process first = start("lite-1", List.of(lite));
         send("lite", LMQ);
         commit(3);
@@ -83,9 +82,9 @@ public final class Versions extends Scene {
         Process middle = start("apache", List.of("env", "APACHE_LIB=" + jars, apache), "enableLmq=true", "enableMultiDispatch=true");
         checkLmqs("Apache");
         checkOffsets(3);
-        step("Apache serves the LMQs and knows every offset");
+        step(version + "Apache serves the LMQs and knows every offset");
         awaitTimers("lite first", "lite last");
-        step("Apache delivers the timers except the recalled one");
+        step(version + "Apache delivers the timers except the recalled one");
         send("apache", LMQ + "," + NEW_LMQ);
         checkLmqs("Apache");
         commit(5);
@@ -97,7 +96,7 @@ public final class Versions extends Scene {
         awaitTimers("lite first", "lite last", "apache first", "apache last");
         checkPop();
         stop(last);
-        step("rmq-lite serves what Apache added, and delivers the timers except the recalled one");
+        step(version + "rmq-lite serves what Apache added, and delivers the timers except the recalled one");
 
         // What is left is a store as Apache writes it.
         Process removal = background("rm", List.of("rm", "-r", data.resolve("broker/lmq").toString(), data.resolve("broker/checkpoint").toString()));
@@ -110,7 +109,7 @@ public final class Versions extends Scene {
         Process check = background("check", List.of(lite, "store", "check", data.resolve("broker").toString(), "--set", "maxHashSlotNum=1000",
             "--set", "maxIndexNum=4000"));
         check(check.waitFor(60, TimeUnit.SECONDS) && check.exitValue() == 0, "store check has found damage");
-        step("rmq-lite opens LMQs that exist only in Apache's format");
+        step(version + "rmq-lite opens LMQs that exist only in Apache's format");
     }
 
     private void checkAfterApache() throws Exception {

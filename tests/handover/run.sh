@@ -19,7 +19,11 @@ for part; do
         (run HandOver "$bin" "$oracle/apache") || status=1 ;;
     versions)
         fetch "$jars-5.5.0" -Drocketmq.version=5.5.0
-        (APACHE_HEAP+=" -XX:TieredStopAtLevel=1" && run Versions "$bin" "$oracle/apache" "$jars" "$jars-5.5.0") || status=1 ;;
+        # Side by side, because most of the time is spent waiting for timers and for Apache to stop.
+        (APACHE_HEAP+=" -XX:TieredStopAtLevel=1" && run Versions "$bin" "$oracle/apache" "$jars") &
+        older=$!
+        (APACHE_HEAP+=" -XX:TieredStopAtLevel=1" && run Versions "$bin" "$oracle/apache" "$jars-5.5.0") || status=1
+        wait "$older" || status=1 ;;
     security)
         # Beside the other jars, so that both versions use the classes compiled above.
         fetch "$jars-5.5.0" -Drocketmq.version=5.5.0

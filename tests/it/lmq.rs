@@ -5,7 +5,7 @@ use rmq_lite::wire::command::{Command, Request};
 
 use crate::dledger;
 use crate::ha::{self, Group, bodies};
-use crate::kit::{LIMIT, Rig, pull_request, request, send_request};
+use crate::kit::{LIMIT, pull_request, request, send_request};
 use crate::web;
 
 const LMQ: &str = "%LMQ%device";
@@ -41,7 +41,7 @@ fn pop(topic: &str, poll_ms: &str) -> Request {
 
 #[tokio::test]
 async fn an_lmq_and_its_group_exist_without_being_listed() {
-    let rig = Rig::start().await;
+    let rig = web::rig().await;
     rig.send("P", 2, "other", "").await;
     let client = rig.client().await;
     let held = client.call(pull_request(LMQ, 0, 0, "*", 15_000), LIMIT);
@@ -67,7 +67,7 @@ async fn an_lmq_and_its_group_exist_without_being_listed() {
 
 #[tokio::test]
 async fn pop_counts_in_the_lmq_and_retries_only_what_is_unacknowledged() {
-    let rig = Rig::start().await;
+    let rig = web::rig().await;
     for (body, properties) in [("other", ""), ("done", TO_LMQ), ("open", TO_LMQ)] {
         rig.send("P", 2, body, properties).await;
     }
@@ -94,7 +94,7 @@ async fn pop_counts_in_the_lmq_and_retries_only_what_is_unacknowledged() {
 
 #[tokio::test]
 async fn a_transaction_is_listed_once_when_it_is_committed() {
-    let rig = Rig::start().await;
+    let rig = web::rig().await;
     let half =
         rig.send("P", 0, "m", &format!("{TO_LITE}TRAN_MSG\u{1}true\u{2}PGROUP\u{1}producers\u{2}")).await;
     assert_eq!(offset(&rig.ask(max_offset(LITE)).await), Some("0"));

@@ -166,10 +166,12 @@ impl SubscriptionGroupTable {
         state.unpublished.take()?.iter().map(|group| self.get(group)).collect()
     }
 
-    /// Returns a group.
+    /// Returns a group. One that is named like an LMQ always exists, and is stored only if it is configured.
     #[inline]
     pub fn get(&self, group: &str) -> Option<Arc<SubscriptionGroupConfig>> {
-        self.groups.pin().get(group).cloned()
+        let implicit = || crate::store::lmq::is_lmq(group) && name::validate_group(group).is_ok();
+        let known = self.groups.pin().get(group).cloned();
+        known.or_else(|| implicit().then(|| Arc::new(SubscriptionGroupConfig::new(group))))
     }
 
     /// Calls `look` on a group without counting a reference, which the threads of all connections would write to at each

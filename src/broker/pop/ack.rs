@@ -107,7 +107,7 @@ fn batch_ack(broker: &Broker, one: &BatchAck, client: SocketAddr) -> Result<(), 
         revive_queue_id: one.revive_queue_id,
     };
     let receipt = receipt.check(broker.pop.log.queue_nums())?;
-    if broker.topics.get(&topic).is_none() {
+    if broker.readable_topic(&topic).is_none() {
         return Err(topic_not_exist(&topic).into());
     }
     let min = broker.store.min_offset_in_queue(&topic, one.queue_id).0;
@@ -126,7 +126,7 @@ pub(super) fn check_position(
     client: SocketAddr,
 ) -> Result<(), Refusal> {
     let GroupQueue { topic, queue_id, .. } = queue;
-    let config = broker.topics.get(topic).ok_or_else(|| topic_not_exist(topic))?;
+    let config = broker.readable_topic(topic).ok_or_else(|| topic_not_exist(topic))?;
     if !(0..config.read_queue_nums).contains(&queue_id) {
         let remark = format!(
             "queueId[{queue_id}] is illegal, topic:[{topic}] topicConfig.readQueueNums:[{}] consumer:[{client}]",

@@ -135,7 +135,7 @@ fn set(broker: &Arc<Broker>, call: &Call<NoHeader>) -> Result<(), Refusal> {
     if set.topic.starts_with(RETRY_PREFIX) {
         return Err(Refusal::new(response::NO_PERMISSION, "retry topic is not allowed to set mode"));
     }
-    if broker.topics.get(&set.topic).is_none() {
+    if broker.readable_topic(&set.topic).is_none() {
         let remark = format!("topic[{}] not exist", shorten(&set.topic));
         return Err(Refusal::new(response::TOPIC_NOT_EXIST, remark));
     }
@@ -242,7 +242,7 @@ fn assign(
     elsewhere: &[QueueData],
 ) -> Option<BTreeSet<MessageQueue>> {
     let own_name = broker.name();
-    let here = broker.topics.get(&asked.topic).filter(|topic| topic.perm & perm::READ != 0);
+    let here = broker.readable_topic(&asked.topic).filter(|topic| topic.perm & perm::READ != 0);
     let elsewhere = elsewhere.iter().filter(|it| it.perm & perm::READ != 0 && it.broker_name != own_name);
     let mut queues: Vec<MessageQueue> = here
         .iter()

@@ -471,12 +471,12 @@ fn revive_due(broker: &Broker, queue: &Queue, now_ms: i64, all_read: bool) -> bo
 pub(crate) fn revive(broker: &Broker, key: &Key, offset: i64) -> Result<(), Refusal> {
     let topic = name::normal_topic(&key.topic, &key.group);
     let Some(group) = broker.groups.get(&key.group) else { return Ok(()) };
-    let Some(config) = broker.topics.get(topic) else { return Ok(()) };
+    let Some(config) = broker.readable_topic(topic) else { return Ok(()) };
     let limits = ReadLimits::messages(1);
     let found = broker.store.read(&key.topic, key.queue_id, QueueOffset(offset), &limits, &|_| true, None);
     let Some(bytes) = found.records.first() else { return Ok(()) };
     let Ok(record) = MessageRecord::decode(bytes) else { return Ok(()) };
-    if record.queue_offset != offset {
+    if crate::store::lmq::offset_when_read_from(&key.topic, &record) != offset {
         return Ok(());
     }
     let Ok(mut message) = InnerMessage::of_record(bytes, &record) else { return Ok(()) };

@@ -3,7 +3,7 @@
 use crate::wire::message::MessageRecord;
 
 /// The beginning of every LMQ's name.
-pub(crate) const PREFIX: &str = "%LMQ%";
+const PREFIX: &str = "%LMQ%";
 /// A lite topic is the LMQ `%LMQ%$parent$name`. No ordinary topic has a `$` in its name.
 const LITE_PREFIX: &str = "%LMQ%$";
 /// The topic of the records that delete LMQs. Apache ignores it.
@@ -26,7 +26,7 @@ pub(crate) fn is_lite(name: &str) -> bool {
 }
 
 /// Returns how the full names of a parent's lite topics begin.
-pub(crate) fn lite_prefix(parent: &str) -> String {
+pub(super) fn lite_prefix(parent: &str) -> String {
     [LITE_PREFIX, parent, "$"].concat()
 }
 

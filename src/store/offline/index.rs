@@ -129,3 +129,9 @@ impl IndexReader {
 pub fn index_hashes_of(record: &MessageRecord<'_>) -> Vec<i32> {
     dispatch::index_hashes_of(record).to_vec()
 }
+
+/// Returns the hash under which Apache 5.4 and later also enter a record that has a tag.
+pub(crate) fn tag_hash_of(record: &MessageRecord<'_>) -> Option<i32> {
+    let tag = record.property(crate::wire::message::property_name::TAGS)?;
+    Some(crate::store::index_file::TopicHash::new(record.topic).key(&format!("T#{tag}")))
+}
