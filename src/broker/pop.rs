@@ -182,7 +182,8 @@ pub(crate) async fn pop(
     call: &Call<PopMessageRequestHeader>,
     queues: Option<Vec<i32>>,
 ) -> Result<PoppedBatch, Refusal> {
-    let request = Request { with_retries: true, stops_at_fifo: true, queues, ..check(broker, call)? };
+    let stops_at_fifo = broker.offers(super::strict::Convenience::FifoWithoutOrderlyGroup);
+    let request = Request { with_retries: true, stops_at_fifo, queues, ..check(broker, call)? };
     let mut popped = request.pop_to_end(broker, request.pop(broker)).await;
     if !popped.is_final()
         && let Some(limit) = request.poll_limit(broker)

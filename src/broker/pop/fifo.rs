@@ -1,7 +1,7 @@
 //! Which gRPC consumer groups get the messages of a topic in order.
 //!
 //! A group does if it is configured as orderly, if the topic's type is FIFO, or if the topic has messages with a message
-//! group. So ordered delivery needs no configuration.
+//! group. So ordered delivery needs no configuration. In strict mode only the group's configuration counts.
 //!
 //! Whether a topic has message groups is not stored. A sample of its messages decides at first, and an unordered receive
 //! that meets a FIFO message switches the topic to ordered before it takes that message. So the order holds however the
@@ -10,6 +10,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::broker::Broker;
+use crate::broker::strict::Convenience;
 use crate::store::QueueOffset;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::{MessageRecord, property_name};
@@ -21,7 +22,7 @@ impl Broker {
     /// Says whether a group gets the messages of a topic in order.
     pub(crate) fn delivers_in_order(&self, group: &str, topic: &TopicConfig) -> bool {
         self.is_orderly_group(group)
-            || self.has_message_groups(group, topic)
+            || self.offers(Convenience::FifoWithoutOrderlyGroup) && self.has_message_groups(group, topic)
             // The group has not committed what it received in order before a restart.
             || self.pop.orders.has_blocked(&topic.topic_name, group, self.clock.now_ms())
     }
@@ -48,6 +49,9 @@ impl Broker {
 
     /// Records that a topic has a message with a message group; says whether that was unknown so far.
     pub(crate) fn mark_topic_ordered(&self, topic: &str) -> bool {
+        if !self.offers(Convenience::FifoWithoutOrderlyGroup) {
+            return false;
+        }
         let Some(known) = self.topics.message_groups(topic) else { return false };
         let known = known.get_or_init(AtomicBool::default);
         !known.load(Ordering::Relaxed) && !known.swap(true, Ordering::Relaxed)

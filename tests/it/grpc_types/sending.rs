@@ -140,3 +140,16 @@ async fn strict_mode_for_5_3_knows_no_new_type() {
     assert!(matches!(joined, Some(Error::Grpc(tonic::Code::Internal, _))));
     server.stop().await;
 }
+
+#[tokio::test]
+async fn strict_mode_orders_only_for_an_orderly_group() {
+    let dir = tempfile::tempdir().unwrap();
+    let (server, grpc) = start(dir.path(), &[("RMQ_LITE_STRICT", "5.5")]).await;
+    mqadmin(&server, "updateTopic -t F -a +message.type=FIFO").await;
+    grpc.send_all(["1", "2"].map(|body| message("F", body, body).fifo("orders")).into()).await.unwrap();
+    let one = v2::ReceiveMessageRequest { batch_size: 1, ..waiting("F", "g") };
+    for body in ["1", "2"] {
+        assert_eq!(bodies(&grpc.receive_with(&one).await.unwrap()), [body], "no acknowledgement is needed");
+    }
+    server.stop().await;
+}
