@@ -250,7 +250,9 @@ impl Broker {
 
     /// Applies an administrator's reset of a group's offset, if `topic` is one of the group's lite topics.
     pub(super) fn lite_offset_was_reset(&self, group: &str, topic: &str) {
-        if split_lmq_name(topic).is_some() && self.lite.table.lock().get(group).is_some() {
+        let Some((parent, _)) = split_lmq_name(topic) else { return };
+        if self.groups.with(group, |config| attributes::lite_bind_topic(config) == Some(parent)) == Some(true)
+        {
             let _lock = self.lock_lite_group(group);
             self.offsets.take_reset(group, topic, 0);
             self.restart_lite_topic(group, &topic.into());

@@ -12,7 +12,7 @@ use super::invalid;
 use super::table::{Client, Group};
 use crate::broker::Broker;
 use crate::broker::group::attributes;
-use crate::broker::refusal::{group_not_exist, needed_name};
+use crate::broker::refusal::needed_name;
 use crate::broker::strict::Convenience;
 use crate::remoting::{Peer, Refusal};
 use crate::store::Boundary;
@@ -227,14 +227,14 @@ impl Broker {
         self.lite.table.lock().groups().map(|group| group.subscriptions).sum()
     }
 
-    /// Moves a group within the bounds of a lite topic, and drops what it has in flight there if the offset changes; says
-    /// whether the option names an offset. The group's lock must be held.
-    fn move_lite_offset(&self, group: &str, lmq: &Arc<str>, option: OffsetOption) -> bool {
+    /// Moves a group within the bounds of a lite topic, and drops what it has in flight there if the offset changes. The
+    /// group's lock must be held.
+    fn move_lite_offset(&self, group: &str, lmq: &Arc<str>, option: OffsetOption) {
         // Without a queue the group starts at the first message, and an offset would never be removed.
-        let Some(bounds) = self.store.lmq(lmq) else { return false };
+        let Some(bounds) = self.store.lmq(lmq) else { return };
         let current = self.offsets.query(group, lmq, 0).map(|offset| offset.0);
         let target = match (option, current) {
-            (OffsetOption::Last, _) | (OffsetOption::TailN(_), None) => return false,
+            (OffsetOption::Last, _) | (OffsetOption::TailN(_), None) => return,
             (OffsetOption::Min, _) => bounds.min_offset,
             (OffsetOption::Max, _) => bounds.max_offset,
             (OffsetOption::Offset(offset), _) => offset,
@@ -249,33 +249,6 @@ impl Broker {
             self.commit_lite(group, lmq, target);
             self.restart_lite_topic(group, lmq);
         }
-        true
-    }
-
-    /// Moves a group in one lite topic, or with `None` in all of the parent; returns in how many.
-    pub(crate) fn reset_lite_offset(
-        &self,
-        group: &str,
-        parent: &str,
-        name: Option<&str>,
-        to: OffsetOption,
-    ) -> Result<usize, Refusal> {
-        if self.is_slave() {
-            return Err(self.not_served_by_slave());
-        }
-        let config = self.groups.get(group).ok_or_else(|| group_not_exist(group))?;
-        if attributes::lite_bind_topic(&config) != Some(parent) {
-            return Err(invalid(format!("Subscription [{group}]-[{}] not match.", shorten(parent))));
-        }
-        let names = match name {
-            Some(name) => vec![checked_lmq_name(parent, name)?],
-            None => self.store.lmq_names(&lmq_name(parent, "")),
-        };
-        let moves = |lmq: &&Arc<str>| {
-            let _lock = self.lock_lite_group(group);
-            self.move_lite_offset(group, lmq, to)
-        };
-        Ok(names.iter().filter(moves).count())
     }
 
     /// Removes the subscriptions of a client that has terminated.
