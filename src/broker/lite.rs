@@ -14,6 +14,7 @@ use self::table::Table;
 use super::Broker;
 use super::filter::Filter;
 use super::group::attributes;
+use super::name::RETRY_PREFIX;
 use super::pop::order::GroupQueue;
 use super::refusal::group_not_exist;
 use super::strict::Convenience;
@@ -141,7 +142,7 @@ impl Lite {
 
 impl Broker {
     /// Checks that a consumer is a lite consumer exactly if its group is bound, and then that the group is bound to `topic`.
-    /// A lite consumer binds an unbound group. The remarks are those of Apache's proxy.
+    /// A lite consumer binds an unbound group that has no offsets. The remarks are those of Apache's proxy.
     pub(crate) fn check_lite_pairing(
         &self,
         group: &str,
@@ -168,7 +169,10 @@ impl Broker {
             if self.is_slave() {
                 return Err(self.not_served_by_slave());
             }
-            if self.allows(Convenience::LiteGroupBinding, group, parent) {
+            // A binding would lock out the group's regular consumers.
+            let is_regular =
+                self.offsets.topics_of_group(group).iter().any(|topic| !topic.starts_with(RETRY_PREFIX));
+            if !is_regular && self.allows(Convenience::LiteGroupBinding, group, parent) {
                 config = self.groups.bind(group, parent).ok_or_else(|| group_not_exist(group))?;
             }
         }

@@ -37,11 +37,14 @@ impl Broker {
             .then(|| if keys.enable_lmq_quota { keys.max_lmq_consume_queue_num as usize } else { usize::MAX })
     }
 
-    /// Returns a topic that consumers may read. Every LMQ exists, with one queue, but is in no table.
+    /// Returns a topic that consumers may read. Every LMQ exists, with one queue, but is in no table. A lite topic has
+    /// the `perm` of its parent.
     pub(super) fn readable_topic(&self, topic: &str) -> Option<Arc<TopicConfig>> {
         self.topics.get(topic).or_else(|| {
             let is_lmq = is_valid(topic) && self.lmq_enabled();
-            is_lmq.then(|| Arc::new(TopicConfig::new(topic, 1, perm::READ | perm::WRITE)))
+            let parent = parent_of(topic).and_then(|parent| self.topics.get(parent));
+            let perm = parent.map_or(perm::READ | perm::WRITE, |parent| parent.perm);
+            is_lmq.then(|| Arc::new(TopicConfig::new(topic, 1, perm)))
         })
     }
 
@@ -79,6 +82,17 @@ impl Broker {
         }
         deleted.iter().filter(|name| !is_lite(name)).for_each(|name| self.discard_pops(name));
         Ok(deleted)
+    }
+
+    /// Deletes the LMQ with this name, if there is one, as an administrator's deletion of a topic.
+    pub(super) fn delete_lmq(&self, name: &str) -> Result<(), Refusal> {
+        if self.store.lmq(name).is_some() {
+            let deleted = self.delete_lmqs(&[(name.into(), None)])?;
+            if let Some(parent) = parent_of(name) {
+                self.lite_topics_were_deleted(&self.lite_groups(parent), &deleted);
+            }
+        }
+        Ok(())
     }
 
     /// Deletes the lite topics of a topic that is about to be deleted, and the offsets in them.

@@ -12,7 +12,7 @@ use super::refusal::put_refused;
 use super::topic::Topic;
 use crate::config::keys::BrokerKeys;
 use crate::remoting::CodedRefusal;
-use crate::store::lmq::Admit;
+use crate::store::lmq::{Admit, names_lmqs};
 use crate::store::{NewMessage, Receipt};
 use crate::wire::code::response;
 use crate::wire::message::sys_flag;
@@ -24,7 +24,8 @@ impl Broker {
     }
 
     /// As [`Broker::put`], for a message that was accepted earlier. The quota of LMQs does not apply, because a refusal would
-    /// hold up every later delivery; at the store's own limit the message reaches only its topic.
+    /// hold up every later delivery; at the store's own limit, or if its properties have no room for the offsets, the
+    /// message reaches only its topic.
     pub(super) fn put_accepted(
         &self,
         message: &NewMessage<'_>,
@@ -32,14 +33,14 @@ impl Broker {
     ) -> Result<Receipt, CodedRefusal> {
         let admit = |is_lite| self.admit_to_lmq(message.topic, is_lite).map(|_| usize::MAX);
         self.put_admitting(message, keys, &admit).or_else(|refusal| {
-            if refusal.code != response::LMQ_QUOTA_EXCEEDED {
+            let is_limit = matches!(refusal.code, response::LMQ_QUOTA_EXCEEDED | response::MESSAGE_ILLEGAL);
+            if !is_limit || !names_lmqs(message) {
                 return Err(refusal);
             }
-            tracing::warn!(
-                topic = message.topic,
-                "stored a message without its LMQs: the broker has too many"
-            );
-            self.put_admitting(message, keys, &|_| None)
+            let receipt = self.put_admitting(message, keys, &|_| None)?;
+            let cause = refusal.remark.as_str();
+            tracing::warn!(topic = message.topic, cause, "stored a message without its LMQs");
+            Ok(receipt)
         })
     }
 

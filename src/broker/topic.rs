@@ -261,6 +261,7 @@ pub(super) fn delete(broker: &Arc<Broker>, topic: &str) -> Result<(), CodedRefus
         name::check_topic(topic).map_err(illegal)?;
     }
     refuse_system_topic(broker, topic)?;
+    broker.delete_lmq(topic)?;
     let groups = if broker.keys().clear_retry_topic_when_delete_topic {
         broker.offsets.groups_of_topic(topic)
     } else {

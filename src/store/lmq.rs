@@ -158,6 +158,11 @@ impl MessageStore {
     }
 }
 
+/// Says whether a message may name an LMQ or a lite topic.
+pub(crate) fn names_lmqs(message: &NewMessage<'_>) -> bool {
+    Listing::is_mentioned(message)
+}
+
 fn info(row: &table::Row) -> LmqInfo {
     LmqInfo {
         name: Arc::clone(&row.name),

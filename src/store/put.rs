@@ -80,7 +80,7 @@ impl MessageStore {
         stored_ms: Option<i64>,
         admit: Admit<'_>,
     ) -> Result<Receipt, PutError> {
-        let is_topic = |name: &str| !lmq::is_lite(name) && matches!(self.queues.get(name, 0), Ok(Some(_)));
+        let is_topic = |name: &str| matches!(self.queues.get(name, 0), Ok(Some(_)));
         let mut listing = Listing::is_mentioned(message).then(|| Listing::of(message, admit, &is_topic));
         self.append(std::slice::from_ref(message), slot, stored_ms, listing.as_mut())
     }

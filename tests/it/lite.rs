@@ -401,6 +401,72 @@ async fn a_dead_letter_returns_only_when_it_is_resent() {
 }
 
 #[tokio::test]
+async fn only_sends_to_the_parent_enter_its_lite_topics() {
+    let (server, proxy) = start(&[], json!({})).await;
+    for topic in ["Q", PARENT] {
+        proxy
+            .ok(send_request(topic, 0, "INNER_MULTI_DISPATCH\u{1}%LMQ%$P$a,%LMQ%plain\u{2}").with_body(topic))
+            .await;
+    }
+    proxy.sync("c", "PARTIAL_ADD", &["a"]).await;
+    let received = proxy.ok(pop("c", "32", "0", "")).await;
+    let topics: Vec<_> =
+        MessageRecord::decode_all(&received.body).map(|record| record.unwrap().topic).collect();
+    assert_eq!(topics, [PARENT]);
+    assert_eq!(proxy.ok(pull_request("%LMQ%plain", 0, 0, "*", 0)).await.fields.get("maxOffset"), Some("2"));
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_lite_topic_is_unreadable_if_its_parent_is() {
+    let (server, proxy) = start(&[], json!({})).await;
+    proxy.send(&["a0"]).await;
+    let pull = || pull_request("%LMQ%$P$a", 0, 0, "*", 0);
+    proxy.ok(pull()).await;
+    run(&server, "mqadmin updateTopicPerm -c DefaultCluster -t P -p 2").await;
+    assert_eq!(proxy.call(pull()).await.code, response::NO_PERMISSION);
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_lite_consumer_does_not_bind_a_group_with_offsets() {
+    let (server, proxy) = start_with(choices(&[])).await;
+    proxy.send(&["a0"]).await;
+    proxy.ok(create_group(&json!({}))).await;
+    let commit = [("consumerGroup", GROUP), ("topic", PARENT), ("queueId", "0"), ("commitOffset", "1")];
+    proxy.ok(request(code::UPDATE_CONSUMER_OFFSET, &commit)).await;
+    let refused = proxy.call(sync("c", "PARTIAL_ADD", &["a"], &Value::Null)).await;
+    assert_eq!(outcome(&refused), (response::INVALID_PARAMETER, "regular group cannot use LITE mode: g"));
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_delayed_message_without_room_for_its_offsets_reaches_its_topic() {
+    let (server, proxy) = start(&[], json!({})).await;
+    let names: Vec<_> = (1_000..4_000).map(|number| format!("%LMQ%{number}")).collect();
+    for delay in ["DELAY\u{1}5", "TIMER_DELAY_SEC\u{1}60"] {
+        let properties = format!("{delay}\u{2}INNER_MULTI_DISPATCH\u{1}{}\u{2}", names.join(","));
+        proxy.ok(send_request(PARENT, 0, &properties).with_body("m")).await;
+    }
+    run(&server, "clock advance 2m").await;
+    assert_eq!(proxy.ok(pull_request(PARENT, 0, 0, "*", 0)).await.fields.get("maxOffset"), Some("2"));
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn one_lite_topic_is_deleted_by_its_full_name() {
+    let (server, proxy) = start(&[], json!({})).await;
+    proxy.sync("c", "PARTIAL_ADD", &["a", "b"]).await;
+    proxy.send(&["a0", "b0"]).await;
+    assert_eq!(proxy.receive("c").await.len(), 2);
+    proxy.ok(request(code::DELETE_TOPIC_IN_BROKER, &[("topic", "%LMQ%$P$a")])).await;
+    assert_eq!([proxy.max_offset("a").await, proxy.max_offset("b").await], [0, 1]);
+    proxy.send(&["a1"]).await;
+    assert_eq!(attempts(&proxy.receive("c").await), [("a1", 1)]);
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn offset_options_move_the_group() {
     let (server, proxy) = start(&[], json!({"+lite.sub.reset.offset.unsubscribe": "true"})).await;
     proxy.send(&["a0", "a1"]).await;
@@ -659,7 +725,7 @@ async fn requests_need_the_parent_topic_and_the_group() {
         let policies = policies.map(|resource| json!({"resource": resource, "actions": ["Sub", "Get"]}));
         json!({"name": name, "password": "long-secret", "policies": policies})
     };
-    std::fs::write(&file, json!({"users": [user("app", PARENT), user("other", "Q")]}).to_string()).unwrap();
+    std::fs::write(&file, json!({"users": [user("app", PARENT), user("other", "%*")]}).to_string()).unwrap();
     let environment = vec![("RMQ_LITE_ACL".into(), file.display().to_string())];
     let (server, proxy) = start_with(Choices { environment, ..choices(&[]) }).await;
     let info = [("parentTopic", PARENT), ("liteTopic", "a"), ("group", GROUP), ("clientId", "c")];
@@ -668,6 +734,10 @@ async fn requests_need_the_parent_topic_and_the_group() {
         pop("c", "1", "0", ""),
         request(code::GET_LITE_TOPIC_INFO, &info),
         request(code::GET_LITE_CLIENT_INFO, &info),
+        request(
+            code::QUERY_CONSUMER_OFFSET,
+            &[("consumerGroup", GROUP), ("topic", "%LMQ%$P$a"), ("queueId", "0")],
+        ),
     ] {
         for (user, is_denied) in [("app", false), ("other", true)] {
             let response = proxy.call(Credentials::new(user, "long-secret").sign(request.clone())).await;

@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use rmq_lite_protocol::lite::split_lmq_name;
 use rmq_lite_protocol::name::{DLQ_PREFIX, RETRY_PREFIX};
 use serde::{Deserialize, Serialize};
 
@@ -115,8 +116,9 @@ pub struct Need<'a> {
 }
 
 impl<'a> Need<'a> {
-    /// A retry topic counts as its group.
+    /// A retry topic counts as its group, and a lite topic as its parent.
     pub fn topic(name: &'a str, actions: Actions) -> Self {
+        let name = split_lmq_name(name).map_or(name, |(parent, _)| parent);
         if name.starts_with(RETRY_PREFIX) {
             Self::group(name, actions)
         } else {

@@ -104,12 +104,17 @@ impl Broker {
             };
             self.saving.soon();
             tracing::info!(parent, count = deleted.len(), "deleted expired lite topics");
-            // Subscriptions stay, and a new message may have arrived already.
-            for group in &groups {
-                let _lock = self.lock_lite_group(group);
-                for lmq in &deleted {
-                    self.restart_lite_topic(group, lmq);
-                }
+            self.lite_topics_were_deleted(&groups, &deleted);
+        }
+    }
+
+    /// Drops what the groups have in flight of deleted lite topics. Subscriptions stay, and a new message may have arrived
+    /// already.
+    pub(in crate::broker) fn lite_topics_were_deleted(&self, groups: &[String], deleted: &[Arc<str>]) {
+        for group in groups {
+            let _lock = self.lock_lite_group(group);
+            for lmq in deleted {
+                self.restart_lite_topic(group, lmq);
             }
         }
     }

@@ -12,7 +12,7 @@ use rmq_lite_protocol::name::{
     TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC,
 };
 
-use super::name::{is_lmq, is_valid, lite_prefix};
+use super::name::{is_lmq, is_valid, lite_prefix, parent_of};
 use crate::store::NewMessage;
 use crate::wire::message::property_name::{INNER_MULTI_DISPATCH, INNER_MULTI_QUEUE_OFFSET, LITE_TOPIC};
 use crate::wire::message::{MessageRecord, append_property, for_each_property, remove_property, sys_flag};
@@ -70,7 +70,13 @@ impl Listing {
                 Some(lite) => {
                     Some(lite_prefix(message.topic) + lite).filter(|it| is_valid(it)).unwrap_or_default()
                 }
-                None => usable_names(given.unwrap_or_default(), offsets.unwrap_or_default(), is_topic),
+                None => {
+                    // The sender's permission covers only this topic and its lite topics.
+                    let is_foreign = |name: &str| {
+                        parent_of(name).map_or_else(|| is_topic(name), |parent| parent != message.topic)
+                    };
+                    usable_names(given.unwrap_or_default(), offsets.unwrap_or_default(), &is_foreign)
+                }
             };
         }
         let limit = if names.is_empty() { None } else { admit(lite.is_some()) };
@@ -94,10 +100,10 @@ impl Listing {
     }
 }
 
-/// Returns each name once, without those that no LMQ can have, which Apache skips too.
-fn usable_names(given: &str, offsets: &str, is_topic: &dyn Fn(&str) -> bool) -> String {
+/// Returns each name once, without the foreign ones and those that no LMQ can have.
+fn usable_names(given: &str, offsets: &str, is_foreign: &dyn Fn(&str) -> bool) -> String {
     let (mut offsets, mut seen) = (offsets.split(','), std::collections::HashSet::new());
-    let is_usable = |name: &&str| offsets.next() != Some(UNLISTED) && is_valid(name) && !is_topic(name);
+    let is_usable = |name: &&str| offsets.next() != Some(UNLISTED) && is_valid(name) && !is_foreign(name);
     given.split(',').filter(is_usable).filter(|name| seen.insert(*name)).collect::<Vec<_>>().join(",")
 }
 
