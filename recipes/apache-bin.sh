@@ -53,6 +53,9 @@ if [ "$name" = mqcontroller ]; then
     exit 1
 fi
 
+# Images that run as root keep their data in /root, and their compose files mount it there.
+case $name in mqnamesrv) data=namesrv ;; *) data=store ;; esac
+[ ! -d "/root/$data" ] || [ -d "$HOME/$data" ] || export HOME=/root
 # The two system properties that say where the data and the NameServer are.
 set -f
 for option in ${JAVA_OPT:-} ${JAVA_OPT_EXT:-}; do
@@ -61,7 +64,4 @@ for option in ${JAVA_OPT:-} ${JAVA_OPT_EXT:-}; do
     -Drocketmq.namesrv.addr=*) export NAMESRV_ADDR="${option#*=}" ;;
     esac
 done
-# Images that run as root keep their data in /root, and their compose files mount it there.
-case $name in mqnamesrv) data=namesrv ;; *) data=store ;; esac
-[ ! -d "/root/$data" ] || [ -d "$HOME/$data" ] || export HOME=/root
 exec "/opt/rmq-lite/$name" "$@"

@@ -118,6 +118,9 @@ async fn run(name: &str, examples: &[String]) {
         _ => &["--seed", "seed"],
     };
     let server = home.start(&[&["--set", "brokerName=broker-a", "--log", "off"], further].concat());
+    if name == "compact" {
+        home.says("rmq-lite mqadmin updateTopic -c DefaultCluster -t prices -a +cleanup.policy=COMPACTION");
+    }
     let (clock, life) = (rmq_lite::clock::Clock::new(), rmq_lite::lifecycle::Lifecycle::new());
     let state = |_: &Arc<Nothing>, _: Call<NoHeader>| Answer::Ok(Reply::success().body("{}"));
     let routes = Arc::new(Routes::new().on(request::GET_CONSUMER_RUNNING_INFO, Lane::Client, state));

@@ -178,6 +178,7 @@ async fn no_command_lets_a_client_steer_the_terminal_or_the_log() {
 
 #[tokio::test]
 async fn suggested_commands_can_be_pasted() {
+    const CONVENIENCES: &str = "Conveniences that clients relied on:";
     let server = ServerProcess::start(&[]);
     let client = server.client().await;
     succeed(&client, send_request("-t|u", 0, "").with_body("m")).await;
@@ -195,8 +196,9 @@ async fn suggested_commands_can_be_pasted() {
         more_consumers_than_queues.push(member);
     }
     let advice = server.home.says("rmq-lite doctor");
+    let (problems, _) = advice.split_once(CONVENIENCES).unwrap();
+    assert_eq!(problems.matches('`').count(), 2 * 6, "{advice}");
     let commands: Vec<&str> = advice.split('`').skip(1).step_by(2).collect();
-    assert_eq!(commands.len(), 6, "{advice}");
     for command in commands {
         server.home.says(&command.replace("mqadmin", "rmq-lite mqadmin"));
     }
@@ -204,7 +206,7 @@ async fn suggested_commands_can_be_pasted() {
     let explanation = server.home.says(details);
     assert!(explanation.starts_with("offset-outside-queue: A committed offset"), "{explanation}");
     let after = server.home.says("rmq-lite doctor");
-    assert!(!after.contains('`'), "{after}");
+    assert!(!after.split(CONVENIENCES).next().unwrap().contains('`'), "{after}");
 
     let completed =
         server.home.says("_RMQ_LITE_COMPLETE=bash _CLAP_COMPLETE_INDEX=3 rmq-lite -- rmq-lite group show a");

@@ -261,6 +261,8 @@ async fn what_apache_refuses() {
     let mut client = kit.client().await;
     kit.topic("T", 1, &[], "");
     client.subscribe("c", "T", ("SQL92", "a = 1"), "CLUSTERING").await;
+    assert!(kit.told("sql-filter-needs-key").is_empty(), "with Apache's defaults this broker rejects it too");
+    kit.broker.allows(crate::broker::strict::Convenience::SqlFilter, "c", "T");
     assert_eq!(kit.told("sql-filter-needs-key").len(), 1);
 
     kit.put_strange("T", "__SHARDINGKEY\u{1}a\u{2}", |_| ());
