@@ -35,7 +35,6 @@ mod table;
 pub(super) mod tasks;
 mod view;
 
-#[allow(unused_imports)]
 pub(crate) use {
     crate::wire::body::lite::LiteAction,
     receive::{LiteMessage, LiteReceive},
