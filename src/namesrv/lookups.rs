@@ -1,50 +1,47 @@
-//! Tells who asks for the route of a missing topic: a consumer, which needs the topic now, or code that checks whether it
+//! Tells who asks for the route of a missing topic: a client that needs the topic now, or code that checks whether it
 //! exists. Both send the same request, so the answer comes from the other requests on the connection.
 //!
-//! A Java consumer asks for each topic twice while it starts, also asks for its group's retry topic unless it broadcasts, and
-//! marks its requests with `ReqT` if it pulls. An admin client does none of that, and a producer falls back to `TBW102`. So a
-//! Java client's first request is refused unless there is a sign of a consumer. Other clients may fail for good after a refusal.
+//! The first request of a Java admin client, of a producer's `fetchPublishMessageQueues` and of a push consumer are identical,
+//! and the last two fail or miss messages after a refusal. So only a client that is known to check is refused.
 //! `docs/adr/0001-first-sight-of-a-topic.md` has the reasons.
 
 use std::collections::HashMap;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use parking_lot::Mutex;
-use rmq_lite_protocol::name::{self, RETRY_PREFIX};
+use rmq_lite_protocol::name::{CHECK_ONLY_FIELD, DLQ_PREFIX, RETRY_PREFIX};
 
 use crate::wire::code::{LanguageCode, request};
 use crate::wire::command::Command;
 
-/// 4.9.0. Before it, all clients in a JVM shared one connection, and only the first of them asked twice.
+/// 4.9.0. Before it, all clients in a JVM shared one connection.
 const OWN_CONNECTION_VERSION: i32 = 393;
 /// How long after a connection's first route request a starting consumer repeats it, even on a busy machine.
 const STARTUP_MS: i64 = 2_000;
-/// Most topics that are remembered from that time.
-const STARTUP_TOPICS_MAX: usize = 64;
+/// Longest topic name that is remembered; no topic has a longer one.
+const NAME_BYTES_MAX: usize = 512;
 
 /// The sender of a route request, as far as the NameServer can tell.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Requester {
-    /// Admin code, a producer, or a consumer that is about to ask again.
+    /// Admin code, or a listener on a dead-letter queue that is about to ask again.
     #[default]
     Checker,
     /// A consumer.
     Consumer,
-    /// A client that may be either.
+    /// A client that may be either, or a producer.
     Unknown,
 }
 
 #[derive(Default)]
 struct Connection {
-    requester: Requester,
-    /// Whether it has sent a request that no consumer sends.
-    is_admin: bool,
-    /// Whether its latest request has `ReqT`.
-    is_pulling: bool,
+    /// Who sent the latest request, if that request says so itself.
+    declared: Option<Requester>,
+    /// Who uses the connection, if one of its requests has shown it.
+    known: Option<Requester>,
     first_lookup_ms: Option<i64>,
-    /// The hashes of the topics asked for during [`STARTUP_MS`], each with whether it was registered.
-    startup_topics: Vec<(u64, bool)>,
+    /// The first dead-letter queue that it asked for.
+    first_dlq: Option<String>,
 }
 
 /// What is known about the open connections of a NameServer, by their ids.
@@ -55,46 +52,42 @@ impl Lookups {
     /// Notes what a request of any kind says about its sender.
     pub(super) fn observe(&self, peer: u64, command: &Command) {
         let mut connections = self.0.lock();
-        let connection = connections.entry(peer).or_default();
-        let is_java = command.language == LanguageCode::Java && command.version >= OWN_CONNECTION_VERSION;
-        connection.is_pulling = command.fields.get("ReqT").is_some();
-        if command.code != request::GET_ROUTEINFO_BY_TOPIC {
-            connection.is_admin = is_java;
-        } else if is_java && command.fields.get("topic").is_some_and(|topic| topic.starts_with(RETRY_PREFIX))
+        let (connection, fields) = (connections.entry(peer).or_default(), &command.fields);
+        connection.declared = if fields.get("ReqT").is_some() {
+            Some(Requester::Consumer)
+        } else {
+            fields.get(CHECK_ONLY_FIELD).map(|_| Requester::Checker)
+        };
+        if command.language != LanguageCode::Java || command.version < OWN_CONNECTION_VERSION {
+            connection.known = Some(Requester::Unknown);
+        } else if command.code != request::GET_ROUTEINFO_BY_TOPIC {
+            connection.known = Some(Requester::Checker);
+        } else if connection.known != Some(Requester::Checker)
+            && fields.get("topic").is_some_and(|topic| topic.starts_with(RETRY_PREFIX))
         {
-            connection.requester = Requester::Consumer;
-        } else if !is_java {
-            connection.requester = Requester::Unknown;
+            connection.known = Some(Requester::Consumer);
         }
     }
 
     /// Notes a route request, and returns who sent it.
-    pub(super) fn requester(&self, peer: u64, topic: &str, is_registered: bool, now_ms: i64) -> Requester {
+    pub(super) fn requester(&self, peer: u64, topic: &str, now_ms: i64) -> Requester {
         let mut connections = self.0.lock();
         let connection = connections.entry(peer).or_default();
-        if connection.is_pulling {
-            return Requester::Consumer;
-        }
-        if connection.is_admin {
-            return Requester::Checker;
-        }
         let is_starting = now_ms - *connection.first_lookup_ms.get_or_insert(now_ms) <= STARTUP_MS;
-        if connection.requester == Requester::Checker && is_starting && !name::is_system_topic(topic) {
-            let mut hasher = DefaultHasher::new();
-            topic.hash(&mut hasher);
-            let (hash, seen) = (hasher.finish(), &mut connection.startup_topics);
-            match seen.iter().find(|(known, _)| *known == hash) {
-                // The topic was missing and has been created since, so this client checks its work.
-                Some((_, false)) if is_registered => {
-                    connection.first_lookup_ms = Some(now_ms - STARTUP_MS - 1)
-                }
-                // Also for a registered topic: further broadcasting consumers share the connection, and ask only once.
-                Some(_) => connection.requester = Requester::Unknown,
-                None if seen.len() < STARTUP_TOPICS_MAX => seen.push((hash, is_registered)),
-                None => {}
-            }
+        if let Some(requester) = connection.declared.or(connection.known) {
+            return requester;
         }
-        connection.requester
+        if !topic.starts_with(DLQ_PREFIX) {
+            return Requester::Unknown;
+        }
+        // Tools take a missing dead-letter queue to mean "no dead letters". A listener asks twice while it starts.
+        if is_starting && connection.first_dlq.as_deref() == Some(topic) {
+            return *connection.known.insert(Requester::Unknown);
+        }
+        if topic.len() <= NAME_BYTES_MAX {
+            connection.first_dlq.get_or_insert_with(|| topic.to_owned());
+        }
+        Requester::Checker
     }
 
     pub(super) fn disconnected(&self, peer: u64) {

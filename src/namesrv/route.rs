@@ -79,8 +79,7 @@ impl NameServer {
     fn route_for(&self, topic: &str, peer: &Peer) -> Option<TopicRouteData> {
         let registered = self.topic_route(topic);
         let Some(neighbour) = &self.neighbour else { return registered };
-        let requester =
-            self.lookups.requester(peer.id(), topic, registered.is_some(), self.clock.liveness_ms());
+        let requester = self.lookups.requester(peer.id(), topic, self.clock.liveness_ms());
         let route = registered.or_else(|| {
             let offer = neighbour.first_sight_by(topic, peer, requester)?;
             self.read(|table| table.offered_route(&offer.broker_name, &offer.broker_addr, &offer.config))

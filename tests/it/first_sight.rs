@@ -110,10 +110,33 @@ async fn strict_topics() {
     rig.server.stop().await;
 }
 
-/// Code that creates each topic unless it exists, and checks its work, is told the truth every time.
+/// A producer's `fetchPublishMessageQueues` asks once and does not fall back to `TBW102`; a broadcasting consumer must know
+/// its queues before the first send.
+#[tokio::test]
+async fn a_java_clients_first_request_gets_the_topic() {
+    let rig = Rig::start().await;
+    for topic in ["Partitioned", "Another"] {
+        assert!(exists(&rig.namesrv, topic).await && known_to_the_broker(&rig, topic).await);
+    }
+    rig.server.stop().await;
+}
+
+/// rmq-lite's own tools say that they only check.
+#[tokio::test]
+async fn a_check_by_our_own_client_creates_nothing() {
+    let rig = Rig::start().await;
+    let cluster = rmq_lite_client::Cluster::behind(&rig.server.namesrv().to_string());
+    for _ in 0..2 {
+        assert!(cluster.route("Missing").await.unwrap().is_none());
+    }
+    rig.server.stop().await;
+}
+
+/// An admin client that creates each topic unless it exists, and checks its work, is told the truth every time.
 #[tokio::test]
 async fn a_check_for_existence_creates_nothing() {
     let rig = Rig::start().await;
+    listed(&rig).await;
     for topic in ["First", "Second"] {
         assert!(!exists(&rig.namesrv, topic).await);
         let fields = [
@@ -130,21 +153,20 @@ async fn a_check_for_existence_creates_nothing() {
         assert!(exists(&rig.namesrv, topic).await && exists(&rig.namesrv, topic).await);
     }
     // After an administrative request nothing counts as a sign of a consumer.
-    listed(&rig).await;
     assert!(exists(&rig.namesrv, "%RETRY%g").await);
     assert!(!exists(&rig.namesrv, "Third").await && !exists(&rig.namesrv, "Third").await);
     rig.server.stop().await;
 }
 
-/// A push consumer whose first request was refused gets its topic by its heartbeat, and further ones at once.
+/// A push consumer that shares its connection with an admin client is refused, and gets its topic by its heartbeat.
 #[tokio::test]
 async fn a_refused_consumer_gets_its_topic() {
     let rig = Rig::start().await;
+    listed(&rig).await;
     assert!(!exists(&rig.namesrv, "Later").await);
     assert!(exists(&rig.namesrv, "%RETRY%g").await);
     web::join(&rig, "g", "Later").await;
     until_registered(&rig).await;
-    assert!(exists(&rig.namesrv, "Another").await);
     assert!(listed(&rig).await.contains(&"Later".to_owned()));
     let findings = rig.server.broker().unwrap().findings(PATIENCE);
     assert!(
@@ -177,7 +199,7 @@ async fn the_doctor_reports_a_guess() {
     let mut go = tokio::net::TcpStream::connect(rig.server.namesrv()).await.unwrap();
     go.write_all(&frame).await.unwrap();
     tokio::time::timeout(LIMIT, go.read_u32()).await.unwrap().unwrap();
-    assert!(!exists(&rig.namesrv, "Checked").await);
+    assert!(exists(&rig.namesrv, "Checked").await);
     rig.send("Checked", 0, "m", "").await;
     let findings = rig.server.broker().unwrap().findings(PATIENCE);
     assert!(findings.iter().any(|it| it.id == "topic-check-ambiguous"), "{findings:?}");

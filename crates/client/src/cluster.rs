@@ -13,7 +13,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
-use rmq_lite_protocol::name::{DLQ_PREFIX, TOOLS_CONSUMER_GROUP};
+use rmq_lite_protocol::name::{CHECK_ONLY_FIELD, DLQ_PREFIX, TOOLS_CONSUMER_GROUP};
 use rmq_lite_protocol::wire::body::connection::ConsumerConnection;
 use rmq_lite_protocol::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupWrapper};
 use rmq_lite_protocol::wire::body::route::{ClusterInfo, QueueData, TopicRouteData};
@@ -318,6 +318,7 @@ impl Cluster {
     }
 
     /// With `is_user` the request is marked as that of Apache's pull consumers, for which rmq-lite creates a missing topic.
+    /// Otherwise it is marked as a check, which creates nothing.
     async fn route_as(&self, topic: &str, is_user: bool) -> anyhow::Result<Option<TopicRouteData>> {
         let header = GetRouteInfoRequestHeader {
             topic: topic.into(),
@@ -328,6 +329,8 @@ impl Cluster {
         let mut request = Request::new(request::GET_ROUTEINFO_BY_TOPIC, &header);
         if is_user {
             request.fields.push("ReqT", "0".into());
+        } else {
+            request.fields.push(CHECK_ONLY_FIELD, "true".into());
         }
         let answer = self.call_name_server(request).await?;
         if answer.code == response::TOPIC_NOT_EXIST {

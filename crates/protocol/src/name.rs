@@ -9,6 +9,9 @@ use rmq_lite_text::{CodedText, coded};
 pub const RETRY_PREFIX: &str = "%RETRY%";
 /// Prefix of the topic that holds a group's dead letters.
 pub const DLQ_PREFIX: &str = "%DLQ%";
+/// A field by which rmq-lite's own client says that a route request must not create the topic. Apache ignores it.
+#[doc(hidden)]
+pub const CHECK_ONLY_FIELD: &str = "rmqLiteCheckOnly";
 /// The topic whose configuration new topics inherit.
 pub const AUTO_CREATE_TOPIC: &str = "TBW102";
 /// Where messages with a delay level wait.

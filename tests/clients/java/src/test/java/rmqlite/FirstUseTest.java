@@ -15,13 +15,14 @@ import org.junit.jupiter.api.Test;
 class FirstUseTest extends ClientTest {
     private final Server server = Server.shared();
 
-    /** The check is the first request of a new admin client. */
+    /** The request for the cluster's brokers shows that this is an admin client. */
     @Test
     void aTopicIsCreatedUnlessItExists() throws Exception {
         DefaultMQAdminExt admin = new DefaultMQAdminExt();
         introduce(admin, server, "admin");
         admin.start();
         closing(admin::shutdown);
+        admin.examineBrokerClusterInfo();
         for (int queues : new int[] {16, 2}) {
             String topic = Names.unique("checked");
             try {
@@ -32,6 +33,13 @@ class FirstUseTest extends ClientTest {
             Admin.of(server).awaitRoute(topic);
             assertEquals(queues, admin.examineTopicRouteInfo(topic).getQueueDatas().get(0).getWriteQueueNums());
         }
+    }
+
+    /** Spring Cloud Stream does this when it starts a partitioned binding. */
+    @Test
+    void aProducerGetsTheQueuesOfAMissingTopic() throws Exception {
+        Oracle.apacheFails(server, "only a send creates the topic");
+        assertEquals(4, producer(server).fetchPublishMessageQueues(Names.unique("partitioned")).size());
     }
 
     /** The listener starts before the group whose dead letters it reads. */
