@@ -1,7 +1,7 @@
 //! Topics that are created when a client first asks for them ("first sight").
 //!
-//! The NameServer in the same process says who asks ([`Requester`]). A consumer gets a provisional topic. A client that may
-//! be checking whether the topic exists is refused; if it then subscribes after all, its heartbeat creates the topic. The
+//! The NameServer in the same process says who asks ([`Requester`]). A client gets a provisional topic unless it is known to
+//! check whether the topic exists. That one is refused; if it then subscribes after all, its heartbeat creates the topic. The
 //! recent requests are kept, so that the doctor can report where the server had to guess. Apache has no counterpart.
 
 use std::collections::HashMap;
@@ -137,6 +137,12 @@ impl FirstUse {
     /// Notes that a connection has got the route of a topic.
     pub(super) fn answered(&self, topic: &str, peer: &Peer) {
         let mut lookups = self.lookups.lock();
+        if topic.starts_with(RETRY_PREFIX) {
+            // It is a consumer, so its earlier requests were no checks.
+            for lookup in lookups.values_mut() {
+                lookup.guess.take_if(|guess| guess.peer == peer.id());
+            }
+        }
         let refusal = lookups.get_mut(topic).and_then(|lookup| lookup.refusal.as_mut());
         if let Some(refusal) = refusal.filter(|refusal| refusal.peer == peer.id()) {
             refusal.answered_ms.get_or_insert_with(|| self.clock.liveness_ms());
@@ -262,8 +268,8 @@ impl Broker {
     pub(super) fn topic_subscribed(&self, group: &str, topic: &str, peer: &Arc<Peer>, is_new: bool) {
         let (first_use, now_ms) = (&self.first_use, self.clock.liveness_ms());
         let refused_ms = first_use.lookups.lock().get_mut(topic).and_then(|lookup| {
-            // The client that asked was this consumer.
-            lookup.guess.take_if(|guess| !guess.is_used && now_ms - guess.at_ms <= STARTUP_MS);
+            // The only client that asked was this consumer.
+            lookup.guess.take_if(|it| !it.is_used && !it.has_other_client && now_ms - it.at_ms <= STARTUP_MS);
             Some(lookup.refusal.as_ref()?.at_ms)
         });
         if let Some(refused_ms) = refused_ms.filter(|_| !self.is_slave()) {

@@ -205,3 +205,22 @@ async fn the_doctor_reports_a_guess() {
     assert!(findings.iter().any(|it| it.id == "topic-check-ambiguous"), "{findings:?}");
     rig.server.stop().await;
 }
+
+/// A consumer that starts after a check does not hide it, and consumers that start together are no checks.
+#[tokio::test]
+async fn the_doctor_tells_a_check_from_a_second_consumer() {
+    let rig = Rig::start().await;
+    let connect = async || Client::connect(rig.server.namesrv(), &rig.clock, &rig.life).await.unwrap();
+    assert!(exists(&rig.namesrv, "Checked").await);
+    for consumer in [connect().await, connect().await] {
+        for topic in ["Shared", "Checked", "%RETRY%g"] {
+            assert!(exists(&consumer, topic).await);
+        }
+    }
+    web::join(&rig, "g", "Shared").await;
+    web::join(&rig, "g", "Checked").await;
+    let findings = rig.server.broker().unwrap().findings(PATIENCE);
+    let ambiguous = findings.iter().filter(|it| it.id == "topic-check-ambiguous");
+    assert_eq!(ambiguous.map(|it| &it.evidence["topic"]).collect::<Vec<_>>(), ["Checked"]);
+    rig.server.stop().await;
+}
