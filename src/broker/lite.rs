@@ -37,9 +37,9 @@ mod view;
 
 pub(crate) use {
     crate::wire::body::lite::LiteAction,
-    receive::{LiteMessage, LiteReceive},
+    receive::LiteReceive,
     subscribe::{LiteSync, OffsetOption},
-    view::{LiteClientView, LiteGroupView, LiteInFlight, LiteProgress, LiteTopicView},
+    view::LiteTopicView,
 };
 
 /// With more LMQs than this, lite offsets are saved every few seconds instead of twice a second: the file has a row for each.

@@ -419,10 +419,7 @@ pub(super) fn legal_topic(topic: &str) -> anyhow::Result<()> {
 }
 
 pub(super) fn legal_lmq(lmq: &str, queue_id: i32) -> anyhow::Result<()> {
-    ensure!(
-        lmq.len() <= usize::from(u8::MAX) && !lmq.contains(['/', ',']),
-        "{lmq:?} is not a valid LMQ name"
-    );
+    ensure!(u8::try_from(lmq.len()).is_ok() && !lmq.contains(['/', ',']), "{lmq:?} is not a valid LMQ name");
     ensure!(queue_id == 0, "a lite topic or LMQ has only queue 0, not {queue_id}");
     Ok(())
 }

@@ -107,7 +107,7 @@ impl<'a> Control<'a> {
             }
             Request::StartState => response = self.pool.start_state(),
             Request::FailedInProcess { test, injected } => {
-                response.directory = self.failures.reserve(&test, injected)
+                response.directory = self.failures.reserve(&test, injected);
             }
         }
         response.server = lease.as_ref().map(|lease| self.pool.endpoints(lease));

@@ -47,7 +47,7 @@ impl Report {
         };
         let mut lines: Vec<_> = self.tests.iter().flat_map(of_test).take(max + 2).collect();
         if lines.len() > max + 1 {
-            lines[max + 1] = "(further events are not listed)".to_owned();
+            "(further events are not listed)".clone_into(&mut lines[max + 1]);
         }
         if lines.is_empty() { chaos::latest(&of_run.injected, max) } else { lines }
     }

@@ -361,7 +361,7 @@ impl GroupSettings {
             Some(value) => drop(config.attributes.insert(format!("+{key}"), value.to_owned())),
             // Brokers refuse to remove an attribute that is not set.
             None if stored.contains_key(key) => {
-                drop(config.attributes.insert(format!("-{key}"), String::new()))
+                drop(config.attributes.insert(format!("-{key}"), String::new()));
             }
             None => {}
         };

@@ -62,7 +62,7 @@ pub fn rewrite(options: &[&Arg], words: &[OsString]) -> Rewritten {
                         .push(format!("`{flag}` is given more than once; the first one is used"));
                 }
                 Some(value) if attached.is_some() => {
-                    rewritten.words.push([flag.into(), unquoted(value)].join(OsStr::new("=")))
+                    rewritten.words.push([flag.into(), unquoted(value)].join(OsStr::new("=")));
                 }
                 Some(value) => rewritten.words.extend([flag.into(), unquoted(value)]),
                 None => rewritten.words.push(flag.into()),

@@ -53,7 +53,7 @@ impl<'a> Plan<'a> {
                 Convenience::AnyMessageType => plan.add_type(name, value),
                 Convenience::PriorityOnUntypedTopic => plan.add_type(name, "PRIORITY"),
                 Convenience::FifoWithoutOrderlyGroup => {
-                    plan.groups.entry(name).or_default().is_orderly = true
+                    plan.groups.entry(name).or_default().is_orderly = true;
                 }
                 Convenience::LiteGroupBinding => {
                     plan.groups.insert(name, GroupNeeds { is_orderly: true, parent: Some(value) });

@@ -49,7 +49,9 @@ fn contents(store: &MessageStore) -> Contents {
 
 fn damaged(store: &MessageStore) -> Vec<Arc<str>> {
     let mut saved = SavedLmqs::load(&store.options()).unwrap();
-    log_records(store).iter().for_each(|bytes| saved.add(&MessageRecord::decode(bytes).unwrap()));
+    for bytes in &log_records(store) {
+        saved.add(&MessageRecord::decode(bytes).unwrap());
+    }
     saved.check(store.min_physical_offset().0).unwrap().damaged
 }
 

@@ -80,7 +80,7 @@ impl RemoteBackend {
         let next = page.last().filter(|_| has_more).map(|name| (*name).to_owned());
         let rows: Vec<_> =
             page.into_iter().map(|name| self.lite_topic_of_apache(broker, topic, name)).collect();
-        let total = usize::try_from(parent.lite_topic_count).unwrap_or(0);
+        let total = parent.lite_topic_count;
         Ok(LiteTopics {
             total,
             matches,
