@@ -261,16 +261,12 @@ impl Invocation {
         let script = match name.as_deref().and_then(std::ffi::OsStr::to_str) {
             Some("mqnamesrv") => script(words, true).map(Self::Mqnamesrv),
             Some("mqadmin") => return mqadmin(words),
-            Some("mqbroker") => script(apache_words(words), false).map(Self::Mqbroker),
-            Some("mqproxy") => script(apache_words(words), false).map(|args: BrokerArgs| {
-                // Apache's default is `cluster`.
-                let is_for_others =
-                    args.proxy_mode.as_ref().is_none_or(|mode| !mode.eq_ignore_ascii_case("local"));
-                if is_for_others {
-                    Self::Mqproxy(args)
-                } else {
-                    Self::Mqbroker(BrokerArgs { enable_proxy: true, ..args })
-                }
+            Some("mqbroker") => script(apache_words(words), false).map(|args: BrokerArgs| {
+                Self::Mqbroker(if args.enable_proxy { mqproxy::with_proxy_files(args) } else { args })
+            }),
+            Some("mqproxy") => script(apache_words(words), false).map(|args| {
+                let args = mqproxy::with_proxy_files(BrokerArgs { enable_proxy: false, ..args });
+                if args.enable_proxy { Self::Mqbroker(args) } else { Self::Mqproxy(args) }
             }),
             _ if words.get(1).is_some_and(|command| command == "broker") => return own(apache_words(words)),
             _ if words.get(1).is_some_and(|command| command == "mqadmin") => {
@@ -315,7 +311,7 @@ pub fn main() -> ExitCode {
     match invocation {
         Invocation::Mqnamesrv(args) => name_server(&args),
         Invocation::Mqbroker(args) => broker(&args),
-        Invocation::Mqproxy(args) => client_runtime(mqproxy::mqproxy(args)),
+        Invocation::Mqproxy(args) => exit_code(mqproxy::run(args)),
         Invocation::Mqadmin(args) => match target.sign_in_with(SignIn::with_apache_settings) {
             Ok(()) => {
                 against(target, async { rmq_lite_mqadmin::run(args, &target.name_servers().await?).await })

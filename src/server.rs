@@ -387,7 +387,12 @@ impl Server {
                 advertised: advertised.map(|advertise| (advertise.host.clone(), port)),
                 clock: self.clock.clone(),
             };
-            proxy::serve_with(socket, Proxy::new(options, &self.front), Some(self.tls.clone()));
+            let limits = crate::config::proxy_file::limits(settings.choices.proxy_config.as_deref());
+            proxy::serve_with(
+                socket,
+                Proxy::with_limits(options, limits, &self.front),
+                Some(self.tls.clone()),
+            );
         }
         if let Some(socket) = sockets.web {
             endpoints.web = Some(console_address(&socket, &self.tls)?);

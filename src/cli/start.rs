@@ -269,6 +269,9 @@ fn boot_success(endpoints: &Endpoints, settings: &Settings) -> Vec<String> {
             settings.broker.broker_name
         ));
     }
+    if settings.role == Role::Broker && settings.choices.enable_proxy {
+        lines.push("rocketmq-proxy startup successfully".to_owned());
+    }
     lines
 }
 

@@ -46,6 +46,11 @@ impl EndpointLimits {
     /// The request header that carries the limits of an `mqproxy`, as [`fmt::Display`] writes them.
     pub(crate) const HEADER: &str = "x-rmq-lite-limits";
 
+    /// Returns the names of all keys.
+    pub(crate) fn keys() -> impl Iterator<Item = &'static str> {
+        KEYS.into_iter().map(|(_, key, _)| key)
+    }
+
     /// Sets a key from its text. Returns false if it is not one of these keys.
     pub(crate) fn set(&mut self, key: &str, text: &str) -> Result<bool, String> {
         let Some(&(limit, ..)) = KEYS.iter().find(|(_, known, _)| *known == key) else { return Ok(false) };

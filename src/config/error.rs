@@ -58,8 +58,8 @@ pub enum SettingsError {
         "a broker cannot run a proxy in {0} mode; remove the mode, or run `mqproxy -n HOST:9876` separately"
     )]
     ProxyMode(String),
-    /// The proxy's file is not a JSON object.
-    #[error("{}: {problem}; the proxy configuration must be one JSON object, like rmq-proxy.json", path.display())]
+    /// The proxy's file is not a JSON object, or has an invalid value.
+    #[error("{}: {problem}", path.display())]
     ProxyFile {
         /// The file as it was named.
         path: PathBuf,

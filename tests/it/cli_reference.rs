@@ -62,6 +62,10 @@ const READ: &[(&[&str], &str)] = &[
     ),
     (&["ROCKETMQ_HOME"], "The directory with `conf/plain_acl.yml`, `conf/tools.yml` and `conf/tls`"),
     (
+        &["RMQ_PROXY_HOME"],
+        "The directory with [the proxy's](../mqproxy.md) `conf/rmq-proxy.json` and `conf/broker.conf` [default: `ROCKETMQ_HOME`]",
+    ),
+    (
         &["JAVA_OPT", "JAVA_OPT_EXT", "JAVA_TOOL_OPTIONS"],
         "Apache's [`-Dtls.…` options](../tls.md#apaches-settings)",
     ),

@@ -44,6 +44,8 @@ mod message_states;
 mod message_types;
 mod model;
 #[cfg(unix)]
+mod mqproxy;
+#[cfg(unix)]
 mod permissions;
 mod plain;
 #[cfg(unix)]

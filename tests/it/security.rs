@@ -3,6 +3,6 @@
 mod explain;
 mod replicas;
 mod requests;
-mod tls;
+pub(crate) mod tls;
 mod tools;
 mod web;

@@ -16,7 +16,7 @@ use crate::pem::PairFiles;
 mod keys;
 
 use keys::Keys;
-pub use keys::{JAVA_VARIABLES, KEYS, Lookup, PROXY_KEYS, Sources};
+pub use keys::{JAVA_VARIABLES, KEYS, Lookup, PROXY_KEYS, Sources, java_property};
 
 /// The variable of `--tls`.
 pub const MODE_VARIABLE: &str = "RMQ_LITE_TLS_MODE";

@@ -1,34 +1,69 @@
 //! TLS for `mqproxy` in cluster mode.
 //!
-//! Without TLS settings, a client's TLS passes through to the broker. With them it ends here, and the connection to the broker is
-//! encrypted if the client's is, or if the proxy's other calls are.
+//! A client's TLS ends here, so that its calls can go to different masters. The connection to a broker is encrypted if the client's
+//! is, or if the proxy's other calls are. Without TLS settings the proxy has a temporary certificate, and trusts any broker's.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use rmq_lite_mqproxy::Stream;
 use rmq_lite_tls::settings::Sources;
-use rmq_lite_tls::{Mode, Protocol, ServerTls, Settings};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+use rmq_lite_tls::{ClientSettings, ClientTls, Mode, Protocol, ServerTls, Settings};
 use tokio_rustls::TlsAcceptor;
 
 use crate::cli::args::BrokerArgs;
 use crate::cli::security_flags;
 use crate::config::{self, proxy_file};
 use crate::lifecycle::Lifecycle;
-use crate::proxy::opening::{Begun, OPENING_LIMIT, first_bytes};
-use crate::remoting::tls::{HANDSHAKE, TLS_REQUIRED, go_away};
+use crate::proxy::opening::{Begun, OPENING_LIMIT};
 
 /// The default of `--name`, which selects the directory of the proxy's CA.
 const NAME: &str = "mqproxy";
 
-/// A connection with or without TLS.
-pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(super) struct ProxyTls {
+    server: Arc<ServerTls>,
+    is_configured: bool,
+}
 
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+impl ProxyTls {
+    pub(super) fn start(args: &BrokerArgs, life: &Lifecycle) -> anyhow::Result<Self> {
+        let configured = load(args, life)?;
+        Ok(Self { is_configured: configured.is_some(), server: configured.unwrap_or_default() })
+    }
+
+    /// Returns the TLS state if there are TLS settings.
+    pub(super) fn configured(&self) -> Option<Arc<ServerTls>> {
+        self.is_configured.then(|| self.server.clone())
+    }
+
+    /// Ends a client's TLS. Remoting clients offer no application protocol, so the configuration for HTTP/2 serves them too.
+    pub(super) async fn accept(&self, stream: Begun, client: SocketAddr) -> anyhow::Result<Box<dyn Stream>> {
+        let handshake = TlsAcceptor::from(self.server.config(Protocol::Http2, client)?).accept(stream);
+        let stream = tokio::time::timeout(OPENING_LIMIT, handshake).await?.inspect_err(|cause| {
+            self.server.log_failure(cause, client);
+        })?;
+        Ok(Box::new(stream))
+    }
+
+    /// Says whether TLS is enforced, and if so logs that a client lacks it.
+    pub(super) fn rejects_plaintext(&self, protocol: Protocol, client: SocketAddr) -> bool {
+        if self.server.is_enforcing() {
+            self.server.log_plaintext(protocol, client);
+        }
+        self.server.is_enforcing()
+    }
+
+    /// Returns the TLS of the connections that are opened for a client; `None` for plaintext.
+    pub(super) fn to_brokers(&self, is_encrypted: bool) -> anyhow::Result<Option<ClientTls>> {
+        if self.is_configured {
+            return Ok(self.server.relay_client(is_encrypted));
+        }
+        Ok(is_encrypted.then(|| ClientTls::new(&ClientSettings::default())).transpose()?)
+    }
+}
 
 /// Loads the certificates and watches them; `None` if there are no TLS settings.
-pub(super) fn start(args: &BrokerArgs, life: &Lifecycle) -> anyhow::Result<Option<Arc<ServerTls>>> {
+fn load(args: &BrokerArgs, life: &Lifecycle) -> anyhow::Result<Option<Arc<ServerTls>>> {
     let last = |pairs: &[(String, String)], name: &str| {
         pairs.iter().rfind(|(known, _)| known == name).map(|(_, value)| value.clone())
     };
@@ -55,41 +90,4 @@ pub(super) fn start(args: &BrokerArgs, life: &Lifecycle) -> anyhow::Result<Optio
         life.spawn_until_cancelled("reload TLS files", tls.clone().watch());
     }
     Ok(Some(tls))
-}
-
-/// A client's connection.
-pub(super) struct Accepted {
-    pub(super) stream: Box<dyn Stream>,
-    /// The address in a load balancer's header, or else the client's.
-    pub(super) claimed: SocketAddr,
-    /// Whether the proxy has ended its TLS.
-    pub(super) is_encrypted: bool,
-}
-
-/// Ends a client's TLS. Returns `None` if the client is rejected or gone.
-pub(super) async fn accept(
-    tls: &ServerTls,
-    mut stream: TcpStream,
-    mut remote: SocketAddr,
-) -> Option<Accepted> {
-    let first = first_bytes(&mut stream, &mut remote, &|_| false);
-    let first = tokio::time::timeout(OPENING_LIMIT, first).await.ok()?.ok()?;
-    if *first.first()? == HANDSHAKE {
-        let handshake =
-            TlsAcceptor::from(tls.config(Protocol::Http2, remote).ok()?).accept(Begun { first, stream });
-        return match tokio::time::timeout(OPENING_LIMIT, handshake).await.ok()? {
-            Ok(stream) => Some(Accepted { stream: Box::new(stream), claimed: remote, is_encrypted: true }),
-            Err(cause) => {
-                tls.log_failure(&cause, remote);
-                None
-            }
-        };
-    }
-    if tls.is_enforcing() {
-        tls.log_plaintext(Protocol::Http2, remote);
-        // The connection is closed whether or not the client gets this.
-        let _ = stream.write_all(&go_away(TLS_REQUIRED)).await;
-        return None;
-    }
-    Some(Accepted { stream: Box::new(Begun { first, stream }), claimed: remote, is_encrypted: false })
 }

@@ -2,6 +2,6 @@
 
 mod commands;
 mod files;
-pub(super) mod kit;
+pub(crate) mod kit;
 mod ports;
 mod settings;

@@ -433,8 +433,8 @@ fn mqproxy_signs_its_lookups() {
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_rmq-lite"), home.path("mqproxy")).unwrap();
     output_until(&home, "./mqproxy -pc proxy.json --bind 127.0.0.1 --grpc-port 0", "forwards", |text| {
         let mut stream = TcpStream::connect(text.split(' ').next().unwrap()).unwrap();
-        stream.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").unwrap();
-        // The broker's first frame.
+        stream.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
+        // Only a broker responds to a protocol other than gRPC.
         stream.read_exact(&mut [0; 9]).unwrap();
     });
 }

@@ -222,6 +222,13 @@ impl Keys {
     }
 }
 
+/// Returns the value of the last `-D` option of this name.
+pub fn java_property(variable: Lookup<'_>, name: &str) -> Option<String> {
+    let options = JAVA_VARIABLES.into_iter().filter_map(variable).collect::<Vec<_>>().join(" ");
+    let value = properties_in(&options).filter(|(known, _)| *known == name).last();
+    value.map(|(_, value)| value.to_owned()).filter(|value| !value.is_empty())
+}
+
 /// Returns the names and values of the `-D` options.
 fn properties_in(options: &str) -> impl Iterator<Item = (&str, &str)> {
     let properties =
