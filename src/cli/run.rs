@@ -25,11 +25,9 @@ use crate::server_file::RUN_DIRECTORY_VARIABLE;
 use crate::testing::protocol;
 use crate::web::api::{FaultRequest, read_faults};
 
-const CHAOS: &str = "chaos";
-
 /// Describes `--chaos`. It is no field of [`RunArgs`], which other programs build by naming all its fields.
 pub(super) fn chaos_flag() -> clap::Arg {
-    let flag = clap::Arg::new(CHAOS).long(CHAOS).value_name("SEED").num_args(0..=1).require_equals(true);
+    let flag = clap::Arg::new("chaos").long("chaos").value_name("SEED").num_args(0..=1).require_equals(true);
     flag.value_parser(clap::value_parser!(u64)).help(
         "Inject what RocketMQ is allowed to do: duplicate deliveries, lost send responses, reordering across queues, \
          rebalances and early transaction checks. `--chaos=SEED` repeats a run",
@@ -38,11 +36,11 @@ pub(super) fn chaos_flag() -> clap::Arg {
 
 /// Returns the seed if this process was called as `run --chaos`. A random one is printed, in case the run is killed.
 fn chaos_seed() -> Option<u64> {
-    // Parsing again takes time.
-    std::env::args_os().find(|word| word.as_encoded_bytes().starts_with(b"--chaos"))?;
-    let matches = super::command().try_get_matches().ok()?;
-    let run = matches.subcommand_matches("run").filter(|run| run.contains_id(CHAOS))?;
-    Some(run.get_one(CHAOS).copied().unwrap_or_else(|| {
+    // The parser has accepted the command line, so such a word is this flag, and its value a number.
+    let mut words = std::env::args_os().skip(1).take_while(|word| word != "--");
+    words.next().filter(|command| command == "run")?;
+    let value = words.find_map(|word| word.to_str()?.strip_prefix("--chaos").map(str::to_owned))?;
+    Some(value.trim_start_matches('=').parse().unwrap_or_else(|_| {
         let seed = fastrand::u64(..1_000_000);
         stderr::note(&format!("the chaos seed is {seed}"));
         seed
