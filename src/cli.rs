@@ -33,6 +33,7 @@ pub mod demo;
 mod discover;
 mod doctor;
 mod examples;
+mod export;
 mod help;
 mod instance;
 mod log;
@@ -156,6 +157,7 @@ pub fn command() -> clap::Command {
     help::grouped(
         with_common_flags(Cli::command().subcommand(acl::command()))
             .subcommand(tls::command())
+            .subcommand(export::command())
             .subcommand(compact::command()),
     )
     .mut_subcommands(|noun| {
@@ -370,7 +372,7 @@ fn run_added(words: &[OsString]) -> Option<ExitCode> {
     let name = words
         .get(1)?
         .to_str()
-        .filter(|name| !is_script && [acl::NAME, compact::NAME, tls::NAME].contains(name))?;
+        .filter(|name| !is_script && [acl::NAME, export::NAME, compact::NAME, tls::NAME].contains(name))?;
     let matches = command().try_get_matches_from(words).ok()?;
     let flags = ServerFlags::from_matches(&matches);
     Some(match name {
@@ -379,6 +381,7 @@ fn run_added(words: &[OsString]) -> Option<ExitCode> {
             let target = Target::new(flags);
             against(&target, compact::compact(matches.subcommand_matches(name)?, &target))
         }
+        export::NAME => export::run(matches.subcommand_matches(name)?, &Target::new(flags)),
         _ => client_runtime(tls::ca(flags)),
     })
 }

@@ -24,7 +24,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Admin commands", &["topic", "group", "offset", "client", "cluster", "console", "mqadmin"]),
     ("Testing and debugging commands", &["run", "doctor", "clock", "compact", "record", "replay", "bench"]),
     ("Security commands", &["acl", "tls"]),
-    ("Replication and storage commands", &["replication", "raft", "store"]),
+    ("Replication and storage commands", &["replication", "raft", "store", "export"]),
     ("Other commands", &["demo", "completions", "man", "help"]),
 ];
 

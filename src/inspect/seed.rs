@@ -210,6 +210,8 @@ struct Seed<'a> {
     request_modes: Vec<SetMessageRequestModeRequestBody>,
     forbidden: Vec<(String, String)>,
     users: Users,
+    /// Whether the file is the output of `rmq-lite export`, and its last line has not come yet.
+    awaits_end: bool,
 }
 
 impl Seed<'_> {
@@ -219,13 +221,14 @@ impl Seed<'_> {
             validate_kept_topic(topic).map_err(anyhow::Error::msg).and_then(|()| legal_group(group))
         };
         match line {
-            Line::Begin { version, .. } => {
+            Line::Begin { version, root, .. } => {
+                self.awaits_end |= root.starts_with("cluster:");
                 ensure!(
                     version <= VERSION,
                     "the file has version {version}, but this rmq-lite supports version {VERSION}"
                 );
             }
-            Line::End { .. } => {}
+            Line::End { .. } => self.awaits_end = false,
             Line::Clock { ahead_ms } => {
                 check_skew_ms(ahead_ms).map_err(anyhow::Error::msg)?;
                 self.skew_ms = ahead_ms.max(0);
@@ -412,6 +415,10 @@ impl Seed<'_> {
     }
 
     fn snapshot(self) -> anyhow::Result<Snapshot> {
+        ensure!(
+            !self.awaits_end,
+            "the `end` line is missing, so the export is incomplete; run `rmq-lite export` again"
+        );
         let queues: i64 = self.topics.values().map(|config| i64::from(queue_ids(config).end)).sum();
         ensure!(
             queues <= ALL_QUEUES_MAX,

@@ -131,6 +131,9 @@ public final class HandOver extends Scene {
         step("Apache offers again what was popped and not acknowledged, and nothing else");
         commit("Plain", 9);
         awaitSaved("Plain", 9);
+        if (!kill) {
+            Export.check(this, lite, "127.0.0.1:" + broker, "Plain");
+        }
         Map<String, String> after = snapshot("Plain", "Bench", "Delayed", "Transactional");
         check(after.size() >= before.size() + 62, "only " + after.size() + " messages before the second hand-over");
         popHalf("apache");

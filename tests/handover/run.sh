@@ -8,7 +8,7 @@
 . "$(dirname "$0")/beside-apache.sh"
 oracle=$handover/../clients/oracle
 [ $# -gt 0 ] || set -- store versions security
-prepare "the tests beside Apache" "$handover/HandOver.java" "$handover/Versions.java" "$handover"/security/*.java
+prepare "the tests beside Apache" "$handover/HandOver.java" "$handover/Export.java" "$handover/Versions.java" "$handover"/security/*.java
 # Not left to the first start of a server: two may start at once.
 javac -cp "$jars/*" -d "$handover/target/oracle-classes" "$oracle/ApacheServer.java"
 export APACHE_LIB=$jars APACHE_HEAP=${APACHE_HEAP:--Xms128m -Xmx400m}

@@ -20,6 +20,7 @@ mod environment;
 mod error_codes;
 mod events;
 mod exercises;
+mod export;
 mod faults;
 mod figures;
 mod files;

@@ -11,7 +11,7 @@ use crate::help::command_paths;
 
 /// Each command that talks to a running server, with arguments, and text that shows that it has reached the server of
 /// [`marked_server`]. `stop` has its own test.
-const COMMANDS: [(&str, &str); 23] = [
+const COMMANDS: [(&str, &str); 24] = [
     ("ready", "{namesrv}"),
     ("status", "{broker}"),
     ("env", "{grpc}"),
@@ -32,6 +32,7 @@ const COMMANDS: [(&str, &str); 23] = [
     ("consume marked -g readers --peek --from earliest", "marker"),
     ("dlq show readers", "readers"),
     ("doctor", "unread"),
+    ("export --topic marked", "marker"),
     ("acl record", "running server at {web}"),
     ("replay empty.jsonl", ""),
     ("mqadmin topicList", "marked"),

@@ -1,5 +1,5 @@
 //! The commands that work on any cluster: `topic`, `group`, `offset`, `message`, `client`, `cluster`, `broker`, `dlq`, `send`,
-//! `tail` and `consume`.
+//! `tail`, `consume` and `export`.
 //!
 //! The executable finds the cluster, as a [`Target`].
 
@@ -15,6 +15,7 @@ pub mod admin;
 pub mod brokers;
 pub mod client;
 pub mod dlq;
+pub mod export;
 pub mod group;
 mod key_value;
 pub mod message;
@@ -57,6 +58,7 @@ commands! {
     brokers::cluster(ClusterArgs);
     client::client(ClientArgs);
     dlq::dlq(DlqArgs);
+    export::export(ExportArgs);
     group::group(GroupArgs);
     message::message(MessageArgs);
     offset::offset(OffsetArgs);
