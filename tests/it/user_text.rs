@@ -199,7 +199,8 @@ async fn suggested_commands_can_be_pasted() {
     let (problems, _) = advice.split_once(CONVENIENCES).unwrap();
     assert_eq!(problems.matches('`').count(), 2 * 6, "{advice}");
     let commands: Vec<&str> = advice.split('`').skip(1).step_by(2).collect();
-    for command in commands {
+    // The commands for production come first, because they repeat today's number of queues.
+    for command in commands[6..].iter().chain(&commands[..6]) {
         server.home.says(&command.replace("mqadmin", "rmq-lite mqadmin"));
     }
     let details = advice.lines().find_map(|line| line.strip_prefix("  details: ")).unwrap();

@@ -87,7 +87,7 @@ fn a_server_runs_a_lesson_beside_its_own_data() {
     let (mut server, console) = start(&home);
     home.says("rmq-lite send mine later --delay 1h");
     let topics = home.says("rmq-lite mqadmin topicList");
-    assert_eq!(console.call("GET /api/v1/lessons", "")["lessons"].as_array().unwrap().len(), 11);
+    assert_eq!(console.call("GET /api/v1/lessons", "")["lessons"].as_array().unwrap().len(), 13);
     assert_eq!(console.control(&json!({"action": "next"}))["code"], "lesson-not-running");
     assert_eq!(console.control(&json!({"action": "start", "name": "--help"}))["code"], "lesson-not-found");
 
