@@ -168,7 +168,9 @@ impl MessagingService for Arc<Proxy> {
         &self,
         request: Request<v2::QueryRouteRequest>,
     ) -> Result<Response<v2::QueryRouteResponse>, Status> {
-        let outcome = async { route::query_route(self, &Caller::of(&request)?, request.get_ref()) }.await;
+        let version = caller::client_version(request.metadata());
+        let outcome = Caller::of(&request)
+            .and_then(|caller| route::query_route(self, &caller, version, request.get_ref()));
         answer!(outcome, QueryRouteResponse { message_queues })
     }
 

@@ -66,6 +66,13 @@ impl Caller {
     }
 }
 
+/// Returns the version of the client's library, such as `[5, 2, 0]` for "5.2.0-rc1"; zeros where it is unknown.
+pub(super) fn client_version(metadata: &MetadataMap) -> [u32; 3] {
+    let text = metadata.get("x-mq-client-version").and_then(|value| value.to_str().ok());
+    let mut numbers = text.unwrap_or_default().trim().split(['.', '-', '+']).map_while(|it| it.parse().ok());
+    std::array::from_fn(|_| numbers.next().unwrap_or(0))
+}
+
 fn language(name: &str) -> LanguageCode {
     match name {
         "GOLANG" => LanguageCode::Go,

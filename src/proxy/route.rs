@@ -10,13 +10,14 @@ use prost::Message as _;
 
 use super::caller::Caller;
 use super::status::Failure;
-use super::v2::{self, AddressScheme, Code, Permission};
+use super::v2::{self, AddressScheme, Code, MessageType, Permission};
 use super::{Proxy, checks, clients};
 use crate::broker::Broker;
 use crate::broker::topic::perm;
 use crate::escape::shell_word;
 use crate::namesrv::Neighbour as _;
 use crate::wire::body::topic::TopicConfig;
+use crate::wire::code::LanguageCode;
 
 /// The queue of an assignment that stands for all of them.
 const ANY_QUEUE: i32 = -1;
@@ -27,10 +28,11 @@ const ROUTE_BYTES_MAX: usize = 8 << 20;
 /// Memory that an address takes beside its text, roughly.
 const ADDRESS_BYTES: usize = 64;
 
-/// QueryRoute: every queue of a topic.
+/// QueryRoute: every queue of a topic. `version` is that of the client's library.
 pub(super) fn query_route(
     proxy: &Arc<Proxy>,
     caller: &Caller,
+    version: [u32; 3],
     request: &v2::QueryRouteRequest,
 ) -> Result<Vec<v2::MessageQueue>, Failure> {
     let broker = proxy.broker()?;
@@ -46,8 +48,10 @@ pub(super) fn query_route(
         (false, true) => Permission::Write,
         (false, false) => Permission::None,
     });
-    let accept_message_types: Vec<i32> =
-        checks::accepted_types(&broker, &config).iter().copied().map(Into::into).collect();
+    let accepted = checks::accepted_types(&broker, &config);
+    // A topic's only type is listed for every client, as on Apache.
+    let is_listed = |kind: &MessageType| accepted.len() == 1 || can_decode(caller.language, version, *kind);
+    let accept_message_types: Vec<i32> = accepted.iter().copied().filter(is_listed).map(Into::into).collect();
     let at = proxy.own_address(&broker, caller, request.endpoints.as_ref());
     check_size(request.topic.as_ref(), &at, permissions.len())?;
     Ok(permissions
@@ -60,6 +64,16 @@ pub(super) fn query_route(
             accept_message_types: accept_message_types.clone(),
         })
         .collect())
+}
+
+/// Says whether a client can read a route that lists a type. Java and C# clients throw on a type that they do not know.
+fn can_decode(language: LanguageCode, version: [u32; 3], kind: MessageType) -> bool {
+    match (language, kind) {
+        (LanguageCode::Java, MessageType::Lite) => version >= [5, 1, 0],
+        (LanguageCode::Java, MessageType::Priority) => version >= [5, 2, 0],
+        (LanguageCode::Dotnet, MessageType::Lite | MessageType::Priority) => version >= [5, 2, 1],
+        _ => true,
+    }
 }
 
 /// QueryAssignment: what a push consumer receives from. One queue stands for all; an orderly group has each by itself,

@@ -34,6 +34,7 @@ fn call<T>(client: &str, message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert("x-mq-client-id", client.parse().unwrap());
     request.metadata_mut().insert("x-mq-language", "JAVA".parse().unwrap());
+    request.metadata_mut().insert("x-mq-client-version", "5.2.2".parse().unwrap());
     request
 }
 

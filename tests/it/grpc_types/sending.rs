@@ -31,6 +31,27 @@ async fn priority_messages_arrive_highest_first_with_their_priority() {
 }
 
 #[tokio::test]
+async fn a_route_lists_only_the_types_that_a_client_can_decode() {
+    let dir = tempfile::tempdir().unwrap();
+    let (server, mut grpc) = start(dir.path(), &[]).await;
+    for (language, version, last_type) in [
+        ("JAVA", "5.0.7", 4),
+        ("JAVA", "unknown", 4),
+        ("JAVA", "5.1.0", 5),
+        ("JAVA", "5.2.0-SNAPSHOT", 6),
+        ("JAVA", "5.10.0", 6),
+        ("DOTNET", "5.2.0-rc1", 4),
+        ("DOTNET", "5.2.1+37cbdf60", 6),
+        ("GO", "5.0.1-rc1", 6),
+    ] {
+        grpc.headers = vec![("x-mq-language", language.into()), ("x-mq-client-version", version.into())];
+        let listed = route(&grpc, "Untyped", None).await.accept_message_types;
+        assert_eq!(listed, (1..=last_type).collect::<Vec<_>>(), "{language} {version}");
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn lite_messages_are_checked() {
     let dir = tempfile::tempdir().unwrap();
     let (server, grpc) = start(dir.path(), &[]).await;
