@@ -68,6 +68,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use arc_swap::{ArcSwap, ArcSwapOption};
 
 pub use clear::{Leftovers, clear_like};
+pub(crate) use compaction::compaction_key;
 pub use deleted::{Deletion, DeletionKind};
 pub use disk::{Disk, FileSystem, replace};
 pub(crate) use disk::{file_name, list_offsets};
@@ -80,6 +81,7 @@ pub use quorum::{FindBounds, LogBounds};
 pub use read::RecordFilter;
 pub use receipt::Receipt;
 pub use replica::ReplicaError;
+pub(crate) use retention::LogHolder;
 pub use types::*;
 
 use crate::clock::Clock;

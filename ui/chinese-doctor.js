@@ -206,5 +206,5 @@ export const doctor = {
   'remedy-priority-topic': '将主题类型设为 PRIORITY，并为每个优先级配置一个队列：`mqadmin updateTopic -c {cluster} -t {topic} -r LEVELS -w LEVELS -a +message.type=PRIORITY`',
   'remedy-send-priority-alone': '逐条发送优先级消息，不要同时使用其他消息类型',
   'remedy-pop-priority': '使用非顺序的消费者组，并使用 gRPC 消费者或执行 `mqadmin setConsumeMode -c {cluster} -t {topic} -g {group} -m POP`',
-  'remedy-release-log': '重新发送其旧的 Key 并执行 `rmq-lite compact {topic}`，或删除该主题',
+  'remedy-release-log': '只要 Master 能接收消息且这些消息不超过日志的一半，它就会将其复制到日志末尾；如需立即释放空间，请用 `rmq-lite topic delete {topic}` 删除该主题',
 };

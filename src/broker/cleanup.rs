@@ -46,7 +46,10 @@ pub(super) fn clean_unused_topic(broker: &Arc<Broker>, _: Call<NoHeader>) -> Out
 pub(super) fn delete_expired_commit_log(broker: &Arc<Broker>, _: Call<NoHeader>) -> Outcome {
     let broker = broker.clone();
     Outcome::blocking(move || {
-        let deleted = broker.store.delete_expired_files_now()?;
+        let mut deleted = broker.store.delete_expired_files_now()?;
+        while deleted < broker.store.options().delete_file_batch_max && broker.release_oldest_log_file() {
+            deleted += broker.store.delete_expired_files_now()?;
+        }
         tracing::info!(deleted, "deleted expired commit log files");
         Ok(Reply::success())
     })

@@ -3,8 +3,8 @@
 //! The store hides the messages that a newer one with the same key has replaced. The only lasting state is the offset up
 //! to which each queue is compacted. It is the consumer offset of [`COMPACTION_GROUP`], so it is saved, copied to slaves
 //! and replicated in a Raft group like any other; a start, a slave and a follower compute the same gaps from it. A topic
-//! is compacted `compactionScheduleInternal` after its first new message. Commit log files are kept from the oldest
-//! visible message of any compacted topic on. Takes the place of `CompactionService`.
+//! is compacted `compactionScheduleInternal` after its first new message. Its current messages outlive
+//! the commit log's files through [`copy_forward`]. Takes the place of `CompactionService`.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -24,6 +24,8 @@ use crate::lifecycle::spawn_blocking;
 use crate::store::{self, Arrival, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
 
+mod copy_forward;
+
 /// How often a slave or a Raft member compares its gaps with the offsets that it has copied.
 const FOLLOW_PERIOD: Duration = Duration::from_millis(250);
 
@@ -38,6 +40,10 @@ pub(super) struct Compaction {
     idle: ArcSwapOption<HashSet<String>>,
     /// Messages from before a start or a restore count as new at this time.
     since_ms: AtomicI64,
+    /// Whether a cleanup waits for copies of the messages in the oldest log file.
+    is_copy_wanted: AtomicBool,
+    /// Whether the log says that the last copies could not be made.
+    is_copy_failure_logged: AtomicBool,
     alarm: Alarm,
 }
 
@@ -101,8 +107,7 @@ pub(super) async fn run(broker: Arc<Broker>) {
 impl Broker {
     /// Hides what was compacted before the start, and makes the store keep the rest.
     pub(super) fn load_compaction(self: &Arc<Self>) {
-        let broker = Arc::downgrade(self);
-        self.store.keep_log_from(Box::new(move || broker.upgrade()?.oldest_compacted_message()));
+        self.store.set_log_holder(Box::new(copy_forward::Holder(Arc::downgrade(self))));
         let topics = self.compacted_topics();
         self.compaction.is_used.store(!topics.is_empty(), Ordering::SeqCst);
         self.compaction.since_ms.store(self.clock.now_ms(), Ordering::Relaxed);
@@ -147,6 +152,9 @@ impl Broker {
         let topics = self.compacted_topics();
         for config in &topics {
             self.follow_compaction(config);
+        }
+        if self.compaction.is_copy_wanted.swap(false, Ordering::SeqCst) {
+            self.release_oldest_log_file();
         }
         let keys = self.keys.load_full();
         if self.is_slave() || !keys.enable_compaction || !self.offers(Convenience::EarlyCompaction) {
@@ -224,22 +232,6 @@ impl Broker {
                 tracing::error!(topic, queue_id, %error, "cannot repeat a compaction, so replaced messages are visible");
             }
         }
-    }
-
-    /// Returns where the oldest visible message of all compacted topics is in the log, and its topic.
-    fn oldest_compacted_message(&self) -> Option<(i64, String)> {
-        let of_topic = |config: Arc<TopicConfig>| {
-            let oldest = queue_ids(&config).filter_map(|queue_id| {
-                // A queue that cannot be read now may begin anywhere.
-                self.store.oldest_visible(&config.topic_name, queue_id).map_or(Some(0), |at| Some(at?.0))
-            });
-            Some((oldest.min()?, config.topic_name.clone()))
-        };
-        self.compacted_topics()
-            .into_iter()
-            .filter(|_| self.keys().enable_compaction)
-            .filter_map(of_topic)
-            .min()
     }
 
     /// Warns if Apache may have messages of a topic that are no longer in the commit log.

@@ -14,6 +14,11 @@ use crate::wire::message::{MessageRecord, property_name};
 /// Entries that are read at a time.
 const BATCH: i64 = 4_096;
 
+/// Returns the whole text of a message's `KEYS`, which is one key here.
+pub(crate) fn compaction_key<'a>(record: &MessageRecord<'a>) -> Option<&'a str> {
+    record.property(property_name::KEYS).filter(|key| !key.trim().is_empty())
+}
+
 impl MessageStore {
     /// Makes the messages before offset `until` the compacted part of a queue; returns how many more are removed now.
     /// A message without a key stays. Reads every visible message of that part, unless `until` is unchanged.
@@ -65,14 +70,12 @@ impl MessageStore {
         Ok(kept)
     }
 
-    /// Returns the whole text of a message's `KEYS`, which is one key here.
     fn key_of(&self, entry: &QueueEntry) -> Option<Box<str>> {
         if is_blank(entry) {
             return None;
         }
         self.log.at(entry.physical_offset.0, |bytes| {
-            let key = MessageRecord::decode(bytes).ok()?.property(property_name::KEYS)?;
-            (!key.trim().is_empty()).then(|| key.into())
+            compaction_key(&MessageRecord::decode(bytes).ok()?).map(Into::into)
         })?
     }
 
@@ -93,10 +96,57 @@ impl MessageStore {
         queue.and_then(|queue| queue.gaps.get()).map_or(offset, |gaps| gaps.kept_from(offset).start)
     }
 
-    /// Returns where the oldest visible message of a queue is in the log.
-    pub(crate) fn oldest_visible(&self, topic: &str, queue_id: i32) -> Result<Option<PhysicalOffset>, Error> {
-        let Some(queue) = self.queues.get(topic, queue_id)? else { return Ok(None) };
-        let first = self.skip_compacted(topic, queue_id, queue.min());
-        Ok(queue.unit(self.queues.space(), first)?.map(|entry| entry.physical_offset))
+    /// Returns up to `max` messages of a queue that are visible, have a key, and begin before `end` in the log. The search
+    /// starts at offset `from`.
+    pub(crate) fn current_before(
+        &self,
+        (topic, queue_id): (&str, i32),
+        from: i64,
+        end: PhysicalOffset,
+        max: usize,
+    ) -> Result<Vec<PhysicalOffset>, Error> {
+        let mut found = Vec::new();
+        self.visit_visible(topic, queue_id, from, &mut |entry| {
+            if entry.physical_offset < end && self.key_of(entry).is_some() {
+                found.push(entry.physical_offset);
+            }
+            found.len() < max && (is_blank(entry) || entry.physical_offset < end)
+        })?;
+        Ok(found)
+    }
+
+    /// Returns the bytes that the visible messages of a queue take in the log.
+    pub(crate) fn visible_bytes(&self, topic: &str, queue_id: i32) -> Result<i64, Error> {
+        let mut bytes = 0;
+        self.visit_visible(topic, queue_id, 0, &mut |entry| {
+            bytes += if is_blank(entry) { 0 } else { i64::from(entry.size) };
+            true
+        })?;
+        Ok(bytes)
+    }
+
+    /// Passes the visible entries from offset `from` on to `goes_on`, until it returns false.
+    fn visit_visible(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        from: i64,
+        goes_on: &mut dyn FnMut(&QueueEntry) -> bool,
+    ) -> Result<(), Error> {
+        let Some(queue) = self.queues.get(topic, queue_id)? else { return Ok(()) };
+        let (gaps, end) = (queue.gaps.get().unwrap_or_default(), queue.max());
+        let mut run = gaps.kept_from(from.max(queue.min()));
+        while run.start < end {
+            let (mut offset, count) = (run.start, (run.end.min(end) - run.start).min(BATCH));
+            let Some(units) = queue.units(self.queues.space(), offset, count as usize, true)? else { break };
+            for entry in units.iter() {
+                if !goes_on(&entry) {
+                    return Ok(());
+                }
+                offset += 1;
+            }
+            run = gaps.kept_from(offset);
+        }
+        Ok(())
     }
 }

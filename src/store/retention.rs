@@ -4,7 +4,7 @@
 //! A commit-log file is deleted when its last change is longer ago than the reserved time: at the configured hours, or
 //! at any hour when the disk is filling up or a person asks. A round deletes at most `deleteFileBatchMax` files, and
 //! never the last one. Unlike on the reference, younger files are deleted only when puts would otherwise soon be
-//! refused. A file with a current message of a compacted topic is never deleted, and so neither is a later one.
+//! refused. A file with a current message of a compacted topic is kept, with all later ones, until that message has a copy.
 //!
 //! A file that is being read is deleted at once, because its readers keep their mapping; its space is freed after the
 //! last reader. The slowest readers are connections, and a connection that takes no data is closed. On the reference
@@ -15,7 +15,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 use std::time::UNIX_EPOCH;
 
-use super::{Error, MessageStore, RunningFlag, StoreOptions};
+use super::{Error, MessageStore, PhysicalOffset, RunningFlag, StoreOptions};
 use rmq_lite_text::coded;
 
 const HOUR_MS: i64 = 3_600_000;
@@ -29,49 +29,54 @@ enum Scope {
     Oldest,
 }
 
-/// Returns where the oldest message is in the log that must not expire, and its topic.
-type OldestNeeded = Box<dyn Fn() -> Option<(i64, String)> + Send>;
+/// Keeps the oldest file of the log while it has a message that must not expire.
+pub(crate) trait LogHolder: Send {
+    /// Returns a topic that has such a message before this place in the log.
+    fn topic_needing(&self, end: PhysicalOffset) -> Option<String>;
+    /// Is called when a cleanup has kept a file for that reason.
+    fn file_was_kept(&self);
+}
 
 /// What keeps old files from being deleted.
 #[derive(Default)]
 pub(super) struct LogHold {
-    oldest_needed: Option<OldestNeeded>,
+    holder: Option<Box<dyn LogHolder>>,
     /// The topic for which the last round has kept a file that was due.
     topic: Option<String>,
 }
 
 impl MessageStore {
-    /// Keeps the log from the place on that `oldest_needed` returns. It is called only when a file is due.
-    pub(crate) fn keep_log_from(&self, oldest_needed: OldestNeeded) {
-        self.log_hold().oldest_needed = Some(oldest_needed);
+    /// Asks `holder` before a file is deleted.
+    pub(crate) fn set_log_holder(&self, holder: Box<dyn LogHolder>) {
+        self.log_hold().holder = Some(holder);
     }
 
     /// Returns the topic for which the last cleanup has kept a file that was due, if that file is still needed.
     pub(crate) fn topic_holding_log(&self) -> Option<String> {
-        if self.log_hold().topic.is_some() {
-            self.is_first_file_needed();
+        let mut hold = self.log_hold();
+        if hold.topic.is_some() {
+            hold.topic = hold.holder.as_ref().and_then(|holder| holder.topic_needing(self.first_file_end()));
         }
-        self.log_hold().topic.clone()
+        hold.topic.clone()
+    }
+
+    /// Returns where the oldest file of the log ends.
+    pub(crate) fn first_file_end(&self) -> PhysicalOffset {
+        PhysicalOffset(self.log.next_file(self.log.min()))
     }
 
     fn log_hold(&self) -> MutexGuard<'_, LogHold> {
         self.log_hold.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Says whether the first file has a message that must not expire.
-    fn is_first_file_needed(&self) -> bool {
-        let mut hold = self.log_hold();
-        let oldest = hold.oldest_needed.as_ref().and_then(|oldest_needed| oldest_needed());
-        let topic = oldest.filter(|(at, _)| *at < self.log.next_file(self.log.min())).map(|(_, topic)| topic);
-        if let Some(topic) = topic.as_ref().filter(|_| topic != hold.topic) {
-            tracing::warn!(
-                topic,
-                "old commit log files are kept, because the oldest has a current message of this compacted \
-                 topic; to free the space, send its old keys again or delete the topic"
-            );
+    /// Says whether the first file, which is due, has a message that must not expire.
+    fn keeps_first_file(&self) -> bool {
+        let LogHold { holder: Some(holder), topic } = &mut *self.log_hold() else { return false };
+        *topic = holder.topic_needing(self.first_file_end());
+        if topic.is_some() {
+            holder.file_was_kept();
         }
-        hold.topic = topic;
-        hold.topic.is_some()
+        topic.is_some()
     }
 
     /// Deletes expired commit-log files at any hour, with the queue and index files that belong only to them; returns
@@ -129,7 +134,7 @@ impl MessageStore {
             let second = files.files().get(1).map(|file| file.offset());
             second.is_some_and(|second| second <= self.dispatched.at())
                 && (scope == Scope::Oldest || now_ms - modified_ms(&path) >= reserved_ms)
-                && !self.is_first_file_needed()
+                && !self.keeps_first_file()
         };
         if is_due(scope) {
             self.dispatch_and_wait();

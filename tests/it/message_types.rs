@@ -77,7 +77,7 @@ async fn until<T>(what: &str, look: impl AsyncFn() -> Option<T>) -> T {
             if let Some(found) = look().await {
                 return found;
             }
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
     tokio::time::timeout(LIMIT, found).await.unwrap_or_else(|_| panic!("timed out waiting until {what}"))
@@ -449,30 +449,93 @@ async fn slaves_and_followers_repeat_a_compaction() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn retention_keeps_the_newest_message_of_a_key() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = start(in_directory(dir.path()), &[("fileReservedTime", "0")]).await;
-    let cluster = Cluster::of(&server);
-    let files = || log_files(&dir.path().join("broker/commitlog")).unwrap().len();
-    cluster.create("C", 1, COMPACTED).await;
-    cluster.send_keyed("C", &["a1"]).await;
-    for _ in 0..4 {
+/// Fills so many commit log files with messages that may expire.
+async fn fill_log(cluster: &Cluster, files: usize) {
+    for _ in 0..files {
         cluster.send("Plain", &"x".repeat(40_000), "").await;
     }
-    advance(&server, "1m").await;
-    let before = files();
-    cluster.done(request(code::DELETE_EXPIRED_COMMITLOG, &[])).await;
-    assert_eq!(cluster.pull("C").await, ["0:a1"]);
-    assert_eq!(findings(&server, "compacted-topic-holds-log")[0]["topic"], "C");
+}
 
-    cluster.send_keyed("C", &["a2"]).await;
-    post(&server, "/topics/C/compact", "{}").await;
-    assert!(findings(&server, "compacted-topic-holds-log").is_empty());
+#[tokio::test(flavor = "multi_thread")]
+async fn current_messages_are_copied_before_their_file_expires() {
+    for flush in ["ASYNC_FLUSH", "SYNC_FLUSH"] {
+        let (dir, keys) =
+            (tempfile::tempdir().unwrap(), [("fileReservedTime", "0"), ("flushDiskType", flush)]);
+        let server = start(in_directory(dir.path()), &keys).await;
+        let cluster = Cluster::of(&server);
+        cluster.create("C", 1, COMPACTED).await;
+        cluster.send_keyed("C", &["a1", "b1", "a2"]).await;
+        cluster.send("C", "lite", "KEYS=l;__LITE_TOPIC=x").await;
+        fill_log(&cluster, 3).await;
+        cluster.send_keyed("C", &["c1"]).await;
+        fill_log(&cluster, 2).await;
+        cluster.send_keyed("C", &["b2"]).await;
+        advance(&server, "1m").await;
+        cluster.done(request(code::DELETE_EXPIRED_COMMITLOG, &[])).await;
+        assert_eq!(log_files(&dir.path().join("broker/commitlog")).unwrap().len(), 1);
+        assert!(findings(&server, "compacted-topic-holds-log").is_empty());
+        assert_eq!(server.broker().unwrap().queue_bounds("%LMQ%$C$x", 0).1, 1);
+        server.stop().await;
+        let server = start(in_directory(dir.path()), &keys).await;
+        assert_eq!(Cluster::of(&server).pull("C").await, ["5:b2", "6:a2", "7:lite", "8:c1"]);
+        server.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_of_mostly_current_messages_is_kept() {
+    let server = start(Choices::default(), &[("fileReservedTime", "0")]).await;
+    let cluster = Cluster::of(&server);
+    cluster.create("C", 1, COMPACTED).await;
+    cluster.send_keyed("C", &[&"a".repeat(60_000), &"b".repeat(60_000)]).await;
+    advance(&server, "1m").await;
     cluster.done(request(code::DELETE_EXPIRED_COMMITLOG, &[])).await;
-    assert!(files() < before);
-    assert_eq!(cluster.pull("C").await, ["1:a2"]);
+    assert_eq!(server.broker().unwrap().queue_bounds("C", 0), (0, 2));
+    assert_eq!(findings(&server, "compacted-topic-holds-log")[0]["topic"], "C");
+    run(&server, "topic delete C --yes").await;
+    assert!(findings(&server, "compacted-topic-holds-log").is_empty());
     server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_never_replaces_a_newer_message() {
+    let hours = (0..24).map(|hour| hour.to_string()).collect::<Vec<_>>().join(";");
+    let keys = [("fileReservedTime", "0"), ("deleteWhen", &hours), ("cleanResourceInterval", "1")];
+    for choices in [
+        Choices::default(),
+        Choices { slave: true, ..Choices::default() },
+        Choices { raft: Some(3), ..Choices::default() },
+    ] {
+        let server = start(choices, &keys).await;
+        let cluster = Cluster::of(&server);
+        // An election can fail a request after it took effect, so each step bears repetition.
+        let done = async |request: Request| {
+            until("the request succeeds", async || {
+                (cluster.ask(request.clone()).await.code == 0).then_some(())
+            })
+            .await;
+        };
+        cluster.ask(create_request(code::UPDATE_AND_CREATE_TOPIC, "C", 1, COMPACTED)).await;
+        done(send_request("C", 0, "KEYS\u{1}old\u{2}").with_body("old")).await;
+        for round in 0..20 {
+            done(send_request("C", 0, "KEYS\u{1}busy\u{2}").with_body(round.to_string())).await;
+            done(send_request("Plain", 0, "").with_body("x".repeat(40_000))).await;
+            let cleanup = cluster.ask(request(code::DELETE_EXPIRED_COMMITLOG, &[]));
+            let newest = format!("{round}+");
+            tokio::join!(cleanup, done(send_request("C", 0, "KEYS\u{1}busy\u{2}").with_body(newest.clone())));
+            let is_newest = |message: &String| message.ends_with(&format!(":{newest}"));
+            let has_newest = async || Some(cluster.pull("C").await).filter(|it| it.iter().any(is_newest));
+            let pulled = until("the newest value is read", has_newest).await;
+            assert!(pulled.iter().rfind(|it| !it.ends_with("old")).is_some_and(is_newest), "{pulled:?}");
+        }
+        until("the old key has only its copy", async || {
+            let pulled = cluster.pull("C").await;
+            let first = pulled.iter().find(|it| it.ends_with(":old"))?;
+            (first != "0:old").then_some(())
+        })
+        .await;
+        server.stop().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

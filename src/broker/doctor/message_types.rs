@@ -103,7 +103,8 @@ pub(super) fn compacted_topic_holds_log(look: &Look<'_>) -> Vec<Symptom> {
         ),
         remedy: coded!(
             "remedy-release-log",
-            "send its old keys again and run `rmq-lite compact {topic}`, or delete the topic",
+            "the master copies such messages forward while it accepts sends and they are at most half of the log; \
+             to free the space now, delete the topic with `rmq-lite topic delete {topic}`",
             topic = shell_word(&topic)
         ),
         evidence: json!({"topic": topic}),
