@@ -6,4 +6,4 @@ pub(super) mod changed;
 pub use rmq_lite_protocol::name::*;
 
 /// The group whose offsets say how far each queue of a compacted topic is compacted. It is in no table of groups.
-pub(super) const COMPACTION_GROUP: &str = "CID_RMQ_SYS_COMPACTION";
+pub(crate) const COMPACTION_GROUP: &str = "CID_RMQ_SYS_COMPACTION";

@@ -16,8 +16,8 @@
 //! | `message` | `topic`, `queueId`, `queueOffset`, `flag`, `sysFlag`, `bornTimestamp`, `bornHost`, `storeTimestamp`, `reconsumeTimes`, `properties` (pairs of name and value in order), `text` or `body` (base64, as stored); `deliverMs` if it waits for that time, `half` if it waits for its producer's decision |
 //! | `end` | last line: `messages`, `topics`, `groups`, `offsets`: how many there were |
 //!
-//! Messages come in log order, and only those that a consumer would see: not of deleted topics, not halves of
-//! transactions. The system's own topics, where messages wait for a time or an outcome, are left out and counted; only a
+//! Messages come in log order, and only those that a consumer would see: not of deleted topics, not compacted away, not halves
+//! of transactions. The system's own topics, where messages wait for a time or an outcome, are left out and counted; only a
 //! running server exports what waits ([`super::seed`]). It also takes a file that a person has written, in which first and last
 //! line and most members may be missing.
 
@@ -29,6 +29,7 @@ use base64::engine::general_purpose::STANDARD;
 use rmq_lite_protocol::lite::split_lmq_name;
 use serde::{Deserialize, Serialize};
 
+use self::obsolete::Obsolete;
 use super::users::UserLine;
 use crate::broker::access::read_stored;
 use crate::broker::name::is_system_topic;
@@ -43,6 +44,8 @@ use crate::wire::body::offset::ConsumerOffsetSerializeWrapper;
 use crate::wire::body::pop::SetMessageRequestModeRequestBody;
 use crate::wire::body::topic::{TopicConfig, TopicConfigSerializeWrapper};
 use crate::wire::message::{self, MessageRecord, property_name};
+
+mod obsolete;
 
 /// The version of the file that is written, and the newest that is read.
 pub(crate) const VERSION: u32 = 2;
@@ -182,7 +185,7 @@ pub(crate) struct Exported {
     pub(crate) users: u64,
     /// Messages in topics of the system.
     pub(crate) system: u64,
-    /// Messages of deleted topics, or with properties that are not text.
+    /// Messages of deleted topics, compacted away, or with properties that are not text.
     pub(crate) passed_over: u64,
     /// Bytes of the log that are no messages.
     pub(crate) bad_bytes: i64,
@@ -280,42 +283,64 @@ fn messages(
 ) -> anyhow::Result<()> {
     let mut queues = QueueTable::load(&options.consume_queue_dir)?.queues;
     let deleted = DeletedTopics::load(options);
+    let mut obsolete = Obsolete::new(pops.offsets);
+    if obsolete.is_possible(options) {
+        read_log(options, "reading", listener, &mut |record| {
+            obsolete.add(record, &deleted);
+            Ok(())
+        })?;
+    }
+    let mut export_record = |record: &MessageRecord<'_>| {
+        let Some(entry) = entry_of(record, &options.message_delay_level_ms) else { return Ok(()) };
+        if destination(record).starts_with(REVIVE_TOPIC_PREFIX) && record.physical_offset >= deleted.cleared()
+        {
+            pops.add(record);
+        }
+        if !is_wanted(record.topic) {
+            done.system += u64::from(is_system_topic(record.topic));
+            return Ok(());
+        }
+        let visible = match queues.get_mut(&(record.topic.to_owned(), record.queue_id)) {
+            Some(queue) => queue
+                .entry(record.queue_offset)?
+                // A missing entry is made by the next start.
+                .is_none_or(|there| there.is_unused() || there.physical_offset == entry.physical_offset),
+            None => known.contains(record.topic),
+        };
+        let visible = visible
+            && record.physical_offset >= deleted.end_of(record.topic)
+            && !obsolete.is_compacted_away(record);
+        let Some(properties) = record.properties_str().ok().filter(|_| visible) else {
+            done.passed_over += 1;
+            return Ok(());
+        };
+        let unlisted = obsolete.without_deleted_lmqs(record);
+        put_line(out, &Line::Message(MessageLine::of(record, unlisted.as_deref().unwrap_or(properties))))?;
+        done.messages += 1;
+        Ok(())
+    };
+    done.bad_bytes = read_log(options, "exporting", listener, &mut export_record)?;
+    Ok(())
+}
+
+/// Passes every record of the log to `each`; returns the number of bytes that are no messages.
+fn read_log(
+    options: &StoreOptions,
+    activity: &'static str,
+    listener: super::Listener<'_>,
+    each: &mut dyn FnMut(&MessageRecord<'_>) -> anyhow::Result<()>,
+) -> anyhow::Result<i64> {
     let mut reader = LogReader::new(list(&options.commit_log_dir)?.files, true);
-    let Some(mut at) = reader.files().first().map(|file| file.offset) else { return Ok(()) };
-    let (mut zeros, first, all_bytes) = (0, at, reader.written_bytes());
+    let Some(mut at) = reader.files().first().map(|file| file.offset) else { return Ok(0) };
+    let (mut bad_bytes, mut zeros, first, all_bytes) = (0, 0, at, reader.written_bytes());
     loop {
         match reader.piece(at)? {
             Some(LogPiece::Message(record)) => {
                 // Zeros before a message are a hole; zeros at the end of the log are unused space.
-                done.bad_bytes += std::mem::take(&mut zeros);
+                bad_bytes += std::mem::take(&mut zeros);
                 at += i64::from(record.total_size);
-                listener("exporting", at.abs_diff(first), all_bytes);
-                let Some(entry) = entry_of(&record, &options.message_delay_level_ms) else { continue };
-                if destination(&record).starts_with(REVIVE_TOPIC_PREFIX)
-                    && record.physical_offset >= deleted.cleared()
-                {
-                    pops.add(&record);
-                }
-                if !is_wanted(record.topic) {
-                    done.system += u64::from(is_system_topic(record.topic));
-                    continue;
-                }
-                let visible = match queues.get_mut(&(record.topic.to_owned(), record.queue_id)) {
-                    Some(queue) => queue
-                        .entry(record.queue_offset)?
-                        // A missing entry is made by the next start.
-                        .is_none_or(|there| {
-                            there.is_unused() || there.physical_offset == entry.physical_offset
-                        }),
-                    None => known.contains(record.topic),
-                };
-                let visible = visible && record.physical_offset >= deleted.end_of(record.topic);
-                let Some(properties) = record.properties_str().ok().filter(|_| visible) else {
-                    done.passed_over += 1;
-                    continue;
-                };
-                put_line(out, &Line::Message(MessageLine::of(&record, properties)))?;
-                done.messages += 1;
+                listener(activity, at.abs_diff(first), all_bytes);
+                each(&record)?;
             }
             Some(LogPiece::Blank { end }) => at = end,
             Some(LogPiece::Zeros { end }) => {
@@ -323,12 +348,12 @@ fn messages(
                 at = end;
             }
             Some(LogPiece::Damaged { end, .. }) => {
-                done.bad_bytes += end - at;
+                bad_bytes += end - at;
                 at = end;
             }
             None => {
                 let next = reader.files().iter().map(|file| file.offset).find(|&offset| offset > at);
-                let Some(next) = next else { return Ok(()) };
+                let Some(next) = next else { return Ok(bad_bytes) };
                 at = next;
             }
         }

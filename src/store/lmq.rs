@@ -25,9 +25,10 @@ use bytes::Bytes;
 
 pub(super) use apache::directories;
 pub(super) use entries::LmqView;
-pub(super) use index::{LmqIndex, dir};
+pub(super) use index::LmqIndex;
+pub(crate) use index::dir;
 pub(super) use listing::Listing;
-pub(crate) use listing::{Admit, admit_all, entries_of, offset_in, offset_when_read_from};
+pub(crate) use listing::{Admit, admit_all, entries_of, for_copy, offset_in, offset_when_read_from};
 pub(crate) use name::{DELETIONS_TOPIC, LmqDeletion, is_lite, is_lmq, is_valid, parent_of};
 pub(crate) use offline::SavedLmqs;
 pub(super) use recovery::Recovery;
@@ -108,7 +109,7 @@ impl MessageStore {
                 let entry = self.queue_entries(name, 0, QueueOffset(offset), 1).pop();
                 entry.is_some_and(|entry| entry.physical_offset.0 == record.physical_offset)
             };
-            let properties = listing::for_copy(&record, &lists)?;
+            let properties = for_copy(&record, &lists)?;
             let pieces = [properties.as_str()];
             let new = record.rewritten(record.topic, &pieces);
             let mut encoded = vec![0; new.encoded_len().ok()?];

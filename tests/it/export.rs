@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::cli::{Home, Started, ask};
 
-const SEED: &str = r#"
+const SEED: &str = "
 topics: [{name: orders, queues: 2}, {name: steps, queues: 1, message_type: FIFO}]
 groups: [{name: billing, max_retries: 3}, {name: audit}, {name: other}]
 messages:
@@ -27,7 +27,7 @@ offsets:
   - {group: audit, topic: orders, queue_id: 0, offset: 0}
   - {group: audit, topic: orders, queue_id: 1, offset: 1}
   - {group: other, topic: steps, offset: 1}
-"#;
+";
 
 fn start(home: &Home, seed: &str, flags: &[&str]) -> Started {
     home.start(&[&["--ephemeral", "--log", "off", "--seed", seed], flags].concat())
@@ -214,4 +214,56 @@ fn the_last_large_messages_are_found_and_progress_is_shown() {
         "RMQ_LITE_PROGRESS_DELAY=0 rmq-lite export -n {namesrv} --last 150 -o out.jsonl 2>&1"
     ));
     assert!(progress.contains("exporting: ") && progress.contains("exported 150 messages"), "{progress}");
+}
+
+#[tokio::test]
+async fn no_export_brings_back_expired_lite_topics_or_compacted_messages() {
+    let home = Home::new();
+    let seed = "
+topics: [{name: chats, type: lite, queues: 2}, {name: prices, compacted: true, queues: 1}]
+messages:
+  - {topic: chats, body: m, lite_topic: old}
+  - {topic: chats, body: m, lite_topic: again}
+  - {topic: chats, body: m, lite_topic: again}
+  - {topic: chats, body: m, lite_topic: kept}
+  - {topic: prices, body: 1, key: tea}
+  - {topic: prices, body: 2, key: tea}
+";
+    fs::write(home.path("seed.yaml"), seed).unwrap();
+    let server = home.start(&["--data-dir", "data", "--log", "off", "--seed", "seed.yaml"]);
+    for lmq in ["%LMQ%$chats$old", "%LMQ%$chats$again"] {
+        assert_eq!(
+            ask(server.text("broker"), request::DELETE_TOPIC_IN_BROKER, &[("topic", lmq)]).await.code,
+            0
+        );
+    }
+    home.says("rmq-lite send chats new --lite-topic again && rmq-lite compact prices");
+    export(&home, &server, "");
+    home.says("rmq-lite stop && rmq-lite store export data/broker --output stopped.jsonl");
+    for (name, file) in [("running", "out.jsonl"), ("stopped", "stopped.jsonl")] {
+        let (copy, mut ends) = (start(&home, file, &["--name", name]), Vec::new());
+        for topic in ["%LMQ%$chats$old", "%LMQ%$chats$again", "%LMQ%$chats$kept", "prices"] {
+            let fields = [("topic", topic), ("queueId", "0")];
+            let response = ask(copy.text("broker"), request::GET_MAX_OFFSET, &fields).await;
+            ends.push(response.fields.get("offset").unwrap().to_owned());
+        }
+        assert_eq!(ends, ["0", "1", "1", "1"], "{name}");
+    }
+}
+
+#[tokio::test]
+async fn an_offset_counts_from_where_its_lite_topic_began_again() {
+    let (home, lmq) = (Home::new(), "%LMQ%$chats$x");
+    let message = |offset: &str| {
+        let properties =
+            [["__LITE_TOPIC", "x"], ["INNER_MULTI_DISPATCH", lmq], ["INNER_MULTI_QUEUE_OFFSET", offset]];
+        json!({"kind": "message", "topic": "chats", "queueId": 0, "text": "m", "properties": properties})
+    };
+    let offset = json!({"kind": "offset", "topic": lmq, "group": "g", "queueId": 0, "offset": 1});
+    let lines = [message("0"), message("1"), message("2"), message("0"), offset];
+    fs::write(home.path("seed.jsonl"), lines.map(|line| line.to_string()).join("\n")).unwrap();
+    let server = start(&home, "seed.jsonl", &[]);
+    let fields = [("consumerGroup", "g"), ("topic", lmq), ("queueId", "0")];
+    let response = ask(server.text("broker"), request::QUERY_CONSUMER_OFFSET, &fields).await;
+    assert_eq!(response.fields.get("offset"), Some("4"));
 }

@@ -25,6 +25,7 @@ use super::admin::{parse_position, warn};
 use super::table::counted;
 
 mod file;
+mod lite_topics;
 mod messages;
 mod omitted;
 mod plan;
@@ -119,8 +120,8 @@ async fn write(
     let ranges = messages::select(&cluster, &plan, selection, &progress).await?;
     let redactor = args.redact.then(Redactor::default);
     file.write_tables(&plan, if args.redact { "" } else { name_servers })?;
-    messages::merge(&cluster, &ranges, &progress, &mut |source, record| {
-        file.write_message(source, record, redactor.as_ref())
+    messages::merge(&cluster, &ranges, &progress, &mut |source, record, is_unlisted| {
+        file.write_message(source, record, is_unlisted, redactor.as_ref())
     })
     .await?;
     drop(progress);

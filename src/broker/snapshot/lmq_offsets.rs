@@ -26,6 +26,10 @@ pub(super) fn renumber<'a>(
         progress.iter().map(|((lmq, _), _)| (*lmq, Vec::new())).collect();
     let mut add = |lmq: &str, offset: Option<i64>| {
         if let Some(offsets) = listed.get_mut(lmq) {
+            if offset.zip(offsets.last()).is_some_and(|(offset, last)| offset <= *last) {
+                // The LMQ expired and began again, so its groups are past the earlier messages.
+                offsets.fill(-1);
+            }
             // The messages of a seed file have no offsets, and count from 0.
             offsets.push(offset.unwrap_or_else(|| offsets.last().map_or(0, |last| last + 1)));
         }

@@ -140,7 +140,7 @@ pub(crate) fn entries_of<'a>(record: &MessageRecord<'a>) -> impl Iterator<Item =
 }
 
 /// Returns the properties for a copy of a record, if they must differ because `lists` denies one of its LMQs and offsets.
-pub(super) fn for_copy(record: &MessageRecord<'_>, lists: &dyn Fn(&str, i64) -> bool) -> Option<String> {
+pub(crate) fn for_copy(record: &MessageRecord<'_>, lists: &dyn Fn(&str, i64) -> bool) -> Option<String> {
     if !PROPERTY_NAMES.iter().any(|name| name.find(record.properties).is_some())
         || !is_listed_from(record.topic)
     {

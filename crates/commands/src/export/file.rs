@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use rmq_lite_protocol::wire::message::property_name::INNER_MULTI_QUEUE_OFFSET;
 use rmq_lite_protocol::wire::message::{self, MessageRecord, sys_flag};
 use rmq_lite_system::clock::Clock;
 use rmq_lite_terminal::print_line;
@@ -109,11 +110,13 @@ impl SeedFile {
         Ok(())
     }
 
-    /// Writes a message with its queue offset, by which a seed places the groups' offsets.
+    /// Writes a message with its queue offset, by which a seed places the groups' offsets. If it `is_unlisted`, the seed
+    /// keeps it out of its lite topic.
     pub(super) fn write_message(
         &mut self,
         source: &Source,
         record: &MessageRecord<'_>,
+        is_unlisted: bool,
         redactor: Option<&Redactor>,
     ) -> anyhow::Result<()> {
         let Ok(properties) = record.properties_str() else {
@@ -122,7 +125,10 @@ impl SeedFile {
         };
         let properties =
             message::properties(properties).filter(|(name, value)| !name.is_empty() && !value.is_empty());
-        let properties: Vec<_> = properties.map(|(name, value)| (name, value.to_owned())).collect();
+        let value_of = |name, value: &str| {
+            if is_unlisted && name == INNER_MULTI_QUEUE_OFFSET { "-1" } else { value }.to_owned()
+        };
+        let properties: Vec<_> = properties.map(|(name, value)| (name, value_of(name, value))).collect();
         let mut line = json!({
             "kind": "message", "topic": source.queue.topic, "queueId": source.seed_queue_id,
             "queueOffset": record.queue_offset, "flag": record.flag, "bornTimestamp": record.born_timestamp,

@@ -1,6 +1,6 @@
 //! Chooses the part of each queue that is exported, and pulls these parts in the order of their store times.
 //!
-//! Memory grows with the number of queues, not of messages: at most [`BUFFERED_BYTES_MAX`] of pulled messages wait for their
+//! Memory grows with the number of queues and lite topics, not of messages: at most [`BUFFERED_BYTES_MAX`] of pulled messages wait for their
 //! turn, and a queue that gets no share of that is pulled again when its turn comes.
 
 use std::cmp::Reverse;
@@ -15,6 +15,7 @@ use rmq_lite_protocol::name::TOOLS_CONSUMER_GROUP;
 use rmq_lite_protocol::wire::message::MessageRecord;
 use rmq_lite_terminal::screen::Progress;
 
+use super::lite_topics::LiteTopics;
 use super::plan::{Plan, Source};
 
 const BUFFERED_BYTES_MAX: usize = 64 << 20;
@@ -42,6 +43,9 @@ pub(super) struct QueueRange<'a> {
 
 /// Orders messages by store time, and those of one millisecond as their broker's log does.
 type Age = (i64, i64);
+
+/// A message's age and queue offset.
+type Candidate = (Age, i64);
 
 fn age(record: &MessageRecord<'_>) -> Age {
     (record.store_timestamp, record.physical_offset)
@@ -87,7 +91,7 @@ pub(super) async fn select<'a>(
         for of_topic in ranges.chunk_by_mut(|one, other| one.source.queue.topic == other.source.queue.topic) {
             let topic = &of_topic[0].source.queue.topic;
             let show = || {
-                progress.show("finding the last messages", Some(done as f64 / all as f64), || topic.clone())
+                progress.show("finding the last messages", Some(done as f64 / all as f64), || topic.clone());
             };
             keep_last(cluster, of_topic, count, &show).await?;
             done += of_topic.len();
@@ -107,7 +111,7 @@ async fn keep_last(
         return Ok(());
     }
     // Of each queue: the offsets that were not read yet, and the messages that were read and not taken yet.
-    let mut queues: Vec<(Range<i64>, Vec<(Age, i64)>)> = Vec::new();
+    let mut queues: Vec<(Range<i64>, Vec<Candidate>)> = Vec::new();
     for range in &mut *ranges {
         queues.push((range.offsets.clone(), Vec::new()));
         range.offsets.start = range.offsets.end;
@@ -171,12 +175,12 @@ impl Cursor<'_> {
     }
 }
 
-/// Passes the wanted messages of all ranges to `each`, the oldest first.
+/// Passes the wanted messages of all ranges to `each`, the oldest first, with whether their lite topic has expired since.
 pub(super) async fn merge(
     cluster: &Cluster,
     ranges: &[QueueRange<'_>],
     progress: &Progress,
-    each: &mut dyn FnMut(&Source, &MessageRecord<'_>) -> anyhow::Result<()>,
+    each: &mut dyn FnMut(&Source, &MessageRecord<'_>, bool) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let total: i64 = ranges.iter().map(|range| range.offsets.end - range.offsets.start).sum();
     let show = |done: i64| {
@@ -196,13 +200,14 @@ pub(super) async fn merge(
         cursors.push(cursor);
         show(done);
     }
+    let mut lite_topics = LiteTopics::default();
     while let Some(Reverse((_, index))) = oldest.pop() {
         let cursor = &mut cursors[index];
         cursor.fill(cluster, &mut buffered).await?;
         if let Some(bytes) = cursor.records.pop() {
             let record = decoded(&bytes);
             if cursor.source.wants(&record) {
-                each(cursor.source, &record)?;
+                each(cursor.source, &record, lite_topics.has_dropped(cluster, cursor.source, &record).await)?;
             }
             done += 1;
             show(done);

@@ -248,6 +248,15 @@ impl Plan {
                 self.forbidden.extend(banned.map(|(topic, _)| (group.clone(), topic.clone())));
             }
         }
+        let of_taken_topics =
+            brokers.iter().flat_map(Broker::progress).filter(|it| self.topics.contains_key(it.0));
+        let is_deleted = |group: &&str| {
+            !name::is_system_group(group)
+                && !brokers.iter().any(|broker| broker.groups.subscription_group_table.contains_key(*group))
+        };
+        let deleted =
+            of_taken_topics.map(|(_, group, _)| group).filter(is_deleted).map(str::to_owned).collect();
+        self.note("not exported: the offsets of groups that no longer exist:", deleted);
         let silent = brokers.iter().filter(|broker| broker.modes.is_none()).map(|broker| broker.name.clone());
         self.note(
             "not exported: which groups are set to POP, because that request failed on brokers",

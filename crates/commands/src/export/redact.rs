@@ -7,7 +7,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use rmq_lite_protocol::wire::message::{PROPERTIES_BYTES_MAX, property_name as name};
 
 /// Properties that RocketMQ sets and that a reproduction needs. Any other one counts as a user property.
-const KEPT: [&str; 30] = [
+const KEPT: [&str; 32] = [
     name::TAGS,
     name::UNIQ_KEY,
     name::WAIT,
@@ -38,6 +38,8 @@ const KEPT: [&str; 30] = [
     "CLUSTER",
     "MSG_REGION",
     "TRACE_ON",
+    "INNER_NUM",
+    "TTL",
 ];
 /// Shorter values become this long, so that different ones stay different.
 const VALUE_BYTES_MIN: usize = 8;
