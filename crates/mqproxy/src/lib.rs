@@ -83,7 +83,7 @@ impl Proxy {
         tokio::select! {
             // How a connection ends is of no interest.
             _ = tokio::io::copy_bidirectional(&mut stream, &mut broker) => {}
-            () = self.masters.until_several(), if self.masters.names().len() == 1 => {}
+            () = self.masters.until_several() => {}
         }
         Ok(())
     }

@@ -179,6 +179,12 @@ impl Masters {
         self.brokers.borrow().values().filter_map(|broker| broker.readable.clone()).collect()
     }
 
+    /// Says whether more than one broker runs or is about to return.
+    pub(crate) fn has_several(&self) -> bool {
+        self.names().iter().filter(|name| self.readable(name).is_some() || self.is_failing_over(name)).count()
+            > 1
+    }
+
     pub(crate) fn knows(&self, name: &str) -> bool {
         self.brokers.borrow().contains_key(name)
     }
@@ -236,15 +242,18 @@ impl Masters {
             .await;
     }
 
-    /// Returns once the cluster has more than one broker name.
+    /// Returns once brokers with more than one name run.
     pub(crate) async fn until_several(&self) {
-        let _ = self.changes().wait_for(|brokers| brokers.len() > 1).await;
+        let _ = self
+            .changes()
+            .wait_for(|brokers| brokers.values().filter(|it| it.readable.is_some()).count() > 1)
+            .await;
     }
 
-    /// Says whether the cluster has one broker name, whose master has TLS settings.
+    /// Says whether all running brokers have one name, and their master has TLS settings.
     pub(crate) async fn is_one_with_tls(&self) -> bool {
         let Ok(master) = self.any().await else { return false };
-        let is_one = self.names().len() == 1;
+        let is_one = self.all_readable().len() == 1;
         // With several masters only a warning depends on this one, which must not hold up the client.
         let limit = if is_one { SEARCH_LIMIT } else { RETRY_PAUSE };
         let endpoint = timeout(limit, self.grpc_endpoint(&master.address)).await;

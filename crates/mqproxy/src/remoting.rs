@@ -20,7 +20,7 @@ use rmq_lite_protocol::wire::fields::shown;
 use rmq_lite_remoting::tls::TLS_REQUIRED;
 use rmq_lite_system::lifecycle::Lifecycle;
 use tokio::io::AsyncWriteExt as _;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
 use self::frame::{Frame, Frames};
@@ -36,6 +36,10 @@ mod links;
 const IDLE_LIMIT: Duration = Duration::from_secs(120);
 /// How long the proxy waits for a response that it reads itself.
 const CALL_LIMIT: Duration = Duration::from_secs(10);
+/// Most route queries and broadcasts of one connection that are in progress. Beyond that, its requests are not read.
+const CALLS_MAX: usize = 256;
+/// Largest heartbeat that is kept for later connections to brokers, in bytes.
+const KEPT_HEARTBEAT_BYTES_MAX: usize = 1 << 20;
 
 /// Where a request goes.
 enum Destination {
@@ -99,6 +103,8 @@ struct Connection {
     /// The address of every broker in the client's routes.
     address: String,
     links: Arc<Links>,
+    /// One permit for each task that has not written its response yet.
+    calls: Arc<Semaphore>,
     life: Lifecycle,
 }
 
@@ -112,7 +118,13 @@ pub(crate) async fn serve(
     let (remote, (reader, writer)) = (origin.remote, tokio::io::split(stream));
     let links = Links::new(masters.clone(), origin, writer, life.clone());
     let mut frames = Frames::budgeted(reader, links.closer.clone());
-    let connection = Connection { masters, address, links, life: life.clone() };
+    let connection = Connection {
+        masters,
+        address,
+        links,
+        calls: Arc::new(Semaphore::new(CALLS_MAX)),
+        life: life.clone(),
+    };
     let served = async {
         while let Some(frame) = timeout(IDLE_LIMIT, frames.next()).await?? {
             connection.take(frame).await;
@@ -184,7 +196,7 @@ impl Connection {
                     masters.cluster_name
                 ))
             })?,
-            Destination::Broker(None) if masters.names().len() > 1 => {
+            Destination::Broker(None) if masters.has_several() => {
                 let remark = "Request doesn't have field bname, which mqproxy needs to choose among several \
                               masters; use a newer client, or the NameServer's address";
                 return Err(Reply::with_code(response::VERSION_NOT_SUPPORTED).remark(remark));
@@ -198,6 +210,7 @@ impl Connection {
     }
 
     async fn route(&self, frame: &Frame) -> Result<(), Reply> {
+        let permit = self.calls.clone().acquire_owned().await;
         let (sender, response) = oneshot::channel();
         self.links.send(Server::NameServer, frame, Some(sender)).await?;
         let (links, masters, address) = (self.links.clone(), self.masters.clone(), self.address.clone());
@@ -205,11 +218,13 @@ impl Connection {
             if let Ok(Ok(response)) = timeout(CALL_LIMIT, response).await {
                 links.write(&own_route(&response, &masters.cluster_name, &address)).await;
             }
+            drop(permit);
         });
         Ok(())
     }
 
     async fn broadcast(&self, frame: &Frame) -> Result<(), Reply> {
+        let permit = self.calls.clone().acquire_owned().await;
         let (mut pending, mut last_error) = (FuturesUnordered::new(), None);
         for address in self.masters.all_readable() {
             let (sender, response) = oneshot::channel();
@@ -220,7 +235,8 @@ impl Connection {
         }
         let code = frame.head.code;
         if code != request::GET_CONSUMER_LIST_BY_GROUP {
-            self.links.keep_heartbeat((code == request::HEART_BEAT).then(|| frame.clone()));
+            let is_kept = code == request::HEART_BEAT && frame.bytes.len() <= KEPT_HEARTBEAT_BYTES_MAX;
+            self.links.keep_heartbeat(is_kept.then(|| frame.clone()));
         }
         if pending.is_empty() || frame.head.is_oneway() {
             return last_error.map_or(Ok(()), Err);
@@ -246,6 +262,7 @@ impl Connection {
             if let Some(merged) = merge(code, &responses) {
                 links.write(&merged).await;
             }
+            drop(permit);
         });
         Ok(())
     }

@@ -42,19 +42,20 @@ fn from_broker(topic: &str, group: &str, broker: &str) -> v2::ReceiveMessageRequ
     request
 }
 
-/// Receives and acknowledges all that a master has, through `client`.
-async fn drain(client: &Grpc, topic: &str, broker: &str) -> Vec<Received> {
+/// Receives and acknowledges all that a master has, through `client`, and waits until that is at least `least` messages.
+async fn drain(client: &Grpc, topic: &str, broker: &str, least: usize) -> Vec<Received> {
     let mut all = Vec::new();
-    loop {
+    until("the messages arrive", async || {
         let received = client.receive_with(&from_broker(topic, "drain", broker)).await.unwrap();
-        if received.is_empty() {
-            return all;
-        }
+        let is_done = received.is_empty() && all.len() >= least;
         for one in received {
             client.ack(topic, "drain", &one.handle).await.unwrap();
             all.push(one);
         }
-    }
+        is_done.then_some(())
+    })
+    .await;
+    all
 }
 
 async fn next_command(telemetry: &mut Responses) -> Command {
@@ -96,16 +97,24 @@ async fn routes_and_sends_cover_both_masters() {
         }
         let request =
             v2::QueryAssignmentRequest { topic: resource(TOPIC), group: resource("push"), endpoints: None };
-        let response: v2::QueryAssignmentResponse = client.call("QueryAssignment", &request).await.unwrap();
-        let assigned: Vec<_> = response.assignments.into_iter().filter_map(|it| it.message_queue).collect();
-        assert_eq!(brokers(&assigned), "ab");
+        until("both masters are assigned", async || {
+            let response: v2::QueryAssignmentResponse =
+                client.call("QueryAssignment", &request).await.unwrap();
+            let assigned: Vec<_> =
+                response.assignments.into_iter().filter_map(|it| it.message_queue).collect();
+            (brokers(&assigned) == "ab").then_some(())
+        })
+        .await;
 
         for id in ["1", "2", "3", "4"] {
             client.send(message(TOPIC, id, "plain")).await.unwrap();
             client.send(message("only-b", id, "plain")).await.unwrap();
         }
-        assert_eq!((drain(&client, TOPIC, "a").await.len(), drain(&client, TOPIC, "b").await.len()), (2, 2));
-        assert_eq!(drain(&client, "only-b", "b").await.len(), 4);
+        assert_eq!(
+            (drain(&client, TOPIC, "a", 2).await.len(), drain(&client, TOPIC, "b", 2).await.len()),
+            (2, 2)
+        );
+        assert_eq!(drain(&client, "only-b", "b", 4).await.len(), 4);
         until_route(&client, "only-b", "bb").await;
 
         // Each message group stays on one master: alone, in a mixed batch, compressed, and through another proxy.
@@ -128,16 +137,21 @@ async fn routes_and_sends_cover_both_masters() {
         assert!(
             entries.iter().map(|it| it.message_id.clone()).eq(groups.map(|group| format!("{group}-batch")))
         );
-        for master in ["a", "b"] {
-            let mut counts = BTreeMap::<String, usize>::new();
-            for received in drain(&client, TOPIC, master).await {
-                *counts.entry(received.body).or_default() += 1;
+        let mut counts = BTreeMap::<(&str, String), usize>::new();
+        until("every FIFO message arrives", async || {
+            for master in ["a", "b"] {
+                for received in drain(&client, TOPIC, master, 0).await {
+                    *counts.entry((master, received.body)).or_default() += 1;
+                }
             }
-            assert!(!counts.is_empty() && counts.values().all(|count| *count == 3), "{master}: {counts:?}");
-        }
+            (counts.values().sum::<usize>() >= 8 * 3).then_some(())
+        })
+        .await;
+        let masters: BTreeSet<_> = counts.keys().map(|(master, _)| master).collect();
+        assert!(masters.len() == 2 && counts.values().all(|count| *count == 3), "{counts:?}");
 
         // A new topic appears on both, and a broker reports what the proxy cannot read.
-        assert_eq!(brokers(&route(&client, "new").await.unwrap()), "abababab");
+        until_route(&client, "new", "abababab").await;
         assert!(matches!(route(&client, "no good").await, Err(Error::Status(Code::IllegalTopic, _))));
         let (path, direct) = (format!("{SERVICE}SendMessage"), cluster.direct("a").await);
         for body in [framed(&[0xff; 3], false), framed(b"no gzip", true), vec![0, 0x7f, 0, 0, 0], Vec::new()]
@@ -167,12 +181,12 @@ async fn handles_and_transactions_reach_their_master() {
                 client.change_invisible(TOPIC, "billing", &received[0].handle, Duration::from_secs(99)).await;
             entries.push(v2::AckMessageEntry { receipt_handle: changed.unwrap(), ..Default::default() });
             client.forward_to_dlq(TOPIC, "billing", &received[1].handle).await.unwrap();
-            assert_eq!(drain(&direct, "%DLQ%billing", master).await[0].id, received[1].id);
+            assert_eq!(drain(&direct, "%DLQ%billing", master, 1).await[0].id, received[1].id);
 
             let id = format!("{master}-half");
             direct.send(message(TOPIC, &id, "committed").transactional()).await.unwrap();
             client.end_transaction(TOPIC, &id, true).await.unwrap();
-            assert!(drain(&direct, TOPIC, master).await.iter().any(|received| received.id == id));
+            assert!(drain(&direct, TOPIC, master, 3).await.iter().any(|received| received.id == id));
             let conflict = client.end_transaction(TOPIC, &id, false).await;
             assert!(matches!(&conflict, Err(Error::Status(_, text)) if text.contains("already committed")));
 
@@ -209,7 +223,8 @@ async fn clients_follow_masters_that_appear_die_and_return() {
         let mut telemetry = introduce(&client, &producer_settings(&[TOPIC])).await;
 
         // The new master knows the producer, and checks its transaction on the same stream.
-        cluster.start("b", &["--set", "transactionTimeOut=1", "--set", "transactionCheckInterval=100"]);
+        let checks = ["transactionTimeOut=1", "transactionCheckInterval=100", "transactionCheckMax=100000"];
+        cluster.start("b", checks.map(|key| ["--set", key]).as_flattened());
         cluster.create("b", TOPIC, "").await;
         until_route(&client, TOPIC, "abab").await;
         let direct = cluster.direct("b").await.named(&client.client_id);
@@ -220,7 +235,7 @@ async fn clients_follow_masters_that_appear_die_and_return() {
             .end_transaction_as(v2::TransactionSource::SourceServerCheck, TOPIC, "half", true)
             .await
             .unwrap();
-        assert_eq!(drain(&client, TOPIC, "b").await.len(), 1);
+        assert_eq!(drain(&client, TOPIC, "b", 1).await.len(), 1);
 
         cluster.masters.remove("a");
         until_route(&client, TOPIC, "bb").await;
@@ -229,7 +244,7 @@ async fn clients_follow_masters_that_appear_die_and_return() {
         }
         heartbeat(&client).await.unwrap();
         // A simple consumer still has "a" in its route.
-        assert_eq!(drain(&client, TOPIC, "a").await.len(), 2);
+        assert_eq!(drain(&client, TOPIC, "a", 2).await.len(), 2);
         let unknown = client.end_transaction(TOPIC, "perhaps on a", true).await;
         assert!(matches!(unknown, Err(Error::Grpc(tonic::Code::Unavailable, _))), "{unknown:?}");
 
@@ -377,6 +392,16 @@ async fn tls_passes_through_to_the_only_master_with_a_certificate() {
         // The client must not go on seeing only one master.
         cluster.start("b", &[]);
         until("the connection ends", async || route(&client, TOPIC).await.err()).await;
+
+        // Masters that have gone do not count, such as a container that came back under another host name.
+        cluster.masters.clear();
+        cluster.start("c", &["--tls-cert", &pair.certificate, "--tls-key", &pair.key]);
+        let tls = client_tls(Some(&pki.ca), None);
+        until("the broker's certificate is back", async || {
+            let stream = TcpStream::connect(proxy.grpc()).await.unwrap();
+            tls.connect(proxy.grpc(), stream, Protocol::Http2).await.ok()
+        })
+        .await;
     })
     .await;
 }

@@ -1,7 +1,9 @@
 //! Remoting clients that have the proxy as their NameServer.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::BytesMut;
 use rmq_lite::clock::Clock;
 use rmq_lite::lifecycle::Lifecycle;
 use rmq_lite::remoting::client::Client;
@@ -12,6 +14,9 @@ use rmq_lite::wire::code::{request, response};
 use rmq_lite::wire::command::{Command, Reply, Request};
 use rmq_lite::wire::fastjson;
 use rmq_lite::wire::fields::NoHeader;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpSocket;
+use tokio::time::timeout;
 
 use super::{Cluster, TOPIC, bounded, until};
 use crate::cli::ask;
@@ -131,7 +136,7 @@ async fn every_master_knows_the_client_and_can_call_it() {
             (called(&client, send_to("a")).await.code == response::SUCCESS).then_some(())
         })
         .await;
-        assert!(has_consumer(cluster.address("a")).await);
+        until("a has the heartbeat", async || has_consumer(cluster.address("a")).await.then_some(())).await;
         client.close();
         for master in ["a", "b"] {
             until("the client has left", async || {
@@ -139,6 +144,32 @@ async fn every_master_knows_the_client_and_can_call_it() {
             })
             .await;
         }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_client_that_does_not_read_is_no_longer_read() {
+    bounded(async {
+        let cluster = Cluster::of_two().await;
+        let proxy = cluster.proxy(&[]);
+        let mut batch = BytesMut::new();
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_recv_buffer_size(4_096).unwrap();
+        socket.set_send_buffer_size(4_096).unwrap();
+        let mut stream = socket.connect(proxy.remoting().parse().unwrap()).await.unwrap();
+        let (route, mut sent) = (request(request::GET_ROUTEINFO_BY_TOPIC, &[("topic", TOPIC)]), 0);
+        // A slow machine only ends this loop sooner. The sockets' buffers hold fewer requests than the bound.
+        loop {
+            batch.clear();
+            (sent..sent + 1_000).for_each(|opaque| route.encode(opaque, false, &mut batch));
+            if timeout(Duration::from_secs(1), stream.write_all(&batch)).await.is_err() {
+                break;
+            }
+            sent += 1_000;
+            assert!(sent < 500_000, "the proxy keeps reading");
+        }
+        assert_eq!(ask(proxy.remoting(), request::GET_ROUTEINFO_BY_TOPIC, &[("topic", TOPIC)]).await.code, 0);
     })
     .await;
 }
