@@ -23,14 +23,12 @@ use crate::wire::header::pull::PullMessageRequestHeader;
 use crate::wire::header::send::SendMessageRequestHeader;
 use crate::wire::message::{MessageRecord, property, property_name};
 
-/// How long a message is held back, and how long the extra member stays once it was seen.
-const HOLD: Duration = Duration::from_millis(200);
 /// Time for a client to answer an early check, or to finish a message before its duplicate arrives.
 const HEAD_START: Duration = Duration::from_millis(100);
 /// How often a waiting pop or a rebalance looks again.
 const POLL: Duration = Duration::from_millis(20);
-/// Most looks at each step of a rebalance. Java clients rebalance at most once a second.
-const POLLS_MAX: u32 = 100;
+/// How many times [`Chaos::hold`] a rebalance waits at each step. Java clients rebalance at most once a second.
+const PATIENCE: u32 = 10;
 /// The client ID of the extra member. It sorts first, so it gets the first queues and the retry queue.
 const EXTRA_MEMBER: &str = "0.0.0.0@rmq-lite-chaos";
 /// How the producer groups of rmq-lite's own commands begin; these do not retry.
@@ -337,26 +335,29 @@ impl Broker {
 async fn rebalance(broker: Weak<Broker>, chaos: Arc<Chaos>, group: String, cause: String) {
     let notify = || broker.upgrade().map(|broker| broker.notify_consumers(&group));
     let is_prepared =
-        until(&|| broker.upgrade().is_some_and(|broker| broker.prepare_rebalance(&group))).await;
+        until(&chaos, PATIENCE, &|| broker.upgrade().is_some_and(|broker| broker.prepare_rebalance(&group)))
+            .await;
     if !is_prepared || !chaos.add_extra_member(&group) {
         return;
     }
     notify();
-    if until(&|| chaos.is_extra_member_seen(&group)).await {
+    if until(&chaos, PATIENCE, &|| chaos.is_extra_member_seen(&group)).await {
         chaos.record(format!("rebalance: another consumer briefly joined group \"{group}\" after {cause}"));
-        tokio::time::sleep(HOLD).await;
+        until(&chaos, 1, &|| false).await;
     }
     chaos.remove_extra_member(&group);
     notify();
 }
 
-/// Waits for a condition for a limited time; says whether it came true.
-async fn until(condition: &(dyn Fn() -> bool + Sync)) -> bool {
-    for _ in 0..POLLS_MAX {
+/// Waits for a condition for at most `holds` times [`Chaos::hold`]; says whether it came true.
+async fn until(chaos: &Chaos, holds: u32, condition: &(dyn Fn() -> bool + Sync)) -> bool {
+    let mut waited = Duration::ZERO;
+    while waited < chaos.hold() * holds {
         if condition() {
             return true;
         }
         tokio::time::sleep(POLL).await;
+        waited += POLL;
     }
     false
 }
@@ -451,10 +452,11 @@ impl Broker {
             let (message, group) = (describe(delivery.ordinal, record), &delivery.group);
             chaos.record(format!(
                 "reordering: {message} and the rest of its queue were held back from group \"{group}\" for {} ms",
-                HOLD.as_millis()
+                chaos.hold().as_millis()
             ));
         }
-        let left = |since_ns| HOLD.saturating_sub(Duration::from_nanos(now_ns.saturating_sub(since_ns)));
+        let left =
+            |since_ns| chaos.hold().saturating_sub(Duration::from_nanos(now_ns.saturating_sub(since_ns)));
         chaos.affected_at_ns(Kind::Reorder, delivery).map_or(Duration::ZERO, left)
     }
 }

@@ -3,12 +3,13 @@
 //! `tests/clients/go/chaos_test.go` has the proof with an unmodified client.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use rmq_lite::config::Settings;
+use rmq_lite::config::{Choices, Role, Settings};
 use rmq_lite::remoting::client::Client;
 use rmq_lite::remoting::routes::Lane;
 use rmq_lite::remoting::{Answer, Call, Peer, Routes, Service};
+use rmq_lite::server::Server;
 use rmq_lite::wire::code::{request, response};
 use rmq_lite::wire::command::{Command, Reply, Request};
 use rmq_lite::wire::fields::NoHeader;
@@ -17,6 +18,7 @@ use rmq_lite_system::chaos::{Chaos, Kind};
 use tokio::sync::mpsc;
 
 use crate::cli::Home;
+use crate::dledger;
 use crate::grpc_limits::client::{self as grpc, Grpc, MessageExt as _, Received};
 use crate::kit::{LIMIT, Rig, pull_request, request, send_request};
 
@@ -42,6 +44,20 @@ async fn prepare(rig: &Rig, queues: &[i32], properties: &str, picks: &[(Kind, u6
 fn injected(rig: &Rig, kind: &str) -> usize {
     let events = rig.server.faults().chaos().unwrap().since_reset().latest;
     events.iter().filter(|event| event.starts_with(kind)).count()
+}
+
+/// Sets how long messages are held back and an extra member stays.
+fn hold(rig: &Rig, hours: u64) {
+    rig.server.faults().chaos().unwrap().set_hold(Duration::from_hours(hours));
+}
+
+async fn until(condition: impl Fn() -> bool) {
+    let polls = async {
+        while !condition() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(LIMIT, polls).await.unwrap();
 }
 
 async fn join(client: &Client, id: &str, model: &str) {
@@ -179,13 +195,7 @@ async fn an_acknowledged_message_comes_again_and_the_doctor_does_not_blame_the_g
     assert_eq!((broker.outstanding(&["billing"])[0].messages, injected(&rig, "duplicate")), (0, 1));
     let oneway = send_request("orders", 0, "").with_body("unread");
     rig.broker.oneway(oneway);
-    tokio::time::timeout(LIMIT, async {
-        while !is_blamed() {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await
-    .unwrap();
+    until(is_blamed).await;
 }
 
 #[tokio::test]
@@ -215,13 +225,24 @@ async fn a_duplicate_never_becomes_a_dead_letter() {
 async fn other_queues_overtake_a_held_message() {
     let rig = start().await;
     prepare(&rig, &[0, 1, 0], "", &[(Kind::Reorder, 0), (Kind::Duplicate, 3), (Kind::Rebalance, 3)]).await;
-    assert_eq!(text(&consume(&connect(&rig).await, "billing", 3).await), "102");
+    let client = connect(&rig).await;
+    hold(&rig, 1);
+    assert_eq!(text(&consume(&client, "billing", 1).await), "1");
+    hold(&rig, 0);
+    assert_eq!(text(&consume(&client, "billing", 2).await), "02");
+
+    hold(&rig, 1);
     join(&rig.broker, "a", "CLUSTERING").await;
-    let began = Instant::now();
+    let overtaking = async {
+        until(|| injected(&rig, "reordering: message 1 of") == 2).await;
+        pull_all(&rig.broker, 1, 0).await
+    };
+    tokio::select! {
+        held = pull_all(&rig.broker, 0, 0) => panic!("{held} was not held back"),
+        other = overtaking => assert_eq!(other, "1"),
+    }
+    hold(&rig, 0);
     assert_eq!(pull_all(&rig.broker, 0, 0).await, "02");
-    // A slow machine only makes this longer.
-    assert!(began.elapsed() >= Duration::from_millis(150));
-    assert_eq!(injected(&rig, "reordering: message 1 of"), 2);
 }
 
 #[tokio::test]
@@ -266,6 +287,7 @@ async fn another_member_joins_and_leaves_and_no_queue_loses_its_position() {
     let (client, mut requests) = listening_client(&rig).await;
     join(&client, "a", "CLUSTERING").await;
     assert_eq!(next(&mut requests).await, request::NOTIFY_CONSUMER_IDS_CHANGED, "for its own joining");
+    hold(&rig, 1);
     for queue_id in (0..4).rev() {
         pull_all(&client, queue_id, 0).await;
     }
@@ -274,6 +296,8 @@ async fn another_member_joins_and_leaves_and_no_queue_loses_its_position() {
         let list = request(request::GET_CONSUMER_LIST_BY_GROUP, &[("consumerGroup", "pullers")]);
         let members = client.call(list, LIMIT).await.unwrap().body;
         assert_eq!(String::from_utf8_lossy(&members), format!(r#"{{"consumerIdList":{expected}}}"#));
+        until(|| injected(&rig, "rebalance") == 1).await;
+        hold(&rig, 0);
     }
     let fields =
         [("consumerGroup", "pullers"), ("topic", "orders"), ("queueId", "0"), ("setZeroIfNotFound", "false")];
@@ -295,4 +319,41 @@ fn a_run_without_a_seed_prints_its_own_and_commands_are_not_affected() {
     assert!(stderr.contains(&repeat), "{stderr}");
     assert!(!home.refuses("rmq-lite run -- sh -c 'exit 1' --chaos").contains("chaos"));
     assert!(home.refuses("rmq-lite run --chaos=x -- true").contains("invalid value 'x'"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_message_is_lost_with_replication_and_synchronous_flushes() {
+    let usual = Settings::ephemeral().choices;
+    let set = [("flushDiskType", "SYNC_FLUSH"), ("brokerRole", "SYNC_MASTER")]
+        .map(|(key, value)| (key.into(), value.into()));
+    for choices in [
+        Choices { slave: true, slave_port: Some(0), set: set.into(), ..usual.clone() },
+        Choices { raft: Some(3), ..usual },
+    ] {
+        let server = Server::start(Settings::resolve(Role::Everything, choices).unwrap()).await.unwrap();
+        server.faults().start_chaos(Chaos::new(seed_with(&[(Kind::Duplicate, 0), (Kind::LostResponse, 1)])));
+        let client = Grpc::connect(server.endpoints().grpc.as_ref().unwrap()).await;
+        // An election can fail any call, so each is repeated.
+        for id in ["A", "B", "C"] {
+            dledger::until("the send succeeds", async || {
+                client.send(grpc::message("orders", id, id)).await.ok()
+            })
+            .await;
+        }
+        let request = grpc::v2::ReceiveMessageRequest {
+            invisible_duration: grpc::duration(Duration::from_secs(10)),
+            ..grpc::receive_request("orders", "billing")
+        };
+        let seen = std::sync::Mutex::new(Vec::new());
+        dledger::until("A and B have come twice", async || {
+            for message in client.receive_with(&request).await.ok()? {
+                seen.lock().unwrap().push(message.body.clone());
+                client.ack("orders", "billing", &message.handle).await.ok()?;
+            }
+            let count = |body: &str| seen.lock().unwrap().iter().filter(|it| *it == body).count();
+            (count("A") >= 2 && count("B") >= 2 && count("C") >= 1).then_some(())
+        })
+        .await;
+        server.stop().await;
+    }
 }

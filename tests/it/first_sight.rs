@@ -125,7 +125,7 @@ async fn a_java_clients_first_request_gets_the_topic() {
 #[tokio::test]
 async fn a_check_by_our_own_client_creates_nothing() {
     let rig = Rig::start().await;
-    let cluster = rmq_lite_client::Cluster::behind(&rig.server.namesrv().to_string());
+    let cluster = rmq_lite_client::Cluster::behind(rig.server.namesrv());
     for _ in 0..2 {
         assert!(cluster.route("Missing").await.unwrap().is_none());
     }

@@ -143,20 +143,20 @@ async fn a_new_raft_leader_continues_lite_topics_and_offsets() {
     for parent in ["P", "Gone"] {
         done(send_request(parent, 0, TO_LITE).with_body("before")).await;
     }
-    done(offset_request(request::UPDATE_CONSUMER_OFFSET, "%LMQ%g", LITE)).await;
     done(request(request::DELETE_TOPIC_IN_BROKER, &[("topic", "Gone")])).await;
     let before = bodies(&done(pull_request(LITE, 0, 0, "*", 0)).await);
-    let transferred = async || {
-        crate::terminal::shell(&server, "rmq-lite raft transfer").await.status.success().then_some(())
+    // An unplanned election may lose an offset that was not replicated yet.
+    let keeps_offset = async || {
+        done(offset_request(request::UPDATE_CONSUMER_OFFSET, "%LMQ%g", LITE)).await;
+        crate::terminal::shell(&server, "rmq-lite raft transfer").await.status.success().then_some(())?;
+        let queried =
+            dledger::ask(&server, offset_request(request::QUERY_CONSUMER_OFFSET, "%LMQ%g", LITE)).await;
+        (offset(&queried) == Some("1")).then_some(())
     };
-    dledger::until("another member leads", transferred).await;
+    dledger::until("another member leads, and has the offset", keeps_offset).await;
     done(send_request("P", 0, TO_LITE).with_body("after")).await;
     let all = bodies(&done(pull_request(LITE, 0, 0, "*", 0)).await);
     assert!(all.starts_with(&before) && all.last().unwrap() == "after", "{all:?}");
-    assert_eq!(
-        offset(&done(offset_request(request::QUERY_CONSUMER_OFFSET, "%LMQ%g", LITE)).await),
-        Some("1")
-    );
     assert_eq!(offset(&done(max_offset("%LMQ%$Gone$x")).await), Some("0"));
     server.stop().await;
 }

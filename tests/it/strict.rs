@@ -174,3 +174,16 @@ async fn an_unsupported_code_is_logged_once() {
     let (.., log) = server.terminate();
     assert_eq!(log.matches("7777").count(), 2, "{log}");
 }
+
+#[test]
+fn strict_mode_works_with_a_slave_with_raft_and_with_users() {
+    for flags in ["--slave", "--raft 3", "--user root:root-secret"] {
+        // A send may meet an election.
+        let send = "for try in 1 2 3 4 5; do rmq-lite send orders hello && break; done";
+        let script = format!(
+            "rmq-lite topic create orders && {send} && rmq-lite consume orders -g g --peek && rmq-lite status"
+        );
+        let output = Home::new().says(&format!("rmq-lite run --strict {flags} -- sh -c '{script}'"));
+        assert!(output.contains("hello") && output.contains("RocketMQ 5.5"), "{flags}: {output}");
+    }
+}

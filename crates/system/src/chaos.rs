@@ -7,6 +7,7 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -14,6 +15,8 @@ use crate::lifecycle::Lifecycle;
 
 /// Messages in the first block; each further block is twice as long.
 const FIRST_BLOCK: u64 = 4;
+/// The default of [`Chaos::hold`].
+const HOLD: Duration = Duration::from_millis(200);
 /// Most entries of each table. Once one is full, nothing more that needs it is injected until the next reset.
 const ENTRIES_MAX: usize = 100_000;
 /// Events that are kept of a whole run.
@@ -71,6 +74,7 @@ impl Injected {
 /// The chaos of one server. Its locks are leaves.
 pub struct Chaos {
     seed: u64,
+    hold: Mutex<Duration>,
     state: Mutex<State>,
     /// Shared by all servers of a run.
     of_run: Arc<Mutex<Injected>>,
@@ -97,7 +101,13 @@ struct State {
 impl Chaos {
     /// Creates the chaos of a run's first server.
     pub fn new(seed: u64) -> Self {
-        Self { seed, state: Mutex::default(), of_run: Arc::default(), life: Lifecycle::new() }
+        Self {
+            seed,
+            hold: Mutex::new(HOLD),
+            state: Mutex::default(),
+            of_run: Arc::default(),
+            life: Lifecycle::new(),
+        }
     }
 
     /// Creates the chaos of a further server of the same run.
@@ -108,6 +118,16 @@ impl Chaos {
     /// Returns the seed.
     pub fn seed(&self) -> u64 {
         self.seed
+    }
+
+    /// Returns how long a message is held back, and how long an extra member stays once it was seen.
+    pub fn hold(&self) -> Duration {
+        *self.hold.lock()
+    }
+
+    /// Changes that time, also for events in progress, so that tests do not depend on the machine's speed.
+    pub fn set_hold(&self, hold: Duration) {
+        *self.hold.lock() = hold;
     }
 
     /// Says whether a kind picks one of these ordinals.

@@ -50,7 +50,8 @@ class MqproxyTest extends ClientTest {
         for (String name : MASTERS) {
             Path own = Files.createDirectory(dir.resolve(name));
             Path file = Files.writeString(own.resolve("broker.conf"), String.join("\n", "brokerName=" + name, "brokerIP1=" + host,
-                "listenPort=0", "storePathRootDir=" + own.resolve("store"), "transactionTimeOut=1", "transactionCheckInterval=200"));
+                "listenPort=0", "storePathRootDir=" + own.resolve("store"), "transactionTimeOut=1", "transactionCheckInterval=200",
+                "transactionCheckMax=100000"));
             Server master = closing(Server.with(own, namesrv.namesrv(), List.of(), "broker", "-c", file.toString(),
                 "-n", namesrv.namesrv(), "--bind", host));
             for (String created : List.of(topic, liteTopic)) {

@@ -162,14 +162,21 @@ class V55LiteTest extends V55Clients {
             .setConsumerGroup(liteGroup(parent)).bindTopic(parent).setAwaitDuration(AWAIT).build());
         consumer.subscribeLite("simple");
         sendLite(parent, "simple", "1", "2");
-        List<MessageView> first = consumer.receive(1, INVISIBLE);
+        List<MessageView> first = next(consumer, 1);
         assertEquals(List.of("1"), texts(first));
         assertEquals(Optional.of("simple"), first.get(0).getLiteTopic());
         consumer.changeInvisibleDuration(first.get(0), Duration.ofMillis(100));
-        List<MessageView> again = consumer.receive(1, INVISIBLE);
+        List<MessageView> again = next(consumer, 1);
         assertEquals(List.of("1"), texts(again));
         consumer.ack(again.get(0));
-        assertEquals(List.of("2"), texts(consumer.receive(32, INVISIBLE)));
+        assertEquals(List.of("2"), texts(next(consumer, 32)));
+    }
+
+    private static List<MessageView> next(LiteSimpleConsumer consumer, int batch) {
+        return Until.gives("a message arrives", SOON, () -> {
+            List<MessageView> received = consumer.receive(batch, INVISIBLE);
+            return received.isEmpty() ? null : received;
+        });
     }
 
     @Test
