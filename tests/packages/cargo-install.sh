@@ -24,12 +24,14 @@ cargo package --quiet --workspace --allow-dirty --no-verify --target-dir "$work/
 mkdir -p "$work/unpacked/.cargo"
 cd "$work/unpacked"
 # The packages name each other as crates of a registry, which their unpacked copies stand in for.
-echo '[patch.crates-io]' > .cargo/config.toml
 for package in "$work"/packaged/package/*.crate; do
     name=$(basename "${package%-*}")
     mkdir "$name"
     tar -xzf "$package" -C "$name" --strip-components 1
-    [ "$name" = rmq-lite ] || echo "$name.path = '$name'" >> .cargo/config.toml
+    [ "$name" != rmq-lite ] || continue
+    echo "patch.crates-io.$name.path = '$name'" >> .cargo/config.toml
+    # The dev profile optimises every dependency, which these now are.
+    echo "profile.dev.package.$name.opt-level = 0" >> .cargo/config.toml
 done
 cmp "$root/LICENSE" rmq-lite/LICENSE
 cmp "$root/NOTICE" rmq-lite/NOTICE
