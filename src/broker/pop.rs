@@ -50,6 +50,7 @@ mod answer;
 pub(super) mod assignment;
 mod fifo;
 mod handle;
+mod joined_acks;
 pub(super) mod log_record;
 mod lost_ack;
 pub(crate) mod order;
@@ -86,6 +87,7 @@ pub struct Pop {
     pub(crate) retries: Retries,
     pub(crate) orders: OrderTable,
     pub(super) modes: RequestModes,
+    acks: joined_acks::JoinedAcks,
     locks: [Mutex<()>; LOCKS],
     hasher: RandomState,
 }
@@ -98,6 +100,7 @@ impl Pop {
             retries: Retries::default(),
             orders: OrderTable::load(config_dir)?,
             modes: RequestModes::load(config_dir)?,
+            acks: joined_acks::JoinedAcks::default(),
             locks: [const { Mutex::new(()) }; LOCKS],
             hasher: RandomState::new(),
         })

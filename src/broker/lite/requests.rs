@@ -169,12 +169,17 @@ pub(in crate::broker) fn notification(
 pub(in crate::broker) fn ack_message(
     broker: &Arc<Broker>,
     call: Call<WithLiteTopic<AckMessageRequestHeader>>,
-) -> Answer {
-    let (call, lite_topic) = split_lite_topic(broker, call);
-    let Some(lite_topic) = lite_topic else { return pop::ack::ack_message(broker, call) };
+) -> Outcome {
+    match split_lite_topic(broker, call) {
+        (call, None) => pop::ack::ack_message(broker, call),
+        (call, Some(lite_topic)) => Outcome::Now(ack_lite_message(broker, &call, &lite_topic)),
+    }
+}
+
+fn ack_lite_message(broker: &Arc<Broker>, call: &Call<AckMessageRequestHeader>, lite_topic: &str) -> Answer {
     let header = &call.header;
     let handle = handle(broker, &header.extra_info, header.queue_id, header.offset)?;
-    broker.ack_lite(&header.consumer_group, &header.topic, &lite_topic, &handle, call.peer.address())?;
+    broker.ack_lite(&header.consumer_group, &header.topic, lite_topic, &handle, call.peer.address())?;
     Ok(Reply::success())
 }
 

@@ -18,7 +18,7 @@ use crate::broker::refusal::{client_body, needed, not_saved, topic_not_exist};
 use crate::broker::strict::Convenience;
 use crate::broker::{Broker, OFFSETS_FILE};
 use crate::header;
-use crate::remoting::{Answer, Call, Refusal};
+use crate::remoting::{Answer, Call, Outcome, Refusal};
 use crate::store::QueueOffset;
 use crate::wire::body::pop::{BatchAck, BatchAckMessageRequestBody};
 use crate::wire::code::response;
@@ -31,13 +31,18 @@ use rmq_lite_text::CodedText;
 const ACKS_MAX: usize = 10_000;
 
 /// ACK_MESSAGE (200051).
-pub(crate) fn ack_message(broker: &Arc<Broker>, call: Call<AckMessageRequestHeader>) -> Answer {
-    let header = &call.header;
+pub(crate) fn ack_message(broker: &Arc<Broker>, call: Call<AckMessageRequestHeader>) -> Outcome {
+    let (header, client) = (&call.header, call.peer.address());
     let queue = GroupQueue { topic: &header.topic, group: &header.consumer_group, queue_id: header.queue_id };
-    check_position(broker, queue, header.offset, call.peer.address())?;
-    let receipt = receipt(broker, &header.extra_info)?;
-    ack_one(broker, queue, &receipt, header.offset, call.peer.address())?;
-    Ok(Reply::success())
+    let checked = check_position(broker, queue, header.offset, client);
+    match checked.and_then(|()| receipt(broker, &header.extra_info)) {
+        Err(refusal) => Outcome::Now(Err(refusal)),
+        // An orderly acknowledgement has no record, and an injected fault may delay or drop the future.
+        Ok(receipt) if receipt.revive_queue_id == ORDERLY || !broker.faults.none_ordered() => {
+            Outcome::Now(ack_one(broker, queue, &receipt, header.offset, client).map(|()| Reply::success()))
+        }
+        Ok(receipt) => broker.pop.acks.ack(broker, call, receipt),
+    }
 }
 
 /// Acknowledges one message, whose position was checked.
@@ -52,7 +57,7 @@ pub(super) fn ack_one(
 }
 
 /// Acknowledges messages of one receipt. A message counts as consumed only if the receipt still held it.
-fn ack_for_client(
+pub(super) fn ack_for_client(
     broker: &Broker,
     queue: GroupQueue<'_>,
     receipt: &ReceiptHandle,
@@ -239,6 +244,7 @@ pub(crate) fn change_message_invisible_time(
     let queue = GroupQueue { topic: &header.topic, group: &header.consumer_group, queue_id: header.queue_id };
     check_position(broker, queue, header.offset, call.peer.address())?;
     let receipt = receipt(broker, &header.extra_info)?;
+    broker.pop.acks.store_open(broker, &call.peer);
     let redelivery = redelivery(broker, queue.group, header.suspend);
     let changed =
         change_invisible_time(broker, queue, &receipt, header.offset, header.invisible_time, redelivery)?;

@@ -28,7 +28,7 @@ use crate::remoting::Refusal;
 use crate::store::{Arrival, QueueOffset, ReadLimits};
 use crate::wire::body::pop::{AckMsg, MessageRequestMode, PopCheckPoint};
 use crate::wire::fastjson;
-use crate::wire::message::{MessageRecord, property_name};
+use crate::wire::message::{MessageRecord, append_property, property_name};
 
 mod earlier;
 
@@ -42,6 +42,8 @@ const LOG_SLACK_MS: i64 = 2_000;
 const AGAIN_MS: i64 = 10_000;
 /// Records of the log, or due check points, that are handled before others may run.
 const BATCH_MAX: usize = 512;
+/// Room for the properties of a record of the log besides its unique key, with those that the timer adds.
+const PROPERTIES_BYTES_USUAL: usize = 192;
 
 /// The messages of one queue that a group has popped and not acknowledged, whose time is not over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -363,9 +365,10 @@ fn put(
     let host = broker.store.options().store_host;
     let now_ms = broker.clock.now_ms();
     let mut message = InnerMessage::own(&broker.pop.log.topic, queue_id, host, now_ms, body.into());
-    message.set_property(property_name::TAGS, tag);
-    message.set_property(property_name::UNIQ_KEY, unique_key);
-    message.set_property(property_name::TIMER_DELIVER_MS, &deliver_ms.to_string());
+    message.properties.reserve(unique_key.len() + PROPERTIES_BYTES_USUAL);
+    append_property(&mut message.properties, property_name::TAGS, tag);
+    append_property(&mut message.properties, property_name::UNIQ_KEY, unique_key);
+    append_property(&mut message.properties, property_name::TIMER_DELIVER_MS, &deliver_ms.to_string());
     broker.put_inner(message)?;
     Ok(())
 }

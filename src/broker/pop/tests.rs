@@ -93,14 +93,17 @@ async fn pop_some(client: &mut RawClient) -> Vec<Got> {
 }
 
 async fn ack(client: &mut RawClient, got: &Got) -> Command {
-    let fields = [
+    client.call(request::ACK_MESSAGE, &ack_fields(got), "").await
+}
+
+fn ack_fields(got: &Got) -> [(&'static str, &str); 5] {
+    [
         ("consumerGroup", "g"),
         ("topic", &*got.topic),
         ("queueId", &got.queue_id),
         ("extraInfo", &got.receipt),
         ("offset", &got.offset),
-    ];
-    client.call(request::ACK_MESSAGE, &fields, "").await
+    ]
 }
 
 async fn change(client: &mut RawClient, got: &Got, invisible: &str) -> Command {
@@ -476,6 +479,24 @@ async fn survive(killed: bool) {
     let again = got(&client.answer(opaque).await);
     assert_eq!(bodies(&again), ["b"]);
     assert_eq!((&*again[0].topic, again[0].times), (RETRY, 1));
+}
+
+#[tokio::test]
+async fn pipelined_acknowledgements_share_a_record_that_survives_a_crash() {
+    let (kit, mut client) = start(1).await;
+    kit.put("T", 0, &["a", "b", "c", "d"], "");
+    let popped = pop(&mut client, &[]).await;
+    for index in [0, 3, 3, 1] {
+        client.queue(request::ACK_MESSAGE, &ack_fields(&popped[index]), "");
+    }
+    assert_eq!(change(&mut client, &popped[1], "1000").await.code, response::NO_MESSAGE);
+    let records = kit.broker.store.max_offset_in_queue(crate::broker::name::TIMER_TOPIC, 0).0;
+    assert_eq!(records, 3, "the check point, and one batch before and one after the repeated offset");
+    let kit = kit.killed().await;
+    kit.clock.travel(Duration::from_secs(60));
+    let mut client = kit.client().await;
+    let opaque = send_pop(&mut client, "60000", &[]).await;
+    assert_eq!(bodies(&got(&client.answer(opaque).await)), ["c"]);
 }
 
 /// The life of a popped message can be told: lent, lent again, done with.

@@ -182,7 +182,13 @@ impl Kit {
     /// Connects a client.
     pub(crate) async fn client(&self) -> RawClient {
         let stream = TcpStream::connect(self.listener.address()).await.unwrap();
-        RawClient { stream, read: BytesMut::new(), next_opaque: 1, asked: Vec::new() }
+        RawClient {
+            stream,
+            read: BytesMut::new(),
+            queued: BytesMut::new(),
+            next_opaque: 1,
+            asked: Vec::new(),
+        }
     }
 
     /// Waits until a queue has this many messages; returns the record of each.
@@ -252,6 +258,7 @@ impl Drop for Kit {
 pub(crate) struct RawClient {
     stream: TcpStream,
     read: BytesMut,
+    queued: BytesMut,
     next_opaque: i32,
     /// Requests of the broker that came while an answer was awaited.
     asked: Vec<Command>,
@@ -299,15 +306,25 @@ impl RawClient {
         fields: &[(&'static str, &str)],
         body: impl Into<Bytes>,
     ) -> i32 {
+        let opaque = self.queue(code, fields, body);
+        self.stream.write_all(&self.queued.split()).await.unwrap();
+        opaque
+    }
+
+    /// Keeps a request for the next send, which writes all at once. Returns its number.
+    pub(crate) fn queue(
+        &mut self,
+        code: i32,
+        fields: &[(&'static str, &str)],
+        body: impl Into<Bytes>,
+    ) -> i32 {
         let mut list = FieldList::default();
         for (name, value) in fields {
             list.push(name, FieldText::from((*value).to_owned()));
         }
         let opaque = self.next_opaque;
         self.next_opaque += 1;
-        let mut frame = BytesMut::new();
-        Request { code, fields: list, body: body.into() }.encode(opaque, false, &mut frame);
-        self.stream.write_all(&frame).await.unwrap();
+        Request { code, fields: list, body: body.into() }.encode(opaque, false, &mut self.queued);
         opaque
     }
 
