@@ -47,8 +47,14 @@ pub(super) fn delete_expired_commit_log(broker: &Arc<Broker>, _: Call<NoHeader>)
     let broker = broker.clone();
     Outcome::blocking(move || {
         let mut deleted = broker.store.delete_expired_files_now()?;
-        while deleted < broker.store.options().delete_file_batch_max && broker.release_oldest_log_file() {
-            deleted += broker.store.delete_expired_files_now()?;
+        while deleted < broker.store.options().delete_file_batch_max {
+            // The compaction task may be the one that releases the file.
+            let is_released = broker.release_oldest_log_file();
+            let more = broker.store.delete_expired_files_now()?;
+            if more == 0 && !is_released {
+                break;
+            }
+            deleted += more;
         }
         tracing::info!(deleted, "deleted expired commit log files");
         Ok(Reply::success())

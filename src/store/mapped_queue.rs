@@ -151,7 +151,7 @@ impl MappedQueue {
     }
 
     /// Removes the first file from the list and deletes it; readers that hold it can still read it. The last file
-    /// stays.
+    /// stays. Only one thread at a time may call this.
     pub(crate) fn remove_first(&self) -> Result<bool, Error> {
         let files = self.files.load();
         let Some(first) = files.first().filter(|_| files.len() > 1) else { return Ok(false) };

@@ -223,6 +223,7 @@ pub(crate) fn open(
         running_flags: RunningFlags::default(),
         gate: PutGate::default(),
         log_hold: Mutex::default(),
+        deleting: Mutex::default(),
         put_failures: AtomicU64::new(0),
         reads: ReadCounters::default(),
         memory_bytes: memory_bytes(),

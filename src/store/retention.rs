@@ -122,6 +122,8 @@ impl MessageStore {
     }
 
     fn delete_files(&self, scope: Scope) -> Result<usize, Error> {
+        // Two threads would check one file and delete two.
+        let _alone = self.deleting.lock().unwrap_or_else(PoisonError::into_inner);
         let options = self.options.load_full();
         let reserved_ms =
             i64::try_from(options.file_reserved_time_hours).unwrap_or(i64::MAX / HOUR_MS) * HOUR_MS;

@@ -483,6 +483,29 @@ async fn current_messages_are_copied_before_their_file_expires() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn concurrent_cleanups_lose_no_key_and_leave_no_gap() {
+    let (dir, keys) = (tempfile::tempdir().unwrap(), [("fileReservedTime", "0")]);
+    let server = start(in_directory(dir.path()), &keys).await;
+    let cluster = Cluster::of(&server);
+    cluster.create("C", 1, COMPACTED).await;
+    for key in ["a", "b", "c", "d", "e", "f"] {
+        fill_log(&cluster, 5).await;
+        cluster.send_keyed("C", &[key]).await;
+        fill_log(&cluster, 2).await;
+        let cleanups = (0..4).map(|_| cluster.done(request(code::DELETE_EXPIRED_COMMITLOG, &[])));
+        futures_util::future::join_all(cleanups).await;
+    }
+    server.stop().await;
+    let server = start(in_directory(dir.path()), &keys).await;
+    let mut kept: Vec<_> =
+        Cluster::of(&server).pull("C").await.iter().filter_map(|it| it.chars().last()).collect();
+    kept.sort_unstable();
+    kept.dedup();
+    assert_eq!(kept, ['a', 'b', 'c', 'd', 'e', 'f']);
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_log_of_mostly_current_messages_is_kept() {
     let server = start(Choices::default(), &[("fileReservedTime", "0")]).await;
     let cluster = Cluster::of(&server);
@@ -515,7 +538,11 @@ async fn a_copy_never_replaces_a_newer_message() {
             })
             .await;
         };
-        cluster.ask(create_request(code::UPDATE_AND_CREATE_TOPIC, "C", 1, COMPACTED)).await;
+        until("the topic is a compacted one", async || {
+            cluster.ask(create_request(code::UPDATE_AND_CREATE_TOPIC, "C", 1, COMPACTED)).await;
+            (web::post(&server, "/api/v1/topics/C/compact", "{}").await.0 == 200).then_some(())
+        })
+        .await;
         done(send_request("C", 0, "KEYS\u{1}old\u{2}").with_body("old")).await;
         for round in 0..20 {
             done(send_request("C", 0, "KEYS\u{1}busy\u{2}").with_body(round.to_string())).await;
