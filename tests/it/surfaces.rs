@@ -181,6 +181,7 @@ async fn the_terminal_sends_shows_and_filters_the_types() {
 #[tokio::test]
 async fn figures_and_states_of_a_lite_group_come_from_its_lite_offsets() {
     let rig = seeded().await;
+    refuses(&rig, "rmq-lite consume chats -g agents", "consumes lite topics").await;
     assert_eq!(figures(&rig).await, json!([2, 2, 0]));
     assert_eq!(states(&rig).await, "ann-0=unknown bob-0=- ann-1=pending ann-2=pending");
 

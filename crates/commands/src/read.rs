@@ -5,17 +5,19 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use clap::Args;
 use rmq_lite_admin::filter::{MessageFilter, Wanted};
 use rmq_lite_admin::model::Message;
 use rmq_lite_admin::remote::reader::{Consumption, POLL_PAUSE, Tail};
 use rmq_lite_client::Cluster;
+use rmq_lite_protocol::group_attributes::lite_bind_topic;
 use rmq_lite_protocol::name::is_system_topic;
 use rmq_lite_system::clock::{Clock, parse_span};
 use rmq_lite_terminal::NameServerOf;
 use rmq_lite_terminal::print_unescaped_line;
 use rmq_lite_terminal::{print_line, screen as terminal};
+use rmq_lite_text::escape::shell_word;
 use serde::Serialize;
 
 use super::admin::{parse_position, warn};
@@ -218,6 +220,13 @@ pub(super) async fn consume(
     let (filter, name_servers) = (selection.filter(&types)?, target.name_servers().await?);
     let cluster = &Cluster::behind(&name_servers);
     cluster.topics_with(&[topic]).await?;
+    if is_lite_group(cluster, group).await.unwrap_or(false) {
+        bail!(
+            "group \"{group}\" consumes lite topics, whose offsets this command cannot use; read one with \
+             `rmq-lite tail {} --lite-topic NAME`, or use another group",
+            shell_word(topic)
+        );
+    }
     let from = match &args.from {
         Some(text) => {
             Some(parse_position("--from", text, target.web_beside(&name_servers).as_deref()).await?)
@@ -231,4 +240,17 @@ pub(super) async fn consume(
         return Ok(ExitCode::FAILURE);
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Says whether a group is bound to a parent topic. A restricted user is not asked to list the groups, which would be logged as
+/// a denial.
+async fn is_lite_group(cluster: &Cluster, group: &str) -> anyhow::Result<bool> {
+    let Some(master) = cluster.all_masters().await?.pop() else { return Ok(false) };
+    if cluster.is_restricted(&master).await? {
+        return Ok(false);
+    }
+    let tables = cluster.groups().await?;
+    Ok(tables
+        .iter()
+        .any(|(_, table)| table.subscription_group_table.get(group).and_then(lite_bind_topic).is_some()))
 }
