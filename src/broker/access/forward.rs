@@ -19,6 +19,8 @@ use crate::wire::fields::NoHeader;
 const CALL_LIMIT: Duration = Duration::from_secs(3);
 /// How long a change waits for a leader; longer than an election takes.
 const LEADER_LIMIT: Duration = Duration::from_secs(2);
+/// The pause before the NameServers are asked again for a leader that has not registered yet.
+const LOOKUP_PAUSE: Duration = Duration::from_millis(20);
 
 /// Returns the leader's response to a request.
 pub(super) async fn to_leader(broker: &Broker, request: Request) -> Answer {
@@ -39,13 +41,27 @@ pub(super) async fn to_leader(broker: &Broker, request: Request) -> Answer {
     let (options, address) = broker.member_client(&leader);
     let address = match address {
         Some(address) => address,
-        None => registered_master(broker).await.ok_or_else(|| failed("no NameServer lists it".to_owned()))?,
+        None => await_master(broker).await.ok_or_else(|| failed("no NameServer lists it".to_owned()))?,
     };
     let response = call(broker, &address, &options, request).await.map_err(failed)?;
     if response.code == response::SUCCESS {
         return Ok(Reply::success());
     }
     Err(Refusal::new(response.code, response.remark.as_deref().unwrap_or_default().to_owned()))
+}
+
+/// A leader registers after its election, so its followers can know it before a NameServer does.
+async fn await_master(broker: &Broker) -> Option<String> {
+    let listed = async {
+        loop {
+            if let Some(master) = registered_master(broker).await {
+                return master;
+            }
+            tokio::time::sleep(LOOKUP_PAUSE).await;
+        }
+    };
+    // One NameServer that does not respond must not use up the time.
+    tokio::time::timeout(CALL_LIMIT + LEADER_LIMIT, listed).await.ok()
 }
 
 async fn registered_master(broker: &Broker) -> Option<String> {
