@@ -224,6 +224,14 @@ class PopTest extends ClientTest {
         assertTrue(tagged.messages().stream().allMatch(PopTest::isPopped));
     }
 
+    /** Counts the messages that a record of the revive log acknowledges. Acknowledgements that arrive together share one. */
+    private static int acknowledgedBy(MessageExt record) {
+        if ("bAck".equals(record.getTags())) {
+            return text(record).replaceFirst("(?s).*\"aol\":\\[(.*?)].*", "$1").split(",").length;
+        }
+        return "ack".equals(record.getTags()) ? 1 : 0;
+    }
+
     /** Kill -9 while messages are out: what was not acknowledged comes again after the start, and the rest does not. */
     @Test
     void survivesKill9() throws Exception {
@@ -255,7 +263,7 @@ class PopTest extends ClientTest {
         MessageQueue timers = new MessageQueue("rmq_sys_wheel_timer", Admin.of(server).brokerName(), 0);
         DefaultMQPullConsumer reader = pullConsumer(server, Names.unique("reader"));
         Until.holds("all are acknowledged", SOON,
-            () -> read(reader, timers, 0).stream().filter(message -> "ack".equals(message.getTags())).count() == 10);
+            () -> read(reader, timers, 0).stream().mapToInt(PopTest::acknowledgedBy).sum() == 10);
         // Offsets are written within half a second; whoever sets a mode waits for that.
         mode(server, topic, group, "POP");
         consumer.suspend();
