@@ -2,7 +2,7 @@
 # Tests beside a real Apache RocketMQ. Without arguments, all parts run.
 #   RMQ_LITE_BIN=target/debug/rmq-lite tests/handover/run.sh [store|versions|security]...
 # store hands one directory from rmq-lite to Apache 5.3.3 and back, after clean stops and after kill -9, and that of a member of a
-# Raft group to Apache: HandOver.java. versions hands LMQs, their offsets and recalled timers to Apache 5.3.3 and 5.5.0 and back:
+# Raft group to Apache: HandOver.java. versions hands LMQs, their offsets and recalled timers to Apache 5.3.3 and 5.5.1 and back:
 # Versions.java. security compares access control with both: security/Security.java.
 # SEED repeats its random policies and requests.
 . "$(dirname "$0")/beside-apache.sh"
@@ -18,11 +18,11 @@ for part; do
     store)
         (run HandOver "$bin" "$oracle/apache") || status=1 ;;
     versions)
-        fetch "$jars-5.5.0" -Drocketmq.version=5.5.0
+        fetch "$jars-5.5.1" -Drocketmq.version=5.5.1
         # Side by side, because most of the time is spent waiting for timers and for Apache to stop.
         (APACHE_HEAP+=" -XX:TieredStopAtLevel=1" && run Versions "$bin" "$oracle/apache" "$jars") &
         older=$!
-        (APACHE_HEAP+=" -XX:TieredStopAtLevel=1" && run Versions "$bin" "$oracle/apache" "$jars-5.5.0") || status=1
+        (APACHE_HEAP+=" -XX:TieredStopAtLevel=1" && run Versions "$bin" "$oracle/apache" "$jars-5.5.1") || status=1
         wait "$older" || status=1 ;;
     security)
         # Beside the other jars, so that both versions use the classes compiled above.
