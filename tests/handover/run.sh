@@ -3,7 +3,7 @@
 #   RMQ_LITE_BIN=target/debug/rmq-lite tests/handover/run.sh [store|versions|security]...
 # store hands one directory from rmq-lite to Apache 5.3.3 and back, after clean stops and after kill -9, and that of a member of a
 # Raft group to Apache: HandOver.java. versions hands LMQs, their offsets and recalled timers to Apache 5.3.3 and 5.5.1 and back:
-# Versions.java. security compares access control with both: security/Security.java.
+# Versions.java. security compares access control with 5.3.3 and 5.5.0: security/Security.java.
 # SEED repeats its random policies and requests.
 . "$(dirname "$0")/beside-apache.sh"
 oracle=$handover/../clients/oracle
