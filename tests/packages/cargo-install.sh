@@ -20,7 +20,7 @@ install_from() {
 cd "$root"
 install_from git --git "$(python3 -c 'import pathlib; print(pathlib.Path.cwd().as_uri())')"
 
-cargo package --quiet --workspace --allow-dirty --no-verify --target-dir "$work/packaged"
+cargo package --quiet --workspace --exclude rmq-lite-bench-tools --allow-dirty --no-verify --target-dir "$work/packaged"
 mkdir -p "$work/unpacked/.cargo"
 cd "$work/unpacked"
 # The packages name each other as crates of a registry, which their unpacked copies stand in for.

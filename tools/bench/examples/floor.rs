@@ -11,7 +11,7 @@
 //! queues: it appends what each read brought to the file, in one write, before it answers; and the records of a pull
 //! come out of the mapped file, in which they stand as far apart as those of one queue among 32.
 //!
-//! `cargo run --release --example floor -- [PORT [BODY_BYTES [FILE]]]` prints `floor listens on 127.0.0.1:PORT`.
+//! `floor [PORT [BODY_BYTES [FILE]]]` prints `floor listens on 127.0.0.1:PORT`.
 
 use std::error::Error;
 use std::fs::File;

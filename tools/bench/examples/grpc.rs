@@ -1,17 +1,16 @@
-//! What a general load generator cannot ask of a gRPC endpoint, for `make bench`.
+//! A gRPC client for the loads that h2load cannot generate. It checks every response.
 //!
-//! - `grpc latency HOST:PORT [MESSAGES]`: a consumer waits and a producer sends, again and again. Prints the median and the
-//!   99th percentile of the time between.
-//! - `grpc consume HOST:PORT [MESSAGES]`: eight consumers receive what is in the topic, 32 messages at a time, and
-//!   acknowledge each by itself, as the official clients do. Prints how many there were and how long it took.
-//! - `grpc streams HOST:PORT [COUNT]`: connects so many clients, each with its telemetry stream, prints `open`, and keeps
-//!   them until it is killed.
+//! - `grpc latency HOST:PORT [MESSAGES]`: sends to the topic `latency` while a consumer waits. Prints the median and the
+//!   99th percentile of the time from send to receipt.
+//! - `grpc consume HOST:PORT [MESSAGES]`: eight consumers receive that many messages of the topic `grpc`, 32 at a time, and
+//!   acknowledge each separately, as the official clients do. Prints the count and the duration.
+//! - `grpc streams HOST:PORT [COUNT]`: connects that many clients, each with a telemetry stream, prints `open`, and keeps
+//!   them open until it is killed.
 
 use std::cell::Cell;
 use std::convert::Infallible;
 use std::error::Error;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
@@ -21,9 +20,10 @@ use hyper::body::{Body, Frame, Incoming};
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message;
-use rmq_lite::proxy::v2::{
+use rmq_lite_bench_tools::v2::{
     self, receive_message_response::Content, settings::PubSub, telemetry_command::Command,
 };
+use rmq_lite_bench_tools::{PREFIX_BYTES, framed, resource};
 use tokio::net::TcpStream;
 
 /// The topic to which h2load sends.
@@ -33,9 +33,8 @@ const QUIET_TOPIC: &str = "latency";
 const GROUP: &str = "bench";
 /// Consumers that share a backlog.
 const CONSUMERS: usize = 8;
-/// Bytes before each message: whether it is compressed, and its length.
-const PREFIX_BYTES: usize = 5;
-/// Time in which a receive comes to wait at the server after the one before it.
+const BATCH: usize = 32;
+/// Time for a receive to reach the server and start waiting.
 const PAUSE: Duration = Duration::from_micros(500);
 
 type Failure = Box<dyn Error + Send + Sync>;
@@ -57,11 +56,18 @@ async fn latency(address: &str, messages: usize) -> Result<(), Failure> {
     let mut consumer = Client::connect(address, "c", QUIET_TOPIC).await?;
     producer.send().await?;
     let _commands = consumer.telemetry().await?;
-    // A group that begins gets the last message.
+    // A new group receives the last message.
     consumer.receive(1).await?;
     let mut took = Vec::with_capacity(messages);
     for _ in 0..messages {
-        let receiving = async { consumer.receive(1).await.map(|_| Instant::now()) };
+        let receiving = async {
+            let batch = consumer.receive(1).await?;
+            if batch.is_empty() {
+                Err("a waiting receive returned no message".into())
+            } else {
+                Ok(Instant::now())
+            }
+        };
         let sending = async {
             tokio::time::sleep(PAUSE).await;
             let began = Instant::now();
@@ -84,20 +90,25 @@ async fn consume(address: &str, messages: usize) -> Result<(), Failure> {
         let commands = consumer.telemetry().await?;
         consumers.push((consumer, commands));
     }
-    let (began, done) = (Instant::now(), AtomicUsize::new(0));
-    let last = Cell::new(began);
+    // Each receive reserves its batch, so that no long poll is left waiting after the last message.
+    let (began, unreserved) = (Instant::now(), Cell::new(messages));
     let consuming = consumers.iter_mut().map(|(consumer, _)| async {
-        while done.load(Ordering::Relaxed) < messages {
-            for message in consumer.receive(32).await? {
+        while unreserved.get() > 0 {
+            let reserved = unreserved.get().min(BATCH);
+            unreserved.update(|count| count - reserved);
+            let batch = consumer.receive(reserved as i32).await?;
+            if batch.is_empty() {
+                return Err(format!("the topic has fewer than {messages} messages to receive").into());
+            }
+            unreserved.update(|count| (count + reserved).saturating_sub(batch.len()));
+            for message in batch {
                 consumer.ack(message).await?;
-                done.fetch_add(1, Ordering::Relaxed);
-                last.set(Instant::now());
             }
         }
         Ok::<_, Failure>(())
     });
     future::try_join_all(consuming).await?;
-    println!(r#"{{"messages":{},"seconds":{:.3}}}"#, done.into_inner(), (last.get() - began).as_secs_f64());
+    println!(r#"{{"messages":{messages},"seconds":{:.3}}}"#, began.elapsed().as_secs_f64());
     Ok(())
 }
 
@@ -129,9 +140,6 @@ impl Client {
     }
 
     async fn call(&mut self, method: &str, message: &impl Message, is_open: bool) -> Result<Answer, Failure> {
-        let mut bytes = vec![0; PREFIX_BYTES];
-        bytes[1..].copy_from_slice(&(message.encoded_len() as u32).to_be_bytes());
-        message.encode(&mut bytes)?;
         let request = http::Request::post(format!(
             "http://{}/apache.rocketmq.v2.MessagingService/{method}",
             self.address
@@ -143,7 +151,7 @@ impl Client {
         .header("x-mq-client-version", "5.0.7")
         .header("x-mq-protocol", "GRPC_V2")
         .header("grpc-timeout", if is_open { "1H" } else { "20S" })
-        .body(Request { message: Some(bytes.into()), is_open })?;
+        .body(Request { message: Some(framed(message)), is_open })?;
         self.sender.ready().await?;
         let response = self.sender.send_request(request).await?;
         Ok(Answer { body: response.into_body(), read: BytesMut::new() })
@@ -230,10 +238,6 @@ fn ok(status: Option<v2::Status>) -> Result<(), Failure> {
         Some(status) if status.code() == v2::Code::Ok => Ok(()),
         status => Err(format!("refused: {status:?}").into()),
     }
-}
-
-fn resource(name: &str) -> Option<v2::Resource> {
-    Some(v2::Resource { name: name.to_owned(), ..v2::Resource::default() })
 }
 
 fn all() -> Option<v2::FilterExpression> {
