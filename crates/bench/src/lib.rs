@@ -26,7 +26,7 @@ mod signer;
 
 use std::net::SocketAddr;
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use rmq_lite_client::denial::Denial;
@@ -51,6 +51,9 @@ const QUEUES: u32 = 4;
 const DURATION: Duration = Duration::from_secs(10);
 /// A latency run waits this long for messages that were acknowledged and not received yet.
 const RECEIVE_GRACE: Duration = Duration::from_secs(5);
+/// The longest wait for a new topic's route and first message, and the pause between two checks.
+const PREPARE_WAIT: Duration = Duration::from_secs(10);
+const PREPARE_PAUSE: Duration = Duration::from_millis(10);
 /// Wait before the server's cost is read: work after the last answer (flushing, building queues) is part of it.
 const SETTLE: Duration = Duration::from_millis(300);
 
@@ -312,23 +315,39 @@ fn latency(options: &BenchOptions) -> anyhow::Result<ExitCode> {
     finish(&report, &received, options)
 }
 
-/// Creates the topic by sending one message; returns its queues, each from its end on.
+/// Creates the topic by sending one message; returns its queues, each positioned at its end.
+///
+/// Apache responds to the send before it has registered the topic's route and before the message is in its queue. Until
+/// then its proxy rejects offset requests, and its broker reports an end before the message, so this waits for both.
 fn prepare_queues(connection: &mut Connection, options: &BenchOptions) -> anyhow::Result<Vec<Queue>> {
     let frame = options.plan(0, None).frame;
-    connection.call(frame.bytes(), |answer| match answer.code {
-        code::SUCCESS => Ok(()),
+    let stored = connection.call(frame.bytes(), |answer| match answer.code {
+        code::SUCCESS => Ok(answer.number("queueId").zip(answer.number("queueOffset"))),
         other => bail!("the first message was rejected with code {other}: {}", answer.remark()),
     })?;
+    // A property can divert the message, as a delay does, and several topics have other names.
+    let stored = stored.filter(|_| options.properties.is_empty() && options.topics == 1);
+    let deadline = Instant::now() + PREPARE_WAIT;
     let mut queues = Vec::new();
     for queue_id in 0..options.queues {
         let mut request = Vec::new();
         let fields = [("topic", options.topic.as_str()), ("queueId", &queue_id.to_string())];
         push_request(&mut request, code::GET_MAX_OFFSET, 0, &fields, &[]);
-        let end = connection.call(&request, |answer| {
-            answer.number("offset").with_context(|| {
-                format!("cannot get the max offset of queue {queue_id}: {}", answer.remark())
-            })
-        })?;
+        let is_stale =
+            |end| stored.is_some_and(|(queue, offset)| queue == i64::from(queue_id) && end <= offset);
+        let end = loop {
+            let may_retry = Instant::now() < deadline;
+            let end = connection.call(&request, |answer| match answer.number("offset") {
+                Some(end) if may_retry && is_stale(end) => Ok(None),
+                Some(end) => Ok(Some(end)),
+                None if may_retry && answer.code == code::TOPIC_NOT_EXIST => Ok(None),
+                None => bail!("cannot get the max offset of queue {queue_id}: {}", answer.remark()),
+            })?;
+            match end {
+                Some(end) => break end,
+                None => std::thread::sleep(PREPARE_PAUSE),
+            }
+        };
         queues.push(Queue::new(options.topic.clone(), queue_id, end));
     }
     Ok(queues)
