@@ -36,6 +36,8 @@ const CONSUMERS: usize = 8;
 const BATCH: usize = 32;
 /// Time for a receive to reach the server and start waiting.
 const PAUSE: Duration = Duration::from_micros(500);
+/// Limits the latency load. Apache sometimes misses the wake-up of a long poll, which then lasts for five seconds.
+const TIME_PER_MESSAGE: Duration = Duration::from_millis(20);
 
 type Failure = Box<dyn Error + Send + Sync>;
 
@@ -59,14 +61,15 @@ async fn latency(address: &str, messages: usize) -> Result<(), Failure> {
     // A new group receives the last message.
     consumer.receive(1).await?;
     let mut took = Vec::with_capacity(messages);
-    for _ in 0..messages {
+    let deadline = Instant::now() + TIME_PER_MESSAGE * messages as u32;
+    while took.is_empty() || (took.len() < messages && Instant::now() < deadline) {
         let receiving = async {
-            let batch = consumer.receive(1).await?;
-            if batch.is_empty() {
-                Err("a waiting receive returned no message".into())
-            } else {
-                Ok(Instant::now())
+            for _ in 0..2 {
+                if !consumer.receive(1).await?.is_empty() {
+                    return Ok(Instant::now());
+                }
             }
+            Err("a sent message was not received".into())
         };
         let sending = async {
             tokio::time::sleep(PAUSE).await;
@@ -172,7 +175,7 @@ impl Client {
         };
         let request = v2::SendMessageRequest { messages: vec![message] };
         let mut answer = self.call("SendMessage", &request, false).await?;
-        let sent: v2::SendMessageResponse = answer.next().await?.ok_or("no answer to a send")?;
+        let sent: v2::SendMessageResponse = answer.next().await?.ok_or("no response to a send")?;
         ok(sent.status)
     }
 
@@ -189,7 +192,7 @@ impl Client {
         };
         let command = v2::TelemetryCommand { status: None, command: Some(Command::Settings(settings)) };
         let mut answer = self.call("Telemetry", &command, true).await?;
-        answer.next::<v2::TelemetryCommand>().await?.ok_or("no answer to settings")?;
+        answer.next::<v2::TelemetryCommand>().await?.ok_or("no response to settings")?;
         Ok(answer)
     }
 
@@ -228,7 +231,8 @@ impl Client {
             entries: vec![entry],
         };
         let mut answer = self.call("AckMessage", &request, false).await?;
-        let acked: v2::AckMessageResponse = answer.next().await?.ok_or("no answer to an acknowledgement")?;
+        let acked: v2::AckMessageResponse =
+            answer.next().await?.ok_or("no response to an acknowledgement")?;
         ok(acked.status)
     }
 }
@@ -236,7 +240,7 @@ impl Client {
 fn ok(status: Option<v2::Status>) -> Result<(), Failure> {
     match status {
         Some(status) if status.code() == v2::Code::Ok => Ok(()),
-        status => Err(format!("refused: {status:?}").into()),
+        status => Err(format!("rejected: {status:?}").into()),
     }
 }
 
