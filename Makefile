@@ -5,7 +5,8 @@
 # make test-platforms  links all five platforms; runs the Windows binary under Wine and the arm64 one under qemu
 # make check           format, lints, Rust tests, the console and the dependencies
 # make dist            builds every package into dist/
-# make bench           the same load on rmq-lite, on Apache RocketMQ and on a do-nothing server
+# make bench           the same load on rmq-lite, on Apache RocketMQ and on a do-nothing server; BENCH=growth, BENCH=all
+#                      or names from `python3 -m benches list` select other loads
 
 CARGO ?= cargo
 PROFILE ?= release
@@ -105,12 +106,8 @@ image: build
 
 bench: PROFILE := dist
 bench: build
-	./benches/compare.sh
-	./benches/acl.py $(BIN)
-	./benches/message_types.py $(BIN)
-	./benches/fixture.py $(BIN)
-	./benches/raft.py $(BIN)
-	RMQ_LITE_BIN=$(BIN) ./tests/ui/run.sh --bench
+	$(CARGO) build --profile $(PROFILE) --locked --package rmq-lite-bench-tools --examples
+	python3 -m benches run --binary $(BIN) --tools $(TARGET_DIR)/$(PROFILE)/examples $(BENCH)
 
 docker:
 	docker build -t rmq-lite .

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Lints and type-checks the scripts of the packages, of CI and of the tests named below. The libraries in clients/ have their own checks.
+# Lints and type-checks the scripts of the packages, of CI, of the benchmarks and of the tests named below.
+# The libraries in clients/ have their own checks.
 # STRICT=1: a missing tool is a failure; otherwise it is named.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -13,8 +14,9 @@ tools=target/lint
 [ -e "$tools/bin/python" ] || python3 -m venv "$tools"
 "$tools/bin/pip" install -q --disable-pip-version-check ruff==0.17.8 mypy==2.5.0 types-protobuf
 "$tools/bin/ruff" check --quiet --no-cache --line-length 130 --select E,F,W,B,UP --target-version py311 \
-    benches/{acl,message_types}.py tests/releases tests/proto/*.py tests/packages/*.py \
+    benches tests/releases tests/proto/*.py tests/packages/*.py \
     tests/clients/first-steps/python-grpc/priority_and_lite.py packaging/archive.py packaging/licenses.py
 "$tools/bin/mypy" --strict --cache-dir "$tools/cache" tests/releases/record.py tests/releases/rust_paths.py \
-    benches/{acl,message_types}.py tests/proto/compare.py packaging/archive.py packaging/licenses.py
+    tests/proto/compare.py packaging/archive.py packaging/licenses.py
+"$tools/bin/mypy" --strict --cache-dir "$tools/cache" --package benches
 shellcheck -x .ci/run tests/lint.sh tests/clients/priority-and-lite.sh {packaging,recipes}/*.sh tests/{image,packages,platforms,proto}/*.sh

@@ -1,0 +1,151 @@
+"""Runs loads: starts their servers, alternates between them in rounds, and records samples and failures."""
+
+import contextlib
+import functools
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TypeVar
+
+from .apache import Apache, Setup
+from .generator import Generator
+from .results import EPHEMERAL, FLOOR, GRPC_FLOOR, LOG_FLOOR, STORES, Figures, Outcome, apache_name, number
+from .rows import GrowthRow, Row
+from .servers import Floor, RmqLite, Server
+from .system import FAILURES, Word, await_quiet, log
+
+S = TypeVar("S", bound=Server)
+Starter = Callable[[], contextlib.AbstractContextManager[S]]
+
+QUICK_DIVISOR = 50
+
+
+@dataclass(frozen=True)
+class Load:
+    name: str
+    measure: Callable[["Lab"], None]
+    rows: Sequence[Row | GrowthRow]
+    # The Apache servers that `Lab.apaches` provides to this load.
+    apache: Setup | None = None
+
+
+@dataclass
+class Lab:
+    work: Path
+    binary: Path
+    tools: Path
+    baseline: Callable[[], Path]
+    versions: Sequence[str]
+    rounds: int
+    quick: bool
+    outcome: Outcome = field(default_factory=Outcome)
+    _setup: Setup | None = None
+    _running: dict[str, Apache] = field(default_factory=dict)
+
+    @functools.cached_property
+    def generator(self) -> Generator:
+        return Generator(self.binary, self.tools, seconds=0.3 if self.quick else 1.5)
+
+    def size(self, full: int) -> int:
+        return max(2, full // QUICK_DIVISOR) if self.quick else full
+
+    def run(self, load: Load) -> Outcome:
+        began, self.outcome = time.monotonic(), Outcome()
+        if load.apache != self._setup:
+            self.close()
+            self._setup = load.apache
+        with self.attempt("the load"):
+            load.measure(self)
+        if self.outcome.failures:
+            # The next load must not inherit a broken server.
+            self.close()
+        self.outcome.seconds = round(time.monotonic() - began, 1)
+        return self.outcome
+
+    def close(self) -> None:
+        while self._running:
+            self._running.popitem()[1].close()
+
+    @contextlib.contextmanager
+    def attempt(self, name: str) -> Iterator[None]:
+        """Records a failure instead of raising it."""
+        try:
+            yield
+        except FAILURES as error:
+            self.outcome.failures.append(f"{name}: {' '.join(str(error).split()) or type(error).__name__}")
+            log(f"  FAILED: {self.outcome.failures[-1]}")
+
+    def record(self, name: str, figures: Figures) -> None:
+        self.outcome.samples.setdefault(name, []).append({key: round(value, 4) for key, value in figures.items()})
+        log(f"  {name}: " + ", ".join(f"{key} {number(value)}" for key, value in list(figures.items())[:4]))
+
+    def alternate(self, turns: Mapping[str, Callable[[], Figures]], rounds: int | None = None, limit: float = 600) -> None:
+        """Runs each turn once per round, reversing the order each round. Starts no round after `limit` seconds."""
+        order, deadline = list(turns), time.monotonic() + limit
+        for _ in range(rounds or self.rounds):
+            succeeded = []
+            for name in order:
+                with self.attempt(name):
+                    self.record(name, turns[name]())
+                    succeeded.append(name)
+            order = succeeded[::-1]
+            if time.monotonic() > deadline:
+                break
+
+    def compare(
+        self,
+        starters: Mapping[str, Starter[S]],
+        turn: Callable[[S], Figures],
+        prepare: Callable[[S], object] = lambda _: None,
+        warm_up: bool = True,
+    ) -> None:
+        """Starts and prepares all servers, discards one turn of each (two of a JVM), and then alternates between them."""
+        with contextlib.ExitStack() as stack:
+            turns = {}
+            for name, start in starters.items():
+                with self.attempt(name):
+                    server = stack.enter_context(start())
+                    prepare(server)
+                    for _ in range((1 + server.is_jvm) * warm_up):
+                        turn(server)
+                    await_quiet(server.pids, limit=15)
+                    turns[name] = functools.partial(turn, server)
+            self.alternate(turns)
+
+    def compare_fresh(self, starters: Mapping[str, Starter[S]], turn: Callable[[S], Figures], limit: float = 600) -> None:
+        """Alternates between the servers, with a newly started one for each turn."""
+
+        def fresh_turn(start: Starter[S]) -> Figures:
+            with start() as server:
+                return turn(server)
+
+        self.alternate({name: functools.partial(fresh_turn, start) for name, start in starters.items()}, limit=limit)
+
+    def stores(self, *flags: Word) -> dict[str, Callable[[], RmqLite]]:
+        return {store: functools.partial(RmqLite, self.work, self.binary, store == EPHEMERAL, flags) for store in STORES}
+
+    def floors(self) -> dict[str, Starter[Server]]:
+        return {name: functools.partial(Floor, self.work, self.tools / "floor", name == LOG_FLOOR) for name in (FLOOR, LOG_FLOOR)}
+
+    def grpc_floor(self) -> dict[str, Starter[Server]]:
+        return {GRPC_FLOOR: functools.partial(Floor, self.work, self.tools / "grpc_floor")}
+
+    def apaches(self) -> dict[str, Starter[Server]]:
+        """Returns warmed-up servers that keep running after the load."""
+        return {apache_name(version): functools.partial(self._warm_apache, version) for version in self.versions}
+
+    def fresh_apaches(self, setup: Setup) -> dict[str, Callable[[], Apache]]:
+        return {apache_name(version): functools.partial(Apache, self.work, version, setup) for version in self.versions}
+
+    def _warm_apache(self, version: str) -> contextlib.nullcontext[Apache]:
+        assert self._setup, "the load declares no Apache setup"
+        if version not in self._running:
+            log(f"  starting and warming up Apache {version}")
+            server = self._running[version] = Apache(self.work, version, self._setup).__enter__()
+            if self._setup.proxy:
+                self.generator.create_grpc_topics(server)
+                self.generator.grpc_send(server, "grpc-send", 64, self.size(100_000))
+            else:
+                self.generator.fill(server, self.size(300_000), "--topic", "warm-up", "--size", 256)
+        return contextlib.nullcontext(self._running[version])

@@ -1,0 +1,69 @@
+"""The samples of a run, their JSON file, and the statistics that the table and the chart show."""
+
+import json
+import statistics
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+Figures = dict[str, float]
+
+# Names under which samples are stored.
+PERSISTENT, EPHEMERAL = STORES = ("persistent", "ephemeral")
+FLOOR, LOG_FLOOR, GRPC_FLOOR, COPY = "floor", "floor with a log", "gRPC floor", "file copy"
+BASELINE, BASELINE_PERSISTENT = "baseline", "persistent baseline"
+
+
+def apache_name(version: str) -> str:
+    return f"Apache {version}"
+
+
+@dataclass
+class Outcome:
+    """The result of one load: each server's figures in each round."""
+
+    samples: dict[str, list[Figures]] = field(default_factory=dict)
+    failures: list[str] = field(default_factory=list)
+    seconds: float = 0
+
+    def values(self, server: str, figure: str) -> list[float]:
+        return [sample[figure] for sample in self.samples.get(server, []) if figure in sample]
+
+
+@dataclass
+class Results:
+    description: str
+    apache: list[str]
+    loads: dict[str, Outcome] = field(default_factory=dict)
+
+    def save(self, path: Path) -> None:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        temporary = path.with_suffix(".tmp")
+        temporary.write_text(json.dumps(asdict(self), indent=1, ensure_ascii=False) + "\n")
+        temporary.replace(path)
+
+    @classmethod
+    def read(cls, path: Path) -> "Results":
+        saved = json.loads(path.read_text())
+        return cls(saved["description"], saved["apache"], {name: Outcome(**load) for name, load in saved["loads"].items()})
+
+
+def ratios(numerators: list[float], denominators: list[float]) -> list[float]:
+    """Divides within each round. A side that was measured only once is compared with every round of the other."""
+    if len(numerators) == 1:
+        numerators = numerators * len(denominators)
+    if len(denominators) == 1:
+        denominators = denominators * len(numerators)
+    return [a / b for a, b in zip(numerators, denominators, strict=False) if b > 0]
+
+
+def number(value: float) -> str:
+    size = abs(value)
+    return f"{value:,.{0 if size >= 100 else 1 if size >= 10 else 2 if size >= 0.1 else 3}f}"
+
+
+def summary(values: list[float]) -> str:
+    """Formats the median and the range."""
+    if not values:
+        return "–"
+    median, low, high = number(statistics.median(values)), number(min(values)), number(max(values))
+    return median if low == high else f"{median} ({low}–{high})"

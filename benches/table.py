@@ -1,0 +1,76 @@
+"""Formats results as Markdown: one table of comparisons, and one for the growth suite if it ran."""
+
+from collections.abc import Iterable, Iterator
+
+from .results import STORES, Outcome, Results, ratios, summary
+from .rows import GrowthRow, Row
+from .suite_growth import FACTORS, figure
+from .suites import ALL
+
+
+def markdown(results: Results) -> str:
+    comparisons: list[list[str]] = []
+    growth: list[list[str]] = []
+    notes: list[str] = []
+    for load in ALL:
+        if outcome := results.loads.get(load.name):
+            for row in load.rows:
+                if isinstance(row, Row):
+                    comparisons += comparison_lines(row, outcome, results.apache)
+                else:
+                    growth += growth_lines(row, outcome)
+            notes += (f"- `{load.name}`: {note}" for note in notes_of(outcome))
+    head = ["Load", "Store", "rmq-lite", *results.apache, "Advantage", "Reference", "rmq-lite ÷ reference", "Goal", "Result"]
+    growth_head = ["Operation", "Sizes", "Store", "CPU µs per", "Usual", "Tenfold", "CPU ratio"]
+    growth_head += ["Memory KiB, usual", "Tenfold", "Memory ratio"]
+    legend = "Cells show the median and the range. Ratios are taken within each round."
+    if comparisons and results.apache:
+        legend += f" The advantage is the factor by which rmq-lite is better than {' / '.join(results.apache)}."
+    parts = [results.description, table(head, comparisons), table(growth_head, growth), legend, "\n".join(notes)]
+    return "\n\n".join(part for part in parts if part) + "\n"
+
+
+def table(head: list[str], lines: list[list[str]]) -> str:
+    return "\n".join(f"| {' | '.join(cells)} |" for cells in [head, ["---"] * len(head), *lines]) if lines else ""
+
+
+def joined(cells: Iterable[str]) -> str:
+    cells = list(cells)
+    return " / ".join(cells) if set(cells) - {"–"} else "–"
+
+
+def comparison_lines(row: Row, outcome: Outcome, apaches: list[str]) -> Iterator[list[str]]:
+    for store in [row.only] if row.only else STORES:
+        values = outcome.values(store, row.figure)
+        has_failed = any(failure.startswith((f"{store}:", "the load:")) for failure in outcome.failures)
+        if not values and not has_failed:
+            continue
+        references = [name for name in row.references if outcome.values(name, row.figure)]
+        yield [
+            row.label,
+            store,
+            summary(values),
+            *(summary(outcome.values(name, row.figure)) for name in apaches),
+            joined(summary(row.advantages(outcome, store, name)) for name in apaches),
+            joined(f"{name} {summary(outcome.values(name, row.figure))}" for name in references),
+            joined(summary(row.reference_ratios(outcome, store, name)) for name in references),
+            row.goal(store),
+            "failed" if has_failed else row.verdict(outcome, store, apaches),
+        ]
+
+
+def growth_lines(row: GrowthRow, outcome: Outcome) -> Iterator[list[str]]:
+    for store in STORES:
+        sizes, cpu, memory = (
+            [outcome.values(store, figure(row.label, factor, name)) for factor in FACTORS] for name in ("size", "cpu_us", "kib")
+        )
+        if all(sizes):
+            cells = [summary(values) for usual, tenfold in (cpu, memory) for values in (usual, tenfold, ratios(tenfold, usual))]
+            yield [row.label, f"{sizes[0][0]:,.0f} and {sizes[1][0]:,.0f} {row.scaled}", store, row.unit, *cells]
+
+
+def notes_of(outcome: Outcome) -> Iterator[str]:
+    yield from (f"failed on {failure}" for failure in outcome.failures)
+    for name in outcome.samples:
+        if errors := sum(outcome.values(name, "errors")):
+            yield f"{name} rejected {errors:,.0f} requests, which are not counted as messages"
