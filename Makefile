@@ -7,6 +7,7 @@
 # make dist            builds every package into dist/
 # make bench           the same load on rmq-lite, on Apache RocketMQ and on a do-nothing server; BENCH=growth, BENCH=all
 #                      or names from `python3 -m benches list` select other loads
+# make instructions    compares the instruction counts of a send, a pull and a gRPC call with the record; UPDATE=1 records
 
 CARGO ?= cargo
 PROFILE ?= release
@@ -17,7 +18,7 @@ BIN = $(TARGET_DIR)/$(if $(BUILD_TARGET),$(BUILD_TARGET)/)$(PROFILE)/rmq-lite
 # What `make test-all` adds to `make test`, in two lists of about equal duration that can run side by side: the first mostly
 # waits for Java, and the second mostly compiles.
 WAITING := clients ui libraries packages
-COMPILING := portable lints lints-platforms dependencies proto releases image race cargo-install handover mixed
+COMPILING := portable lints lints-platforms dependencies proto releases instructions image race cargo-install handover mixed
 
 .PHONY: start build test test-all test-platforms check steps format rust scenario $(WAITING) $(COMPILING) dist bench docker clean
 
@@ -91,6 +92,9 @@ clients: build
 
 releases: build
 	cd tests/releases && RMQ_LITE_BIN=$(BIN) python3 -m unittest
+
+instructions: build
+	RMQ_LITE_BIN=$(BIN) BUILD_TARGET=$(BUILD_TARGET) python3 -m tests.instructions
 
 libraries: build
 	RMQ_LITE_BIN=$(BIN) ./clients/test.sh

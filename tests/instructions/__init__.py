@@ -1,0 +1,1 @@
+"""Guards the instruction counts of the hot paths. `make instructions` runs it."""
