@@ -77,6 +77,8 @@ pub struct Connection<S> {
     /// Counts the bytes that are read but not served.
     share: Share,
     write: WriteQueue,
+    /// Whether a large write has happened since the last rest, so that the write buffer is worth keeping.
+    is_busy: bool,
     /// Whether nothing has been handled yet, so that the first bytes may be a load balancer's header or TLS.
     fresh: bool,
     /// Whether a load balancer's header has been read. A second one could be the client's own.
@@ -130,6 +132,7 @@ pub fn open<S: Service>(
         read_bytes: READ_BYTES_MIN,
         share: Share::default(),
         write: WriteQueue::new(answer_bytes_max),
+        is_busy: false,
         fresh: false,
         is_forwarded: false,
         tls: None,
@@ -170,8 +173,18 @@ impl<S: Service> Connection<S> {
     }
 
     /// Serves the peer until it goes, breaks the protocol, or is closed.
-    pub async fn run(mut self) {
-        let end = self.serve().await;
+    #[allow(
+        clippy::manual_async_fn,
+        reason = "the future of an `async fn` would have room for the connection twice"
+    )]
+    pub fn run(mut self) -> impl Future<Output = ()> {
+        async move {
+            let end = self.serve().await;
+            self.finish(end);
+        }
+    }
+
+    fn finish(&mut self, end: io::Result<()>) {
         if self.routes.resets_when_killed {
             // A reset would drop the last answers.
             #[allow(deprecated, reason = "only a close that lingers blocks")]
@@ -220,7 +233,8 @@ impl<S: Service> Connection<S> {
                 Event::Stop => {
                     // A connection closed for its incomplete request gets no time for last answers.
                     self.share.keep(self.read.len(), &self.peer).map_err(invalid)?;
-                    return self.say_goodbye().await;
+                    // In a box, or every connection would have room for it.
+                    return Box::pin(self.say_goodbye()).await;
                 }
             }
             if self.fresh && !self.read.is_empty() && !self.begin()? {
@@ -270,7 +284,14 @@ impl<S: Service> Connection<S> {
         if let Some(tls) = &mut self.tls {
             tls.flush(&self.stream)?;
         }
-        self.write.write_to(&self.stream, self.tls.as_deref_mut())
+        self.is_busy |= !self.write.is_small();
+        self.write.write_to(&self.stream, self.tls.as_deref_mut())?;
+        if self.is_busy {
+            self.peer.holds_buffers();
+        } else {
+            self.write.release();
+        }
+        Ok(())
     }
 
     /// Handles the first bytes: removes a load balancer's header, and begins TLS if the peer does. Returns false while
@@ -375,7 +396,7 @@ impl<S: Service> Connection<S> {
             return Poll::Ready(Ok(Event::Answered(asked, answer)));
         }
         if !self.write.is_full()
-            && let Poll::Ready(outgoing) = self.outbox.poll_next(context)
+            && let Some(outgoing) = self.outbox.try_next()
         {
             return Poll::Ready(Ok(Event::Outgoing(outgoing)));
         }
@@ -399,7 +420,10 @@ impl<S: Service> Connection<S> {
             self.read.reserve(self.read_bytes);
         }
         let room = self.read.capacity() - self.read.len();
-        let got = std::task::ready!(pin!(self.stream.read_buf(&mut self.read)).poll(context))?;
+        let Poll::Ready(got) = pin!(self.stream.read_buf(&mut self.read)).poll(context)? else {
+            self.release_read_buffer();
+            return Poll::Pending;
+        };
         if got == room {
             self.read_bytes = READ_BYTES;
         }
@@ -424,6 +448,12 @@ impl<S: Service> Connection<S> {
             self.share.frame_done();
             self.serve_frame(Command::decode(frame).map_err(invalid)?)?;
         }
+        self.release_read_buffer();
+        Ok(())
+    }
+
+    /// Frees an empty read buffer: a small one now, a large one when the connection rests.
+    fn release_read_buffer(&mut self) {
         if self.read.is_empty() {
             if self.read_bytes == READ_BYTES_MIN {
                 self.read = BytesMut::new();
@@ -432,7 +462,6 @@ impl<S: Service> Connection<S> {
                 self.peer.holds_buffers();
             }
         }
-        Ok(())
     }
 
     fn serve_frame(&mut self, command: Command) -> io::Result<()> {
@@ -513,9 +542,8 @@ impl<S: Service> Connection<S> {
             self.read = BytesMut::new();
             self.read_bytes = READ_BYTES_MIN;
         }
-        if self.write.is_empty() {
-            self.write.tail = BytesMut::new();
-        }
+        self.is_busy = false;
+        self.write.release();
     }
 
     /// Writes the answers that become ready within [`GOODBYE`], and closes.
@@ -556,6 +584,17 @@ impl WriteQueue {
 
     fn is_empty(&self) -> bool {
         self.pieces.is_empty() && self.tail.is_empty()
+    }
+
+    fn is_small(&self) -> bool {
+        self.pieces.is_empty() && self.tail.len() <= COPY_BYTES_MAX
+    }
+
+    /// Frees the buffers if nothing waits in them.
+    fn release(&mut self) {
+        if self.is_empty() {
+            (self.pieces, self.tail) = (VecDeque::new(), BytesMut::new());
+        }
     }
 
     /// Says whether no further request of this peer may be served for now.

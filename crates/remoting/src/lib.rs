@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 
@@ -151,12 +152,9 @@ impl<S: Service> Accepting<S> {
             peer.close();
         }
         let (peers, state) = (self.peers.clone(), self.state.clone());
-        self.life.spawn("connection", async move {
-            // A handler that panics ends only its connection; `gone` is dropped then, too.
-            let gone = Gone { peers, state, peer, _place: place };
-            connection.accepted().run().await;
-            drop(gone);
-        });
+        // A handler that panics ends only its connection; `gone` is dropped then, too.
+        let gone = Gone { peers, state, peer, _place: place };
+        self.life.spawn("connection", connection.accepted().run().map(move |()| drop(gone)));
     }
 }
 

@@ -4,7 +4,7 @@
 //! ([`super::connection`]) or by a part of this process that stands for a client of another protocol. Mirrors the uses
 //! of netty's `Channel` in Apache's handlers.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::fmt;
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
 use super::budget::Holder;
 use rmq_lite_protocol::wire::command::{Command, Request};
@@ -48,10 +48,13 @@ pub struct Peer {
     forwarded_for: OnceLock<SocketAddr>,
     local: SocketAddr,
     protocol: Protocol,
-    /// In boxes, because the channel keeps room for many and few are ever asked.
-    outbox: mpsc::Sender<Box<Outgoing>>,
-    /// Bytes of the bodies in the outbox, and the number from which on it refuses more.
-    outbox_bytes: AtomicUsize,
+    /// Not a channel, which takes a kilobyte also while it is empty.
+    outbox: Mutex<Posted>,
+    /// Whether the outbox has requests; saves every read of the connection a lock.
+    has_outgoing: AtomicBool,
+    /// Whether the [`Outbox`] was dropped; changed under the lock of `outbox`.
+    is_gone: AtomicBool,
+    /// Bytes of bodies from which on the outbox refuses more.
     outbox_bytes_max: usize,
     /// Requests of the peer that wait for their answer, by lane.
     pub(super) waiting: [AtomicUsize; 4],
@@ -63,9 +66,16 @@ pub struct Peer {
     buffered: AtomicBool,
     closing: AtomicBool,
     resting: AtomicBool,
-    /// Wakes the task that empties the outbox, to close or to rest. A future for each of the two would cost every
-    /// request a lock.
+    /// Wakes the task that empties the outbox, for a request, to close or to rest. A future for each of these would cost
+    /// every request a lock.
     task: AtomicWaker,
+}
+
+/// Requests of ours that wait to be written, and the bytes of their bodies.
+#[derive(Default)]
+struct Posted {
+    requests: VecDeque<Outgoing>,
+    bytes: usize,
 }
 
 impl Holder for Peer {
@@ -89,7 +99,6 @@ pub struct Outgoing {
 /// fail.
 pub struct Outbox {
     peer: Arc<Peer>,
-    requests: mpsc::Receiver<Box<Outgoing>>,
 }
 
 /// Why a request of ours to a peer has no answer.
@@ -147,15 +156,15 @@ impl Peer {
         outbox_bytes_max: usize,
         clock: &Clock,
     ) -> (Arc<Self>, Outbox) {
-        let (outbox, requests) = mpsc::channel(OUTBOX_MAX);
         let peer = Arc::new(Self {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             address,
             forwarded_for: OnceLock::new(),
             local,
             protocol,
-            outbox,
-            outbox_bytes: AtomicUsize::new(0),
+            outbox: Mutex::default(),
+            has_outgoing: AtomicBool::new(false),
+            is_gone: AtomicBool::new(false),
             outbox_bytes_max,
             waiting: Default::default(),
             pending: Mutex::default(),
@@ -166,7 +175,7 @@ impl Peer {
             resting: AtomicBool::new(false),
             task: AtomicWaker::new(),
         });
-        (peer.clone(), Outbox { peer, requests })
+        (peer.clone(), Outbox { peer })
     }
 
     /// Returns a number that no other peer of this process has or had.
@@ -219,7 +228,7 @@ impl Peer {
 
     /// Says whether the connection has ended and takes no more requests of ours.
     pub fn is_closed(&self) -> bool {
-        self.outbox.is_closed()
+        self.is_gone.load(Ordering::Acquire)
     }
 
     /// Ends the connection; answers already made are still written.
@@ -241,7 +250,7 @@ impl Peer {
         self.buffered.store(true, Ordering::Relaxed);
     }
 
-    /// Registers the task that [`Self::close`] and [`Self::rest`] wake. The task registers before it checks for them,
+    /// Registers the task that a request, [`Self::close`] and [`Self::rest`] wake. The task registers before it checks for them,
     /// so that a call in between wakes it.
     pub(super) fn listen(&self, context: &Context<'_>) {
         self.task.register(context.waker());
@@ -265,14 +274,16 @@ impl Peer {
 
     /// Puts a request into the outbox; says whether there was room.
     fn post(&self, outgoing: Outgoing) -> bool {
-        let bytes = outgoing.request.body.len();
-        if self.outbox_bytes.fetch_add(bytes, Ordering::Relaxed) < self.outbox_bytes_max
-            && self.outbox.try_send(Box::new(outgoing)).is_ok()
-        {
-            return true;
+        let mut outbox = self.outbox.lock();
+        if self.is_closed() || outbox.requests.len() >= OUTBOX_MAX || outbox.bytes >= self.outbox_bytes_max {
+            return false;
         }
-        self.outbox_bytes.fetch_sub(bytes, Ordering::Relaxed);
-        false
+        outbox.bytes += outgoing.request.body.len();
+        outbox.requests.push_back(outgoing);
+        self.has_outgoing.store(true, Ordering::Release);
+        drop(outbox);
+        self.task.wake();
+        true
     }
 
     /// Sends a request and waits for the answer, at most `limit`.
@@ -309,40 +320,41 @@ impl Outbox {
     pub async fn next(&mut self) -> Option<Outgoing> {
         poll_fn(|context| {
             self.peer.listen(context);
-            match self.poll_next(context) {
-                Poll::Pending if self.peer.is_to_close() => Poll::Ready(None),
-                outgoing => outgoing.map(Some),
+            // Read first, so that no request from before the close is missed.
+            let is_to_close = self.peer.is_to_close();
+            match self.try_next() {
+                None if !is_to_close => Poll::Pending,
+                outgoing => Poll::Ready(outgoing),
             }
         })
         .await
     }
 
-    /// Takes the next request, or has the task woken when there is one.
-    pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Outgoing> {
-        match self.requests.poll_recv(context) {
-            Poll::Ready(Some(outgoing)) => Poll::Ready(self.taken(*outgoing)),
-            // The channel cannot end: the outbox holds the peer, which holds the sender.
-            Poll::Ready(None) | Poll::Pending => Poll::Pending,
-        }
-    }
-
-    /// Takes the next request if there is one.
+    /// Takes the next request if there is one. A task that has called [`Peer::listen`] is woken for a later one.
+    #[inline]
     pub(super) fn try_next(&mut self) -> Option<Outgoing> {
-        let outgoing = self.requests.try_recv().ok()?;
-        Some(self.taken(*outgoing))
-    }
-
-    fn taken(&self, outgoing: Outgoing) -> Outgoing {
-        self.peer.outbox_bytes.fetch_sub(outgoing.request.body.len(), Ordering::Relaxed);
-        outgoing
+        if !self.peer.has_outgoing.load(Ordering::Acquire) {
+            return None;
+        }
+        let mut outbox = self.peer.outbox.lock();
+        let outgoing = outbox.requests.pop_front()?;
+        outbox.bytes -= outgoing.request.body.len();
+        if outbox.requests.is_empty() {
+            *outbox = Posted::default();
+            self.peer.has_outgoing.store(false, Ordering::Release);
+        }
+        Some(outgoing)
     }
 }
 
 impl Drop for Outbox {
     fn drop(&mut self) {
-        // In this order, because a call after `close` is refused, and an earlier one is in `pending` and fails when
-        // that is cleared.
-        self.requests.close();
+        // In this order, because a later call is refused, and an earlier one is in `pending` and fails when that is
+        // cleared.
+        let mut outbox = self.peer.outbox.lock();
+        self.peer.is_gone.store(true, Ordering::Release);
+        *outbox = Posted::default();
+        drop(outbox);
         self.peer.pending.lock().clear();
     }
 }
