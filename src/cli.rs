@@ -455,6 +455,8 @@ where
     start::log_to(&settings.log, log);
     // Raises the process's limit: each connection and queue needs descriptors.
     descriptors::limit();
+    // The first such map registers the process for `membarrier`, which takes Linux 10 to 20 ms once there is a second thread.
+    drop(papaya::HashMap::<(), ()>::new());
     for warning in settings.warnings.iter().chain(&settings.broker.missing_slaves(settings.slave.is_some())) {
         eprintln!("rmq-lite: {warning}");
     }
