@@ -76,13 +76,18 @@ pub fn property<'a>(text: &'a str, name: &str) -> Option<&'a str> {
 }
 
 pub(super) fn property_bytes<'a>(text: &'a [u8], name: &str) -> Option<&'a [u8]> {
-    let mut found = None;
-    for_each_property(text, |candidate, value| {
-        if candidate == name.as_bytes() {
-            found = Some(value);
+    let name = name.as_bytes();
+    // From the end, because the last one counts. Only the separators in front of a value are looked at.
+    memchr::memrchr_iter(1, text).find_map(|name_end| {
+        let start = name_end.checked_sub(name.len())?;
+        if start > 0 && text[start - 1] != 2 || text[start..name_end] != *name {
+            return None;
         }
-    });
-    found
+        let rest = &text[name_end + 1..];
+        let value = &rest[..memchr::memchr(2, rest).unwrap_or(rest.len())];
+        let is_legal = !name.is_empty() && !name.iter().any(|byte| matches!(byte, 1 | 2));
+        (is_legal && !value.is_empty()).then_some(value)
+    })
 }
 
 /// Calls `visit` with the name and value of every property in order. Reads eight bytes at once: a message has a dozen

@@ -206,6 +206,13 @@ proptest! {
         prop_assert_eq!(found, split);
     }
 
+    /// The search for one property finds the last that plain splitting finds.
+    #[test]
+    fn one_property_is_found(text in "[ab\u{1}\u{2}]{0,24}", name in "[ab\u{1}\u{2}]{0,3}") {
+        let last = properties(&text).filter(|(found, _)| *found == name).last();
+        prop_assert_eq!(property(&text, &name), last.map(|(_, value)| value));
+    }
+
     /// Any bytes at all are either a record or an error.
     #[test]
     fn garbage_never_panics(mut bytes in proptest::collection::vec(any::<u8>(), 0..200), magic in any::<bool>()) {
