@@ -30,6 +30,7 @@ mod caller;
 mod checks;
 mod clients;
 mod codec;
+mod direct;
 mod expansion;
 mod handle;
 mod health;
@@ -141,6 +142,33 @@ impl Proxy {
         self.limits.with_header(header).map_err(|problem| Failure::new(v2::Code::BadRequest, problem))
     }
 
+    /// Serves SendMessage.
+    async fn send(
+        self: &Arc<Self>,
+        caller: Result<Caller, Failure>,
+        request: v2::SendMessageRequest,
+    ) -> v2::SendMessageResponse {
+        let outcome = match &caller {
+            Ok(caller) => send::send_message(self, caller, request).await,
+            Err(failure) => Err(failure.clone()),
+        };
+        outcome.unwrap_or_else(|failure| v2::SendMessageResponse {
+            status: status(failure),
+            entries: Vec::new(),
+        })
+    }
+
+    /// Serves AckMessage.
+    async fn ack(
+        self: &Arc<Self>,
+        caller: Result<Caller, Failure>,
+        request: &v2::AckMessageRequest,
+    ) -> v2::AckMessageResponse {
+        let outcome = self.committed(async { receipt::ack_message(self, &caller?, request) }).await;
+        outcome
+            .unwrap_or_else(|failure| v2::AckMessageResponse { status: status(failure), entries: Vec::new() })
+    }
+
     /// Makes a call that stores something, and waits until a majority has that if the broker is in a Raft group.
     async fn committed<T>(&self, call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
         let broker = (self.broker)().filter(|broker| broker.member().is_some());
@@ -187,11 +215,7 @@ impl MessagingService for Arc<Proxy> {
         request: Request<v2::SendMessageRequest>,
     ) -> Result<Response<v2::SendMessageResponse>, Status> {
         let caller = Caller::of(&request);
-        let outcome = async { send::send_message(self, &caller?, request.into_inner()).await }.await;
-        Ok(Response::new(outcome.unwrap_or_else(|failure| v2::SendMessageResponse {
-            status: status(failure),
-            entries: Vec::new(),
-        })))
+        Ok(Response::new(self.send(caller, request.into_inner()).await))
     }
 
     async fn query_assignment(
@@ -217,13 +241,7 @@ impl MessagingService for Arc<Proxy> {
         &self,
         request: Request<v2::AckMessageRequest>,
     ) -> Result<Response<v2::AckMessageResponse>, Status> {
-        let outcome = self
-            .committed(async { receipt::ack_message(self, &Caller::of(&request)?, request.get_ref()) })
-            .await;
-        Ok(Response::new(outcome.unwrap_or_else(|failure| v2::AckMessageResponse {
-            status: status(failure),
-            entries: Vec::new(),
-        })))
+        Ok(Response::new(self.ack(Caller::of(&request), request.get_ref()).await))
     }
 
     async fn forward_message_to_dead_letter_queue(

@@ -92,11 +92,16 @@ pub(super) struct Admitted {
 
 impl Admitted {
     /// Checks the signature of a call, before its body is read.
-    pub(super) fn new(acl: &Arc<Acl>, method: &str, head: &http::request::Parts) -> Result<Self, Failure> {
+    pub(super) fn new(
+        acl: &Arc<Acl>,
+        method: &str,
+        headers: &http::HeaderMap,
+        ends: Ends,
+    ) -> Result<Self, Failure> {
         let unknown = || Failure::new(Code::NotImplemented, "the messaging service has no such method");
         let &(method, needs) = METHODS.iter().find(|(known, _)| *known == method).ok_or_else(unknown)?;
         let header =
-            |name| head.headers.get(name).map(|value| str::from_utf8(value.as_bytes()).unwrap_or_default());
+            |name| headers.get(name).map(|value| str::from_utf8(value.as_bytes()).unwrap_or_default());
         let authorization =
             match header("authorization").filter(|it| !it.is_empty()).map(GrpcAuthorization::parse) {
                 Some(Ok(_)) if acl.is_enforcing() && header(DATE_TIME).is_none() => {
@@ -107,7 +112,6 @@ impl Admitted {
             };
         let GrpcAuthorization { access_key, signature } =
             authorization.map_err(|it| Failure::new(Code::Unauthorized, it))?;
-        let ends = head.extensions.get::<Ends>().expect("the port adds it");
         let source = Source { connected: ends.connected, claimed: ends.remote.ip() };
         let proof = Proof::Grpc { date_time: header(DATE_TIME).unwrap_or_default(), signature };
         let identity =

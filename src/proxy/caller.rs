@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use http::{HeaderMap, HeaderValue};
 use tonic::Request;
 use tonic::metadata::MetadataMap;
 
@@ -43,8 +44,26 @@ pub(super) struct Caller {
 impl Caller {
     /// Reads the metadata; refuses a call without a client id.
     pub(super) fn of<T>(request: &Request<T>) -> Result<Self, Failure> {
-        let text = |name| request.metadata().get(name).and_then(|value| value.to_str().ok()).map(str::trim);
-        let client_id = text("x-mq-client-id").unwrap_or_default();
+        let nowhere = SocketAddr::from(([127, 0, 0, 1], 0));
+        let ends = request.extensions().get().copied().unwrap_or(Ends::new(nowhere, nowhere));
+        Self::of_headers(request.metadata().as_ref(), ends)
+    }
+
+    /// Does the same with the headers of a call.
+    pub(super) fn of_headers(headers: &HeaderMap, ends: Ends) -> Result<Self, Failure> {
+        // One pass over a dozen headers is quicker than four look-ups, each of which parses and hashes a name.
+        let [mut client_id, mut language_name, mut timeout, mut limits] = [None; 4];
+        for (name, value) in headers {
+            let wanted = match name.as_str() {
+                "x-mq-client-id" => &mut client_id,
+                "x-mq-language" => &mut language_name,
+                "grpc-timeout" => &mut timeout,
+                EndpointLimits::HEADER => &mut limits,
+                _ => continue,
+            };
+            wanted.get_or_insert(value);
+        }
+        let client_id = text(client_id).unwrap_or_default();
         if client_id.is_empty() {
             return Err(Failure::new(Code::ClientIdRequired, "client id cannot be empty"));
         }
@@ -55,15 +74,18 @@ impl Caller {
             );
             return Err(Failure::new(Code::BadRequest, message));
         }
-        let nowhere = SocketAddr::from(([127, 0, 0, 1], 0));
         Ok(Self {
             client_id: client_id.to_owned(),
-            language: text("x-mq-language").map_or(LanguageCode::Other, language),
-            ends: request.extensions().get().copied().unwrap_or(Ends::new(nowhere, nowhere)),
-            deadline: deadline(request.metadata()),
-            limits: text(EndpointLimits::HEADER).map(Into::into),
+            language: text(language_name).map_or(LanguageCode::Other, language),
+            ends,
+            deadline: text(timeout).and_then(deadline),
+            limits: text(limits).map(Into::into),
         })
     }
+}
+
+fn text(value: Option<&HeaderValue>) -> Option<&str> {
+    value?.to_str().ok().map(str::trim)
 }
 
 /// Returns the version of the client's library, such as `[5, 2, 0]` for "5.2.0-rc1"; zeros where it is unknown.
@@ -82,8 +104,7 @@ fn language(name: &str) -> LanguageCode {
 }
 
 /// Reads `grpc-timeout`: up to eight digits and a unit.
-fn deadline(metadata: &MetadataMap) -> Option<Duration> {
-    let text = metadata.get("grpc-timeout")?.to_str().ok()?;
+fn deadline(text: &str) -> Option<Duration> {
     let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let number: u64 = number.parse().ok()?;
     Some(match unit {

@@ -11,7 +11,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::body::Body;
-use futures_util::{FutureExt as _, TryFutureExt as _};
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::rt::Executor;
 use hyper::server::conn::http2;
@@ -32,6 +34,7 @@ use tower_service::Service as _;
 use super::access::Admitted;
 use super::admission::{Rejection, RequestReader, StreamResponse};
 use super::caller::Ends;
+use super::direct::DirectCall;
 use super::health::EndpointHealth;
 use super::opening::{Begun, OPENING_LIMIT, first_bytes};
 use super::schema::{DESCRIBED, SEND_BYTES_MAX};
@@ -39,6 +42,7 @@ use super::unfinished::{Counted, PREFIX_BYTES};
 use super::unsent::{Answer, Unsent};
 use super::v2::messaging_service_server::MessagingServiceServer;
 use super::{Proxy, intercept};
+use crate::broker::Broker;
 use crate::descriptors::Place;
 use crate::lifecycle::Lifecycle;
 use crate::remoting::Purpose;
@@ -79,67 +83,108 @@ impl Services {
             .accept_compressed(CompressionEncoding::Gzip);
         Ok(Self { others: others(proxy.clone())?.prepare(), proxy, messaging })
     }
+}
 
-    /// Serves a call; those of clients without a search in a table of routes. Cancelling `connection` ends it.
-    async fn call(
-        mut self,
-        request: http::Request<Counted<Incoming>>,
-        connection: CancellationToken,
-    ) -> Result<http::Response<tonic::body::Body>, Infallible> {
-        let (mut head, body) = request.into_parts();
+/// What the calls of one connection share.
+struct Connection {
+    services: Services,
+    ends: Ends,
+    budget: Arc<FrameBudget>,
+    unsent: Arc<Unsent>,
+    /// Cancelled to close the connection, as an injected fault may.
+    closing: CancellationToken,
+}
+
+type Response = http::Response<tonic::body::Body>;
+
+impl Connection {
+    /// Serves a call; those of clients without a search in a table of routes.
+    async fn call(&self, mut head: http::request::Parts, body: Incoming) -> Response {
+        let proxy = &self.services.proxy;
         let service = head.uri.path().strip_prefix('/').and_then(|path| path.split_once('/'));
-        let name = <MessagingServiceServer<Arc<Proxy>> as NamedService>::NAME;
-        let is_messaging = service.is_some_and(|(service, _)| service == name);
-        let broker = self.proxy.broker();
-        if is_messaging && broker.is_err() && (self.proxy.broker)().is_some_and(|broker| broker.is_slave()) {
+        let service_name = <MessagingServiceServer<Arc<Proxy>> as NamedService>::NAME;
+        let name = service.filter(|(service, _)| *service == service_name).map(|(_, name)| name);
+        let (is_messaging, broker) = (name.is_some(), proxy.broker());
+        if is_messaging && broker.is_err() && (proxy.broker)().is_some_and(|broker| broker.is_slave()) {
             // The client connects again, and `mqproxy` leads it to the member that leads now.
-            connection.cancel();
+            self.closing.cancel();
         }
-        let method = self.proxy.schema.method(head.uri.path());
-        let admitted = match (&broker, service.filter(|_| is_messaging)) {
-            (Ok(broker), Some((_, name))) if broker.acl().is_active() => {
-                Admitted::new(broker.acl(), name, &head).map(Some)
+        let method = proxy.schema.method(head.uri.path());
+        let admitted = match (&broker, name) {
+            (Ok(broker), Some(name)) if broker.acl().is_active() => {
+                Admitted::new(broker.acl(), name, &head.headers, self.ends).map(Some)
             }
             // A broker that starts while the call is read must not serve it unchecked.
             (Err(failure), Some(_)) => Err(failure.clone()),
             _ => Ok(None),
         };
-        let reader = RequestReader::new(self.proxy.clone(), method, &mut head.headers, body);
+        let direct = name.and_then(|name| DirectCall::of(name, &head.headers));
+        let body = Counted::new(body, self.ends.remote, self.budget.clone());
+        let reader = RequestReader::new(proxy.clone(), method, &mut head.headers, body);
         if !method.has_one_request {
             match admitted {
                 Ok(admitted) => head.extensions.insert(admitted),
-                Err(failure) => return Ok(super::telemetry::rejection(failure).into_http()),
+                Err(failure) => return super::telemetry::rejection(failure).into_http(),
             };
-            let (requests, rejected) = reader.stream();
-            let request = http::Request::from_parts(head, requests);
-            let response = if is_messaging {
-                self.messaging.call(request).await?
-            } else {
-                self.others.call(request).await?
-            };
-            return Ok(response.map(|body| tonic::body::Body::new(StreamResponse { body, rejected })));
+            return self.call_with_stream(head, reader, is_messaging).await;
         }
-        let (request, _charge) = match reader.single().await {
-            Ok((request, charge)) => (http::Request::from_parts(head, request), charge),
-            Err(Rejection::Grpc(status)) => return Ok(status.into_http()),
-            Err(Rejection::Failure(failure)) => return Ok(intercept::failed(failure)),
+        let (framed, _charge) = match reader.single().await {
+            Ok(read) => read,
+            Err(Rejection::Grpc(status)) => return status.into_http(),
+            Err(Rejection::Failure(failure)) => return intercept::failed(failure),
         };
-        let message = || request.body().slice(PREFIX_BYTES..);
+        let message = || framed.slice(PREFIX_BYTES..);
         let checked = admitted.and_then(|admitted| match (admitted, &broker) {
             (Some(admitted), Ok(broker)) => admitted.check(broker, message()),
             _ => Ok(()),
         });
         if let Err(failure) = checked {
-            return Ok(intercept::rejected(request.uri().path(), message(), failure));
+            return intercept::rejected(head.uri.path(), message(), failure);
         }
         let intercepted = broker.ok().filter(|it| !it.faults().none_ordered() || it.has_listeners());
-        match intercepted {
-            // In a box, or every call would have room for it.
-            Some(broker) => {
-                Ok(Box::pin(intercept::call(self.proxy, broker, self.messaging, request, connection)).await)
-            }
-            None => self.messaging.call(request.map(Body::from)).await,
+        match direct.filter(|_| intercepted.is_none()) {
+            Some(direct) => direct.serve(proxy, &head.headers, self.ends, message()).await,
+            None => self.call_service(head, framed, intercepted).await,
         }
+    }
+
+    /// Serves a call with one request through the generated service; `intercepted` has faults or records requests. In a
+    /// box, or every call would have room for it.
+    fn call_service(
+        &self,
+        mut head: http::request::Parts,
+        framed: Bytes,
+        intercepted: Option<Arc<Broker>>,
+    ) -> BoxFuture<'static, Response> {
+        head.extensions.insert(self.ends);
+        let (request, mut messaging) =
+            (http::Request::from_parts(head, framed), self.services.messaging.clone());
+        let Some(broker) = intercepted else {
+            return messaging.call(request.map(Body::from)).map(|Ok(response)| response).boxed();
+        };
+        intercept::call(self.services.proxy.clone(), broker, messaging, request, self.closing.clone()).boxed()
+    }
+
+    /// Serves a call with a stream of requests.
+    fn call_with_stream(
+        &self,
+        mut head: http::request::Parts,
+        reader: RequestReader,
+        is_messaging: bool,
+    ) -> BoxFuture<'static, Response> {
+        head.extensions.insert(self.ends);
+        let (requests, rejected) = reader.stream();
+        let request = http::Request::from_parts(head, requests);
+        let response = if is_messaging {
+            self.services.messaging.clone().call(request)
+        } else {
+            self.services.others.clone().call(request).boxed()
+        };
+        response
+            .map(|Ok(response)| {
+                response.map(|body| tonic::body::Body::new(StreamResponse { body, rejected }))
+            })
+            .boxed()
     }
 }
 
@@ -284,23 +329,21 @@ where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let (budget, unsent) = (FrameBudget::of_process(), Unsent::new(FrameBudget::of_process()));
-    let answers = unsent.clone();
-    // An ordered fault may close the connection.
-    let closing = CancellationToken::new();
-    let closed = closing.clone();
-    let service = service_fn(move |mut request: http::Request<Incoming>| {
-        request.extensions_mut().insert(ends);
-        let request = request.map(|body| Counted::new(body, ends.remote, budget.clone()));
-        let unsent = answers.clone();
-        services
-            .clone()
-            .call(request, closing.clone())
-            .boxed()
-            .map_ok(|answer| answer.map(|body| Answer::new(body, unsent)))
+    let closed = CancellationToken::new();
+    let shared =
+        Arc::new(Connection { services, ends, budget, unsent: unsent.clone(), closing: closed.clone() });
+    let service = service_fn(move |request: http::Request<Incoming>| {
+        let (connection, (head, body)) = (shared.clone(), request.into_parts());
+        let call = async move {
+            let response = connection.call(head, body).await;
+            Ok::<_, Infallible>(response.map(|body| Answer::new(body, connection.unsent.clone())))
+        };
+        call.boxed()
     });
     // In a box, or the task of a connection would have room for it several times.
     let connection = http2::Builder::new(InConnection)
         .timer(TokioTimer::new())
+        .auto_date_header(false)
         .keep_alive_interval(KEEP_ALIVE.0)
         .keep_alive_timeout(KEEP_ALIVE.1)
         .max_concurrent_streams(STREAMS_MAX)

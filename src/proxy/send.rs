@@ -76,12 +76,15 @@ pub(super) async fn send_message(
         if properties.message_group.is_some() {
             telemetry::announce_order(proxy, &broker, &topic);
         }
-        calls.push((call_of(&client, config, &message, &properties, body), properties));
+        calls.push((call_of(&client, config, &message, &properties, body), properties.message_id));
     }
-    let sent = calls.iter().map(|(call, properties)| async {
-        entry(send::send(&broker, call).await.map_err(Failure::from), &properties.message_id)
+    let mut stored = calls.iter().map(|(call, message_id)| async {
+        entry(send::send(&broker, call).await.map_err(Failure::from), message_id)
     });
-    let entries = join_all(sent).await;
+    let entries = match calls.len() {
+        1 => vec![stored.next().expect("there is one call").await],
+        _ => join_all(stored).await,
+    };
     Ok(v2::SendMessageResponse {
         status: combined(entries.iter().map(|entry| entry.status.as_ref())),
         entries,

@@ -185,3 +185,59 @@ async fn ordered_faults() {
     assert!(ask::<v2::SendMessageResponse>(&mut client, address, &broken, "SendMessage").await.is_none());
     assert_eq!(sent(send(&mut client, "last").await).0, Code::Ok);
 }
+
+/// An injected fault of another topic sends calls through tonic's service, which must respond as the direct path does.
+#[tokio::test]
+async fn direct_calls_respond_as_the_service_does() {
+    use prost::Message as _;
+
+    let send =
+        |topic| v2::SendMessageRequest { messages: vec![message(topic, "id", "body")] }.encode_to_vec();
+    let entries = vec![v2::AckMessageEntry { receipt_handle: "bad".to_owned(), ..Default::default() }];
+    let ack = v2::AckMessageRequest { group: resource("g"), topic: resource("T"), entries }.encode_to_vec();
+    // The name of a group that is not UTF-8.
+    let malformed = vec![0x0a, 3, 0x12, 1, 0xff];
+    let calls = [
+        ("SendMessage", send("T"), "c", "identity"),
+        ("SendMessage", send("T"), "c", "gzip"),
+        ("SendMessage", send("T"), "c", "snappy"),
+        ("SendMessage", send("T"), "", "identity"),
+        ("SendMessage", send("bad name"), "c", "identity"),
+        ("AckMessage", ack, "c", "identity"),
+        ("AckMessage", malformed, "c", "identity"),
+    ];
+    let mut responses = [Vec::new(), Vec::new()];
+    for (has_fault, responses) in [false, true].into_iter().zip(&mut responses) {
+        let endpoint = Endpoint::start(&[]).await;
+        if has_fault {
+            let only = Scope { topic: Some("other".to_owned()), ..Scope::default() };
+            endpoint.kit.faults.order(Fault { only, ..Fault::at(FaultPoint::Request(Mishap::Lose)) });
+        }
+        let address = serve(&endpoint).await;
+        let mut client = connect(address).await;
+        for (method, message, client_id, encoding) in &calls {
+            let request =
+                http::Request::post(format!("http://{address}/apache.rocketmq.v2.MessagingService/{method}"))
+                    .header("content-type", "application/grpc")
+                    .header("grpc-encoding", *encoding)
+                    .header("x-mq-client-id", *client_id)
+                    .body([&[0][..], &(message.len() as u32).to_be_bytes(), message].concat().into());
+            let (head, mut body) = client.send_request(request.unwrap()).await.unwrap().into_parts();
+            let (mut data, mut trailers) = (Vec::new(), None);
+            while let Some(frame) = std::future::poll_fn(|context| {
+                hyper::body::Body::poll_frame(std::pin::Pin::new(&mut body), context)
+            })
+            .await
+            {
+                match frame.unwrap().into_data() {
+                    Ok(bytes) => data.extend(bytes),
+                    Err(frame) => trailers = frame.into_trailers().ok(),
+                }
+            }
+            responses.push((head.status, head.headers, data, trailers));
+        }
+    }
+    assert_eq!(responses[0], responses[1]);
+    assert_eq!(responses[0][0].3.as_ref().unwrap()["grpc-status"], "0");
+    assert_eq!(responses[0][6].1["grpc-status"], "13");
+}
