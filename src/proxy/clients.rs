@@ -6,11 +6,11 @@
 //! groups, and the messages that were kept invisible for it are offered again. Mirrors `ClientActivity`, `GrpcChannelManager`
 //! and `GrpcClientChannel`; Apache notices a client that was killed after two minutes.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
+use foldhash::HashMap;
 use parking_lot::{Mutex, RwLock};
 use prost::Message as _;
 use tokio::sync::{Notify, mpsc};

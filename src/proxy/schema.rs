@@ -3,8 +3,7 @@
 //! The fields come from the service's descriptor, so every repeated or map field has a limit, including one that a later
 //! version of the protocol adds. Elements are counted over the whole request.
 
-use std::collections::HashMap;
-
+use foldhash::HashMap;
 use prost::Message as _;
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FileDescriptorSet};

@@ -4,10 +4,12 @@
 //! events is too short to say it. The ledger keeps ranges of offsets, so a group that consumes without failures takes two
 //! entries per queue however many messages pass. It is in memory only. [`crate::broker::message`] turns it into states.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
+
+use foldhash::HashMap;
 
 use super::spans::Spans;
 use crate::broker::filter::Filter;
@@ -190,14 +192,14 @@ pub(super) struct Ledger {
 impl Default for Ledger {
     fn default() -> Self {
         Self {
-            topics: HashMap::new(),
+            topics: HashMap::default(),
             queue_count: 0,
             has_overflowed: false,
             span_count: 0,
             span_limit: SPANS_MAX,
             filters: Vec::new(),
             filter_numbers: Default::default(),
-            member_numbers: HashMap::new(),
+            member_numbers: HashMap::default(),
             filter_bytes: 0,
             rollbacks: BTreeSet::new(),
             rollbacks_from: 0,

@@ -43,7 +43,7 @@ const FORBIDDEN_READ: i32 = 1 << 2;
 pub struct SubscriptionGroupTable {
     path: PathBuf,
     clock: Clock,
-    groups: papaya::HashMap<Box<str>, Arc<SubscriptionGroupConfig>>,
+    groups: papaya::HashMap<Box<str>, Arc<SubscriptionGroupConfig>, foldhash::fast::RandomState>,
     state: Mutex<State>,
     /// Whether anything is forbidden at all; a pull usually reads only this.
     forbids: AtomicBool,
@@ -80,7 +80,7 @@ impl SubscriptionGroupTable {
         let table = Self {
             path,
             clock,
-            groups: papaya::HashMap::new(),
+            groups: papaya::HashMap::default(),
             state: Mutex::default(),
             forbids: AtomicBool::new(false),
             changes,

@@ -2,8 +2,9 @@
 //!
 //! It knows neither clock nor store; [`super::revive`] keeps one for each queue of the revive log.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
+use foldhash::HashMap;
 use smallvec::SmallVec;
 
 use super::log_record::{Key, Redelivery};

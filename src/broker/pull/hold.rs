@@ -7,10 +7,11 @@
 //! time-out, is the request's own `await` (see [`crate::broker::pull`] and [`crate::broker::pop`]). Mirrors
 //! `PullRequestHoldService`, `ManyPullRequest` and `PopLongPollingService`, without their sweeps.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+use foldhash::HashMap;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 use tokio::sync::oneshot;
@@ -262,7 +263,7 @@ impl Pops {
         let of_group = self.groups.entry(group.clone()).or_insert_with(|| PopGroup {
             number: id,
             waiting: BTreeSet::new(),
-            by_queue: HashMap::new(),
+            by_queue: HashMap::default(),
         });
         of_group.waiting.insert(id);
         *of_group.by_queue.entry(queue_id).or_default() += 1;

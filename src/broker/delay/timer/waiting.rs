@@ -4,7 +4,9 @@
 //! order of their times. Uses neither clock nor store. Mirrors what `TimerMessageStore` reads from its slots.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashSet};
+
+use foldhash::HashMap;
 
 use crate::broker::name::is_system_topic;
 use crate::collect::CollectTree as _;
@@ -80,10 +82,10 @@ impl Waiting {
             restored_until,
             slot_ms,
             cancelled: HashSet::new(),
-            far: HashMap::new(),
+            far: HashMap::default(),
             put_again: HashSet::new(),
             counts: BTreeMap::new(),
-            internal: HashMap::new(),
+            internal: HashMap::default(),
         }
     }
 
@@ -96,7 +98,7 @@ impl Waiting {
     pub(super) fn read_until(&mut self, offset: i64) {
         self.next_unread = offset;
         if self.is_restored() && !matches!(self.before, Before::Nothing) {
-            self.far = HashMap::new();
+            self.far = HashMap::default();
             self.before = Before::Nothing;
         }
     }
