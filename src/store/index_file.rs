@@ -26,6 +26,11 @@ pub(crate) const ENTRY_BYTES: usize = 20;
 const PAGE_BYTES: usize = 4_096;
 /// Bytes of the volume allocated at a time, after the first page of entries.
 const SPACE_BYTES: usize = 16_384;
+/// Groups of slots that are allocated one by one, so that a small index stays small. Then all are allocated at once: a
+/// file in a thousand pieces is slow to write, and to delete.
+const SINGLE_GROUPS_MAX: u32 = 32;
+/// Most bytes allocated at a time for entries.
+const ENTRY_SPACE_BYTES_MAX: usize = 4 << 20;
 /// Digits of a file's name: local time to the millisecond.
 pub(crate) const NAME_DIGITS: usize = 17;
 
@@ -342,21 +347,40 @@ impl IndexFile {
     #[inline]
     fn make_room(&self, disk: &dyn FileSystem, hash: i32, number: i32) -> Result<(), Error> {
         let group = self.slot_at(hash) / SPACE_BYTES;
-        let (word, bit) = (&self.allocated.slots[group / 64], 1 << (group % 64));
-        if word.load(Ordering::Relaxed) & bit == 0 {
-            self.allocate(disk, group * SPACE_BYTES, (group + 1) * SPACE_BYTES)?;
-            // The header is in the first page; a slot, four bytes at a multiple of four, is in one group.
-            self.allocate(disk, 0, PAGE_BYTES)?;
-            word.fetch_or(bit, Ordering::Relaxed);
+        if self.allocated.slots[group / 64].load(Ordering::Relaxed) & (1 << (group % 64)) == 0 {
+            self.allocate_slots(disk, group)?;
         }
         let (at, end) = (self.entry_at(number), self.entry_at(number) + ENTRY_BYTES);
         if end > self.allocated.entries_to.load(Ordering::Relaxed) {
             let from = at - at % PAGE_BYTES;
             let step = if number <= 1 { PAGE_BYTES } else { SPACE_BYTES };
-            let to = end.next_multiple_of(PAGE_BYTES).max(from + step);
-            self.allocate(disk, from, to)?;
+            let needed = end.next_multiple_of(PAGE_BYTES).max(from + step);
+            let ahead = (ENTRY_BYTES * number as usize).min(ENTRY_SPACE_BYTES_MAX);
+            let mut to = needed.max(from + ahead - ahead % PAGE_BYTES);
+            // When the volume is nearly full, only what is needed now is allocated.
+            if to == needed || self.allocate(disk, from, to).is_err() {
+                to = needed;
+                self.allocate(disk, from, to)?;
+            }
             self.allocated.entries_to.store(to, Ordering::Relaxed);
         }
+        Ok(())
+    }
+
+    #[cold]
+    fn allocate_slots(&self, disk: &dyn FileSystem, group: usize) -> Result<(), Error> {
+        let words = &self.allocated.slots;
+        let singles: u32 = words.iter().map(|word| word.load(Ordering::Relaxed).count_ones()).sum();
+        if singles == SINGLE_GROUPS_MAX && self.allocate(disk, 0, self.entry_at(0)).is_ok() {
+            for word in words {
+                word.store(u64::MAX, Ordering::Relaxed);
+            }
+            return Ok(());
+        }
+        self.allocate(disk, group * SPACE_BYTES, (group + 1) * SPACE_BYTES)?;
+        // The header is in the first page; a slot, four bytes at a multiple of four, is in one group.
+        self.allocate(disk, 0, PAGE_BYTES)?;
+        words[group / 64].fetch_or(1 << (group % 64), Ordering::Relaxed);
         Ok(())
     }
 
