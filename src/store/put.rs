@@ -15,7 +15,7 @@ use super::{
     MessageStore, NewMessage, PhysicalOffset, PhysicalOffsets, PutError, QueueOffset, Receipt, RunningFlag,
 };
 use crate::faults::{Event, FaultPoint};
-use crate::wire::message::{NewRecord, RecordError, body_crc, sys_flag};
+use crate::wire::message::{MessageRecord, NewRecord, RecordError, body_crc, sys_flag};
 
 /// Bytes that a record may have beyond the longest body.
 const RECORD_OVERHEAD_BYTES_MAX: usize = 64 << 10;
@@ -26,6 +26,9 @@ const RACE_MS_MAX: i64 = 1_000;
 const FILE_END_BYTES: usize = 8;
 /// Longest topic, in bytes, except for retry and dead-letter topics.
 const TOPIC_BYTES_MAX: usize = 127;
+
+/// Bytes of copies that are dispatched together, while the processor's cache still has them.
+const COPIES_BATCH_BYTES: i64 = 128 << 10;
 
 /// Caches the handle of one queue, so that frequent puts and reads need not look it up by name.
 #[derive(Debug, Default)]
@@ -66,7 +69,36 @@ impl MessageStore {
         self.put_one(message, None, Some(stored_ms), &admit_all)
     }
 
-    /// Does the same for a message whose topic and queue id are always those of `slot`.
+    /// Appends a copy of each record to its queue, with its store time and checksum, for a restore that has the store to
+    /// itself. An error comes with the number of copies before it.
+    pub(crate) fn put_copies<'a>(
+        &self,
+        mut records: impl Iterator<Item = MessageRecord<'a>>,
+    ) -> Result<(), (usize, PutError)> {
+        let (mut count, mut announced) = (0, self.log.written());
+        let copied = records.try_for_each(|record| {
+            let properties = [record.properties_str().unwrap_or_default()];
+            let copy = NewMessage::copy_of(&record, record.topic, record.queue_id, &properties);
+            if Listing::is_mentioned(&copy) {
+                self.put_as_of(&copy, record.store_timestamp)?;
+            } else {
+                let (copies, stored_ms) = (std::slice::from_ref(&copy), Some(record.store_timestamp));
+                self.measure(&copy, copies, |_| record.body_crc)
+                    .and_then(|checked| self.append_checked(copies, &checked, None, stored_ms, None))
+                    .inspect_err(|error| self.note_failure(error))?;
+            }
+            count += 1;
+            if self.log.written() - announced >= COPIES_BATCH_BYTES {
+                announced = self.log.written();
+                self.announce(None);
+            }
+            Ok(())
+        });
+        self.announce(None);
+        copied.map_err(|error| (count, error))
+    }
+
+    /// Appends a message whose topic and queue id are always those of `slot`.
     pub fn put_in(&self, slot: &QueueSlot, message: &NewMessage<'_>) -> Result<Receipt, PutError> {
         self.put_one(message, Some(slot), None, &admit_all)
     }
@@ -114,28 +146,32 @@ impl MessageStore {
         let appended = self
             .check(messages)
             .and_then(|checked| self.append_checked(messages, &checked, slot, stored_ms, listing));
-        match &appended {
-            Ok((_, queue)) => {
-                self.dispatch_put(Some(queue));
-                self.written.wake();
-                self.threads.wake_if_asleep();
-                if self.log.wants_room() {
-                    self.threads.make_room();
-                }
-            }
-            Err(error) => {
-                // Before a new file is made, the last one is flushed; that may have failed.
-                if let PutError::CreateMappedFile(error) = error
-                    && error.is_failed_flush()
-                {
-                    self.poison(error);
-                }
-                self.put_failures.fetch_add(1, Ordering::Relaxed);
-            }
-        }
-        let (mut receipt, _) = appended?;
+        let (mut receipt, queue) = appended.inspect_err(|error| self.note_failure(error))?;
+        self.announce(Some(&queue));
         receipt.took_ms = self.clock.tick_ms().saturating_sub(began_ms);
         Ok(receipt)
+    }
+
+    /// Dispatches what was appended, probably to the queue `likely`, and wakes the threads and slaves that wait for it.
+    #[inline]
+    fn announce(&self, likely: Option<&Arc<ConsumeQueue>>) {
+        self.dispatch_put(likely);
+        self.written.wake();
+        self.threads.wake_if_asleep();
+        if self.log.wants_room() {
+            self.threads.make_room();
+        }
+    }
+
+    #[cold]
+    fn note_failure(&self, error: &PutError) {
+        // Before a new file is made, the last one is flushed; that may have failed.
+        if let PutError::CreateMappedFile(error) = error
+            && error.is_failed_flush()
+        {
+            self.poison(error);
+        }
+        self.put_failures.fetch_add(1, Ordering::Relaxed);
     }
 
     fn check_writeable(&self) -> Result<(), PutError> {
@@ -153,12 +189,12 @@ impl MessageStore {
             let reason = super::reason::DISK_FULL_FAULT.to_string();
             return Err(PutError::NotWriteable { reason });
         }
-        self.measure(first, messages)
+        self.measure(first, messages, body_crc)
     }
 
     /// Fails as a put of this message would because of its size or its fields.
     pub(crate) fn check_message(&self, message: &NewMessage<'_>) -> Result<(), PutError> {
-        let bytes = self.measure(message, std::slice::from_ref(message))?[0].total;
+        let bytes = self.measure(message, std::slice::from_ref(message), |_| 0)?[0].total;
         let limit = (self.options.load().commit_log_file_bytes as usize).saturating_sub(FILE_END_BYTES);
         if bytes > limit { Err(PutError::TooLong { field: "message", bytes, limit }) } else { Ok(()) }
     }
@@ -183,6 +219,7 @@ impl MessageStore {
         &self,
         first: &NewMessage<'_>,
         messages: &[NewMessage<'_>],
+        body_crc: impl Fn(&[u8]) -> i32,
     ) -> Result<SmallVec<[Checked; 2]>, PutError> {
         if first.topic.len() > TOPIC_BYTES_MAX && !first.topic.starts_with(['%']) {
             let (bytes, limit) = (first.topic.len(), TOPIC_BYTES_MAX);

@@ -27,7 +27,7 @@ use rmq_lite_text::{CodedText, coded};
 struct Renumbering<'a> {
     broker: &'a Broker,
     /// By topic and queue: the next offset before the restore, and the offsets in the snapshot, ascending.
-    queues: HashMap<(&'a str, i32), (i64, Vec<i64>)>,
+    queues: foldhash::HashMap<(&'a str, i32), (i64, Vec<i64>)>,
 }
 
 impl Renumbering<'_> {
@@ -233,7 +233,7 @@ impl Broker {
     }
 
     fn restore_messages(&self, snapshot: &Snapshot) -> Result<(), RestoreError> {
-        let mut renumbering = Renumbering { broker: self, queues: HashMap::new() };
+        let mut renumbering = Renumbering { broker: self, queues: foldhash::HashMap::default() };
         let mut ordered = HashSet::new();
         for record in snapshot.decoded() {
             let next = || (self.store.max_offset_in_queue(record.topic, record.queue_id).0, Vec::new());
@@ -265,10 +265,9 @@ impl Broker {
         }
         // A consumer that got its new offset before the queue reaches it would be sent back to the queue's start.
         self.offsets.place_after(&offsets, || {
-            for (count, record) in snapshot.decoded().enumerate() {
-                let put = with_copy(&record, |copy| self.store.put_as_of(copy, record.store_timestamp));
-                put.map_err(|cause| RestoreError::Put(count, cause))?;
-            }
+            self.store
+                .put_copies(snapshot.decoded())
+                .map_err(|(count, cause)| RestoreError::Put(count, cause))?;
             self.store.dispatch_all().map_err(RestoreError::from)
         })?;
         self.retry_unacknowledged(snapshot, &renumbering);
