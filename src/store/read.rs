@@ -5,10 +5,12 @@
 //! reference, a physical offset from a client is accepted only if the queue that the record names points back to it,
 //! and a query returns no messages that merely share a hash.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use super::any_queue::{AnyQueue, QueueRef};
 use super::commit_log::{Found, begins_record, inspect};
@@ -40,7 +42,9 @@ struct Gathered<'a> {
     /// Offset and readable bytes of the file read last.
     view: Option<(i64, Bytes)>,
     /// Start and end of the piece that is growing, as positions in `view`.
-    piece: std::ops::Range<usize>,
+    piece: Range<usize>,
+    /// Finished pieces of `view`. They are sliced together, because each slice waits for all earlier reads of memory.
+    pieces: SmallVec<[Range<usize>; BATCH_USUAL]>,
     records: Vec<Bytes>,
     count: usize,
     bytes: usize,
@@ -51,7 +55,7 @@ struct Gathered<'a> {
 impl<'a> Gathered<'a> {
     fn new(files: &'a [Arc<MappedFile>], records_max: usize) -> Self {
         let records = Vec::with_capacity(records_max.min(BATCH_USUAL));
-        Self { files, view: None, piece: 0..0, records, count: 0, bytes: 0, end: 0 }
+        Self { files, view: None, piece: 0..0, pieces: SmallVec::new(), records, count: 0, bytes: 0, end: 0 }
     }
 
     /// Adds the record of `entry` if it is there and wanted; `None` when it is not there.
@@ -63,7 +67,7 @@ impl<'a> Gathered<'a> {
         let known = |(offset, view): &(i64, Bytes)| at >= *offset && at - offset < view.len() as i64;
         if !self.view.as_ref().is_some_and(known) {
             let file = MappedQueue::find(self.files, at)?;
-            self.finish_piece();
+            self.finish_view();
             self.view = Some((file.offset(), file.view()));
         }
         let (offset, view) = self.view.as_ref()?;
@@ -86,13 +90,20 @@ impl<'a> Gathered<'a> {
         Some(true)
     }
 
+    #[inline]
     fn finish_piece(&mut self) {
-        if let Some((_, view)) = &self.view
-            && !self.piece.is_empty()
-        {
-            self.records.push(view.slice(self.piece.clone()));
+        let piece = std::mem::take(&mut self.piece);
+        if !piece.is_empty() {
+            self.pieces.push(piece);
         }
-        self.piece = 0..0;
+    }
+
+    /// Moves all pieces of the present view to `records`.
+    fn finish_view(&mut self) {
+        self.finish_piece();
+        if let Some((_, view)) = &self.view {
+            self.records.extend(self.pieces.drain(..).map(|piece| view.slice(piece)));
+        }
     }
 }
 
@@ -172,7 +183,7 @@ impl MessageStore {
             None => gather(offset.0, max),
             Some(gaps) => gather_between(&gaps, offset.0..max, limits.max_messages, &mut gather),
         };
-        gathered.finish_piece();
+        gathered.finish_view();
         let found = status == GetMessageStatus::Found;
         let counter = if found { &self.reads.found } else { &self.reads.missed };
         counter.fetch_add(1, Ordering::Relaxed);
@@ -491,7 +502,7 @@ impl MessageStore {
 #[cold]
 fn gather_between(
     gaps: &Gaps,
-    offsets: std::ops::Range<i64>,
+    offsets: Range<i64>,
     messages_max: usize,
     gather: &mut dyn FnMut(i64, i64) -> (GetMessageStatus, i64),
 ) -> (GetMessageStatus, i64) {
