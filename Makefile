@@ -18,7 +18,7 @@ BIN = $(TARGET_DIR)/$(if $(BUILD_TARGET),$(BUILD_TARGET)/)$(PROFILE)/rmq-lite
 # What `make test-all` adds to `make test`, in two lists of about equal duration that can run side by side: the first mostly
 # waits for Java, and the second mostly compiles.
 WAITING := clients ui libraries packages
-COMPILING := portable lints lints-platforms dependencies proto releases instructions image race cargo-install handover mixed
+COMPILING := portable temporary lints lints-platforms dependencies proto releases instructions image race cargo-install handover mixed
 
 .PHONY: start build test test-all test-platforms check steps format rust scenario $(WAITING) $(COMPILING) dist bench docker clean
 
@@ -61,6 +61,13 @@ scenario: rust
 # The store's tests without the system calls that only Linux has, less the three tests of `fallocate` itself.
 portable:
 	RMQ_LITE_TEST_PORTABLE=1 $(CARGO) test --quiet --lib -- store:: inspect:: os:: --skip _is_given_back --skip a_full_volume_refuses
+
+# The tests of store, broker and gRPC on temporary stores, less those that look at files or need failing flushes.
+READ_FILES := power_cut tests::unsaved reset_in_the_broker timer::tests::restarts by_request saved_before assignment::tests::modes \
+	cannot_be_saved places_of_their_own
+temporary:
+	RMQ_LITE_TEST_TEMPORARY=1 $(CARGO) test --quiet --lib -- $(addprefix store::tests::,basics lmq replicas) broker:: proxy:: \
+		$(addprefix --skip=,$(READ_FILES))
 
 # Finds what happens once in thousands of resets and restores.
 race:

@@ -303,8 +303,8 @@ impl Broker {
             requests: requests::Requests::default(),
             snapshots: snapshot::Snapshots::default(),
             registration: Arc::new(Registration::new(options.name_servers)),
-            topics_saving: Saving::new(options.member.clone()),
-            saving: Saving::new(options.member),
+            topics_saving: Saving::new(options.member.clone()).deferred(store.is_temporary()),
+            saving: Saving::new(options.member).deferred(store.is_temporary()),
             writing_files: Mutex::default(),
             resending: Mutex::default(),
             resent_letters: retry::resent::ResentCache::default(),
@@ -412,7 +412,14 @@ impl Broker {
             saving.soon();
         });
         let (saving, broker) = (self.topics_saving.clone(), self.clone());
-        life.thread("save topics", move || saving.run(|_| unsaved([(TOPICS_FILE, broker.topics.save())])))?;
+        let save = move |_| {
+            if broker.store.is_discarded() {
+                Unsaved::new()
+            } else {
+                unsaved([(TOPICS_FILE, broker.topics.save())])
+            }
+        };
+        life.thread("save topics", move || saving.run(save))?;
         let saving = self.saving.clone();
         self.groups.on_change(move || saving.soon());
         let (hold, schedule, timers) = (self.hold.clone(), self.schedule.clone(), self.timers.clone());
@@ -626,6 +633,9 @@ impl Broker {
     /// Writes the configuration files whose tables have changed, except `topics.json`; returns those that could not be
     /// written. `last` means that no further save follows.
     fn save_changed(&self, last: bool) -> Unsaved {
+        if self.store.is_discarded() {
+            return Unsaved::new();
+        }
         let _writing = self.writing_files.lock();
         let mut unsaved = unsaved([
             (GROUPS_FILE, self.groups.save()),

@@ -163,11 +163,11 @@ pub struct Server {
     /// Tasks that must outlive the last call.
     back: Lifecycle,
     /// Removes the directory of an ephemeral server when dropped.
-    _directory: Option<Temporary>,
+    directory: Option<Temporary>,
 }
 
 /// The directory of an ephemeral server; removed when dropped.
-struct Temporary(tempfile::TempDir);
+struct Temporary(tempfile::TempDir, store::temporary::Mark);
 
 /// Threads that remove a temporary directory.
 const REMOVERS: usize = 16;
@@ -307,8 +307,7 @@ impl Server {
             startup_ms: 0,
             env: BTreeMap::new(),
         };
-        let mut server =
-            Self { endpoints, name_server, slots, clock, faults, tls, front, back, _directory: directory };
+        let mut server = Self { endpoints, name_server, slots, clock, faults, tls, front, back, directory };
         server.tls.start().map_err(tls::unusable)?;
         server.slots.complete_interrupted_restore().await?;
         if let Some((seed, path)) = seed.zip(settings.seed.clone()) {
@@ -498,6 +497,9 @@ impl Server {
         if !front {
             tracing::warn!("timed out waiting for connections to close");
         }
+        if let Some(Temporary(_, mark)) = &self.directory {
+            mark.discard();
+        }
         // The slave ends before its master, so that it does not find its master gone.
         for broker in running.iter().rev() {
             broker.end().await;
@@ -561,7 +563,7 @@ fn make_directories(settings: &Settings) -> Result<Option<Temporary>, StartError
     let parent = path.parent().map_or_else(std::env::temp_dir, PathBuf::from);
     let name = path.file_name().unwrap_or_default();
     let made = tempfile::Builder::new().prefix(name).rand_bytes(0).tempdir_in(parent).map_err(failed)?;
-    Ok(Some(Temporary(made)))
+    Ok(Some(Temporary(made, store::temporary::Mark::new(&path))))
 }
 
 /// Makes a directory that only its owner may use; one that is there stays as it is, and what is made in it is for the same

@@ -10,12 +10,13 @@
 //! or clients: it announces arrivals to a listener.
 //!
 //! Locks, in the order in which they may be taken: `deleting`, the dispatcher, the flush (`flushed.lock`), the put lock (the log's
-//! tail), `making` of the room ahead of it, the deleted topics, the table of topics that are not loaded yet, the files
-//! of one queue or the LMQs. Of these only the flush lock is held while waiting for the disk, except while files are made or
+//! tail), `making` of the room ahead of it, the deleted topics, the table of topics that are not loaded yet, the queues
+//! by topic, the files of one queue or the LMQs. Of these only the flush lock is held while waiting for the disk, except while files are made or
 //! deleted.
 
 mod abort_file;
 mod any_queue;
+mod bounds;
 mod checkpoint;
 mod clear;
 mod combining_lock;
@@ -49,6 +50,7 @@ mod receipt;
 mod recover;
 mod replica;
 mod retention;
+pub(crate) mod temporary;
 pub mod timer;
 mod types;
 
@@ -67,6 +69,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 
+pub(crate) use bounds::QueueBounds;
 pub use clear::{Leftovers, clear_like};
 pub(crate) use compaction::compaction_key;
 pub use deleted::{Deletion, DeletionKind};
@@ -95,6 +98,8 @@ pub struct MessageStore {
     clock: Clock,
     faults: Faults,
     disk: Arc<dyn FileSystem>,
+    /// The store's directory, if it ends with the server.
+    temporary: Option<Arc<temporary::Directory>>,
     log: commit_log::CommitLog,
     queues: queues::Queues,
     lmqs: lmq::LmqIndex,
@@ -164,7 +169,7 @@ impl MessageStore {
     /// Opens the store under the options' paths and recovers it; blocks. Makes the root directory and the lock file,
     /// and changes nothing else when the directory is in use or a file has a wrong length.
     pub fn open(options: StoreOptions, clock: Clock, faults: Faults) -> Result<Arc<Self>, Error> {
-        Self::open_on(Arc::new(Disk), options, clock, faults)
+        Self::open_on(temporary::disk_for(&options), options, clock, faults)
     }
 
     /// Fails as [`MessageStore::open`] does when these options are impossible or existing files were made with others.
@@ -180,7 +185,7 @@ impl MessageStore {
         faults: Faults,
         listener: RecoveryListener<'_>,
     ) -> Result<Arc<Self>, Error> {
-        recover::open(Arc::new(Disk), options, clock, faults, listener, None)
+        recover::open(temporary::disk_for(&options), options, clock, faults, listener, None)
     }
 
     /// Opens the store of a member of a Raft group, which takes puts only in a term as leader.
@@ -207,7 +212,9 @@ impl MessageStore {
 
     /// Marks the store as in use and starts its three threads.
     pub fn start(self: &Arc<Self>, lifecycle: &Lifecycle) -> Result<(), Error> {
-        abort_file::mark_in_use(&*self.disk, &self.options.load().abort_file)?;
+        // A kill loses the queues that a temporary store has in memory.
+        let mark = if self.is_temporary() { abort_file::mark_rebuilding } else { abort_file::mark_in_use };
+        mark(&*self.disk, &self.options.load().abort_file)?;
         flush::start_threads(self, lifecycle)
     }
 
@@ -215,6 +222,17 @@ impl MessageStore {
     /// store in use; the mark stays if something is left undone. Blocks. Reads still work. A second call does nothing.
     pub fn stop(&self) {
         flush::stop(self);
+    }
+
+    /// Says whether the store ends with its server.
+    #[inline]
+    pub(crate) fn is_temporary(&self) -> bool {
+        self.temporary.is_some()
+    }
+
+    /// Says whether the store is temporary and its server is stopping.
+    pub(crate) fn is_discarded(&self) -> bool {
+        self.temporary.as_ref().is_some_and(|directory| directory.is_discarded())
     }
 
     /// Returns the options in force.

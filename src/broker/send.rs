@@ -535,8 +535,11 @@ impl Broker {
         }
     }
 
-    /// Waits until the file has every topic; `None` when it has.
+    /// Waits until the file has every topic; `None` when it has, or no later process reads it.
     fn topics_saved(&self) -> Option<impl Future<Output = ()> + Send + 'static + use<>> {
+        if self.store.is_temporary() {
+            return None;
+        }
         let saved = self.topics.until_saved()?;
         let tried = self.topics_saving.now(&[]);
         Some(async {

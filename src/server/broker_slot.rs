@@ -259,7 +259,7 @@ impl BrokerSlot {
                 RaftOptions { group, tick, journal_bytes: raft::JOURNAL_BYTES, seed: fastrand::u64(..) };
             let member = Member::open(
                 own,
-                Arc::new(store::Disk),
+                store::temporary::disk_for(&options),
                 options,
                 clock.clone(),
                 self.faults.clone(),

@@ -18,6 +18,7 @@
 
 pub(crate) mod after_cut;
 mod ends;
+pub(super) mod in_memory;
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -37,6 +38,8 @@ const WINDOW_BYTES: u64 = 4 * 20_480;
 const PAGE_BYTES: u64 = 4_096;
 /// Bytes of the volume allocated at a time for a queue, after its first page.
 const SPACE_BYTES: u64 = 16_384;
+/// Single reads in a row within one window after which it is mapped; more than a binary search makes there.
+const SINGLE_READS_MAX: u32 = 16;
 /// Size field of a blank entry.
 const BLANK_SIZE: i32 = i32::MAX;
 /// The entry in place of a message that is not there.
@@ -65,6 +68,8 @@ pub(crate) struct QueueSpace {
     pub(crate) file_limit: usize,
     /// Set when a queue wanted a window and there was none left.
     pub(crate) windows_wanted: AtomicBool,
+    /// In a temporary store: how many more queues begin with a file. Later ones begin in memory.
+    pub(crate) queues_with_files: Option<AtomicUsize>,
 }
 
 /// One consume queue.
@@ -112,8 +117,12 @@ struct Files {
     space: i64,
     /// The window for a reader that is far behind.
     reading: Option<Arc<MappedFile>>,
+    /// The byte at which the window of the last single reads from the file begins, and how many there were in a row.
+    single_reads: (i64, u32),
     /// The last file, kept open while there is no window.
     kept: Option<KeptFile>,
+    /// All entries, while the queue's first file does not exist yet; see [`in_memory`].
+    memory: Option<Vec<u8>>,
 }
 
 /// A file that stays open; one of a limited number.
@@ -398,6 +407,7 @@ impl ConsumeQueue {
 
     /// Fills entries `from..to` with blanks.
     fn fill(&self, space: &QueueSpace, files: &mut Files, from: i64, to: i64) -> Result<(), Error> {
+        self.write_out_locked(space, files)?;
         let piece = encode_unit(BLANK).repeat(4_096);
         let mut at = from;
         while at < to {
@@ -424,6 +434,10 @@ impl ConsumeQueue {
         index: i64,
         unit: &[u8; UNIT_BYTES],
     ) -> Result<(), Error> {
+        if files.append_in_memory(space, index, unit) {
+            return Ok(());
+        }
+        self.write_out_locked(space, files)?;
         let byte = index * UNIT_BYTES as i64;
         let in_file = byte as u64 % space.file_bytes;
         if let Some(kept) = files.kept.as_ref().filter(|kept| kept.start == byte - in_file as i64) {
@@ -529,6 +543,9 @@ impl ConsumeQueue {
             return Ok(None);
         }
         let bytes = count as usize * UNIT_BYTES;
+        if files.memory.is_some() {
+            return Ok(files.units_in_memory(byte, bytes, sequential));
+        }
         let within = |file: &Arc<MappedFile>| {
             let at = usize::try_from(byte - file.offset()).ok()?;
             let end = file.published().min(at + bytes);
@@ -554,7 +571,10 @@ impl ConsumeQueue {
             drop(files);
             return copy(&self.open_to_read(space, byte)?);
         };
-        if sequential {
+        let (window_at, (last_at, reads)) = (byte - (in_file % WINDOW_BYTES) as i64, files.single_reads);
+        let reads = if window_at == last_at { reads + 1 } else { 1 };
+        files.single_reads = (window_at, reads % SINGLE_READS_MAX);
+        if sequential || reads == SINGLE_READS_MAX {
             files.reading = self
                 .map(space, &file, byte, max * UNIT_BYTES as i64)?
                 .map(|window| Arc::clone(window.file()));

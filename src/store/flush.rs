@@ -227,6 +227,9 @@ pub(crate) fn stop_within(store: &MessageStore, flush_ns: u64) {
     // The thread that holds the put lock now does the last put: each put checks for a refusal again under the lock.
     drop(store.log.lock());
     store.threads.wake();
+    if store.is_discarded() {
+        return;
+    }
     if let Err(error) = store.log.give_back_room() {
         tracing::warn!(%error, "cannot release preallocated disk space");
     }
@@ -266,6 +269,10 @@ fn finish(store: &MessageStore, flush_ns: u64) -> Result<usize, Error> {
     store.flush_commit_log(0)?;
     store.dispatch_and_wait();
     store.close_lmqs()?;
+    if store.is_temporary() {
+        store.queues.write_out()?;
+        store.sync_earlier_writes()?;
+    }
     if store.flushed.earlier_unsynced.load(Ordering::SeqCst) {
         // Only a flush of the whole volume would help, which can take long.
         return Ok(1);
@@ -274,7 +281,7 @@ fn finish(store: &MessageStore, flush_ns: u64) -> Result<usize, Error> {
     let timestamp = store.log.last_timestamp();
     let began_ns = store.clock.elapsed_ns();
     for (done, queue) in waiting.iter().enumerate() {
-        if store.clock.elapsed_ns() - began_ns >= flush_ns {
+        if !store.is_temporary() && store.clock.elapsed_ns() - began_ns >= flush_ns {
             return Ok(waiting.len() - done);
         }
         queue.flush(store.queues.space(), 0)?;

@@ -120,6 +120,10 @@ impl MessageStore {
 
     fn keep_unpoisoned(&self, least_pages: u32) -> Result<(), Error> {
         let DirtyQueues { queues, timestamp, dispatched } = self.take_waiting_queues();
+        if self.is_temporary() {
+            // The checkpoint must not vouch for queues that are only in memory.
+            return if least_pages == 0 { self.save_lmqs() } else { Ok(()) };
+        }
         self.queues.flush(queues, least_pages, QUEUES_KEPT_SINGLY_MAX)?;
         if least_pages == 0 {
             self.index.flush()?;

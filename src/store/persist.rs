@@ -4,7 +4,8 @@
 //! A JSON file is replaced whole: the new text is written to a temporary file and flushed, the old file becomes
 //! `<file>.bak`, and the new one takes its name. At every moment one of the two can be read, and [`load`] takes
 //! whichever can. Mirrors `ConfigManager` and `MixAll.string2File` of 5.3.4; up to 5.3.3 the file is rewritten in
-//! place, where a crash can leave half of it. All functions block.
+//! place, where a crash can leave half of it. All functions block. JSON files of a [temporary](super::temporary) server are
+//! not flushed.
 
 use std::ffi::OsString;
 use std::fs;
@@ -15,6 +16,7 @@ use std::sync::{Mutex, PoisonError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::temporary::{Directory, TemporaryDisk};
 use super::{Disk, FileSystem, replace};
 use crate::config::{NextStart, properties};
 use crate::wire::fastjson;
@@ -89,7 +91,15 @@ pub fn save<T: Serialize + ?Sized>(path: &Path, value: &T) -> Result<(), Persist
 
 /// Replaces a file by this text; returns once it is on the disk.
 pub fn save_text(path: &Path, text: &str) -> Result<(), PersistError> {
-    save_text_on(&Disk, path, text)
+    match Directory::of(path) {
+        None => save_text_on(&Disk, path, text),
+        Some(directory) if directory.is_discarded() => Ok(()),
+        Some(_) => {
+            // Renaming over an existing file makes ext4 write the data to the disk.
+            let _ = Disk.remove(&beside(path, ".bak"));
+            save_text_on(&TemporaryDisk, path, text)
+        }
+    }
 }
 
 /// Sets keys in a properties file, which may be written by hand, and leaves everything else in it unchanged; the former

@@ -8,12 +8,13 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::hash::{Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use papaya::{Equivalent, HashMap};
 
 use super::Error;
 use super::QueueEntry;
+use super::consume_queue::in_memory::QUEUES_WITH_FILES;
 use super::consume_queue::{Appended, ConsumeQueue, QueueSpace};
 use super::disk::{FileSystem, list_dirs, make_dirs, topic_dir};
 use crate::collect::CollectTree as _;
@@ -26,7 +27,9 @@ const TOPIC_DIR_BYTES_MAX: usize = 255;
 #[derive(Debug)]
 pub(crate) struct Queues {
     space: QueueSpace,
-    table: HashMap<Key, Arc<ConsumeQueue>>,
+    table: HashMap<Key, Arc<ConsumeQueue>, foldhash::fast::RandomState>,
+    /// The same queues by topic, sorted by ID. Both tables change only under this lock.
+    by_topic: RwLock<ByTopic>,
     /// Topics on disk whose queues are not in the table yet.
     unloaded: Mutex<HashSet<Arc<str>>>,
     unloaded_len: AtomicUsize,
@@ -35,6 +38,8 @@ pub(crate) struct Queues {
     /// Where the commit log begins, for queues that are loaded later.
     log_min: AtomicI64,
 }
+
+type ByTopic = foldhash::HashMap<Arc<str>, Vec<Arc<ConsumeQueue>>>;
 
 #[derive(Debug)]
 struct Key {
@@ -100,12 +105,64 @@ impl Queues {
                 window_limit: window_limit(),
                 file_limit: descriptors::for_queue_files(),
                 windows_wanted: AtomicBool::new(false),
+                queues_with_files: None,
             },
-            table: HashMap::new(),
+            table: HashMap::default(),
+            by_topic: RwLock::default(),
             unloaded: Mutex::default(),
             unloaded_len: AtomicUsize::new(0),
             dirty: Mutex::default(),
             log_min: AtomicI64::new(0),
+        }
+    }
+
+    /// Makes these the queues of a temporary store.
+    pub(crate) fn keep_new_ones_in_memory(&mut self) {
+        let with_files = if super::temporary::is_tested() { 0 } else { QUEUES_WITH_FILES };
+        self.space.queues_with_files = Some(with_files.into());
+    }
+
+    /// Gives every queue that is in memory its file.
+    pub(crate) fn write_out(&self) -> Result<(), Error> {
+        self.table.pin().values().try_for_each(|queue| queue.write_out(&self.space))
+    }
+
+    fn by_topic(&self) -> RwLockReadGuard<'_, ByTopic> {
+        self.by_topic.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn by_topic_mut(&self) -> RwLockWriteGuard<'_, ByTopic> {
+        self.by_topic.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns a queue; adds the one that `make` creates for the topic's shared name if there is none.
+    fn get_or_insert(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        make: impl FnOnce(Arc<str>) -> ConsumeQueue,
+    ) -> Arc<ConsumeQueue> {
+        let mut by_topic = self.by_topic_mut();
+        let topic = by_topic.get_key_value(topic).map_or_else(|| topic.into(), |(name, _)| Arc::clone(name));
+        let queues = by_topic.entry(Arc::clone(&topic)).or_default();
+        let at = queues.binary_search_by_key(&queue_id, |queue| queue.queue_id).unwrap_or_else(|at| {
+            let queue = Arc::new(make(Arc::clone(&topic)));
+            self.table.pin().insert(Key { topic, queue_id }, Arc::clone(&queue));
+            queues.insert(at, queue);
+            at
+        });
+        Arc::clone(&queues[at])
+    }
+
+    fn remove(&self, queue: &ConsumeQueue) {
+        let mut by_topic = self.by_topic_mut();
+        self.table.pin().remove(&KeyRef { topic: &queue.topic, queue_id: queue.queue_id });
+        let Some(queues) = by_topic.get_mut(&queue.topic) else { return };
+        if let Ok(at) = queues.binary_search_by_key(&queue.queue_id, |queue| queue.queue_id) {
+            queues.remove(at);
+        }
+        if queues.is_empty() {
+            by_topic.remove(&queue.topic);
         }
     }
 
@@ -175,7 +232,7 @@ impl Queues {
                 continue;
             };
             let queue = load(Arc::clone(&topic), queue_id)?;
-            self.table.pin().get_or_insert(Key { topic: Arc::clone(&topic), queue_id }, Arc::new(queue));
+            self.get_or_insert(&topic, queue_id, |_| queue);
         }
         // Removed from the list last, so that a thread that does not find the topic there finds its queues in the
         // table.
@@ -208,10 +265,7 @@ impl Queues {
         if queue_id < 0 || !is_storable(topic) {
             return Ok(None);
         }
-        let topic: Arc<str> = Arc::from(topic);
-        let table = self.table.pin();
-        let queue = Arc::new(ConsumeQueue::new(Arc::clone(&topic), queue_id));
-        Ok(Some(Arc::clone(table.get_or_insert(Key { topic, queue_id }, queue))))
+        Ok(Some(self.get_or_insert(topic, queue_id, |topic| ConsumeQueue::new(topic, queue_id))))
     }
 
     /// Appends an entry to a queue and remembers that it waits for the disk.
@@ -237,6 +291,18 @@ impl Queues {
         }
     }
 
+    /// Calls `visit` with every queue of a topic, in order; it must not use this table.
+    pub(crate) fn for_each_of_topic(
+        &self,
+        topic: &str,
+        visit: impl FnMut(&Arc<ConsumeQueue>),
+    ) -> Result<(), Error> {
+        let loaded =
+            if self.unloaded_len.load(Ordering::Acquire) == 0 { Ok(()) } else { self.load_topic(topic) };
+        self.by_topic().get(topic).into_iter().flatten().for_each(visit);
+        loaded
+    }
+
     /// Returns every topic that has queues, with their ids, in order; reads only names from the disk.
     pub(crate) fn topics(&self) -> Vec<(Arc<str>, Vec<i32>)> {
         let mut topics = BTreeMap::<Arc<str>, Vec<i32>>::new();
@@ -260,17 +326,16 @@ impl Queues {
 
     /// Says whether a topic has queues, in the table or on the disk.
     pub(crate) fn has_topic(&self, topic: &str) -> bool {
-        self.unloaded().contains(topic) || self.table.pin().values().any(|queue| *queue.topic == *topic)
+        self.unloaded().contains(topic) || self.by_topic().contains_key(topic)
     }
 
     /// Takes every queue of a topic out of the table and deletes its files. See [`ConsumeQueue::destroy`].
     pub(crate) fn delete_topic(&self, topic: &str) -> Result<(), Error> {
         let mut unloaded = self.unloaded();
-        let table = self.table.pin();
-        let queues: Vec<_> = table.values().filter(|queue| *queue.topic == *topic).cloned().collect();
-        for queue in &queues {
+        let queues = self.by_topic().get(topic).cloned().unwrap_or_default();
+        for queue in queues.iter().rev() {
             queue.destroy(&self.space)?;
-            table.remove(&KeyRef { topic, queue_id: queue.queue_id });
+            self.remove(queue);
         }
         if is_storable(topic) {
             let dir = topic_dir(&self.space.dir, topic);
@@ -285,12 +350,7 @@ impl Queues {
     /// Makes every queue of a topic empty; the next entries get the next indices. The caller holds the dispatcher's lock.
     pub(crate) fn empty_topic(&self, topic: &str) -> Result<(), Error> {
         self.load_topic(topic)?;
-        self.for_each(|queue| {
-            if *queue.topic == *topic {
-                queue.clear();
-            }
-        });
-        Ok(())
+        self.for_each_of_topic(topic, |queue| queue.clear())
     }
 
     /// Lets the queues of topics that were emptied begin where the log ended then.
@@ -311,15 +371,17 @@ impl Queues {
     pub(crate) fn clear(&self, away: &Path, goes: &dyn Fn(&str) -> bool) -> Result<(), Error> {
         self.load_all()?;
         let table = self.table.pin();
-        let topics: BTreeSet<_> =
-            table.keys().map(|key| &*key.topic).filter(|topic| goes(topic)).collect_tree();
-        if !topics.is_empty() {
+        let mut gone: foldhash::HashSet<_> = self.by_topic().keys().cloned().collect();
+        gone.retain(|topic| goes(topic));
+        let mut with_files = BTreeSet::new();
+        for queue in table.values().filter(|queue| gone.contains(&queue.topic) && !queue.is_in_memory()) {
+            queue.close_files();
+            with_files.insert(&*queue.topic);
+        }
+        if !with_files.is_empty() {
             make_dirs(away).map_err(Error::io("create", away))?;
         }
-        for queue in table.values().filter(|queue| topics.contains(&*queue.topic)) {
-            queue.close_files();
-        }
-        for topic in topics {
+        for topic in with_files {
             let dir = topic_dir(&self.space.dir, topic);
             match self.space.disk.rename(&dir, &topic_dir(away, topic)) {
                 // A queue without a message has no files.
@@ -329,8 +391,10 @@ impl Queues {
                 _ => {}
             }
         }
+        let mut by_topic = self.by_topic_mut();
+        by_topic.retain(|topic, _| !gone.contains(topic));
         table.retain(|key, queue| {
-            let goes = goes(&key.topic);
+            let goes = gone.contains(&key.topic);
             if goes {
                 queue.abandon();
             } else {
@@ -344,7 +408,7 @@ impl Queues {
     /// Takes one queue out of the table and deletes its files.
     pub(crate) fn delete_queue(&self, queue: &ConsumeQueue) -> Result<(), Error> {
         queue.destroy(&self.space)?;
-        self.table.pin().remove(&KeyRef { topic: &queue.topic, queue_id: queue.queue_id });
+        self.remove(queue);
         self.sync_dir(&topic_dir(&self.space.dir, &queue.topic))
     }
 

@@ -57,6 +57,7 @@ use super::queues::Queues;
 use super::quorum::{FindBounds, LogBounds, Quorum};
 use super::receipt::Confirmed;
 use super::replica::WrittenSignal;
+use super::temporary::Directory;
 use super::{Error, FlushDiskType, MessageStore, ReadCounters, RunningFlags, StoreOptions};
 use crate::clock::Clock;
 use crate::faults::Faults;
@@ -117,6 +118,7 @@ pub(crate) fn open(
 ) -> Result<Arc<MessageStore>, Error> {
     let options = options.checked()?;
     let lock = lock(&options.root.join("lock"))?;
+    let temporary = Directory::of_store(&options).or_else(|| Directory::for_tests(&options));
     let mut found = OnDisk::load(Arc::clone(&disk), &options)?;
     let beginning = found.beginning(&options)?;
     let Beginning { from, reached, by_hint } = beginning;
@@ -131,8 +133,9 @@ pub(crate) fn open(
     }
     let from = from.min(walked.end);
     let appender = found.cut(beginning, walked.end)?;
-    let OnDisk { files, queues, index, checkpoint, deleted, last_exit, missing, lmq_dirs, log_min, .. } =
-        found;
+    let OnDisk {
+        files, mut queues, index, checkpoint, deleted, last_exit, missing, lmq_dirs, log_min, ..
+    } = found;
 
     let log = CommitLog::new(files, appender, walked.end, walked.timestamp);
     if last_exit == LastExit::FlushFailed {
@@ -197,6 +200,9 @@ pub(crate) fn open(
         dispatched = dispatcher.dispatched,
         "store recovered"
     );
+    if temporary.is_some() {
+        queues.keep_new_ones_in_memory();
+    }
     // The store's counters leave out what recovery did.
     (dispatcher.dispatched, dispatcher.failures) = (0, 0);
     let store = Arc::new(MessageStore {
@@ -208,6 +214,7 @@ pub(crate) fn open(
         clock,
         faults,
         disk,
+        temporary,
         log,
         queues,
         lmqs,

@@ -12,6 +12,7 @@ mod moody;
 mod power_cut;
 mod replicas;
 mod safety;
+mod temporary;
 
 use std::fs::File;
 use std::io::Write as _;

@@ -102,6 +102,10 @@ const READ: &[(&[&str], &str)] = &[
     (&["COMPUTERNAME", "PATH"], "The host name on Windows; the search path for the command of `run`"),
     (&["_RMQ_LITE_COMPLETE"], "Set by the completion scripts to request candidates"),
     (
+        &["RMQ_LITE_TEST_TEMPORARY"],
+        "Makes every store temporary in the project's own unit tests; no effect on a build",
+    ),
+    (
         &["RMQ_LITE_TEST_PORTABLE"],
         "Disables Linux-only system calls in the project's own tests; no effect on a release build",
     ),

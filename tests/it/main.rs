@@ -17,6 +17,7 @@ mod dledger;
 mod dlq;
 mod durability;
 mod environment;
+mod ephemeral;
 mod error_codes;
 mod events;
 mod exercises;

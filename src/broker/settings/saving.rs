@@ -31,6 +31,8 @@ pub type Unsaved = BTreeMap<&'static str, String>;
 pub struct Saving {
     shared: Arc<Shared>,
     member: Option<Arc<Member>>,
+    /// Whether requests do not wait for writes.
+    is_deferred: bool,
 }
 
 struct Shared {
@@ -65,7 +67,12 @@ impl Saving {
     /// Makes the schedule of a broker, which may be this `member` of a Raft group.
     pub fn new(member: Option<Arc<Member>>) -> Self {
         let shared = Shared { state: Mutex::default(), wake: Condvar::new(), last: watch::Sender::default() };
-        Self { shared: Arc::new(shared), member }
+        Self { shared: Arc::new(shared), member, is_deferred: false }
+    }
+
+    /// Lets [`Saving::now`] only schedule a write, if `is_deferred`: no later process reads the files of a temporary store.
+    pub(crate) fn deferred(self, is_deferred: bool) -> Self {
+        Self { is_deferred, ..self }
     }
 
     /// Asks for a write within half a second.
@@ -99,9 +106,12 @@ impl Saving {
         files: &'static [&'static str],
     ) -> impl Future<Output = Result<(), CodedText>> + Send + 'static + use<> {
         let mut state = self.shared.state.lock();
-        state.asked += 1;
+        let was_scheduled = self.is_deferred && std::mem::replace(&mut state.soon, true);
+        state.asked += u64::from(!self.is_deferred);
         let asked = state.asked;
-        self.shared.wake.notify_one();
+        if !was_scheduled {
+            self.shared.wake.notify_one();
+        }
         let mut last = self.shared.last.subscribe();
         let committed = self.member.as_ref().map(|member| member.committed());
         async move {

@@ -50,6 +50,7 @@ impl ConsumeQueue {
         tracing::warn!(topic = %self.topic, queue_id = self.queue_id, from = max, to = old, "dropped consume queue entries that have no message");
         {
             let mut files = self.files();
+            self.write_out_locked(space, &mut files)?;
             (files.window, files.reading, files.kept) = (None, None, None);
         }
         let mut byte = max * UNIT_BYTES as i64;

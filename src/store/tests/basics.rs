@@ -678,3 +678,20 @@ fn wrong_sizes_refuse_the_start() {
         assert!(error.to_string().contains(key), "{error}");
     }
 }
+
+/// A snapshot or a search reads entries one by one, which must not cost three system calls each.
+#[test]
+fn many_single_reads_map_their_window() {
+    let (_dir, store) = fresh();
+    let offsets: Vec<_> = (0..60).map(|_| put(&store, "T", 0, "body").physical_offset).collect();
+    let store = reopen_stopped(store);
+    let (queue, space) = (store.queues.get("T", 0).unwrap().unwrap(), store.queues.space());
+    let mut mapped = 0;
+    for (index, offset) in (0..).zip(offsets) {
+        let units = queue.units(space, index, 1, false).unwrap().unwrap();
+        assert_eq!(units.iter().map(|entry| entry.physical_offset).collect::<Vec<_>>(), [offset]);
+        mapped += usize::from(matches!(units, consume_queue::Units::Mapped(..)));
+    }
+    // The last five of each of the three files.
+    assert!(mapped >= 15 || space.window_limit == 0, "{mapped}");
+}

@@ -1,0 +1,47 @@
+//! The first and last offsets of queues, for callers that read those of thousands.
+
+use smallvec::{SmallVec, smallvec};
+
+use super::MessageStore;
+use super::lmq::is_lmq;
+
+/// Where a queue begins and ends; all zeros if it never had a message.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct QueueBounds {
+    pub(crate) min: i64,
+    pub(crate) max: i64,
+    /// How many of the offsets between them compaction has removed.
+    pub(crate) compacted: i64,
+}
+
+impl QueueBounds {
+    /// Returns how many messages can be read.
+    pub(crate) fn messages(self) -> i64 {
+        self.max - self.min - self.compacted
+    }
+}
+
+impl MessageStore {
+    /// Returns the bounds of a topic's first `count` queues, with one look-up for all of them.
+    pub(crate) fn topic_bounds(&self, topic: &str, count: usize) -> SmallVec<[QueueBounds; 8]> {
+        let mut all = smallvec![QueueBounds::default(); count];
+        let visited = self.queues.for_each_of_topic(topic, |queue| {
+            if let Some(bounds) = all.get_mut(queue.queue_id as usize) {
+                let max = queue.max();
+                let min = queue.min().clamp(0, max);
+                let gaps = queue.gaps.get().filter(|_| min < max);
+                *bounds = QueueBounds { min, max, compacted: gaps.map_or(0, |gaps| gaps.count(&(min..max))) };
+            }
+        });
+        if let Err(error) = visited {
+            tracing::error!(%error, topic, "cannot read a consume queue");
+        }
+        if is_lmq(topic)
+            && let (Some(first), Some(view)) = (all.first_mut(), self.lmqs.view(topic))
+        {
+            *first =
+                QueueBounds { min: view.min.clamp(0, view.max.max(0)), max: view.max.max(0), compacted: 0 };
+        }
+        all
+    }
+}

@@ -1,0 +1,97 @@
+//! Temporary servers with more queues than get files: in combination with restarts of a broker, SYNC_FLUSH, a slave and
+//! snapshots.
+
+use std::path::Path;
+
+use rmq_lite::config::{Choices, Role, Settings};
+use rmq_lite::remoting::client::Client;
+use rmq_lite::wire::code::response;
+use rmq_lite::wire::message::MessageRecord;
+
+use crate::kit::{LIMIT, Rig, pull_request};
+use crate::web;
+
+const TOPICS: usize = 60;
+
+async fn start(slave: bool, set: &[(&str, &str)]) -> Rig {
+    let choices = Choices {
+        slave,
+        slave_port: Some(0),
+        web_port: Some(0),
+        set: set.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
+        ..Settings::ephemeral().choices
+    };
+    Rig::with(Settings::resolve(Role::Everything, choices).unwrap()).await
+}
+
+async fn send_to_all(rig: &Rig, body: &str) {
+    for topic in 0..TOPICS {
+        let sent = rig.send(&format!("T{topic}"), 1, body, "").await;
+        assert_eq!(sent.code, response::SUCCESS, "{:?}", sent.remark);
+    }
+}
+
+async fn assert_all_have(client: &Client, wanted: &[&str]) {
+    for topic in 0..TOPICS {
+        let pulled = client.call(pull_request(&format!("T{topic}"), 1, 0, "*", 5_000), LIMIT).await.unwrap();
+        let records = MessageRecord::decode_all(&pulled.body).map(|record| record.unwrap());
+        let bodies: Vec<_> = records.map(|record| str::from_utf8(record.body).unwrap()).collect();
+        assert_eq!(bodies, wanted, "T{topic}: {:?}", pulled.remark);
+    }
+}
+
+async fn post(rig: &Rig, path: &str, body: &'static str) {
+    let (status, response) = web::post(&rig.server, path, body).await;
+    assert!(status < 300, "{path}: {status} {response}");
+}
+
+fn topics_with_files(store: &Path) -> usize {
+    std::fs::read_dir(store.join("consumequeue")).unwrap().count()
+}
+
+#[tokio::test]
+async fn a_restarted_master_has_its_topics_messages_and_offsets() {
+    let keys = [("flushDiskType", "SYNC_FLUSH"), ("brokerRole", "SYNC_MASTER")];
+    let rig = start(true, &keys).await;
+    let directory = rig.server.endpoints().data_dir.clone();
+    let in_sync = async { while rig.send("probe", 0, "x", "").await.code != response::SUCCESS {} };
+    tokio::time::timeout(LIMIT, in_sync).await.unwrap();
+    send_to_all(&rig, "one").await;
+    web::commit(&rig, "g", "T59", 1, 1).await;
+    assert!(topics_with_files(&directory.join("broker")) < TOPICS);
+    for step in
+        [r#"{"stop":"slave"}"#, r#"{"stop":"master"}"#, r#"{"start":"master"}"#, r#"{"start":"slave"}"#]
+    {
+        post(&rig, "/api/v1/replication", step).await;
+    }
+    assert_all_have(&rig.client().await, &["one"]).await;
+    let topic = web::json(&rig.server, "/api/v1/topics/T59").await;
+    assert_eq!((&topic["write_queues"], &topic["groups"][0]["lag"]), (&4.into(), &0.into()), "{topic}");
+    let slave = rig.server.slave().unwrap();
+    assert!((0..TOPICS).all(|topic| slave.queue_bounds(&format!("T{topic}"), 1) == (0, 1)));
+    rig.server.stop().await;
+    assert!(!directory.exists());
+}
+
+#[tokio::test]
+async fn a_snapshot_of_queues_in_memory_is_restored() {
+    let rig = start(false, &[]).await;
+    send_to_all(&rig, "kept").await;
+    let broker = rig.server.broker().unwrap();
+    let snapshot = broker.take_snapshot();
+    send_to_all(&rig, "dropped").await;
+    broker.restore(&snapshot).unwrap().delete();
+    send_to_all(&rig, "later").await;
+    assert_all_have(&rig.broker, &["kept", "later"]).await;
+}
+
+/// Only the temporary directory is thrown away, and so only it may skip anything.
+#[tokio::test]
+async fn a_store_elsewhere_stays_persistent() {
+    let elsewhere = tempfile::tempdir().unwrap();
+    let rig = start(false, &[("storePathRootDir", elsewhere.path().to_str().unwrap())]).await;
+    send_to_all(&rig, "one").await;
+    assert_eq!(topics_with_files(elsewhere.path()), TOPICS);
+    let topics = std::fs::read_to_string(elsewhere.path().join("config/topics.json")).unwrap();
+    assert!(topics.contains("T59"));
+}
