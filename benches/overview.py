@@ -47,6 +47,8 @@ def replay(server: RmqLite, seconds: int) -> None:
     """Refreshes once a second, whatever interval the server announces."""
     began = time.monotonic()
     with server.api() as api:
+        # As the page does. It affects only the lists of topics and groups.
+        api.headers["Cache-Control"] = "max-age=1"
         for second in range(seconds):
             for path in (*REFRESH, *(path for path, period in PERIODS.items() if second % period == 0)):
                 api.call("GET", path)

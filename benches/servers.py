@@ -156,13 +156,14 @@ class Api:
 
     def __init__(self, port: int) -> None:
         self.connection = http.client.HTTPConnection(LOOPBACK, port, timeout=120)
+        self.headers = {"Content-Type": "application/json"}
 
     def close(self) -> None:
         self.connection.close()
 
     def open(self, method: str, path: str, body: object = None) -> http.client.HTTPResponse:
         encoded = None if body is None else json.dumps(body)
-        self.connection.request(method, f"/api/v1/{path}", encoded, {"Content-Type": "application/json"})
+        self.connection.request(method, f"/api/v1/{path}", encoded, self.headers)
         response = self.connection.getresponse()
         if response.status >= 300:
             raise Failure(f"{method} {path} returned {response.status}: {response.read()[:300]!r}")

@@ -70,6 +70,9 @@ function forgetToken(code) {
 /** @template T @param {string} path @returns {Promise<T>} */
 export const read = (path) => ask(path, {signal: AbortSignal.timeout(LIMIT_MS), cache: 'no-store'});
 
+/** Reads a list right after the overview, whose rows the server may use again. @template T @param {string} path @returns {Promise<T>} */
+const readRecent = (path) => ask(path, {signal: AbortSignal.timeout(LIMIT_MS), cache: 'no-store', headers: {'Cache-Control': 'max-age=1'}});
+
 /** @template T @param {string} method @param {string} path @param {object} [wish] @returns {Promise<T>} */
 export async function change(method, path, wish) {
   try {
@@ -159,10 +162,10 @@ export const query = (wish) => new URLSearchParams(Object.entries(wish).flatMap(
 export const overview = () => read('overview?lists=false');
 
 /** @param {Record<string, string>} wish @returns {Promise<TopicPage>} */
-export const topics = (wish) => read(`topics?page=true&${query(wish)}`);
+export const topics = (wish) => readRecent(`topics?page=true&${query(wish)}`);
 
 /** @param {Record<string, string>} wish @returns {Promise<GroupPage>} */
-export const groups = (wish) => read(`groups?page=true&${query(wish)}`);
+export const groups = (wish) => readRecent(`groups?page=true&${query(wish)}`);
 
 /** @param {Record<string, string>} wish @returns {Promise<DeadLettersPage>} */
 export const deadLetters = (wish) => read(`dead-letters?page=true&${query(wish)}`);

@@ -27,20 +27,23 @@ impl Broker {
     /// Returns the state of the broker as a whole. May block.
     pub(crate) fn admin_state(&self) -> BrokerState {
         let (mut messages_in, mut bytes_in, mut messages_out, mut bytes_out) = (0, 0, 0, 0);
-        for (topic, stats) in self.stats.topics() {
+        self.stats.for_each_topic(|topic, stats| {
             // The broker's own copies, traces and half messages are not the users' traffic.
-            if self.topics.is_system(&topic) && *topic != *BENCHMARK_TOPIC {
-                continue;
+            if self.topics.is_system(topic) && topic != BENCHMARK_TOPIC {
+                return;
             }
             let (messages, bytes) = stats.stored();
             (messages_in, bytes_in) = (messages_in + messages, bytes_in + bytes);
             for (messages, bytes) in stats.groups().values().map(|group| group.handed_out()) {
                 (messages_out, bytes_out) = (messages_out + messages, bytes_out + bytes);
             }
-        }
+        });
         let producers = self.producers.all().into_iter().filter(|(group, _)| group != INNER_PRODUCERS);
         let producers = producers.flat_map(|(_, members)| members).map(|member| member.peer.id());
-        let groups = self.consumers.names().into_iter().filter_map(|group| self.consumers.group(&group));
+        let mut consumers = BTreeSet::new();
+        for group in self.consumers.names() {
+            self.consumers.with_group(&group, |online| consumers.extend(online.members.keys().copied()));
+        }
         let (store, refusal) = (&self.store, self.store.refusal().or_else(|| self.unready_reason()));
         let (log_space, _) = store.disk_space();
         BrokerState {
@@ -53,7 +56,7 @@ impl Broker {
             refusal: refusal.clone().map(Into::into),
             refusal_text: refusal,
             producers: producers.collect_tree::<BTreeSet<_>>().len(),
-            consumers: groups.flat_map(|group| group.members.into_keys()).collect_tree::<BTreeSet<_>>().len(),
+            consumers: consumers.len(),
             held_pulls: Some(self.held_pulls()),
             messages_in: Some(messages_in),
             messages_out: Some(messages_out),

@@ -6,7 +6,7 @@
 //! counted per message. `docs/doctor.md` has a row for each kind. Apache has no counterpart.
 
 use std::cell::{OnceCell, RefCell};
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,8 @@ use super::Broker;
 use super::client::ConsumerGroup;
 use super::name::{DLQ_PREFIX, RETRY_PREFIX, is_system_group};
 use super::topic::queue_ids;
-use crate::store::{QueueEntry, QueueOffset};
+use crate::collect::CollectTree as _;
+use crate::store::{QueueBounds, QueueEntry, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
 use rmq_lite_text::coded::Param;
 use rmq_lite_text::suggest::edit_distance_within;
@@ -279,6 +280,7 @@ struct Look<'a> {
     patience: Duration,
     /// The consumer groups of applications, configured or online.
     groups: Vec<String>,
+    online: OnceCell<BTreeMap<String, ConsumerGroup>>,
     topics: OnceCell<Vec<topics::Use>>,
     unmatched: OnceCell<Vec<filters::Unmatched>>,
     access: OnceCell<Vec<rmq_lite_acl::findings::Finding>>,
@@ -345,6 +347,7 @@ impl Broker {
             is_over,
             patience,
             groups: groups.collect(),
+            online: OnceCell::new(),
             topics: OnceCell::new(),
             unmatched: OnceCell::new(),
             access: OnceCell::new(),
@@ -380,16 +383,18 @@ impl Broker {
 
 impl Look<'_> {
     /// Returns a group that is online; after the end of the clients as it was before.
-    fn group(&self, group: &str) -> Option<ConsumerGroup> {
-        if self.is_over {
-            return self.broker.consumers.lately(group, self.broker.clock.liveness_ms());
-        }
-        self.broker.consumers.group(group)
+    fn group(&self, group: &str) -> Option<&ConsumerGroup> {
+        let (consumers, now_ms) = (&self.broker.consumers, self.broker.clock.liveness_ms());
+        let read = |name: &String| {
+            let group = if self.is_over { consumers.lately(name, now_ms) } else { consumers.group(name) };
+            Some((name.clone(), group?))
+        };
+        self.online.get_or_init(|| self.groups.iter().filter_map(read).collect_tree()).get(group)
     }
 
     /// Looks at each of these groups; they are those of [`Look::group`].
     fn in_groups(&self, look: impl Fn(&str, &ConsumerGroup) -> Option<Symptom>) -> Vec<Symptom> {
-        let each = |group: &String| look(group, &self.group(group)?);
+        let each = |group: &String| look(group, self.group(group)?);
         self.groups.iter().filter_map(each).collect()
     }
 
@@ -423,12 +428,11 @@ impl Look<'_> {
     fn latest(&self, config: &TopicConfig, max: usize) -> Vec<QueueEntry> {
         let topic = &config.topic_name;
         let each = (max / queue_ids(config).len().max(1)).max(1) as i64;
-        let of_queue = |queue_id| {
-            let (begin, end) = self.broker.queue_bounds(topic, queue_id);
+        let of_queue = |(queue_id, QueueBounds { min: begin, max: end, .. })| {
             let from = begin.max(end - each);
             self.broker.store.queue_entries(topic, queue_id, QueueOffset(from), (end - from) as usize)
         };
-        queue_ids(config).flat_map(of_queue).collect()
+        (0..).zip(self.broker.topic_bounds(config)).flat_map(of_queue).collect()
     }
 
     /// Returns the record of a message.

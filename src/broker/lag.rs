@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use rmq_lite_admin::report::read_topics;
 use rmq_lite_protocol::group_attributes::lite_bind_topic;
+use smallvec::SmallVec;
 
 use super::Broker;
 use super::client::ConsumerGroup;
@@ -18,7 +19,7 @@ pub use super::pop::revive::{InvisibleMessages, Out};
 #[doc(hidden)] // the first release exported it here
 pub use super::topic::queue_ids;
 use crate::collect::CollectTree as _;
-use crate::store::QueueOffset;
+use crate::store::{QueueBounds, QueueOffset};
 use crate::wire::body::heartbeat::MessageModel;
 use crate::wire::body::topic::TopicConfig;
 
@@ -116,12 +117,12 @@ impl Broker {
 
     /// Returns how many messages of a topic can be read.
     pub fn message_count(&self, config: &TopicConfig) -> i64 {
-        let topic = &config.topic_name;
-        let in_queue = |queue_id| match self.queue_bounds(topic, queue_id) {
-            (min, max) if min == max => 0,
-            (min, max) => max - min - self.store.compacted_in(topic, queue_id, min..max),
-        };
-        queue_ids(config).map(in_queue).sum()
+        self.topic_bounds(config).into_iter().map(QueueBounds::messages).sum()
+    }
+
+    /// Returns the bounds of each queue of a topic.
+    pub(super) fn topic_bounds(&self, config: &TopicConfig) -> SmallVec<[QueueBounds; 8]> {
+        self.store.topic_bounds(&config.topic_name, queue_ids(config).len())
     }
 
     /// Returns every group that is configured or online.
@@ -163,7 +164,9 @@ impl Broker {
 
     /// Says whether a group's offsets are kept here; clients that consume by broadcasting keep their own.
     pub fn keeps_offsets_of(&self, group: &str) -> bool {
-        self.consumers.group(group).is_none_or(|online| online.message_model == MessageModel::Clustering)
+        self.consumers
+            .with_group(group, |online| online.message_model == MessageModel::Clustering)
+            .unwrap_or(true)
     }
 
     /// Returns the messages that were popped and not acknowledged. Takes a few milliseconds when there are very many.
@@ -184,14 +187,31 @@ impl Broker {
         if self.is_bound_to(group, topic) {
             return Vec::new();
         }
-        let of_queue = |queue_id| {
-            let (min, max) = self.queue_bounds(topic, queue_id);
-            (queue_id, self.lag_in_queue(popped, group, topic, queue_id, QueueOffset(min)..QueueOffset(max)))
-        };
-        queue_ids(config).map(of_queue).collect()
+        let bounds = self.topic_bounds(config);
+        (0..).zip(self.lags_within(popped, group, topic, &bounds)).collect()
     }
 
-    /// Does the same for one queue, which holds the messages `bounds`.
+    /// Does the same for the first queues of a topic, which have these bounds.
+    pub(super) fn lags_within(
+        &self,
+        popped: &InvisibleMessages,
+        group: &str,
+        topic: &str,
+        bounds: &[QueueBounds],
+    ) -> impl Iterator<Item = QueueLag> {
+        let positions = self.offsets.positions(group, topic, bounds.len());
+        (0..).zip(bounds.iter().zip(positions)).map(move |(queue_id, (bounds, position))| {
+            let (QueueBounds { min, max, compacted }, next) = (*bounds, position.begun.unwrap_or(bounds.min));
+            let lag = queue_lag(Some(next), position.pulled, popped.of(group, topic, queue_id), min, max);
+            if compacted == 0 {
+                lag
+            } else {
+                self.without_compacted(lag, topic, queue_id, next.max(min)..max)
+            }
+        })
+    }
+
+    /// Returns how far a group is in one queue, which holds the messages `bounds`.
     pub(super) fn lag_in_queue(
         &self,
         popped: &InvisibleMessages,

@@ -9,12 +9,14 @@ mod lite;
 
 pub(crate) use rmq_lite_protocol::extension::commit;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use foldhash::HashMap;
 use parking_lot::Mutex;
+use smallvec::{SmallVec, smallvec};
 
 use self::commit::CommitRequestHeader;
 use self::lite::LiteOffsets;
@@ -51,6 +53,15 @@ pub(super) struct GroupProgress {
     restored: BTreeMap<i32, i64>,
     /// Whether it is as [`ConsumerOffsets::take_changed`] has last seen it.
     is_taken: bool,
+}
+
+/// Where a group is in one queue.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Position {
+    /// See [`ConsumerOffsets::begun`].
+    pub(super) begun: Option<i64>,
+    /// See [`ConsumerOffsets::last_pulled`].
+    pub(super) pulled: Option<i64>,
 }
 
 /// Where a pull must go on instead of where it asks.
@@ -188,6 +199,29 @@ impl ConsumerOffsets {
     /// Returns a group's progress by topic.
     pub(super) fn of_group(&self, group: &str) -> HashMap<String, GroupProgress> {
         self.groups.lock().get(group).cloned().unwrap_or_default()
+    }
+
+    /// Returns every topic in which a group has committed or pulled.
+    pub(super) fn read_by(&self, group: &str) -> Vec<String> {
+        self.groups.lock().get(group).into_iter().flat_map(HashMap::keys).cloned().collect()
+    }
+
+    /// Returns where a group is in the first `count` queues of a topic, with one look-up for all of them.
+    pub(super) fn positions(&self, group: &str, topic: &str, count: usize) -> SmallVec<[Position; 8]> {
+        let mut all: SmallVec<[Position; 8]> = smallvec![Position::default(); count];
+        if is_lite(topic) {
+            return smallvec![Position { begun: self.query(group, topic, 0).map(|at| at.0), pulled: None }; count];
+        }
+        self.look(group, topic, |progress| {
+            for (queue_id, offset) in progress.begun.iter().chain(&progress.committed) {
+                all.get_mut(*queue_id as usize).into_iter().for_each(|it| it.begun = Some(*offset));
+            }
+            for (queue_id, offset) in &progress.pulled {
+                all.get_mut(*queue_id as usize).into_iter().for_each(|it| it.pulled = Some(*offset));
+            }
+            Some(())
+        });
+        all
     }
 
     /// Returns where the group's last pull of a queue ended.

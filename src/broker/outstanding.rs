@@ -5,18 +5,19 @@
 //! through all their places: its topics, the delay levels in which retries wait, and its retry topics. Committed
 //! offsets, queue bounds, popped messages and the queues of the delay levels go in, plain numbers come out.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
 use super::Broker;
+use super::client::ConsumerGroup;
 use super::lag::{InvisibleMessages, queue_lag};
 use super::name::{self, RETRY_PREFIX, SCHEDULE_TOPIC, retry_topics};
 use super::topic::queue_ids;
 use crate::collect::CollectTree as _;
-use crate::store::{MessageStore, QueueEntry, QueueOffset};
+use crate::store::{MessageStore, QueueBounds, QueueEntry, QueueOffset};
 use crate::wire::body::heartbeat::ConsumeType;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::{MessageRecord, property_name};
@@ -125,37 +126,44 @@ impl Broker {
     }
 
     fn outstanding_in_topics(&self, popped: &InvisibleMessages, group: &str) -> Outstanding {
-        let progress = self.offsets.of_group(group);
-        let online = self.consumers.group(group).filter(|online| !online.subscriptions.is_empty());
-        let mut topics: BTreeSet<String> = match &online {
-            Some(online) => online.subscriptions.keys().cloned().collect_tree(),
+        let subscribed = |online: &ConsumerGroup| online.subscriptions.keys().cloned().collect::<Vec<_>>();
+        let mut topics = self.consumers.with_group(group, subscribed).unwrap_or_default();
+        if topics.is_empty() {
             // A kill can lose the group's first offsets, but not its check points.
-            None => progress.keys().cloned().chain(popped.topics_of(group).map(str::to_owned)).collect_tree(),
-        };
-        let retries: Vec<String> = topics.iter().flat_map(|topic| retry_topics(topic, group)).collect();
-        topics.extend(retries);
-        topics.insert(name::retry_topic(group));
+            topics = self.offsets.read_by(group);
+            topics.extend(popped.topics_of(group).map(str::to_owned));
+        }
+        let retries =
+            topics.iter().flat_map(|topic| retry_topics(topic, group)).chain([name::retry_topic(group)]);
+        let mut configs: Vec<_> = retries.filter_map(|topic| self.topics.get(&topic)).collect();
+        configs.extend(topics.iter().filter_map(|topic| self.topics.get(topic)));
+        configs.sort_unstable_by(|one, other| one.topic_name.cmp(&other.topic_name));
+        configs.dedup_by(|one, other| one.topic_name == other.topic_name);
         let mut left = Outstanding::default();
         if let Some(lite) = self.lite_group(group) {
-            topics.remove(&lite.parent);
+            configs.retain(|config| config.topic_name != lite.parent);
             // No consumer of an online group will receive the lite topics that none of them subscribes to.
             let waiting = if lite.clients.is_empty() { lite.lag } else { lite.subscribed_lag };
             (left.messages, left.in_flight) = (waiting.max(lite.in_flight), lite.in_flight);
         }
-        for config in topics.iter().filter_map(|topic| self.topics.get(topic)) {
+        // All positions come before all bounds: a message that moves to a retry topic meanwhile is in one of the two.
+        let positions = |config: &Arc<TopicConfig>| {
+            self.offsets.positions(group, &config.topic_name, queue_ids(config).len())
+        };
+        let positions: Vec<_> = configs.iter().map(positions).collect();
+        for (config, positions) in configs.iter().zip(positions) {
             let topic = &config.topic_name;
             let is_retry = topic.starts_with(RETRY_PREFIX);
-            let progress = progress.get(topic);
-            for queue_id in queue_ids(&config) {
-                let (min, max) = self.queue_bounds(topic, queue_id);
-                let at = |offsets: &BTreeMap<i32, i64>| offsets.get(&queue_id).copied();
+            for (queue_id, (bounds, position)) in
+                (0..).zip(self.topic_bounds(config).into_iter().zip(positions))
+            {
+                let QueueBounds { min, max, compacted } = bounds;
                 // All messages of a retry topic are for the group; elsewhere only those from its first pull on.
-                let begin = progress
-                    .and_then(|progress| at(&progress.committed).or_else(|| at(&progress.begun)))
-                    .or(is_retry.then_some(min));
-                let pulled = progress.and_then(|progress| at(&progress.pulled));
-                let lag = queue_lag(begin, pulled, popped.of(group, topic, queue_id), min, max);
-                let lag = self.without_compacted(lag, topic, queue_id, begin.unwrap_or(max).max(min)..max);
+                let begin = position.begun.or(is_retry.then_some(min));
+                let mut lag = queue_lag(begin, position.pulled, popped.of(group, topic, queue_id), min, max);
+                if compacted > 0 {
+                    lag = self.without_compacted(lag, topic, queue_id, begin.unwrap_or(max).max(min)..max);
+                }
                 left.messages += lag.messages;
                 left.in_flight += lag.in_flight;
                 left.retrying += if is_retry { lag.messages } else { 0 };

@@ -28,7 +28,7 @@ mod tests;
 
 /// The figures of one broker.
 pub struct Stats {
-    topics: papaya::HashMap<Arc<str>, Arc<TopicStats>>,
+    topics: papaya::HashMap<Arc<str>, Arc<TopicStats>, foldhash::fast::RandomState>,
     /// Key of the figures that belong to no topic.
     cluster: String,
     /// Topics that the system owns on this broker only.
@@ -322,7 +322,7 @@ impl Stats {
     pub fn new(cluster: &str, broker_name: &str, boot_ms: i64) -> Self {
         let morning = Mornings { next_ms: next_midnight_ms(boot_ms), ..Mornings::default() };
         Self {
-            topics: papaya::HashMap::new(),
+            topics: papaya::HashMap::default(),
             cluster: cluster.to_owned(),
             own_topics: name::own_topics(cluster, broker_name).into(),
             boot_ms,
@@ -531,6 +531,13 @@ impl Stats {
     /// Returns the figures of every topic; for metrics and the console.
     pub fn topics(&self) -> BTreeMap<Arc<str>, Arc<TopicStats>> {
         self.topics.pin().iter().map(|(topic, stats)| (topic.clone(), stats.clone())).collect_tree()
+    }
+
+    /// Visits the figures of every topic, in no order.
+    pub(crate) fn for_each_topic(&self, mut visit: impl FnMut(&str, &TopicStats)) {
+        for (topic, stats) in &self.topics.pin() {
+            visit(topic, stats);
+        }
     }
 
     /// Copies the counters whose last copy is old enough; must be called at least every ten seconds.

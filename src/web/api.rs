@@ -124,9 +124,17 @@ async fn with_admin(
 ) -> Request {
     if let Some(principal) = request.extensions().get::<Principal>().cloned() {
         let backend = Arc::new(local::LocalBackend(state, principal.clone()));
-        request.extensions_mut().insert(Arc::new(admin.for_principal(principal, backend)));
+        let admin = admin.for_principal(principal, backend).with_max_age(max_age(request.headers()));
+        request.extensions_mut().insert(Arc::new(admin));
     }
     request
+}
+
+/// Reads `Cache-Control: max-age=SECONDS`; zero without it.
+fn max_age(headers: &http::HeaderMap) -> std::time::Duration {
+    let text = headers.get(http::header::CACHE_CONTROL).and_then(|value| value.to_str().ok());
+    let seconds = text.and_then(|text| text.strip_prefix("max-age=")?.parse().ok());
+    std::time::Duration::from_secs(seconds.unwrap_or(0))
 }
 
 /// The description of everything that the port answers; `contract.rs` generates it.

@@ -73,6 +73,31 @@ pub fn named<'a>(rows: &'a Value, key: &str, name: &str) -> &'a Value {
         .unwrap_or_else(|| panic!("no {name} in {rows}"))
 }
 
+/// A list has the rows of the last overview only if its request accepts their age.
+#[tokio::test]
+async fn lists_reuse_the_overview_on_request() {
+    let rig = rig().await;
+    rig.send("orders", 1, "one", "").await;
+    join(&rig, "billing", "orders").await;
+    commit(&rig, "billing", "orders", 1, 0).await;
+    json(&rig.server, "/api/v1/overview?lists=false").await;
+    rig.send("orders", 1, "two", "").await;
+    for (list, figure) in [("topics?name=orders", "messages"), ("groups?name=billing", "lag")] {
+        for (header, wanted) in
+            [("Cache-Control: max-age=3600", 1), ("Cache-Control: max-age=0", 2), ("Accept: */*", 2)]
+        {
+            let mut stream = connect(&rig.server).await;
+            let head = format!(
+                "GET /api/v1/{list} HTTP/1.1\r\nHost: localhost\r\n{header}\r\nConnection: close\r\n\r\n"
+            );
+            stream.write_all(head.as_bytes()).await.unwrap();
+            let response = read_to_end(&mut stream).await;
+            let rows: Value = serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap();
+            assert_eq!(rows[0][figure], wanted, "{list} with {header}");
+        }
+    }
+}
+
 /// The API shows sent messages and committed offsets at once.
 #[tokio::test]
 async fn figures_follow_the_messages() {

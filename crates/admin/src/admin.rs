@@ -1,5 +1,6 @@
 //! [`Admin`]: the operations of the admin interface. This file has the overview, topics and clients.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,9 +16,9 @@ use crate::backend::{Access, Backend, QueueState, View};
 use crate::errors::check_count;
 use crate::list::{List, ListQuery, Rates, Row};
 use crate::model::{
-    BrokerState, ClientRole, ClusterState, ConnectedClient, ConsumeResult, DeletedTopic, Group, LiteTopics,
-    LiteTopicsQuery, Membership, Overview, RunningClient, StoreState, Topic, TopicDetail, TopicRequest,
-    Totals,
+    BrokerState, ClientRole, ClusterState, ConnectedClient, ConsumeResult, DeadLetters, DeletedTopic, Group,
+    LiteTopics, LiteTopicsQuery, Membership, Overview, RunningClient, StoreState, Topic, TopicDetail,
+    TopicRequest, Totals,
 };
 use crate::problem::Problem;
 use crate::report;
@@ -25,8 +26,10 @@ use crate::report;
 mod dead_letters;
 mod groups;
 mod messages;
+mod recent;
 
 pub use messages::parse_messages;
+use recent::{Recent, Rows};
 
 /// Applies one set of rules to any backend. The figures of one response may be a few messages apart.
 pub struct Admin {
@@ -36,6 +39,9 @@ pub struct Admin {
     topic_rates: Arc<Rates>,
     group_rates: Arc<Rates>,
     dead_letter_rates: Arc<Rates>,
+    recent: Arc<Recent>,
+    /// How old the rows of a list of topics or groups may be.
+    max_age: Duration,
 }
 
 impl Admin {
@@ -50,6 +56,8 @@ impl Admin {
             topic_rates: Arc::default(),
             group_rates: Arc::default(),
             dead_letter_rates: Arc::default(),
+            recent: Arc::new(Recent::new()),
+            max_age: Duration::ZERO,
         }
     }
 
@@ -62,7 +70,16 @@ impl Admin {
             topic_rates: self.topic_rates.clone(),
             group_rates: self.group_rates.clone(),
             dead_letter_rates: self.dead_letter_rates.clone(),
+            recent: self.recent.clone(),
+            max_age: Duration::ZERO,
         }
+    }
+
+    /// Lets lists of topics and groups use the rows of an overview that is younger than `max_age`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_max_age(self, max_age: Duration) -> Self {
+        Self { max_age, ..self }
     }
 
     /// Returns the server and its brokers.
@@ -80,31 +97,43 @@ impl Admin {
         // The position comes first, so that the next response reports what happens while this one is read.
         let position = self.backend.position(since, wait).await?;
         let (mut cluster, principal) = (self.cluster().await?, self.principal.clone());
+        let recent = self.recent.clone();
         let lists = self.read(Access::Cached, move |view| {
-            let mut topics = listed(report::topics(view), &principal);
+            let rows = recent.compute(|| Rows { topics: report::topics(view), groups: report::groups(view) });
+            let (mut topics, groups) = (listed(&rows.topics, &principal), listed(&rows.groups, &principal));
             if with_lists {
-                add_usage(view, &mut topics.iter_mut(), &principal);
+                add_usage(view, &mut topics.to_mut().iter_mut(), &principal);
             }
-            let dead_letters = with_lists.then(|| listed(report::dead_letters(view), &principal));
-            Ok((topics, listed(report::groups(view), &principal), dead_letters))
+            let dead_letters = || listed(&report::dead_letters(view), &principal).into_owned();
+            Ok(OverviewLists {
+                totals: Totals::of(&topics, &groups),
+                consumers: groups.iter().map(|group| group.members).sum(),
+                topics: with_lists.then(|| topics.into_owned()),
+                groups: with_lists.then(|| groups.into_owned()),
+                dead_letters: with_lists.then(dead_letters),
+            })
         });
-        let (topics, groups, dead_letters) = match lists.await {
+        let OverviewLists { totals, consumers, topics, groups, dead_letters } = match lists.await {
             // No broker runs.
-            Err(problem) if problem.status() == StatusCode::NOT_FOUND => {
-                (Vec::new(), Vec::new(), with_lists.then(Vec::new))
-            }
+            Err(problem) if problem.status() == StatusCode::NOT_FOUND => OverviewLists {
+                totals: Totals::of(&[], &[]),
+                consumers: 0,
+                topics: with_lists.then(Vec::new),
+                groups: with_lists.then(Vec::new),
+                dead_letters: with_lists.then(Vec::new),
+            },
             lists => lists?,
         };
         if !self.principal.allows_cluster(Actions::GET) {
-            cluster.broker = cluster.broker.map(|broker| without_figures(broker, &groups));
+            cluster.broker = cluster.broker.map(|broker| without_figures(broker, consumers));
         }
         Ok(Overview {
             access: (self.principal.protection() != Protection::Off).then(|| self.principal.session()),
             position,
             cluster,
-            totals: Totals::of(&topics, &groups),
-            topics: with_lists.then_some(topics),
-            groups: with_lists.then_some(groups),
+            totals,
+            topics,
+            groups,
             dead_letters,
         })
     }
@@ -112,13 +141,15 @@ impl Admin {
     /// Lists topics.
     pub async fn topics(&self, query: ListQuery) -> Result<List<Topic>, Problem> {
         let (rates, principal) = (self.topic_rates.clone(), self.principal.clone());
+        let recent = self.recent.younger_than(self.max_age);
         let list = self.read(Access::Cached, move |view| {
-            let mut topics = report::topics(view);
+            let mut topics =
+                recent.as_ref().map_or_else(|| report::topics(view).into(), |rows| Cow::from(&rows.topics));
             if matches!(query.sort.as_deref(), Some("group_count" | "lag" | "last_stored_ms")) {
-                add_usage(view, &mut topics.iter_mut(), &principal);
-                return query.select(topics, &rates, &principal);
+                add_usage(view, &mut topics.to_mut().iter_mut(), &principal);
+                return query.select(&topics, &rates, &principal);
             }
-            let mut list = query.select(topics, &rates, &principal)?;
+            let mut list = query.select(&topics, &rates, &principal)?;
             match &mut list {
                 List::Rows(rows) => add_usage(view, &mut rows.iter_mut(), &principal),
                 List::Page(page) => {
@@ -224,10 +255,10 @@ impl Admin {
         &self,
         query: ListQuery,
         rates: Arc<Rates>,
-        rows: fn(&dyn View) -> Vec<R>,
+        rows: impl FnOnce(&dyn View) -> Vec<R> + Send + 'static,
     ) -> Result<List<R>, Problem> {
         let principal = self.principal.clone();
-        self.read(Access::Cached, move |view| query.select(rows(view), &rates, &principal)).await
+        self.read(Access::Cached, move |view| query.select(&rows(view), &rates, &principal)).await
     }
 
     /// Reads one topic or group. A name that a cached view lacks may be new, so it is looked up once more.
@@ -272,9 +303,20 @@ impl Admin {
     }
 }
 
-fn listed<R: Row>(mut rows: Vec<R>, principal: &Principal) -> Vec<R> {
-    rows.retain(|row| row.is_listed_for(principal));
-    rows
+/// The parts of an overview that come from the rows.
+struct OverviewLists {
+    totals: Totals,
+    consumers: usize,
+    topics: Option<Vec<Topic>>,
+    groups: Option<Vec<Group>>,
+    dead_letters: Option<Vec<DeadLetters>>,
+}
+
+fn listed<'a, R: Row>(rows: &'a [R], principal: &Principal) -> Cow<'a, [R]> {
+    if rows.iter().all(|row| row.is_listed_for(principal)) {
+        return rows.into();
+    }
+    rows.iter().filter(|row| row.is_listed_for(principal)).cloned().collect()
 }
 
 /// A principal that may read a topic's messages also sees who consumes them, as in their timelines.
@@ -290,11 +332,11 @@ fn add_usage(view: &dyn View, topics: &mut dyn Iterator<Item = &mut Topic>, prin
     }
 }
 
-/// Leaves out what `GET_BROKER_RUNTIME_INFO` would report. Only the consumers of `groups` count as clients.
-fn without_figures(broker: BrokerState, groups: &[Group]) -> BrokerState {
+/// Leaves out what `GET_BROKER_RUNTIME_INFO` would report. Only `consumers` count as clients.
+fn without_figures(broker: BrokerState, consumers: usize) -> BrokerState {
     BrokerState {
         producers: 0,
-        consumers: groups.iter().map(|group| group.members).sum(),
+        consumers,
         held_pulls: None,
         messages_in: None,
         messages_out: None,

@@ -158,6 +158,14 @@ pub trait View: Send + Sync {
     fn committed(&self, group: &str, topic: &str, queue: &QueueState) -> Option<i64>;
     /// Returns the lag as the broker counts it, with unacknowledged pops.
     fn counted_lag(&self, group: &str, topic: &str, queue: &QueueState) -> Option<CountedLag>;
+    /// Returns the same for all queues of a topic, if the backend has a quicker way than to ask for each.
+    fn counted_topic_lag(&self, _group: &str, _topic: &str) -> Option<i64> {
+        None
+    }
+    /// Returns those of [`View::topic_names`] that begin with `prefix`.
+    fn topic_names_with(&self, prefix: &str) -> Vec<String> {
+        self.topic_names().into_iter().filter(|name| name.starts_with(prefix)).collect()
+    }
     /// Counts the dead letters after the first open one that are known to be resent.
     fn resent_dead_letters(&self, _topic: &str, _queue: &QueueState) -> i64 {
         0

@@ -25,7 +25,7 @@ const RATE_SPAN_NS: u64 = 900_000_000;
 type Figure<R> = fn(&R) -> Option<i64>;
 
 /// A row of a list.
-pub(crate) trait Row: Sized + 'static {
+pub(crate) trait Row: Clone + 'static {
     /// What the list can be sorted by, beside `name` and `rate`.
     const FIGURES: &[(&str, Figure<Self>)];
 
@@ -209,7 +209,7 @@ impl ListQuery {
     /// Returns the requested rows; rejects an order or a cursor that the list does not have.
     pub(crate) fn select<R: Row>(
         &self,
-        mut all: Vec<R>,
+        all: &[R],
         rates: &Rates,
         principal: &Principal,
     ) -> Result<List<R>, Problem> {
@@ -226,16 +226,17 @@ impl ListQuery {
             return Err(Problem::bad_request(text));
         }
         let after = self.cursor()?;
-        let sample = if self.page || sort == "rate" { rates.sample(&all) } else { Arc::default() };
+        let sample = if self.page || sort == "rate" { rates.sample(all) } else { Arc::default() };
         let figure = |row: &R| match figure {
             Some((_, of)) => of(row).unwrap_or(-1),
             None if sort == "rate" => sample.rate(row).map_or(-1, |rate| (rate * 1000.0) as i64),
             None => 0,
         };
-        all.retain(|row| (!self.own || row.is_own()) && row.is_listed_for(principal));
-        let total = all.len();
-        let mut rows: Vec<(i64, R)> =
-            all.into_iter().filter(|row| self.matches(row)).map(|row| (figure(&row), row)).collect();
+        let mut listed: Vec<&R> = all.iter().collect();
+        listed.retain(|row| (!self.own || row.is_own()) && row.is_listed_for(principal));
+        let total = listed.len();
+        let mut rows: Vec<(i64, &R)> =
+            listed.into_iter().filter(|row| self.matches(*row)).map(|row| (figure(row), row)).collect();
         rows.sort_unstable_by(|one, other| self.order((one.0, one.1.name()), (other.0, other.1.name())));
         let matching = rows.len();
         let passed = after.map_or(0, |after| {
@@ -246,7 +247,7 @@ impl ListQuery {
         let next = rows.last().filter(|_| rows.len() < matching).map(|(figure, row)| {
             if self.is_by_name() { row.name().to_owned() } else { format!("{figure}:{}", row.name()) }
         });
-        let rows = rows.into_iter().skip(first).map(|(_, row)| row);
+        let rows = rows.into_iter().skip(first).map(|(_, row)| row.clone());
         if !self.page {
             return Ok(List::Rows(rows.collect()));
         }
@@ -304,12 +305,14 @@ impl Rates {
         }
         let former = latest.take().unwrap_or_default();
         let seconds = (at_ns - former.at_ns) as f64 / 1e9;
+        let mut current = HashMap::with_capacity(rows.len());
         let rows = rows.iter().filter_map(|row| {
             let count = row.counter()?;
             let grown = former.rows.get(row.name()).map(|(before, _)| count.saturating_sub(*before));
             Some((row.name().to_owned(), (count, grown.map(|grown| grown as f64 / seconds))))
         });
-        latest.insert(Arc::new(Sample { at_ns, rows: rows.collect() })).clone()
+        current.extend(rows);
+        latest.insert(Arc::new(Sample { at_ns, rows: current })).clone()
     }
 }
 

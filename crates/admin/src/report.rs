@@ -123,7 +123,7 @@ pub(crate) fn add_usage(view: &dyn View, topics: &mut dyn Iterator<Item = &mut T
         let (name, queues) = (&topic.name, view.queues(&topic.name));
         let readers = readers.get(name).map_or(&[][..], Vec::as_slice);
         let lags = readers.iter().filter(|(_, has_offsets)| *has_offsets);
-        let lags: Option<Vec<i64>> = lags.map(|(group, _)| lag_in(view, group, name, &queues)).collect();
+        let lags: Option<Vec<i64>> = lags.map(|(group, _)| lag(view, group, name)).collect();
         let filled = queues.iter().filter(|queue| queue.messages() != Some(0));
         let times: Option<Vec<i64>> = filled.map(|queue| view.last_stored_ms(name, queue)).collect();
         topic.group_count = readers.len();
@@ -147,7 +147,7 @@ pub(crate) fn topic_detail(view: &dyn View, name: &str) -> Result<TopicDetail, P
     let reader = |(reader, pending): (&&str, Option<PendingCounts>)| {
         let Group { name: group, online, health, message_model, .. } = group(view, reader, pending);
         let has_offsets = message_model != Some(MessageModel::Broadcasting);
-        let lag = if has_offsets { lag_in(view, &group, name, &queues) } else { None };
+        let lag = if has_offsets { lag(view, &group, name) } else { None };
         Reader { group, online, health, lag }
     };
     let readers = view.readers(name);
@@ -178,14 +178,11 @@ fn behind_commit(view: &dyn View, group: &str, topic: &str, queue: &QueueState) 
 }
 
 fn lag(view: &dyn View, group: &str, topic: &str) -> Option<i64> {
-    lag_in(view, group, topic, &view.queues(topic))
-}
-
-fn lag_in(view: &dyn View, group: &str, topic: &str, queues: &[QueueState]) -> Option<i64> {
     if is_bound_to(view, group, topic) {
         return view.lite_lag(group);
     }
-    queues.iter().map(|queue| Some(queue_lag(view, group, topic, queue)?.messages)).sum()
+    let of_queue = |queue: &QueueState| Some(queue_lag(view, group, topic, queue)?.messages);
+    view.counted_topic_lag(group, topic).or_else(|| view.queues(topic).iter().map(of_queue).sum())
 }
 
 /// Says whether a group reads the lite topics of a topic, and not its queues.
@@ -286,7 +283,7 @@ pub(crate) fn dead_letters(view: &dyn View) -> Vec<DeadLetters> {
             topic,
         })
     };
-    view.topic_names().into_iter().filter_map(describe).collect()
+    view.topic_names_with(DLQ_PREFIX).into_iter().filter_map(describe).collect()
 }
 
 /// Counts the open dead letters of a topic: those after the offset of the tools' group that were not resent.

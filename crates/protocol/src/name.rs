@@ -92,7 +92,7 @@ pub fn retry_topic(group: &str) -> String {
 /// Returns the topics in which retries of a group's popped messages can be. Apache writes the second form under
 /// `enableRetryTopicV2`.
 pub fn retry_topics(topic: &str, group: &str) -> [String; 2] {
-    [format!("{RETRY_PREFIX}{group}_{topic}"), format!("{RETRY_PREFIX}{group}+{topic}")]
+    ["_", "+"].map(|separator| [RETRY_PREFIX, group, separator, topic].concat())
 }
 
 /// Returns the topic itself, also for the topic of a group's retries of it.

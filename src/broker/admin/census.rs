@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
+use std::sync::Arc;
 
 use rmq_lite_admin::access::Principal;
 use rmq_lite_admin::model::TopicKind;
@@ -13,6 +14,7 @@ use crate::broker::topic::queue_ids;
 use crate::broker::{Broker, name};
 use crate::collect::CollectTree as _;
 use crate::store::QueueOffset;
+use crate::wire::body::topic::TopicConfig;
 
 /// The most news of one event.
 const NEWS_MAX: usize = 8;
@@ -86,7 +88,8 @@ fn is_of_users(broker: &Broker, topic: &str) -> bool {
 /// The users' topics and groups at one moment.
 #[derive(Default)]
 pub(crate) struct Census {
-    topics: BTreeSet<String>,
+    /// Sorted by name.
+    topics: Vec<Arc<TopicConfig>>,
     /// Connected consumers of each group.
     members: BTreeMap<String, i64>,
     /// Open dead letters of each group.
@@ -109,7 +112,7 @@ impl Census {
             if let Some(group) = topic.strip_prefix(name::DLQ_PREFIX) {
                 census.dead_letters.insert(group.to_owned(), broker.open_dead_letters(group));
             } else if is_of_users(broker, topic) {
-                census.topics.insert(topic.clone());
+                census.topics.push(config);
             }
         }
         for group in broker.group_names().into_iter().filter(|group| !name::is_system_group(group)) {
@@ -149,10 +152,18 @@ impl Census {
         news.take(NEWS_MAX).collect()
     }
 
+    fn topics_not_in<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a String> {
+        let mut others = other.topics.iter().map(|config| &config.topic_name).peekable();
+        self.topics.iter().map(|config| &config.topic_name).filter(move |name| {
+            while others.next_if(|other| other < name).is_some() {}
+            others.peek() != Some(name)
+        })
+    }
+
     /// Returns the changes since an earlier census.
     pub(crate) fn since(&self, before: &Self, at_ms: i64) -> Vec<News> {
-        let created = self.topics.difference(&before.topics).map(|topic| (NewsKind::Made, topic, 0));
-        let deleted = before.topics.difference(&self.topics).map(|topic| (NewsKind::Deleted, topic, 0));
+        let created = self.topics_not_in(before).map(|topic| (NewsKind::Made, topic, 0));
+        let deleted = before.topics_not_in(self).map(|topic| (NewsKind::Deleted, topic, 0));
         let members = self.members.iter().filter_map(|(group, count)| {
             (count != before.members.get(group).unwrap_or(&0)).then_some((NewsKind::Members, group, *count))
         });

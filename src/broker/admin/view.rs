@@ -15,10 +15,9 @@ use crate::broker::client::Member;
 use crate::broker::lag::{InvisibleMessages, filters_of};
 use crate::broker::name::INNER_PRODUCERS;
 use crate::broker::outstanding::Outstanding;
-use crate::broker::topic::queue_ids;
 use crate::collect::CollectTree as _;
 use crate::remoting::Protocol;
-use crate::store::QueueOffset;
+use crate::store::{QueueBounds, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::version_name;
 use crate::wire::message::MessageRecord;
@@ -45,22 +44,19 @@ impl Broker {
 
 impl BrokerView {
     fn queues_of(&self, config: &TopicConfig) -> Vec<QueueState> {
-        let queue = |queue_id| {
-            let (min, max) = self.broker.queue_bounds(&config.topic_name, queue_id);
-            QueueState {
-                broker: self.name.clone(),
-                has_other_brokers: false,
-                queue_id,
-                is_read_queue: queue_id < config.read_queue_nums,
-                bounds: Some(Bounds { min, max }),
-                compacted_away: if min < max {
-                    self.broker.store.compacted_in(&config.topic_name, queue_id, min..max)
-                } else {
-                    0
-                },
-            }
+        let queue = |(queue_id, QueueBounds { min, max, compacted })| QueueState {
+            broker: self.name.clone(),
+            has_other_brokers: false,
+            queue_id,
+            is_read_queue: queue_id < config.read_queue_nums,
+            bounds: Some(Bounds { min, max }),
+            compacted_away: compacted,
         };
-        queue_ids(config).map(queue).collect()
+        (0..).zip(self.broker.topic_bounds(config)).map(queue).collect()
+    }
+
+    fn popped(&self) -> &InvisibleMessages {
+        self.popped.get_or_init(|| self.broker.popped())
     }
 
     fn consumers(&self, group: &str) -> impl Iterator<Item = Member> + use<> {
@@ -221,7 +217,7 @@ impl View for BrokerView {
     }
 
     fn counted_lag(&self, group: &str, topic: &str, queue: &QueueState) -> Option<CountedLag> {
-        let (Bounds { min, max }, popped) = (queue.bounds?, self.popped.get_or_init(|| self.broker.popped()));
+        let (Bounds { min, max }, popped) = (queue.bounds?, self.popped());
         let lag = self.broker.lag_in_queue(
             popped,
             group,
@@ -230,6 +226,16 @@ impl View for BrokerView {
             QueueOffset(min)..QueueOffset(max),
         );
         Some(CountedLag { messages: lag.messages, first: lag.first })
+    }
+
+    fn counted_topic_lag(&self, group: &str, topic: &str) -> Option<i64> {
+        let bounds = self.broker.topics.get(topic).map(|config| self.broker.topic_bounds(&config));
+        let bounds = bounds.unwrap_or_default();
+        Some(self.broker.lags_within(self.popped(), group, topic, &bounds).map(|lag| lag.messages).sum())
+    }
+
+    fn topic_names_with(&self, prefix: &str) -> Vec<String> {
+        self.broker.topics.names_with(prefix)
     }
 
     fn resent_dead_letters(&self, topic: &str, queue: &QueueState) -> i64 {

@@ -91,11 +91,12 @@ pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Symptom> {
     let mut all = Vec::new();
     for group in &look.groups {
         let progress: BTreeMap<_, _> = look.broker.offsets.of_group(group).into_iter().collect_tree();
-        for (topic, progress) in
-            progress.into_iter().filter(|(topic, _)| look.broker.topics.get(topic).is_some())
-        {
+        for (topic, progress) in progress {
+            let Some(config) = look.broker.topics.get(&topic) else { continue };
+            let bounds = look.broker.topic_bounds(&config);
             let misses = progress.committed.iter().find_map(|(queue_id, committed)| {
-                let (begin, end) = look.broker.queue_bounds(&topic, *queue_id);
+                let known = bounds.get(*queue_id as usize).map(|bounds| (bounds.min, bounds.max));
+                let (begin, end) = known.unwrap_or_else(|| look.broker.queue_bounds(&topic, *queue_id));
                 Some((*queue_id, *committed, begin, end, miss(*committed, begin, end)?))
             });
             let Some((queue_id, committed, begin, end, miss)) = misses else { continue };

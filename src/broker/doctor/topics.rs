@@ -41,8 +41,8 @@ impl Look<'_> {
             let broker = self.broker;
             let mut readers: BTreeMap<String, BTreeSet<&String>> = BTreeMap::new();
             for group in &self.groups {
-                let subscribed = self.group(group).map(|group| group.subscriptions).unwrap_or_default();
-                let topics = subscribed.into_keys().chain(broker.committed_topics(group));
+                let subscribed = self.group(group).into_iter().flat_map(|group| group.subscriptions.keys());
+                let topics = subscribed.cloned().chain(broker.committed_topics(group));
                 for topic in topics.filter(|topic| self.is_own(topic)) {
                     readers.entry(topic).or_default().insert(group);
                 }

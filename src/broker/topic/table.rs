@@ -130,7 +130,9 @@ type FirstUseListener = Box<dyn Fn(&TopicConfig) + Send + Sync>;
 pub struct TopicTable {
     options: TopicOptions,
     clock: Clock,
-    topics: papaya::HashMap<Box<str>, Topic>,
+    topics: papaya::HashMap<Box<str>, Topic, foldhash::fast::RandomState>,
+    /// The system topics whose names depend on the settings.
+    own_names: [String; 3],
     auto_create: AtomicBool,
     state: Mutex<State>,
     /// Number of provisional topics, so that [`TopicTable::confirm`] costs one load while there are none.
@@ -159,6 +161,8 @@ struct State {
     unpublished: ChangedNames,
     /// Set if the volume of the queues ignores case: their directory, and the topics' names.
     caseless: Option<(PathBuf, Spellings)>,
+    /// The result of [`TopicTable::all`], until the next change.
+    sorted: Option<Vec<Arc<TopicConfig>>>,
 }
 
 impl State {
@@ -187,7 +191,7 @@ impl TopicTable {
         // The table of a fresh broker is not in the file yet.
         let changes = AtomicU64::new(u64::from(saved.is_none()));
         let saved = saved.unwrap_or_default();
-        let topics = papaya::HashMap::new();
+        let topics = papaya::HashMap::<Box<str>, Topic, _>::default();
         for config in own_topics(&options) {
             topics.pin().insert(config.topic_name.as_str().into(), Topic::new(Arc::new(config)));
         }
@@ -202,6 +206,7 @@ impl TopicTable {
         let unprinted = topics.pin().keys().map(ToString::to_string).collect();
         Ok(Self {
             auto_create: AtomicBool::new(options.auto_create),
+            own_names: name::own_topics(&options.cluster, &options.broker_name),
             options,
             clock,
             topics,
@@ -292,7 +297,22 @@ impl TopicTable {
 
     /// Returns every topic in the order of names, without the provisional ones.
     pub fn all(&self) -> Vec<Arc<TopicConfig>> {
-        self.all_locked(&self.state.lock())
+        self.sorted(&mut self.state.lock()).to_vec()
+    }
+
+    /// Returns the names of those that begin with `prefix`.
+    pub(crate) fn names_with(&self, prefix: &str) -> Vec<String> {
+        let mut state = self.state.lock();
+        let all = self.sorted(&mut state);
+        let names = all[all.partition_point(|config| *config.topic_name < *prefix)..].iter();
+        names.map(|config| &config.topic_name).take_while(|name| name.starts_with(prefix)).cloned().collect()
+    }
+
+    fn sorted<'a>(&self, state: &'a mut State) -> &'a [Arc<TopicConfig>] {
+        if state.sorted.is_none() {
+            state.sorted = Some(self.all_locked(state));
+        }
+        state.sorted.as_deref().unwrap_or_default()
     }
 
     fn all_locked(&self, state: &State) -> Vec<Arc<TopicConfig>> {
@@ -340,9 +360,8 @@ impl TopicTable {
 
     /// Says whether the system owns this topic: it can be neither changed nor deleted.
     pub fn is_system(&self, topic: &str) -> bool {
-        let own = name::own_topics(&self.options.cluster, &self.options.broker_name);
         name::is_system_topic(topic)
-            || own.iter().any(|own| own == topic)
+            || self.own_names.iter().any(|own| own == topic)
             || self.options.trace_topic.as_deref() == Some(topic)
     }
 
@@ -749,6 +768,7 @@ impl TopicTable {
     }
 
     fn count_change(&self, state: &mut State) {
+        state.sorted = None;
         state.version = state.version.next(self.clock.now_ms());
         self.changes.fetch_add(1, Ordering::Release);
     }

@@ -60,7 +60,7 @@ fn topics() -> Resource<()> {
         .on(
             Method::GET,
             "/topics",
-            "Lists topics",
+            "Lists topics. With the header `Cache-Control: max-age=SECONDS`, the rows may be those of an overview of that age",
             async |admin: Interface, InQuery(query): InQuery<ListQuery>| admin.topics(query).await.map(Json),
         )
         .on(
@@ -98,7 +98,7 @@ fn groups() -> Resource<()> {
         .on(
             Method::GET,
             "/groups",
-            "Lists consumer groups",
+            "Lists consumer groups. With the header `Cache-Control: max-age=SECONDS`, the rows may be those of an overview of that age",
             async |admin: Interface, InQuery(query): InQuery<ListQuery>| admin.groups(query).await.map(Json),
         )
         .on(

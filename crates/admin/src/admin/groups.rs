@@ -19,7 +19,9 @@ use crate::report::{self, keeps_offsets, require_group, require_topic};
 impl Admin {
     /// Lists consumer groups.
     pub async fn groups(&self, query: ListQuery) -> Result<List<Group>, Problem> {
-        self.list(query, self.group_rates.clone(), report::groups).await
+        let recent = self.recent.younger_than(self.max_age);
+        let rows = |view: &dyn View| recent.map_or_else(|| report::groups(view), |rows| rows.groups.clone());
+        self.list(query, self.group_rates.clone(), rows).await
     }
 
     /// Returns a group with its clients and its progress in each queue.
