@@ -380,12 +380,19 @@ impl Check<'_> {
                 *first = at.min(*first);
             }
         }
+        let will_rebuild = crate::store::offline::is_rebuilding(&self.options.abort_file);
         for ((topic, queue_id), tally) in &self.tallies {
             let name = format!("topic \"{topic}\" queue {queue_id}");
             let dir = self.options.consume_queue_dir.join(topic).join(queue_id.to_string());
             if tally.absent > 0 {
                 let text = format!("{} messages of {name}", tally.absent);
                 match &self.topics {
+                    _ if will_rebuild && tally.last.is_some_and(|(_, at)| self.is_dispatched_again(at)) => {
+                        self.report.note(
+                            &dir,
+                            format!("{text} have no consume queue; the next start will rebuild it"),
+                        );
+                    }
                     Some(topics) if !topics.contains(topic) => {
                         self.report
                             .note(&dir, format!("{text} are in the commit log, but the topic was deleted"));

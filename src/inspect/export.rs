@@ -290,6 +290,7 @@ fn messages(
             Ok(())
         })?;
     }
+    let will_rebuild = crate::store::offline::is_rebuilding(&options.abort_file);
     let mut export_record = |record: &MessageRecord<'_>| {
         let Some(entry) = entry_of(record, &options.message_delay_level_ms) else { return Ok(()) };
         if destination(record).starts_with(REVIVE_TOPIC_PREFIX) && record.physical_offset >= deleted.cleared()
@@ -305,7 +306,7 @@ fn messages(
                 .entry(record.queue_offset)?
                 // A missing entry is made by the next start.
                 .is_none_or(|there| there.is_unused() || there.physical_offset == entry.physical_offset),
-            None => known.contains(record.topic),
+            None => will_rebuild || known.contains(record.topic),
         };
         let visible = visible
             && record.physical_offset >= deleted.end_of(record.topic)

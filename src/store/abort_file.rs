@@ -10,7 +10,7 @@ use super::Error;
 use super::disk::FileSystem;
 use crate::os::{FileExt as _, boot_id};
 
-/// Queues whose files have disappeared are being built again.
+/// Queues whose files have disappeared are being built again, or a temporary store has queues in memory.
 const REBUILDING: &str = "rebuilding";
 /// A flush failed.
 const FLUSH_FAILED: &str = "flush-failed";
@@ -65,6 +65,11 @@ pub(crate) fn mark_flush_failed(disk: &dyn FileSystem, path: &Path) -> Result<()
 /// Makes the next start trust only what the checkpoint guarantees.
 pub(crate) fn mark_rebuilding(disk: &dyn FileSystem, path: &Path) -> Result<(), Error> {
     mark(disk, path, REBUILDING)
+}
+
+/// Says whether the file has the mark of [`mark_rebuilding`], so that missing queues are no damage.
+pub(crate) fn is_rebuilding(path: &Path) -> bool {
+    std::fs::read_to_string(path).is_ok_and(|text| text.split(' ').nth(1) == Some(REBUILDING))
 }
 
 fn mark(disk: &dyn FileSystem, path: &Path, what: &str) -> Result<(), Error> {

@@ -12,6 +12,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+pub(crate) use super::abort_file::is_rebuilding;
 use super::checkpoint::Field;
 pub use super::deleted::DeletedTopics;
 use super::disk::file_name;

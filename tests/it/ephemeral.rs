@@ -57,6 +57,7 @@ async fn a_restarted_master_has_its_topics_messages_and_offsets() {
     let in_sync = async { while rig.send("probe", 0, "x", "").await.code != response::SUCCESS {} };
     tokio::time::timeout(LIMIT, in_sync).await.unwrap();
     send_to_all(&rig, "one").await;
+    web::join(&rig, "g", "T59").await;
     web::commit(&rig, "g", "T59", 1, 1).await;
     assert!(topics_with_files(&directory.join("broker")) < TOPICS);
     for step in
@@ -94,4 +95,38 @@ async fn a_store_elsewhere_stays_persistent() {
     assert_eq!(topics_with_files(elsewhere.path()), TOPICS);
     let topics = std::fs::read_to_string(elsewhere.path().join("config/topics.json")).unwrap();
     assert!(topics.contains("T59"));
+}
+
+/// A copy of a running server's files is what a kill leaves; this one has no configuration yet.
+#[tokio::test]
+async fn store_tools_read_queues_that_were_in_memory() {
+    fn copy(from: &Path, to: &Path) {
+        std::fs::create_dir_all(to).unwrap();
+        for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
+            let (from, to) = (entry.path(), to.join(entry.file_name()));
+            if from.is_dir() && !from.ends_with("config") {
+                copy(&from, &to);
+            } else if from.is_file() && !from.ends_with("lock") {
+                std::fs::copy(from, to).unwrap();
+            }
+        }
+    }
+    let keys = [
+        ("mappedFileSizeCommitLog", "65536"),
+        ("mappedFileSizeConsumeQueue", "2000"),
+        ("messageIndexEnable", "false"),
+    ];
+    let (rig, killed) = (start(false, &keys).await, tempfile::tempdir().unwrap());
+    send_to_all(&rig, "left-behind").await;
+    copy(&rig.server.endpoints().data_dir.join("broker"), &killed.path().join("store"));
+    let run = |arguments: &[&str]| {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_rmq-lite"));
+        let output = command.current_dir(killed.path()).arg("store").args(arguments).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    assert!(run(&["check", "store"]).contains("the next start will rebuild it"));
+    run(&["export", "store", "-o", "all.jsonl"]);
+    let exported = std::fs::read_to_string(killed.path().join("all.jsonl")).unwrap();
+    assert_eq!(exported.matches("left-behind").count(), TOPICS);
 }

@@ -76,6 +76,21 @@ fn the_directory_of_a_killed_server_opens_whole() {
 }
 
 #[test]
+fn an_expired_queue_keeps_its_offsets_across_a_kill() {
+    let (dir, mark, store) = filled();
+    abort_file::mark_rebuilding(&Disk, &store.options().abort_file).unwrap();
+    while store.max_physical_offset().0 < 2 * store.options().commit_log_file_bytes as i64 {
+        put(&store, "T0", 0, "filler");
+    }
+    store.flush_all().unwrap();
+    assert!(store.log.files().remove_first().unwrap());
+    store.queues.log_begins_at(store.log.min()).unwrap();
+    drop((store, mark));
+    let store = open(options(dir.path()));
+    assert_eq!(put(&store, &format!("T{}", TOPICS - 1), 0, "c").queue_offset.0, 2);
+}
+
+#[test]
 fn queues_in_memory_are_deleted_emptied_and_cleared() {
     let (_dir, _mark, store) = filled();
     let [deleted, emptied, cleared] = [1, 2, 3].map(|back| format!("T{}", TOPICS - back));

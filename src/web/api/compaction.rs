@@ -15,7 +15,7 @@ pub(super) fn resource() -> Resource {
         Method::POST,
         "/topics/{topic}/compact",
         "Compacts a topic that has `cleanup.policy=COMPACTION` now: in each queue, only the newest message \
-         of each key remains. Offsets do not change. The result is on disk before the response",
+         of each key remains. Offsets do not change. The result is on disk before the response, unless the server is temporary",
         compact,
     )
 }

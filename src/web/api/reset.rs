@@ -17,7 +17,7 @@ pub(super) fn resource() -> Resource {
         "Resets the server: deletes all messages, offsets and faults, and resets the clock. Clients stay \
          connected and continue with the next message; consumers finish the messages that they already \
          have. A server started with `--seed` reloads that file, and the faults of `rmq-lite run --fault` \
-         are injected again. The reset is atomic, and is on disk before the response",
+         are injected again. The reset is atomic, and is on disk before the response, unless the server is temporary",
         reset,
     )
 }

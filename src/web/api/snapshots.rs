@@ -54,7 +54,7 @@ pub(super) fn resource() -> Resource {
             "/restore",
             "Replaces the server's state and clock with a snapshot. Clients stay connected and continue \
              from their groups' offsets; sends block until the restore is done. The restore is atomic, \
-             and is on disk before the response",
+             and is on disk before the response, unless the server is temporary",
             restore,
         )
         .on(Method::GET, "/snapshots", "Lists the snapshots", list)
