@@ -31,7 +31,7 @@ const PERIOD: Duration = Duration::from_millis(250);
 /// The shortest pause between two events.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The pause for each topic and for each group, whose figures cost more: with them, what a page reads after each event takes
-/// less than 2 % of a core.
+/// a few percent of a core.
 const PAUSE_EACH: (Duration, Duration) = (Duration::from_micros(200), Duration::from_millis(1));
 /// The doctor costs more than figures do, and is asked once in so many pauses.
 const DOCTOR_PAUSES: u32 = 10;
