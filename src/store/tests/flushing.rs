@@ -125,13 +125,16 @@ async fn intervals_change_while_running() {
     store.set_options(StoreOptions {
         flush_interval_commit_log_ms: 1,
         flush_commit_log_thorough_interval_ms: 1,
-        flush_interval_consume_queue_ms: 10,
-        flush_consume_queue_thorough_interval_ms: 1,
         ..(*store.options()).clone()
     });
     let end = store.max_physical_offset().0;
     store.flushed.subscribe().wait_for(|&at| at >= end).await.unwrap();
-    // The flush thread has woken the keeper, whose own interval is an hour.
+    // Only now: a keeper that is faster than the flush thread leaves the checkpoint behind until the next message.
+    store.set_options(StoreOptions {
+        flush_interval_consume_queue_ms: 10,
+        flush_consume_queue_thorough_interval_ms: 1,
+        ..(*store.options()).clone()
+    });
     while store.checkpoint.safe() != Some(end) {
         tokio::task::yield_now().await;
     }
