@@ -116,15 +116,12 @@ pub trait FieldValue: Sized {
 macro_rules! number_field {
     ($($number:ty: $what:literal),*) => {$(
         impl FieldValue for $number {
+            #[inline]
             fn parse(text: &str, _: &Fields) -> Result<Option<Self>, String> {
-                if text.is_empty() {
-                    return Ok(None);
+                match plain_number(text).and_then(|number| number.try_into().ok()) {
+                    Some(number) => Ok(Some(number)),
+                    None => any_number(text, $what),
                 }
-                if let Some(number) = plain_number(text).and_then(|number| number.try_into().ok()) {
-                    return Ok(Some(number));
-                }
-                let number = text.parse().or_else(|_| text.trim().parse());
-                number.map(Some).map_err(|_| format!("must be {}, not '{}'", $what, shorten(text)))
             }
 
             fn write(&self, name: &'static str, out: &mut FieldList) {
@@ -140,8 +137,21 @@ number_field!(i32: "a 32-bit number", i64: "a 64-bit number");
 fn plain_number(text: &str) -> Option<i64> {
     const DIGITS_MAX: usize = 18;
     let digits = text.as_bytes();
-    let plain = (1..=DIGITS_MAX).contains(&digits.len()) && digits.iter().all(u8::is_ascii_digit);
-    plain.then(|| digits.iter().fold(0, |number, digit| number * 10 + i64::from(digit - b'0')))
+    if !(1..=DIGITS_MAX).contains(&digits.len()) {
+        return None;
+    }
+    digits
+        .iter()
+        .try_fold(0, |number, digit| digit.is_ascii_digit().then(|| number * 10 + i64::from(digit - b'0')))
+}
+
+/// Reads a number with a sign or whitespace; `what` describes it in the error.
+#[inline(never)]
+fn any_number<T: std::str::FromStr>(text: &str, what: &str) -> Result<Option<T>, String> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    text.trim().parse().map(Some).map_err(|_| format!("must be {what}, not '{}'", shorten(text)))
 }
 
 impl FieldValue for bool {

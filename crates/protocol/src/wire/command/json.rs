@@ -68,10 +68,7 @@ fn read(cursor: &mut Cursor<'_>, command: &mut Command, remark: &mut Option<Span
             b"flag" => command.flag = cursor.number()?,
             b"language" => {
                 if let Some(span) = cursor.scalar()? {
-                    let name = std::str::from_utf8(span.of(cursor.text)).unwrap_or_default();
-                    command.language = name
-                        .parse()
-                        .map_or_else(|_| LanguageCode::from_name(name), LanguageCode::from_ordinal);
+                    command.language = language(span.of(cursor.text));
                 }
             }
             b"remark" => *remark = cursor.scalar()?,
@@ -94,6 +91,15 @@ fn read(cursor: &mut Cursor<'_>, command: &mut Command, remark: &mut Option<Span
         return cursor.fail(cursor.at, "has trailing characters");
     }
     Ok(())
+}
+
+/// Reads a language's name or ordinal.
+fn language(name: &[u8]) -> LanguageCode {
+    if name == b"JAVA" {
+        return LanguageCode::Java;
+    }
+    let name = std::str::from_utf8(name).unwrap_or_default();
+    name.parse().map_or_else(|_| LanguageCode::from_name(name), LanguageCode::from_ordinal)
 }
 
 #[cold]
@@ -121,30 +127,6 @@ impl<'a> Cursor<'a> {
     fn fail<T>(&mut self, at: usize, what: &'static str) -> Result<T, Broken> {
         self.broken = (at, what);
         Err(Broken)
-    }
-
-    /// Returns the position of the next '"' or '\\' from the cursor on. Compares eight bytes at once: calling a search
-    /// routine costs more than reading most texts of a header.
-    #[inline]
-    fn next_mark(&self) -> Option<usize> {
-        const ONES: u64 = u64::from_le_bytes([1; 8]);
-        // Sets the top bit of each byte equal to `byte`; a borrow may also mark a byte after the first match.
-        let equal = |word: u64, byte: u8| {
-            let zeros = word ^ (ONES * u64::from(byte));
-            zeros.wrapping_sub(ONES) & !zeros & (ONES * 0x80)
-        };
-        let mut rest = self.text.get(self.at..)?;
-        let mut at = self.at;
-        while let Some((word, behind)) = rest.split_first_chunk() {
-            let word = u64::from_le_bytes(*word);
-            let marks = equal(word, b'"') | equal(word, b'\\');
-            if marks != 0 {
-                return Some(at + marks.trailing_zeros() as usize / 8);
-            }
-            at += 8;
-            rest = behind;
-        }
-        rest.iter().position(|byte| matches!(byte, b'"' | b'\\')).map(|place| at + place)
     }
 
     #[inline]
@@ -194,15 +176,26 @@ impl<'a> Cursor<'a> {
             return Ok(());
         }
         loop {
-            self.expect(b'"')?;
-            let key = self.string()?;
-            self.expect(b':')?;
+            let key = match plain_string_end(self.text, self.at) {
+                Some(end) if self.text.get(end + 1) == Some(&b':') => {
+                    span(std::mem::replace(&mut self.at, end + 2) + 1, end)
+                }
+                _ => self.any_key()?,
+            };
             member(self, key)?;
             match self.peek()? {
                 b',' => self.at += 1,
                 _ => return self.expect(b'}'),
             }
         }
+    }
+
+    /// Reads a key and its colon, with any whitespace and escapes.
+    #[inline(never)]
+    fn any_key(&mut self) -> Result<Span, Broken> {
+        self.expect(b'"')?;
+        let key = self.string()?;
+        self.expect(b':').map(|()| key)
     }
 
     /// Reads `null`, if that is next.
@@ -216,6 +209,14 @@ impl<'a> Cursor<'a> {
     /// Reads a string, number or boolean as text; `None` for null.
     #[inline]
     fn scalar(&mut self) -> Result<Option<Span>, Broken> {
+        match plain_string_end(self.text, self.at) {
+            Some(end) => Ok(Some(span(std::mem::replace(&mut self.at, end + 1) + 1, end))),
+            None => self.any_scalar(),
+        }
+    }
+
+    #[inline(never)]
+    fn any_scalar(&mut self) -> Result<Option<Span>, Broken> {
         match self.peek()? {
             b'"' => {
                 self.at += 1;
@@ -282,7 +283,9 @@ impl<'a> Cursor<'a> {
     #[inline]
     fn string(&mut self) -> Result<Span, Broken> {
         let start = self.at;
-        let Some(end) = self.next_mark() else { return self.fail(start, "has an unterminated string") };
+        let Some(end) = next_mark(self.text, self.at) else {
+            return self.fail(start, "has an unterminated string");
+        };
         self.at = end + 1;
         if self.text[end] == b'"' { Ok(span(start, end)) } else { self.unescape(start, end) }
     }
@@ -304,7 +307,9 @@ impl<'a> Cursor<'a> {
                 self.text[write..write + unescaped.len()].copy_from_slice(unescaped.as_bytes());
                 write += unescaped.len();
             }
-            let Some(end) = self.next_mark() else { return self.fail(start, "has an unterminated string") };
+            let Some(end) = next_mark(self.text, self.at) else {
+                return self.fail(start, "has an unterminated string");
+            };
             self.text.copy_within(self.at..end, write);
             write += end - self.at;
             self.at = end + 1;
@@ -358,6 +363,41 @@ impl<'a> Cursor<'a> {
         };
         self.at += 4;
         Ok(unit)
+    }
+}
+
+/// Returns the position of the next '"' or '\\' from `at` on. Compares eight bytes at once: calling a search routine
+/// costs more than reading most texts of a header.
+#[inline]
+fn next_mark(text: &[u8], mut at: usize) -> Option<usize> {
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    // Sets the top bit of each byte equal to `byte`; a borrow may also mark a byte after the first match.
+    let equal = |word: u64, byte: u8| {
+        let zeros = word ^ (ONES * u64::from(byte));
+        zeros.wrapping_sub(ONES) & !zeros & (ONES * 0x80)
+    };
+    let mut rest = text.get(at..)?;
+    while let Some((word, behind)) = rest.split_first_chunk() {
+        let word = u64::from_le_bytes(*word);
+        let marks = equal(word, b'"') | equal(word, b'\\');
+        if marks != 0 {
+            return Some(at + marks.trailing_zeros() as usize / 8);
+        }
+        at += 8;
+        rest = behind;
+    }
+    rest.iter().position(|byte| matches!(byte, b'"' | b'\\')).map(|place| at + place)
+}
+
+/// Returns where the closing quote is, if a string without escapes begins at `at`. Nearly every key and value is one.
+#[expect(clippy::inline_always, reason = "a call costs as much as reading a usual string")]
+#[inline(always)]
+fn plain_string_end(text: &[u8], at: usize) -> Option<usize> {
+    match text.get(at..)? {
+        // The keys of a send have one letter, and half of its values one digit.
+        [b'"', only, b'"', ..] if !matches!(only, b'"' | b'\\') => Some(at + 2),
+        [b'"', ..] => next_mark(text, at + 1).filter(|end| text[*end] == b'"'),
+        _ => None,
     }
 }
 

@@ -134,6 +134,20 @@ fn replies_round_trip() {
 }
 
 proptest! {
+    /// Short, long and escaped texts read as serde_json wrote them, with and without whitespace.
+    #[test]
+    fn fields_of_another_writer(
+        fields in proptest::collection::btree_map("[a\"\\\\é]{0,3}", "[0:,}\"\\\\\u{1}é]{0,2}|[a-z ]{0,20}|.{0,20}", 0..6),
+    ) {
+        let header = serde_json::json!({"code": 310, "extFields": fields, "language": "GO", "opaque": 7});
+        for text in [header.to_string(), format!("{header:#}")] {
+            let command = decode_json(&text).unwrap();
+            let read = command.fields.iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
+            prop_assert_eq!(read.collect::<Vec<_>>(), Vec::from_iter(fields.clone()));
+            prop_assert_eq!((command.code, command.opaque, command.language), (310, 7, LanguageCode::Go));
+        }
+    }
+
     /// Any bytes are decoded or refused.
     #[test]
     fn any_bytes(kind in 0u8..4, header in proptest::collection::vec(any::<u8>(), 0..200)) {
