@@ -43,6 +43,7 @@ mod port;
 mod receipt;
 mod receive;
 mod renewal;
+mod repoll;
 mod route;
 mod schema;
 mod send;
@@ -234,7 +235,7 @@ impl MessagingService for Arc<Proxy> {
         request: Request<v2::ReceiveMessageRequest>,
     ) -> Result<Response<Self::ReceiveMessageStream>, Status> {
         let caller = Caller::of(&request);
-        Ok(Response::new(receive::receive_message(self, caller, request.into_inner()).await))
+        Ok(Response::new(receive::receive_message(self, caller, request.into_inner()).await.into_stream()))
     }
 
     async fn ack_message(

@@ -7,7 +7,7 @@
 //! in [`peek`]. A request that finds nothing is held as a pull is. Mirrors `PopMessageProcessor` and
 //! `PopLongPollingService`, without the service in RocksDB and the buffer that spares check points.
 
-use std::hash::{BuildHasher, RandomState};
+use std::hash::BuildHasher;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use bytestring::ByteString;
+use foldhash::fast::RandomState;
 use parking_lot::{Mutex, MutexGuard};
 use smallvec::SmallVec;
 
@@ -102,7 +103,7 @@ impl Pop {
             modes: RequestModes::load(config_dir)?,
             acks: joined_acks::JoinedAcks::default(),
             locks: [const { Mutex::new(()) }; LOCKS],
-            hasher: RandomState::new(),
+            hasher: RandomState::default(),
         })
     }
 
@@ -512,11 +513,17 @@ impl Request {
         let retry_topics = name::retry_topics(&self.topic, &self.group);
         let time_over = broker.clock.sleep(limit);
         tokio::pin!(time_over);
-        let mut is_over = false;
+        let (mut is_over, mut has_arrival) = (false, false);
         loop {
             if broker.pop.modes.explicit(&self.topic, &self.group) == Some(MessageRequestMode::Pull) {
                 // The group is set to pull: its client would ignore what a held pop takes now.
                 broker.clock.sleep(limit.min(PULL_MODE_WAIT)).await;
+                return;
+            }
+            // The message that woke the request is nearly always still there, and then nothing needs to be held again.
+            if std::mem::take(&mut has_arrival)
+                && (broker.has_lost_lease() || matches!(look(broker.is_stopping()), Poll::Done))
+            {
                 return;
             }
             let mut held = broker.hold.hold_pop(&self.topic, &self.group, self.queue_id, self.filter.clone());
@@ -538,7 +545,7 @@ impl Request {
             }
             let freed = broker.clock.appoint(self.free_ms(broker).unwrap_or(NEVER_MS));
             tokio::select! {
-                () = held.woken() => {}
+                () = held.woken() => has_arrival = true,
                 () = first.woken(), if self.with_retries => {}
                 () = second.woken(), if self.with_retries => {}
                 () = freed.come() => {}

@@ -10,7 +10,7 @@ use tonic_prost::{ProstCodec, ProstDecoder, ProstEncoder};
 /// First size of the buffers of a call, in bytes. They grow with its messages; most fit.
 const BUFFER_BYTES: usize = 2 << 10;
 /// An answer is handed on in pieces of about this size, in bytes, which is tonic's own limit.
-const PIECE_BYTES: usize = 32 << 10;
+pub(super) const PIECE_BYTES: usize = 32 << 10;
 
 /// Encodes answers and decodes requests; the service that is made of `proto/` uses it.
 #[derive(Debug)]

@@ -1,5 +1,5 @@
-//! SendMessage and AckMessage without tonic's generated service, which copies each request and allocates a dozen times
-//! for every call. They are the two calls that clients make once per message.
+//! SendMessage, ReceiveMessage and AckMessage without tonic's generated service, which copies each request and allocates
+//! a dozen times for every call. They are the calls that clients make for every message.
 //!
 //! Flows in: a request that [`super::admission`] has read and checked. Flows out: the response that the service would give.
 
@@ -17,7 +17,12 @@ use tonic::metadata::GRPC_CONTENT_TYPE;
 
 use super::Proxy;
 use super::caller::{Caller, Ends};
+use super::codec::PIECE_BYTES;
+use super::receive::{Received, receive_message};
 use super::unfinished::PREFIX_BYTES;
+
+/// Room for the last response of a receive, so that a large message before it need not be moved.
+const TIMESTAMP_BYTES: usize = 32;
 
 type Response = http::Response<tonic::body::Body>;
 
@@ -25,6 +30,7 @@ type Response = http::Response<tonic::body::Body>;
 #[derive(Clone, Copy)]
 pub(super) enum DirectCall {
     Send,
+    Receive,
     Ack,
 }
 
@@ -33,6 +39,7 @@ impl DirectCall {
     pub(super) fn of(method: &str, headers: &HeaderMap) -> Option<Self> {
         let call = match method {
             "SendMessage" => Self::Send,
+            "ReceiveMessage" => Self::Receive,
             "AckMessage" => Self::Ack,
             _ => return None,
         };
@@ -50,11 +57,16 @@ impl DirectCall {
         let caller = Caller::of_headers(headers, ends);
         let served = match self {
             Self::Send => match Message::decode(request) {
-                Ok(request) => Ok(respond(&proxy.send(caller, request).await)),
+                Ok(request) => Ok(respond(Some(proxy.send(caller, request).await))),
+                Err(malformed) => Err(malformed),
+            },
+            Self::Receive => match Message::decode(request) {
+                // In a box, or every call would have room for it.
+                Ok(request) => Ok(respond(Box::pin(receive_message(proxy, caller, request)).await)),
                 Err(malformed) => Err(malformed),
             },
             Self::Ack => match Message::decode(request) {
-                Ok(request) => Ok(respond(&proxy.ack(caller, &request).await)),
+                Ok(request) => Ok(respond(Some(proxy.ack(caller, &request).await))),
                 Err(malformed) => Err(malformed),
             },
         };
@@ -62,25 +74,57 @@ impl DirectCall {
     }
 }
 
-fn respond(message: &impl Message) -> Response {
-    let length = message.encoded_len();
-    let mut framed = Vec::with_capacity(PREFIX_BYTES + length);
-    framed.put_u8(0);
-    framed.put_u32(length as u32);
-    message.encode(&mut framed).expect("a vector grows as needed");
-    let body = OneMessage { framed: Some(framed.into()), has_ended: false };
-    let mut response = Response::new(tonic::body::Body::new(body));
+fn respond(source: impl Source) -> Response {
+    let mut response = Response::new(tonic::body::Body::new(Messages(Some(source))));
     response.headers_mut().insert(http::header::CONTENT_TYPE, GRPC_CONTENT_TYPE);
     response
 }
 
-/// A message with its prefix, then the status OK.
-struct OneMessage {
-    framed: Option<Bytes>,
-    has_ended: bool,
+/// Yields the messages of a response.
+trait Source: Send + Unpin + 'static {
+    /// Returns the next messages with their prefixes; nothing once the connection has taken all of them.
+    fn next_piece(&mut self) -> Vec<u8>;
 }
 
-impl Body for OneMessage {
+impl<M: Message + Unpin + 'static> Source for Option<M> {
+    fn next_piece(&mut self) -> Vec<u8> {
+        let mut piece = Vec::new();
+        if let Some(message) = self.take() {
+            append(&mut piece, &message, 0);
+        }
+        piece
+    }
+}
+
+impl Source for Received {
+    fn next_piece(&mut self) -> Vec<u8> {
+        let mut piece = Vec::new();
+        while piece.len() < PIECE_BYTES
+            && let Some(response) = self.next()
+        {
+            append(&mut piece, &response, TIMESTAMP_BYTES);
+        }
+        if piece.is_empty() {
+            // hyper asks for a frame only after the stream has had room for the one before.
+            self.mark_sent();
+        }
+        piece
+    }
+}
+
+/// Appends a message with its prefix, and leaves room for `spare_bytes` more.
+fn append(piece: &mut Vec<u8>, message: &impl Message, spare_bytes: usize) {
+    let length = message.encoded_len();
+    piece.reserve(PREFIX_BYTES + length + spare_bytes);
+    piece.put_u8(0);
+    piece.put_u32(length as u32);
+    message.encode(piece).expect("a vector grows as needed");
+}
+
+/// The messages of a source, then the status OK; `None` after that.
+struct Messages<S>(Option<S>);
+
+impl<S: Source> Body for Messages<S> {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -88,18 +132,17 @@ impl Body for OneMessage {
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        if let Some(framed) = self.framed.take() {
-            return Poll::Ready(Some(Ok(Frame::data(framed))));
+        let Some(piece) = self.0.as_mut().map(S::next_piece) else { return Poll::Ready(None) };
+        if !piece.is_empty() {
+            return Poll::Ready(Some(Ok(Frame::data(piece.into()))));
         }
-        if std::mem::replace(&mut self.has_ended, true) {
-            return Poll::Ready(None);
-        }
+        self.0 = None;
         let mut trailers = HeaderMap::with_capacity(1);
         trailers.insert(Status::GRPC_STATUS, HeaderValue::from_static("0"));
         Poll::Ready(Some(Ok(Frame::trailers(trailers))))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.has_ended
+        self.0.is_none()
     }
 }

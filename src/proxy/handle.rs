@@ -6,6 +6,8 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 use super::status::Failure;
 use super::v2::Code;
 use crate::broker::Broker;
@@ -63,7 +65,7 @@ impl Handle {
         if text.len() > HANDLE_BYTES_MAX {
             return Err(broken("is too long"));
         }
-        let items: Vec<&str> = text.split(' ').collect();
+        let items: SmallVec<[&str; RECEIPT_ITEMS + 2]> = text.split(' ').collect();
         if !(RECEIPT_ITEMS..=RECEIPT_ITEMS + 2).contains(&items.len()) {
             return Err(broken(&format!("has {} fields instead of 9", items.len())));
         }

@@ -37,6 +37,7 @@ use super::caller::Ends;
 use super::direct::DirectCall;
 use super::health::EndpointHealth;
 use super::opening::{Begun, OPENING_LIMIT, first_bytes};
+use super::repoll::Repolled;
 use super::schema::{DESCRIBED, SEND_BYTES_MAX};
 use super::unfinished::{Counted, PREFIX_BYTES};
 use super::unsent::{Answer, Unsent};
@@ -328,8 +329,10 @@ async fn serve_http2<S>(life: &Lifecycle, services: Services, stream: S, ends: E
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let (budget, unsent) = (FrameBudget::of_process(), Unsent::new(FrameBudget::of_process()));
-    let closed = CancellationToken::new();
+    // One signal of its own for every reason to end: each poll locks it, and the server's is shared by all threads.
+    let closed = life.token().child_token();
+    let budget = FrameBudget::of_process();
+    let unsent = Unsent::new(budget.clone(), closed.clone());
     let shared =
         Arc::new(Connection { services, ends, budget, unsent: unsent.clone(), closing: closed.clone() });
     let service = service_fn(move |request: http::Request<Incoming>| {
@@ -354,19 +357,16 @@ where
         .initial_connection_window_size(WINDOW_BYTES)
         .max_header_list_size(HEADER_BYTES_MAX)
         .serve_connection(TokioIo::new(stream), service);
-    let mut connection = Box::pin(connection);
-    let stopping = life.token();
-    let ended = tokio::select! {
-        ended = &mut connection => ended,
-        () = unsent.must_end() => {
-            tracing::warn!(peer = %ends.remote, "closed a gRPC connection: the client is not reading its responses");
-            Ok(())
-        }
-        () = closed.cancelled() => Ok(()),
-        () = stopping.cancelled() => {
-            connection.as_mut().graceful_shutdown();
-            tokio::time::timeout(GOODBYE, connection).await.unwrap_or(Ok(()))
-        }
-    };
-    ended.map_err(io::Error::other)
+    let mut connection = Repolled::new(Box::pin(connection));
+    tokio::select! {
+        ended = &mut connection => return ended.map_err(io::Error::other),
+        () = closed.cancelled() => {}
+    }
+    if unsent.is_too_slow() {
+        tracing::warn!(peer = %ends.remote, "closed a gRPC connection: the client is not reading its responses");
+    } else if life.token().is_cancelled() {
+        connection.future.as_mut().graceful_shutdown();
+        return tokio::time::timeout(GOODBYE, connection).await.unwrap_or(Ok(())).map_err(io::Error::other);
+    }
+    Ok(())
 }

@@ -40,45 +40,70 @@ const ANSWER_TIME: Duration = Duration::from_millis(200);
 /// A new group begins at the end of the queues (`ConsumeInitMode.MAX`).
 const INIT_MAX: i32 = 1;
 
-type Contents = BoxStream<'static, Result<v2::ReceiveMessageResponse, Status>>;
-
-/// ReceiveMessage: a status, the messages, and the time of the answer.
+/// ReceiveMessage.
 pub(super) async fn receive_message(
     proxy: &Arc<Proxy>,
     caller: Result<Caller, Failure>,
     request: v2::ReceiveMessageRequest,
-) -> Contents {
+) -> Received {
     let mut unread = None;
     let received = async { receive(proxy, &caller?, &request, &mut unread).await }.await;
     if received.is_err() {
         // Gives back what it has already taken.
         unread = None;
     }
-    let (status, messages) = match received {
-        Ok(messages) if messages.is_empty() => {
+    let (status, deliveries) = match received {
+        Ok(deliveries) if deliveries.is_empty() => {
             (status(Failure::new(Code::MessageNotFound, "no new message")), Vec::new())
         }
-        Ok(messages) => (done(), messages),
+        Ok(deliveries) => (done(), deliveries),
         Err(failure) => (status(failure), Vec::new()),
     };
-    let now: Timestamp = time::timestamp(proxy.clock.unskewed_ms());
-    let contents = status
-        .map(Content::Status)
-        .into_iter()
-        .chain(messages.into_iter().filter_map(Delivery::into_message).map(Content::Message))
-        .chain([Content::DeliveryTimestamp(now)]);
-    let answer = stream::unfold((contents, unread), async |(mut rest, mut unread)| {
-        let Some(content) = rest.next() else {
-            if let Some(unread) = &mut unread {
-                // What is encoded by now goes to the connection first.
-                tokio::task::yield_now().await;
-                unread.handles.clear();
+    let time = Some(time::timestamp(proxy.clock.unskewed_ms()));
+    Received { status, deliveries: deliveries.into_iter(), time, unread }
+}
+
+/// The responses to a receive: a status, the messages, and the time. Dropping it before [`Received::mark_sent`] gives the
+/// messages back.
+pub(super) struct Received {
+    status: Option<v2::Status>,
+    deliveries: std::vec::IntoIter<Delivery>,
+    time: Option<Timestamp>,
+    unread: Option<Unread>,
+}
+
+impl Iterator for Received {
+    type Item = v2::ReceiveMessageResponse;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let content = (self.status.take().map(Content::Status))
+            .or_else(|| self.deliveries.find_map(Delivery::into_message).map(Content::Message))
+            .or_else(|| self.time.take().map(Content::DeliveryTimestamp))?;
+        Some(v2::ReceiveMessageResponse { content: Some(content) })
+    }
+}
+
+impl Received {
+    /// Notes that the connection has taken every response.
+    pub(super) fn mark_sent(&mut self) {
+        if let Some(unread) = &mut self.unread {
+            unread.handles.clear();
+        }
+    }
+
+    /// Returns the responses for the generated service.
+    pub(super) fn into_stream(self) -> BoxStream<'static, Result<v2::ReceiveMessageResponse, Status>> {
+        let responses = stream::unfold(self, async |mut rest| {
+            if let Some(response) = rest.next() {
+                return Some((Ok(response), rest));
             }
-            return None;
-        };
-        Some((Ok(v2::ReceiveMessageResponse { content: Some(content) }), (rest, unread)))
-    });
-    answer.boxed()
+            // tonic hands on what it has encoded only when the stream waits.
+            tokio::task::yield_now().await;
+            rest.mark_sent();
+            None
+        });
+        responses.boxed()
+    }
 }
 
 /// A received message that is still a record in the store. It is decoded and inflated only when the connection has room

@@ -5,6 +5,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use bytes::{Buf, Bytes};
@@ -20,24 +21,28 @@ pub(super) struct Unsent {
     connection: Arc<Connection>,
 }
 
-/// Cancelled when the connection must end.
-#[derive(Default)]
-struct Connection(CancellationToken);
+struct Connection {
+    closing: CancellationToken,
+    is_too_slow: AtomicBool,
+}
 
 impl Holder for Connection {
     fn close(&self) {
-        self.0.cancel();
+        self.is_too_slow.store(true, Ordering::Release);
+        self.closing.cancel();
     }
 }
 
 impl Unsent {
-    pub(super) fn new(budget: Arc<FrameBudget>) -> Arc<Self> {
-        Arc::new(Self { kept: Mutex::new((0, Share::of(budget))), connection: Arc::default() })
+    /// Cancels `closing` when the connection must end, because its client reads too slowly.
+    pub(super) fn new(budget: Arc<FrameBudget>, closing: CancellationToken) -> Arc<Self> {
+        let connection = Arc::new(Connection { closing, is_too_slow: AtomicBool::new(false) });
+        Arc::new(Self { kept: Mutex::new((0, Share::of(budget))), connection })
     }
 
-    /// Resolves when the connection must end, because its client reads too slowly.
-    pub(super) async fn must_end(&self) {
-        self.connection.0.cancelled().await;
+    /// Says whether that has happened.
+    pub(super) fn is_too_slow(&self) -> bool {
+        self.connection.is_too_slow.load(Ordering::Acquire)
     }
 
     /// Counts a piece that is to be sent, or with `is_sent` one that is sent.
@@ -126,8 +131,6 @@ mod tests {
     use std::convert::Infallible;
     use std::future::poll_fn;
 
-    use futures_util::FutureExt as _;
-
     use super::*;
 
     /// A body of endless pieces of this length.
@@ -150,7 +153,8 @@ mod tests {
     #[tokio::test]
     async fn the_slowest_reader_is_left() {
         let budget = FrameBudget::new(1 << 20);
-        let (slow, good) = (Unsent::new(budget.clone()), Unsent::new(budget.clone()));
+        let closing = [CancellationToken::new(), CancellationToken::new()];
+        let [slow, good] = closing.clone().map(|closing| Unsent::new(budget.clone(), closing));
         let piece = async |of: &Arc<Unsent>| {
             let mut answer = Answer::new(Pieces(300 << 10), of.clone());
             poll_fn(|context| Pin::new(&mut answer).poll_frame(context)).await.unwrap().unwrap()
@@ -162,9 +166,10 @@ mod tests {
             drop(read);
             read = piece(&good).await;
         }
-        assert!(slow.must_end().now_or_never().is_none(), "there is room for all");
+        assert!(!slow.is_too_slow(), "there is room for all");
         let another = piece(&good).await;
-        assert!(slow.must_end().now_or_never().is_some() && good.must_end().now_or_never().is_none());
+        assert!(slow.is_too_slow() && !good.is_too_slow());
+        assert_eq!(closing.map(|closing| closing.is_cancelled()), [true, false]);
         drop((unread, read, another));
         assert_eq!(budget.kept(), 0);
     }
