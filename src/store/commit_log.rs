@@ -146,6 +146,11 @@ impl CommitLog {
         self.room.is_low(self.written())
     }
 
+    /// Announces records of this many bytes, which [`CommitLog::make_room`] then prepares for.
+    pub(crate) fn expect(&self, bytes: u64) {
+        self.room.expect(self.written(), bytes);
+    }
+
     /// Makes room for coming records, so that puts need not.
     pub(crate) fn make_room(&self) -> Result<(), Error> {
         self.room.make_ahead(&self.files, self.written())

@@ -25,6 +25,8 @@ const AHEAD_BYTES: (usize, usize) = (32 << 10, 4 << 20);
 const PIECE_BYTES: usize = 32 << 10;
 /// Bytes of the volume allocated at a time, at first and at most.
 const SPACE_BYTES: (usize, usize) = (128 << 10, 64 << 20);
+/// Most bytes that are prepared because they were announced.
+const EXPECTED_BYTES_MAX: u64 = 128 << 20;
 const PAGE_BYTES: usize = 4_096;
 /// The largest unit of the page cache. A write to one page may allocate space for its whole unit.
 const FOLIO_BYTES: usize = 2 << 20;
@@ -36,6 +38,8 @@ pub(crate) struct Preallocation {
     ready: AtomicI64,
     /// More is wanted once the log is longer than this.
     low: AtomicI64,
+    /// Up to where the log is about to be written; see [`Preallocation::expect`].
+    expected: AtomicI64,
     making: Mutex<Making>,
 }
 
@@ -57,8 +61,8 @@ impl Preallocation {
     /// Begins behind the published bytes of `mapped`, if there is a file.
     pub(crate) fn new(mapped: Option<&Arc<MappedFile>>) -> Self {
         let making = Making { ahead_step: AHEAD_BYTES.0, space_step: SPACE_BYTES.0, ..Making::default() };
-        let room =
-            Self { ready: AtomicI64::new(0), low: AtomicI64::new(i64::MAX), making: Mutex::new(making) };
+        let (ready, low, expected) = (AtomicI64::new(0), AtomicI64::new(i64::MAX), AtomicI64::new(0));
+        let room = Self { ready, low, expected, making: Mutex::new(making) };
         if let Some(mapped) = mapped {
             room.begin(mapped);
         }
@@ -90,13 +94,22 @@ impl Preallocation {
 
     fn publish(&self, making: &Making) {
         let Some(mapped) = &making.mapped else { return };
-        let low = if making.ready < mapped.len() {
-            mapped.offset() + making.ready.saturating_sub(making.ahead_step / 2) as i64
-        } else {
+        let low = if making.ready >= mapped.len() {
             i64::MAX
+        } else if mapped.offset() + (making.ready as i64) < self.expected.load(Ordering::Relaxed) {
+            i64::MIN
+        } else {
+            mapped.offset() + making.ready.saturating_sub(making.ahead_step / 2) as i64
         };
         self.low.store(low, Ordering::Relaxed);
         self.ready.store(mapped.offset() + making.ready as i64, Ordering::Release);
+    }
+
+    /// Lets the thread prepare for this many bytes behind `end`, or [`EXPECTED_BYTES_MAX`], without waiting for their puts.
+    pub(crate) fn expect(&self, end: i64, bytes: u64) {
+        let making = self.making();
+        self.expected.store(end + bytes.min(EXPECTED_BYTES_MAX) as i64, Ordering::Relaxed);
+        self.publish(&making);
     }
 
     /// Says whether pages are ready up to `end`.
@@ -144,6 +157,7 @@ impl Preallocation {
                 making.ahead_step = (making.ahead_step * 2).min(AHEAD_BYTES.1);
                 until = (end + making.ahead_step as i64).min(file_end);
             }
+            until = until.max(self.expected.load(Ordering::Relaxed).min(file_end));
             making.piece(files, until)?;
             self.publish(&making);
         }

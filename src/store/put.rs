@@ -64,7 +64,7 @@ impl MessageStore {
         self.put_one(message, None, None, &admit_all)
     }
 
-    /// Does the same for a copy of a message that is to have been stored at `stored_ms`.
+    /// As [`MessageStore::put`], for a copy of a message that is to have been stored at `stored_ms`.
     pub fn put_as_of(&self, message: &NewMessage<'_>, stored_ms: i64) -> Result<Receipt, PutError> {
         self.put_one(message, None, Some(stored_ms), &admit_all)
     }
@@ -212,6 +212,12 @@ impl MessageStore {
             return Err(PutError::NotWriteable { reason });
         }
         Ok(())
+    }
+
+    /// Starts to prepare the log for this many bytes, so that their pages are ready when a restore writes them.
+    pub(crate) fn prepare_room(&self, bytes: u64) {
+        self.log.expect(bytes);
+        self.threads.make_room();
     }
 
     #[inline]

@@ -11,6 +11,7 @@ mod model;
 mod moody;
 mod power_cut;
 mod replicas;
+mod room;
 mod safety;
 mod temporary;
 
