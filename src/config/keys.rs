@@ -58,14 +58,19 @@ impl Machine {
         let xdg = std::env::var_os("XDG_DATA_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
         let data_home = xdg.or_else(os::data_home);
         let host_name = os::host_name();
-        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        Self { home, data_home, host_name, cores }
+        Self { home, data_home, host_name, cores: cores() }
     }
 
     /// Returns the path of `name` in the home directory, in the root directory when there is none.
     fn under_home(&self, name: &str) -> String {
         format!("{}/{name}", self.home.as_deref().unwrap_or_default().trim_end_matches('/'))
     }
+}
+
+/// Returns the processors available to this process. Linux needs a dozen system calls for that, so it is asked once.
+pub(crate) fn cores() -> usize {
+    static CORES: std::sync::OnceLock<usize> = std::sync::OnceLock::new();
+    *CORES.get_or_init(|| std::thread::available_parallelism().map_or(1, std::num::NonZero::get))
 }
 
 /// Where a value came from; its text begins every message about the value.
