@@ -15,6 +15,8 @@ use smallvec::SmallVec;
 
 use super::Broker;
 use super::client::ConsumerGroup;
+use super::offset::Position;
+use super::pop::order::GroupQueue;
 pub use super::pop::revive::{InvisibleMessages, Out};
 #[doc(hidden)] // the first release exported it here
 pub use super::topic::queue_ids;
@@ -127,8 +129,16 @@ impl Broker {
 
     /// Returns every group that is configured or online.
     pub fn group_names(&self) -> BTreeSet<String> {
-        let configured = self.groups.all().into_iter().map(|config| config.group_name.clone());
-        configured.chain(self.consumers.names()).collect_tree()
+        self.sorted_group_names().into_iter().collect_tree()
+    }
+
+    /// Returns the same as a list.
+    pub(super) fn sorted_group_names(&self) -> Vec<String> {
+        let mut names = self.consumers.names();
+        names.extend(self.groups.names());
+        names.sort_unstable();
+        names.dedup();
+        names
     }
 
     /// Returns the existing topics that an online group subscribes to, or in which an offline one has committed
@@ -191,7 +201,7 @@ impl Broker {
         (0..).zip(self.lags_within(popped, group, topic, &bounds)).collect()
     }
 
-    /// Does the same for the first queues of a topic, which have these bounds.
+    /// Returns how far a group is in the first queues of a topic, which have these bounds.
     pub(super) fn lags_within(
         &self,
         popped: &InvisibleMessages,
@@ -201,40 +211,32 @@ impl Broker {
     ) -> impl Iterator<Item = QueueLag> {
         let positions = self.offsets.positions(group, topic, bounds.len());
         (0..).zip(bounds.iter().zip(positions)).map(move |(queue_id, (bounds, position))| {
-            let (QueueBounds { min, max, compacted }, next) = (*bounds, position.begun.unwrap_or(bounds.min));
-            let lag = queue_lag(Some(next), position.pulled, popped.of(group, topic, queue_id), min, max);
-            if compacted == 0 {
-                lag
-            } else {
-                self.without_compacted(lag, topic, queue_id, next.max(min)..max)
-            }
+            self.lag_in_queue(
+                popped,
+                GroupQueue { topic, group, queue_id },
+                *bounds,
+                position.or_from(bounds.min),
+            )
         })
     }
 
-    /// Returns how far a group is in one queue, which holds the messages `bounds`.
+    /// Returns the lag of a group that is at `position` in a queue.
     pub(super) fn lag_in_queue(
         &self,
         popped: &InvisibleMessages,
-        group: &str,
-        topic: &str,
-        queue_id: i32,
-        bounds: Range<QueueOffset>,
+        GroupQueue { topic, group, queue_id }: GroupQueue<'_>,
+        QueueBounds { min, max, compacted }: QueueBounds,
+        Position { begun, pulled }: Position,
     ) -> QueueLag {
-        let pulled = self.offsets.last_pulled(group, topic, queue_id).map(|offset| offset.0);
-        let next = self.offsets.begun(group, topic, queue_id).unwrap_or(bounds.start);
-        let lag =
-            queue_lag(Some(next.0), pulled, popped.of(group, topic, queue_id), bounds.start.0, bounds.end.0);
-        self.without_compacted(lag, topic, queue_id, next.max(bounds.start).0..bounds.end.0)
+        let lag = queue_lag(begun, pulled, popped.of(group, topic, queue_id), min, max);
+        if compacted == 0 {
+            return lag;
+        }
+        self.without_compacted(lag, topic, queue_id, begun.unwrap_or(max).max(min)..max)
     }
 
     /// Takes the messages that compaction has removed out of a lag. `unread` begins at the group's offset.
-    pub(super) fn without_compacted(
-        &self,
-        lag: QueueLag,
-        topic: &str,
-        queue_id: i32,
-        unread: Range<i64>,
-    ) -> QueueLag {
+    fn without_compacted(&self, lag: QueueLag, topic: &str, queue_id: i32, unread: Range<i64>) -> QueueLag {
         let removed_from = |first: i64| self.store.compacted_in(topic, queue_id, first..unread.end);
         let removed = if lag.messages > 0 { removed_from(unread.start) } else { 0 };
         if removed == 0 {

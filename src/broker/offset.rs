@@ -1,11 +1,9 @@
-//! Progress of consumer groups, and requests for the offsets of a queue.
-//!
-//! Committed offsets live here and in `config/consumerOffset.json`; the bounds of a queue are the store's.
-//! Mirrors `ConsumerOffsetManager`, the offset calls of `ConsumerManageProcessor` and those of
-//! `AdminBrokerProcessor`.
+//! Progress of consumer groups: their committed offsets, in memory and in `config/consumerOffset.json`. Mirrors
+//! `ConsumerOffsetManager`.
 
 pub(crate) mod file;
 mod lite;
+pub(super) mod requests;
 
 pub(crate) use rmq_lite_protocol::extension::commit;
 
@@ -18,23 +16,13 @@ use foldhash::HashMap;
 use parking_lot::Mutex;
 use smallvec::{SmallVec, smallvec};
 
-use self::commit::CommitRequestHeader;
 use self::lite::LiteOffsets;
 use super::persist::PersistError;
-use super::{Broker, OFFSETS_FILE, name};
+use super::{OFFSETS_FILE, name};
 use crate::collect::CollectTree as _;
-use crate::remoting::{Answer, Call, Outcome, Refusal};
 use crate::store::lmq::{is_lite, is_lmq, parent_of};
-use crate::store::{Boundary, MessageStore, QueueOffset};
+use crate::store::{MessageStore, QueueOffset};
 use crate::wire::body::offset::ConsumerOffsetSerializeWrapper;
-use crate::wire::code::response;
-use crate::wire::command::Reply;
-use crate::wire::fastjson;
-use crate::wire::fields::{NoHeader, shown};
-use crate::wire::header::offset::{
-    GetEarliestMsgStoretimeRequestHeader, GetMaxOffsetRequestHeader, GetMinOffsetRequestHeader,
-    QueryConsumerOffsetRequestHeader, SearchOffsetRequestHeader,
-};
 
 /// The group whose offsets say how far the revive log is settled.
 pub(crate) const REVIVE_GROUP: &str = "CID_RMQ_SYS_REVIVE_GROUP";
@@ -62,6 +50,13 @@ pub(super) struct Position {
     pub(super) begun: Option<i64>,
     /// See [`ConsumerOffsets::last_pulled`].
     pub(super) pulled: Option<i64>,
+}
+
+impl Position {
+    /// Places a group that has never read the queue at `offset`.
+    pub(super) fn or_from(self, offset: i64) -> Self {
+        Self { begun: self.begun.or(Some(offset)), ..self }
+    }
 }
 
 /// Where a pull must go on instead of where it asks.
@@ -308,12 +303,16 @@ impl ConsumerOffsets {
 
     /// Returns the topics in which a group has committed offsets.
     pub fn topics_of_group(&self, group: &str) -> Vec<String> {
+        let mut topics = Vec::new();
+        self.each_topic_of_group(group, &mut |topic| topics.push(topic.to_owned()));
+        topics
+    }
+
+    /// Visits those topics. `visit` must take no lock.
+    pub(super) fn each_topic_of_group(&self, group: &str, visit: &mut dyn FnMut(&str)) {
         let groups = self.groups.lock();
         let topics = groups.get(group).into_iter().flatten();
-        topics
-            .filter(|(_, progress)| !progress.committed.is_empty())
-            .map(|(topic, _)| topic.clone())
-            .collect()
+        topics.filter(|(_, progress)| !progress.committed.is_empty()).for_each(|(topic, _)| visit(topic));
     }
 
     /// Returns the groups that have committed offsets in a topic.
@@ -602,105 +601,6 @@ impl ConsumerOffsets {
 /// Splits `topic@group`. The name of an LMQ may contain `@`, that of a group may not.
 pub(super) fn split_key(key: &str) -> Option<(&str, &str)> {
     if is_lmq(key) { key.rsplit_once('@') } else { key.split_once('@') }
-}
-
-/// QUERY_CONSUMER_OFFSET (14): where a group continues, or 0 if a new group should begin there.
-pub(super) fn query_consumer_offset(
-    broker: &Arc<Broker>,
-    call: Call<QueryConsumerOffsetRequestHeader>,
-) -> Answer {
-    let QueryConsumerOffsetRequestHeader { consumer_group, topic, queue_id, set_zero_if_not_found, .. } =
-        call.header;
-    broker.topics.confirm(&topic);
-    if let Some(offset) = broker.offsets.query(&consumer_group, &topic, queue_id) {
-        return Ok(Reply::success().field("offset", offset.0));
-    }
-    if set_zero_if_not_found == Some(false) {
-        let remark = "Not found, do not set to zero, maybe this group boot first";
-        return Err(Refusal::new(response::QUERY_NOT_FOUND, remark));
-    }
-    // A queue that begins at 0 is consumed from there, even an empty one, as on 4.9. For an empty one Apache 5.3
-    // answers "not found", and the group misses a message that arrives before the client asks again.
-    if let Some(begin) = broker.store.young_begin(&topic, queue_id) {
-        return Ok(Reply::success().field("offset", begin.0));
-    }
-    let remark = "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first";
-    Err(Refusal::new(response::QUERY_NOT_FOUND, remark))
-}
-
-/// UPDATE_CONSUMER_OFFSET (15): a group's progress; answered once it survives a crash.
-pub(super) fn update_consumer_offset(broker: &Arc<Broker>, call: Call<CommitRequestHeader>) -> Outcome {
-    let CommitRequestHeader { consumer_group, topic, queue_id, commit_offset, reason } = call.header;
-    let refuse = |code, remark: String| Outcome::Now(Err(Refusal::new(code, remark)));
-    if broker.groups.get(&consumer_group).is_none() {
-        let remark = format!("Group {} not exist!", shown(&consumer_group));
-        return refuse(response::SUBSCRIPTION_GROUP_NOT_EXIST, remark);
-    }
-    let Some(config) = broker.readable_topic(&topic) else {
-        return refuse(response::TOPIC_NOT_EXIST, format!("Topic {} not exist!", shown(&topic)));
-    };
-    let queues = config.read_queue_nums.max(config.write_queue_nums);
-    if !(0..queues).contains(&queue_id) || commit_offset < 0 {
-        let remark =
-            format!("queueId {queue_id} or offset {commit_offset} is illegal, the topic has {queues} queues");
-        return refuse(response::INVALID_PARAMETER, remark);
-    }
-    broker.topics.confirm(&topic);
-    match reason.as_deref() {
-        Some(commit::FILTERED) if commit_offset > 0 => {
-            broker.events.dropped_by_client((&consumer_group, &topic, queue_id), commit_offset - 1);
-        }
-        Some(commit::MOVED) => broker.record_reset(&consumer_group, &topic, queue_id, commit_offset),
-        _ => {}
-    }
-    if !broker.offsets.commit(&consumer_group, &topic, queue_id, QueueOffset(commit_offset)) {
-        return Outcome::Now(Ok(Reply::success().remark("Offset has been previously reset")));
-    }
-    let offset = QueueOffset(commit_offset);
-    broker.events.committed(broker.clock.now_ms(), &consumer_group, &topic, queue_id, offset);
-    if call.oneway {
-        broker.saving.soon();
-        return Outcome::Now(Ok(Reply::success()));
-    }
-    broker.answer_when_saved(&[OFFSETS_FILE], Reply::success())
-}
-
-/// GET_ALL_CONSUMER_OFFSET (43): all committed offsets, for slaves.
-pub(super) fn get_all_consumer_offset(broker: &Arc<Broker>, _: Call<NoHeader>) -> Answer {
-    Ok(Reply::success().body(fastjson::to_string(&broker.offsets.snapshot())))
-}
-
-/// GET_MAX_OFFSET (30): one past the queue's last message; 0 for an unknown queue.
-pub(super) fn get_max_offset(broker: &Arc<Broker>, call: Call<GetMaxOffsetRequestHeader>) -> Answer {
-    let offset = broker.store.max_offset_in_queue(&call.header.topic, call.header.queue_id);
-    Ok(Reply::success().field("offset", offset.0))
-}
-
-/// GET_MIN_OFFSET (31): the queue's first message; 0 for an unknown queue.
-pub(super) fn get_min_offset(broker: &Arc<Broker>, call: Call<GetMinOffsetRequestHeader>) -> Answer {
-    let offset = broker.store.min_offset_in_queue(&call.header.topic, call.header.queue_id);
-    Ok(Reply::success().field("offset", offset.0).remark(""))
-}
-
-/// SEARCH_OFFSET_BY_TIMESTAMP (29): the first message stored at or after a time, or the last before it.
-pub(super) fn search_offset_by_timestamp(
-    broker: &Arc<Broker>,
-    call: Call<SearchOffsetRequestHeader>,
-) -> Answer {
-    let SearchOffsetRequestHeader { topic, queue_id, timestamp, boundary_type, .. } = call.header;
-    let upper = boundary_type.is_some_and(|kind| kind.eq_ignore_ascii_case("upper"));
-    let boundary = if upper { Boundary::Upper } else { Boundary::Lower };
-    let offset = broker.store.offset_by_time(&topic, queue_id, timestamp, boundary);
-    Ok(Reply::success().field("offset", offset.0))
-}
-
-/// GET_EARLIEST_MSG_STORETIME (32): when the queue's first message was stored; -1 when it has none.
-pub(super) fn get_earliest_msg_storetime(
-    broker: &Arc<Broker>,
-    call: Call<GetEarliestMsgStoretimeRequestHeader>,
-) -> Answer {
-    let time_ms = broker.store.earliest_message_time(&call.header.topic, call.header.queue_id).unwrap_or(-1);
-    Ok(Reply::success().field("timestamp", time_ms))
 }
 
 #[cfg(test)]

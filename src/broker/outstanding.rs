@@ -10,14 +10,17 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use rmq_lite_admin::backend::TopicLag;
 
 use super::Broker;
 use super::client::ConsumerGroup;
-use super::lag::{InvisibleMessages, queue_lag};
-use super::name::{self, RETRY_PREFIX, SCHEDULE_TOPIC, retry_topics};
+use super::lag::InvisibleMessages;
+use super::name::{self, RETRY_PREFIX, SCHEDULE_TOPIC};
+use super::offset::Position;
+use super::pop::order::GroupQueue;
 use super::topic::queue_ids;
 use crate::collect::CollectTree as _;
-use crate::store::{MessageStore, QueueBounds, QueueEntry, QueueOffset};
+use crate::store::{MessageStore, QueueEntry, QueueOffset};
 use crate::wire::body::heartbeat::ConsumeType;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::{MessageRecord, property_name};
@@ -82,10 +85,15 @@ pub(crate) fn messages(count: i64) -> CodedText {
 impl Broker {
     /// Returns what each of these groups still has to finish. Reads the store, and may wait for it.
     pub fn outstanding(&self, groups: &[&str]) -> Vec<Outstanding> {
+        self.outstanding_with_lags(groups).into_iter().map(|(outstanding, _)| outstanding).collect()
+    }
+
+    /// Also returns each group's lag in the topics that this has counted, sorted by name.
+    pub(crate) fn outstanding_with_lags(&self, groups: &[&str]) -> Vec<(Outstanding, Vec<TopicLag>)> {
         let mut found = self.look_for_outstanding(groups);
         // A message that moves between places during the look can be missed. It does not move just then twice in a row,
         // so a group has finished only if a second look finds nothing either.
-        let done: Vec<usize> = (0..groups.len()).filter(|at| found[*at].messages == 0).collect();
+        let done: Vec<usize> = (0..groups.len()).filter(|at| found[*at].0.messages == 0).collect();
         let again: Vec<&str> = done.iter().map(|at| groups[*at]).collect();
         for (at, outstanding) in done.into_iter().zip(self.look_for_outstanding(&again)) {
             found[at] = outstanding;
@@ -108,7 +116,7 @@ impl Broker {
             })
     }
 
-    fn look_for_outstanding(&self, groups: &[&str]) -> Vec<Outstanding> {
+    fn look_for_outstanding(&self, groups: &[&str]) -> Vec<(Outstanding, Vec<TopicLag>)> {
         if groups.is_empty() {
             return Vec::new();
         }
@@ -116,16 +124,16 @@ impl Broker {
         let delayed = self.delayed_retries.waiting(self);
         let timers = self.timers.by_topic(self);
         let of_group = |group: &&str| {
-            let mut left = self.outstanding_in_topics(&popped, group);
+            let (mut left, lags) = self.outstanding_in_topics(&popped, group);
             left.delayed = delayed.get(*group).copied().unwrap_or(0);
             left.delayed += timers.get(&name::retry_topic(group)).map_or(0, |count| *count as i64);
             left.messages += left.delayed;
-            left
+            (left, lags)
         };
         groups.iter().map(of_group).collect()
     }
 
-    fn outstanding_in_topics(&self, popped: &InvisibleMessages, group: &str) -> Outstanding {
+    fn outstanding_in_topics(&self, popped: &InvisibleMessages, group: &str) -> (Outstanding, Vec<TopicLag>) {
         let subscribed = |online: &ConsumerGroup| online.subscriptions.keys().cloned().collect::<Vec<_>>();
         let mut topics = self.consumers.with_group(group, subscribed).unwrap_or_default();
         if topics.is_empty() {
@@ -133,10 +141,8 @@ impl Broker {
             topics = self.offsets.read_by(group);
             topics.extend(popped.topics_of(group).map(str::to_owned));
         }
-        let retries =
-            topics.iter().flat_map(|topic| retry_topics(topic, group)).chain([name::retry_topic(group)]);
-        let mut configs: Vec<_> = retries.filter_map(|topic| self.topics.get(&topic)).collect();
-        configs.extend(topics.iter().filter_map(|topic| self.topics.get(topic)));
+        let mut configs: Vec<_> = topics.iter().filter_map(|topic| self.topics.get(topic)).collect();
+        each_retry_topic(group, &topics, |topic| configs.extend(self.topics.get(topic)));
         configs.sort_unstable_by(|one, other| one.topic_name.cmp(&other.topic_name));
         configs.dedup_by(|one, other| one.topic_name == other.topic_name);
         let mut left = Outstanding::default();
@@ -151,25 +157,42 @@ impl Broker {
             self.offsets.positions(group, &config.topic_name, queue_ids(config).len())
         };
         let positions: Vec<_> = configs.iter().map(positions).collect();
-        for (config, positions) in configs.iter().zip(positions) {
-            let topic = &config.topic_name;
-            let is_retry = topic.starts_with(RETRY_PREFIX);
+        let mut lags = Vec::with_capacity(configs.len());
+        for (config, positions) in configs.into_iter().zip(positions) {
+            let topic = &*config.topic_name;
+            let (is_retry, mut messages) = (topic.starts_with(RETRY_PREFIX), 0);
             for (queue_id, (bounds, position)) in
-                (0..).zip(self.topic_bounds(config).into_iter().zip(positions))
+                (0..).zip(self.topic_bounds(&config).into_iter().zip(positions))
             {
-                let QueueBounds { min, max, compacted } = bounds;
+                let queue = GroupQueue { topic, group, queue_id };
+                let lag_at = |position: Position| self.lag_in_queue(popped, queue, bounds, position);
+                let mut lag = lag_at(position.or_from(bounds.min));
+                messages += lag.messages;
                 // All messages of a retry topic are for the group; elsewhere only those from its first pull on.
-                let begin = position.begun.or(is_retry.then_some(min));
-                let mut lag = queue_lag(begin, position.pulled, popped.of(group, topic, queue_id), min, max);
-                if compacted > 0 {
-                    lag = self.without_compacted(lag, topic, queue_id, begin.unwrap_or(max).max(min)..max);
+                if position.begun.is_none() && !is_retry {
+                    lag = lag_at(position);
                 }
                 left.messages += lag.messages;
                 left.in_flight += lag.in_flight;
                 left.retrying += if is_retry { lag.messages } else { 0 };
             }
+            lags.push(TopicLag { is_system: self.topics.is_system(topic), messages, config });
         }
-        left
+        (left, lags)
+    }
+}
+
+/// Visits a group's retry topic and its [`name::retry_topics`] for each of these topics, with one buffer for all names.
+fn each_retry_topic(group: &str, topics: &[String], mut visit: impl FnMut(&str)) {
+    let mut name = name::retry_topic(group);
+    visit(&name);
+    let stem = name.len();
+    for topic in topics {
+        for separator in ["_", "+"] {
+            name.truncate(stem);
+            name.extend([separator, topic]);
+            visit(&name);
+        }
     }
 }
 
@@ -302,6 +325,30 @@ mod tests {
     async fn commit(client: &mut RawClient, topic: &str, offset: &str) {
         let fields = [("consumerGroup", "g"), ("topic", topic), ("queueId", "0"), ("commitOffset", offset)];
         assert_eq!(client.call(request::UPDATE_CONSUMER_OFFSET, &fields, "").await.code, 0);
+    }
+
+    #[test]
+    fn every_retry_topic_is_visited() {
+        let mut visited = Vec::new();
+        each_retry_topic("g", &["long".into(), "T".into()], |topic| visited.push(topic.to_owned()));
+        let of_pops = ["long", "T"].map(|topic| name::retry_topics(topic, "g")).concat();
+        assert_eq!(visited, [vec![name::retry_topic("g")], of_pops].concat());
+    }
+
+    /// The lags that come with the count include queues that the group has never read; the count does not.
+    #[tokio::test]
+    async fn lags_include_unread_queues() {
+        let kit = Kit::start(&[]).await;
+        let mut client = kit.client().await;
+        client.join("c", "g", "T").await;
+        for queue_id in [0, 0, 0, 1, 1] {
+            client.send_message("T", queue_id, "body", "").await;
+        }
+        commit(&mut client, "T", "1").await;
+        let (left, lags) = kit.broker.outstanding_with_lags(&["g"]).remove(0);
+        let of_topic = lags.iter().find(|lag| lag.config.topic_name == "T").unwrap();
+        assert_eq!((left.messages, of_topic.messages), (2, 4));
+        assert_eq!(kit.broker.lag(&kit.broker.popped(), "g", &of_topic.config), 4);
     }
 
     /// Messages that fail count until they are consumed or dead, though Apache's lag is zero for most of that time;

@@ -105,7 +105,7 @@ impl Broker {
             let subscribed = self
                 .consumers
                 .with_group(&group, |online| online.subscriptions.keys().cloned().collect::<Vec<_>>());
-            let read = self.offsets.of_group(&group).into_keys();
+            let read = self.offsets.read_by(&group);
             for topic in subscribed.into_iter().flatten().chain(read) {
                 topics.extend(retry_topics(&topic, &group));
                 topics.insert(topic);

@@ -61,16 +61,16 @@ pub fn routes() -> Routes<Broker> {
         .on(UNREGISTER_CLIENT, Lane::Client, handlers::unregister_client)
         .on(CHECK_CLIENT_CONFIG, Lane::Client, handlers::check_client_config)
         .on(GET_CONSUMER_LIST_BY_GROUP, Lane::Client, handlers::get_consumer_list_by_group)
-        .on(QUERY_CONSUMER_OFFSET, Lane::Client, offset::query_consumer_offset)
-        .on(UPDATE_CONSUMER_OFFSET, Lane::Client, offset::update_consumer_offset)
+        .on(QUERY_CONSUMER_OFFSET, Lane::Client, offset::requests::query_consumer_offset)
+        .on(UPDATE_CONSUMER_OFFSET, Lane::Client, offset::requests::update_consumer_offset)
         .on(LOCK_BATCH_MQ, Lane::Client, order_lock::lock_batch_mq)
         .on(UNLOCK_BATCH_MQ, Lane::Client, order_lock::unlock_batch_mq)
         .on(CONSUMER_SEND_MSG_BACK, Lane::Write, retry::consumer_send_msg_back)
         // Where a queue begins and ends.
-        .on(GET_MAX_OFFSET, Lane::Read, offset::get_max_offset)
-        .on(GET_MIN_OFFSET, Lane::Read, offset::get_min_offset)
+        .on(GET_MAX_OFFSET, Lane::Read, offset::requests::get_max_offset)
+        .on(GET_MIN_OFFSET, Lane::Read, offset::requests::get_min_offset)
         .on(SEARCH_OFFSET_BY_TIMESTAMP, Lane::Read, lite::search_offset_by_timestamp)
-        .on(GET_EARLIEST_MSG_STORETIME, Lane::Read, offset::get_earliest_msg_storetime)
+        .on(GET_EARLIEST_MSG_STORETIME, Lane::Read, offset::requests::get_earliest_msg_storetime)
         // Looking for messages.
         .on(QUERY_MESSAGE, Lane::Read, query::query_message)
         .on(VIEW_MESSAGE_BY_ID, Lane::Read, query::view_message_by_id)
@@ -144,5 +144,5 @@ pub fn routes() -> Routes<Broker> {
         .on(GET_ALL_MESSAGE_REQUEST_MODE, Lane::Admin, pop::assignment::get_all_message_request_mode)
         .on(GET_TIMER_CHECK_POINT, Lane::Admin, metadata::get_timer_check_point)
         .on(GET_TIMER_METRICS, Lane::Admin, metadata::get_timer_metrics)
-        .on(GET_ALL_CONSUMER_OFFSET, Lane::Admin, offset::get_all_consumer_offset)
+        .on(GET_ALL_CONSUMER_OFFSET, Lane::Admin, offset::requests::get_all_consumer_offset)
 }

@@ -154,6 +154,14 @@ pub trait View: Send + Sync {
     fn readers(&self, topic: &str) -> BTreeSet<String>;
     /// Returns the topics in which a group has committed offsets; of a lite group its parent topic, and no lite topic.
     fn committed_topics(&self, group: &str) -> Vec<String>;
+    /// Visits the topics that a group subscribes to and its [`View::committed_topics`], some perhaps twice, each with
+    /// whether brokers keep the group's offsets. `visit` must not use the view.
+    fn each_topic_of(&self, group: &str, visit: &mut dyn FnMut(&str, bool)) {
+        let online = self.online_group(group);
+        let has_offsets = keeps_offsets(online.as_ref());
+        let subscribed = online.into_iter().flat_map(|online| online.subscriptions.into_keys());
+        subscribed.chain(self.committed_topics(group)).for_each(|topic| visit(&topic, has_offsets));
+    }
     /// Returns a group's committed offset; `None` before its first commit.
     fn committed(&self, group: &str, topic: &str, queue: &QueueState) -> Option<i64>;
     /// Returns the lag as the broker counts it, with unacknowledged pops.
@@ -170,8 +178,8 @@ pub trait View: Send + Sync {
     fn resent_dead_letters(&self, _topic: &str, _queue: &QueueState) -> i64 {
         0
     }
-    /// Returns the pending messages of each of these groups.
-    fn pending(&self, groups: &[&str]) -> Vec<Option<PendingCounts>>;
+    /// Returns what is counted of each of these groups.
+    fn counts(&self, groups: &[&str]) -> Vec<GroupCounts>;
     /// Returns how many messages of the topics that it reads were delivered to a group since the start.
     fn delivered_to(&self, group: &str, topics: &[&str]) -> Option<u64>;
 }
@@ -262,6 +270,29 @@ pub struct CountedLag {
     pub messages: i64,
     /// The offset of the first of them.
     pub first: Option<i64>,
+}
+
+/// Says whether brokers keep a group's offsets; broadcasting consumers keep their own.
+pub(crate) fn keeps_offsets(online: Option<&OnlineGroup>) -> bool {
+    online.is_none_or(|online| online.message_model == MessageModel::Clustering)
+}
+
+/// What a backend has counted of a group.
+pub struct GroupCounts {
+    /// `None` if a broker does not count them.
+    pub pending: Option<PendingCounts>,
+    /// The lags that were found on the way, sorted by topic. Those of other topics must be asked for.
+    pub lags: Vec<TopicLag>,
+}
+
+/// The lag of a group in the queues of one topic.
+pub struct TopicLag {
+    /// The topic.
+    pub config: Arc<TopicConfig>,
+    /// Whether it belongs to a broker.
+    pub is_system: bool,
+    /// Messages that the group has not consumed.
+    pub messages: i64,
 }
 
 /// The pending messages of a group.

@@ -3,9 +3,9 @@
 //! All rows go in and the requested ones come out, so the last page costs as much as the first.
 
 use std::cmp::Ordering;
-use std::collections::HashMap;
 use std::sync::Arc;
 
+use foldhash::HashMap;
 use parking_lot::Mutex;
 use rmq_lite_protocol::name::BENCHMARK_TOPIC;
 use rmq_lite_protocol::wire::fields::shorten;
@@ -289,11 +289,18 @@ pub(crate) struct Rates {
     clock: Clock,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Sample {
     at_ns: u64,
-    /// Each row's counter, and its rate since the sample before.
-    rows: HashMap<String, (u64, Option<f64>)>,
+    rows: HashMap<String, Reading>,
+}
+
+#[derive(Clone)]
+struct Reading {
+    at_ns: u64,
+    count: u64,
+    /// Since the sample before.
+    rate: Option<f64>,
 }
 
 impl Rates {
@@ -303,22 +310,25 @@ impl Rates {
         if let Some(latest) = latest.as_ref().filter(|latest| at_ns - latest.at_ns < RATE_SPAN_NS) {
             return latest.clone();
         }
-        let former = latest.take().unwrap_or_default();
-        let seconds = (at_ns - former.at_ns) as f64 / 1e9;
-        let mut current = HashMap::with_capacity(rows.len());
-        let rows = rows.iter().filter_map(|row| {
-            let count = row.counter()?;
-            let grown = former.rows.get(row.name()).map(|(before, _)| count.saturating_sub(*before));
-            Some((row.name().to_owned(), (count, grown.map(|grown| grown as f64 / seconds))))
-        });
-        current.extend(rows);
-        latest.insert(Arc::new(Sample { at_ns, rows: current })).clone()
+        // Updated in place, because nearly all names stay.
+        let mut sample = Arc::unwrap_or_clone(latest.take().unwrap_or_default());
+        let seconds = (at_ns - std::mem::replace(&mut sample.at_ns, at_ns)) as f64 / 1e9;
+        for (name, count) in rows.iter().filter_map(|row| Some((row.name(), row.counter()?))) {
+            if let Some(former) = sample.rows.get_mut(name) {
+                let rate = Some(count.saturating_sub(former.count) as f64 / seconds);
+                *former = Reading { at_ns, count, rate };
+            } else {
+                sample.rows.insert(name.to_owned(), Reading { at_ns, count, rate: None });
+            }
+        }
+        sample.rows.retain(|_, reading| reading.at_ns == at_ns);
+        latest.insert(Arc::new(sample)).clone()
     }
 }
 
 impl Sample {
     fn rate(&self, row: &impl Row) -> Option<f64> {
-        self.rows.get(row.name())?.1
+        self.rows.get(row.name())?.rate
     }
 }
 

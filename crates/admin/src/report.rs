@@ -1,13 +1,14 @@
 //! Derives the figures of topics, groups and dead-letter queues from a [`View`]. Every function may block.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
+use foldhash::HashMap;
 use rmq_lite_protocol::message_type::{LITE_EXPIRATION, is_compacted, type_of};
 use rmq_lite_protocol::name::{self, DLQ_PREFIX, RETRY_PREFIX, TOOLS_CONSUMER_GROUP};
 use rmq_lite_protocol::wire::body::heartbeat::MessageModel;
 use rmq_lite_protocol::wire::body::topic::{TopicConfig, perm};
 
-use crate::backend::{CountedLag, OnlineGroup, PendingCounts, QueueState, TopicState, View};
+use crate::backend::{CountedLag, GroupCounts, PendingCounts, QueueState, TopicState, View, keeps_offsets};
 use crate::errors::{group_not_found, topic_not_found};
 use crate::model::{
     DeadLetters, Group, GroupDetail, GroupHealth, GroupQueue, GroupTopic, HealthFacts, Queue, Reader, Topic,
@@ -62,11 +63,6 @@ pub(crate) fn require_group(view: &dyn View, group: &str) -> Result<(), Problem>
     if view.has_group(group, None) { Ok(()) } else { Err(group_not_found(group, &view.group_names())) }
 }
 
-/// Says whether brokers keep a group's offsets; broadcasting consumers keep their own.
-pub(crate) fn keeps_offsets(online: Option<&OnlineGroup>) -> bool {
-    online.is_none_or(|online| online.message_model == MessageModel::Clustering)
-}
-
 /// Returns all topics, without the figures of [`add_usage`].
 pub(crate) fn topics(view: &dyn View) -> Vec<Topic> {
     let mut topics = Vec::new();
@@ -105,23 +101,21 @@ fn topic(view: &dyn View, name: String, state: &TopicState, queues: &[QueueState
 
 /// Adds the groups, lag and last store time of topics. These read messages and offsets, so lists add them only where needed.
 pub(crate) fn add_usage(view: &dyn View, topics: &mut dyn Iterator<Item = &mut Topic>) {
+    let mut topics: Vec<&mut Topic> = topics.collect();
     // One pass over the groups, instead of one for each topic.
     let groups = view.group_names();
-    let mut readers: HashMap<String, Vec<(&str, bool)>> = HashMap::new();
+    let places: HashMap<&str, usize> = topics.iter().map(|topic| &*topic.name).zip(0..).collect();
+    let mut readers: Vec<Vec<(&str, bool)>> = vec![Vec::new(); topics.len()];
     for group in groups.iter().filter(|group| !name::is_system_group(group)) {
-        let online = view.online_group(group);
-        let reader = (group.as_str(), keeps_offsets(online.as_ref()));
-        let subscribed = online.into_iter().flat_map(|online| online.subscriptions.into_keys());
-        for topic in subscribed.chain(view.committed_topics(group)) {
-            let known = readers.entry(topic).or_default();
-            if known.last() != Some(&reader) {
+        view.each_topic_of(group, &mut |topic, has_offsets| {
+            let (known, reader) = (places.get(topic).map(|at| &mut readers[*at]), (&**group, has_offsets));
+            if let Some(known) = known.filter(|known| known.last() != Some(&reader)) {
                 known.push(reader);
             }
-        }
+        });
     }
-    for topic in topics {
+    for (topic, readers) in topics.iter_mut().zip(readers) {
         let (name, queues) = (&topic.name, view.queues(&topic.name));
-        let readers = readers.get(name).map_or(&[][..], Vec::as_slice);
         let lags = readers.iter().filter(|(_, has_offsets)| *has_offsets);
         let lags: Option<Vec<i64>> = lags.map(|(group, _)| lag(view, group, name)).collect();
         let filled = queues.iter().filter(|queue| queue.messages() != Some(0));
@@ -144,8 +138,8 @@ pub(crate) fn topic_detail(view: &dyn View, name: &str) -> Result<TopicDetail, P
         last_stored_ms: view.last_stored_ms(name, queue),
         broker_name: queue.broker_name(),
     };
-    let reader = |(reader, pending): (&&str, Option<PendingCounts>)| {
-        let Group { name: group, online, health, message_model, .. } = group(view, reader, pending);
+    let reader = |(reader, counts): (&&str, GroupCounts)| {
+        let Group { name: group, online, health, message_model, .. } = group(view, reader, counts);
         let has_offsets = message_model != Some(MessageModel::Broadcasting);
         let lag = if has_offsets { lag(view, &group, name) } else { None };
         Reader { group, online, health, lag }
@@ -163,7 +157,7 @@ pub(crate) fn topic_detail(view: &dyn View, name: &str) -> Result<TopicDetail, P
         provisional: state.is_provisional,
         messages_out: view.delivered_from(name),
         queues: queues.iter().map(queue).collect(),
-        groups: readers.iter().zip(view.pending(&readers)).map(reader).collect(),
+        groups: readers.iter().zip(view.counts(&readers)).map(reader).collect(),
     })
 }
 
@@ -193,17 +187,21 @@ fn is_bound_to(view: &dyn View, group: &str, topic: &str) -> bool {
 pub(crate) fn groups(view: &dyn View) -> Vec<Group> {
     let names = view.group_names();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    names.iter().zip(view.pending(&names)).map(|(name, pending)| group(view, name, pending)).collect()
+    names.iter().zip(view.counts(&names)).map(|(name, counts)| group(view, name, counts)).collect()
 }
 
-fn group(view: &dyn View, name: &str, pending: Option<PendingCounts>) -> Group {
+fn group(view: &dyn View, name: &str, GroupCounts { pending, lags }: GroupCounts) -> Group {
+    let lite = view.lite_binding(name);
     let mut online = view.online_group(name);
     let has_offsets = keeps_offsets(online.as_ref());
     let subscriptions = online.as_mut().map(|online| std::mem::take(&mut online.subscriptions));
     let describe = |(topic, subscription): (String, _)| {
-        let kind = TopicKind::of(&topic, view.topic(&topic)?.is_system);
-        let lag = if has_offsets { lag(view, name, &topic) } else { None };
-        Some(GroupTopic { topic, kind, subscription, lag })
+        let is_bound = lite.as_ref().is_some_and(|lite| lite.topic == topic);
+        let (is_system, lag) = match lags.binary_search_by(|lag| lag.config.topic_name.cmp(&topic)) {
+            Ok(at) if !is_bound => (lags[at].is_system, has_offsets.then_some(lags[at].messages)),
+            _ => (view.topic(&topic)?.is_system, has_offsets.then(|| lag(view, name, &topic)).flatten()),
+        };
+        Some(GroupTopic { kind: TopicKind::of(&topic, is_system), topic, subscription, lag })
     };
     let read = read_topics(name, subscriptions.unwrap_or_default(), view.committed_topics(name));
     let topics: Vec<GroupTopic> = read.into_iter().filter_map(describe).collect();
@@ -243,14 +241,14 @@ fn group(view: &dyn View, name: &str, pending: Option<PendingCounts>) -> Group {
         delayed,
         dead_letters,
         messages_out: view.delivered_to(name, &topic_names),
-        lite: view.lite_binding(name),
+        lite,
         topics,
     }
 }
 
 pub(crate) fn group_detail(view: &dyn View, name: &str) -> Result<GroupDetail, Problem> {
     require_group(view, name)?;
-    let group = group(view, name, view.pending(&[name]).remove(0));
+    let group = group(view, name, view.counts(&[name]).remove(0));
     let has_offsets = group.message_model != Some(MessageModel::Broadcasting);
     let mut queues = Vec::new();
     for GroupTopic { topic, .. } in group.topics.iter().filter(|read| !is_bound_to(view, name, &read.topic)) {

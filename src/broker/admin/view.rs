@@ -4,7 +4,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use rmq_lite_admin::backend::{Bounds, CountedLag, OnlineGroup, PendingCounts, QueueState, TopicState, View};
+use rmq_lite_admin::backend::{
+    Bounds, CountedLag, GroupCounts, OnlineGroup, PendingCounts, QueueState, TopicState, View,
+};
 use rmq_lite_admin::model::{
     Client, ClientProtocol, ClientRole, FirstPendingMessage, GroupMember, LiteBinding, Membership,
 };
@@ -14,10 +16,13 @@ use crate::broker::Broker;
 use crate::broker::client::Member;
 use crate::broker::lag::{InvisibleMessages, filters_of};
 use crate::broker::name::INNER_PRODUCERS;
+use crate::broker::offset::Position;
 use crate::broker::outstanding::Outstanding;
+use crate::broker::pop::order::GroupQueue;
 use crate::collect::CollectTree as _;
 use crate::remoting::Protocol;
 use crate::store::{QueueBounds, QueueOffset};
+use crate::wire::body::heartbeat::MessageModel;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::version_name;
 use crate::wire::message::MessageRecord;
@@ -43,7 +48,7 @@ impl Broker {
 }
 
 impl BrokerView {
-    fn queues_of(&self, config: &TopicConfig) -> Vec<QueueState> {
+    fn queues_of(&self, config: &TopicConfig) -> impl Iterator<Item = QueueState> {
         let queue = |(queue_id, QueueBounds { min, max, compacted })| QueueState {
             broker: self.name.clone(),
             has_other_brokers: false,
@@ -52,7 +57,7 @@ impl BrokerView {
             bounds: Some(Bounds { min, max }),
             compacted_away: compacted,
         };
-        (0..).zip(self.broker.topic_bounds(config)).map(queue).collect()
+        (0..).zip(self.broker.topic_bounds(config)).map(queue)
     }
 
     fn popped(&self) -> &InvisibleMessages {
@@ -92,18 +97,19 @@ impl View for BrokerView {
     }
 
     fn queues(&self, topic: &str) -> Vec<QueueState> {
-        self.broker.topics.get(topic).map(|config| self.queues_of(&config)).unwrap_or_default()
+        self.broker.topics.get(topic).map(|config| self.queues_of(&config).collect()).unwrap_or_default()
     }
 
     fn each_topic(&self, visit: &mut dyn FnMut(&str, &TopicState, &[QueueState])) {
+        let mut state = TopicState { configs: Vec::new(), is_system: false, is_provisional: false };
+        let mut queues = Vec::new();
         for config in self.broker.topics.all() {
-            let (name, queues) = (&config.topic_name, self.queues_of(&config));
-            let is_system = self.broker.topics.is_system(name);
-            visit(
-                name,
-                &TopicState { configs: vec![config.clone()], is_system, is_provisional: false },
-                &queues,
-            );
+            queues.extend(self.queues_of(&config));
+            state.is_system = self.broker.topics.is_system(&config.topic_name);
+            state.configs.push(config);
+            visit(&state.configs[0].topic_name, &state, &queues);
+            state.configs.clear();
+            queues.clear();
         }
     }
 
@@ -140,7 +146,7 @@ impl View for BrokerView {
     }
 
     fn group_names(&self) -> Vec<String> {
-        self.broker.group_names().into_iter().collect()
+        self.broker.sorted_group_names()
     }
 
     fn has_group(&self, group: &str, _: Option<&str>) -> bool {
@@ -212,19 +218,30 @@ impl View for BrokerView {
         self.broker.committed_topics(group)
     }
 
+    fn each_topic_of(&self, group: &str, visit: &mut dyn FnMut(&str, bool)) {
+        let has_offsets = self.broker.consumers.with_group(group, |online| {
+            let has_offsets = online.message_model == MessageModel::Clustering;
+            online.subscriptions.keys().for_each(|topic| visit(topic, has_offsets));
+            has_offsets
+        });
+        let mut visit = |topic: &str| visit(topic, has_offsets.unwrap_or(true));
+        self.broker.offsets.each_topic_of_group(group, &mut visit);
+        self.broker.parent_topic_of(group).as_deref().into_iter().for_each(visit);
+    }
+
     fn committed(&self, group: &str, topic: &str, queue: &QueueState) -> Option<i64> {
         self.broker.offsets.query(group, topic, queue.queue_id).map(|offset| offset.0)
     }
 
     fn counted_lag(&self, group: &str, topic: &str, queue: &QueueState) -> Option<CountedLag> {
-        let (Bounds { min, max }, popped) = (queue.bounds?, self.popped());
-        let lag = self.broker.lag_in_queue(
-            popped,
-            group,
-            topic,
-            queue.queue_id,
-            QueueOffset(min)..QueueOffset(max),
-        );
+        let (Bounds { min, max }, queue_id, offsets) = (queue.bounds?, queue.queue_id, &self.broker.offsets);
+        let position = Position {
+            begun: offsets.begun(group, topic, queue_id).map(|offset| offset.0),
+            pulled: offsets.last_pulled(group, topic, queue_id).map(|offset| offset.0),
+        };
+        let bounds = QueueBounds { min, max, compacted: queue.compacted_away };
+        let queue = GroupQueue { topic, group, queue_id };
+        let lag = self.broker.lag_in_queue(self.popped(), queue, bounds, position.or_from(min));
         Some(CountedLag { messages: lag.messages, first: lag.first })
     }
 
@@ -242,16 +259,14 @@ impl View for BrokerView {
         self.broker.count_resent(topic, queue.queue_id, 0)
     }
 
-    fn pending(&self, groups: &[&str]) -> Vec<Option<PendingCounts>> {
-        let counts = |(Outstanding { messages, in_flight, retrying, delayed }, condition)| {
-            Some(PendingCounts { messages, in_flight, retrying, delayed, condition })
-        };
-        self.broker
-            .outstanding(groups)
-            .into_iter()
-            .zip(self.broker.group_conditions(groups))
-            .map(counts)
-            .collect()
+    fn counts(&self, groups: &[&str]) -> Vec<GroupCounts> {
+        let counts =
+            |((Outstanding { messages, in_flight, retrying, delayed }, lags), condition)| GroupCounts {
+                pending: Some(PendingCounts { messages, in_flight, retrying, delayed, condition }),
+                lags,
+            };
+        let outstanding = self.broker.outstanding_with_lags(groups);
+        outstanding.into_iter().zip(self.broker.group_conditions(groups)).map(counts).collect()
     }
 
     fn delivered_to(&self, group: &str, topics: &[&str]) -> Option<u64> {

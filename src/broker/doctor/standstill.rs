@@ -4,9 +4,11 @@
 //! things holds a queue up is found out when somebody asks: no member reads it, an orderly consumer does not get past a
 //! message, or another one has it for too long.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
+use foldhash::HashMap;
 use parking_lot::Mutex;
 use rmq_lite_protocol::extension::progress::GroupCondition;
 use serde_json::json;
@@ -21,8 +23,9 @@ use crate::broker::name::normal_topic;
 use crate::broker::priority::QueueOrder;
 use crate::broker::topic::queue_ids;
 use crate::escape::shell_word;
-use crate::store::QueueOffset;
+use crate::store::{QueueBounds, QueueOffset};
 use crate::wire::body::heartbeat::ConsumeType;
+use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::MessageRecord;
 use rmq_lite_text::{CodedText, coded};
 
@@ -47,7 +50,7 @@ pub(super) struct Records(Mutex<Sample>);
 #[derive(Default)]
 struct Sample {
     taken_ms: Option<i64>,
-    stands: HashMap<Place, Stand>,
+    stands: Arc<HashMap<Place, Stand>>,
     /// How many of the queues are stalled, and how many are blocked.
     counts: (usize, usize),
 }
@@ -90,19 +93,14 @@ impl Broker {
     /// Samples the positions of push consumers, and of other consumers that pop in order.
     pub(super) fn note_standstill(&self) {
         let (since_ms, popped) = (self.clock.liveness_ms(), self.pop.log.unanswered());
-        let mut now = HashMap::new();
+        let mut now = HashMap::default();
         let stand_in = |place: &Place| {
             let (at, waiting) = self.standing(place, &popped)?;
             (!self.waits_by_design(place, &popped)).then_some(Stand { at, waiting, since_ms })
         };
         for group in self.consumers.push_groups() {
             for read in self.topics_read_by(&group) {
-                for queue_id in queue_ids(&read.config) {
-                    let topic = read.config.topic_name.clone();
-                    let place = Place { group: group.clone(), topic, queue_id };
-                    let Some(stand) = stand_in(&place) else { continue };
-                    now.insert(place, stand);
-                }
+                self.sample_topic(&group, &read.config, &popped, since_ms, &mut now);
             }
         }
         // An orderly pop does not hold its queue between two attempts, so a queue stays in the sample until it moves.
@@ -134,7 +132,35 @@ impl Broker {
         }
         let count = |wanted| now.values().filter(|stand| stand.condition(since_ms) == wanted).count();
         let counts = (count(GroupCondition::Stalled), count(GroupCondition::Blocked));
-        *sample = Sample { taken_ms: Some(since_ms), stands: now, counts };
+        *sample = Sample { taken_ms: Some(since_ms), stands: Arc::new(now), counts };
+    }
+
+    /// Adds the queues of a topic in which messages wait for a group.
+    fn sample_topic(
+        &self,
+        group: &str,
+        config: &TopicConfig,
+        popped: &InvisibleMessages,
+        since_ms: i64,
+        stands: &mut HashMap<Place, Stand>,
+    ) {
+        let topic = &*config.topic_name;
+        let positions = self.offsets.positions(group, topic, queue_ids(config).len());
+        let may_wait = self.is_bound_to(group, topic) || self.has_priorities(normal_topic(topic, group));
+        for (queue_id, (bounds, position)) in (0..).zip(self.topic_bounds(config).into_iter().zip(positions))
+        {
+            let place = Place { group: group.to_owned(), topic: topic.to_owned(), queue_id };
+            if let Some((at, waiting)) = self.standing_within(&place, position.begun, bounds, popped)
+                && !(may_wait && self.waits_by_design(&place, popped))
+            {
+                stands.insert(place, Stand { at, waiting, since_ms });
+            }
+        }
+    }
+
+    fn has_priorities(&self, topic: &str) -> bool {
+        let order = self.topics.with(topic, |known| self.queue_order_of(&known.config, known.marks()));
+        order == Some(QueueOrder::Priority)
     }
 
     /// Says whether a group is not expected to read a queue now: it is a lite group, or higher priorities come first.
@@ -143,8 +169,7 @@ impl Broker {
             return true;
         }
         let own = normal_topic(topic, group);
-        let order = self.topics.with(own, |known| self.queue_order_of(&known.config, known.marks()));
-        let Some(config) = self.topics.get(own).filter(|_| order == Some(QueueOrder::Priority)) else {
+        let Some(config) = self.topics.get(own).filter(|_| self.has_priorities(own)) else {
             return false;
         };
         // Retries are read after all queues of the topic.
@@ -177,21 +202,19 @@ impl Broker {
     pub(super) fn stalled_groups(&self) -> HashMap<String, GroupCondition> {
         self.note_standstill_if_old();
         let sample = self.doctor.standstill.0.lock();
-        let taken_ms = sample.taken_ms.unwrap_or_default();
-        let old = sample.stands.iter().filter(|(_, stand)| stand.since_ms <= taken_ms - STALLED_MS);
-        let old: Vec<(Place, Stand)> = old.map(|(place, stand)| (place.clone(), *stand)).collect();
-        drop(sample);
-        let mut groups = HashMap::new();
-        if old.is_empty() {
+        let (taken_ms, stands) = (sample.taken_ms.unwrap_or_default(), sample.stands.clone());
+        let mut groups = HashMap::default();
+        if sample.counts == (0, 0) {
             return groups;
         }
+        drop(sample);
         let popped = self.pop.log.unanswered();
-        for (place, stand) in old {
+        for (place, stand) in stands.iter().filter(|(_, stand)| stand.since_ms <= taken_ms - STALLED_MS) {
             let condition = stand.condition(taken_ms);
             if groups.get(&place.group).is_none_or(|known| *known < condition)
-                && self.is_still_at(&place, stand.at, &popped)
+                && self.is_still_at(place, stand.at, &popped)
             {
-                groups.insert(place.group, condition);
+                groups.insert(place.group.clone(), condition);
             }
         }
         groups
@@ -216,11 +239,30 @@ impl Broker {
     fn standing(&self, place: &Place, popped: &InvisibleMessages) -> Option<(Option<i64>, i64)> {
         let Place { group, topic, queue_id } = place;
         let begun = self.offsets.begun(group, topic, *queue_id).map(|next| next.0);
-        let out = popped.of(group, topic, *queue_id);
         let (min, max) = self.queue_bounds(topic, *queue_id);
-        let next = self.store.skip_compacted(topic, *queue_id, begun.unwrap_or(min).max(min));
-        let next = if begun.is_some() && next < max { self.first_wanted(place, next) } else { next };
-        let removed = self.store.compacted_in(topic, *queue_id, next.min(max)..max);
+        let bounds = QueueBounds { min, max, compacted: self.store.compacted_in(topic, *queue_id, min..max) };
+        self.standing_within(place, begun, bounds, popped)
+    }
+
+    /// As [`Broker::standing`], for a caller that has read the group's offset and the queue's bounds.
+    fn standing_within(
+        &self,
+        place: &Place,
+        begun: Option<i64>,
+        QueueBounds { min, max, compacted }: QueueBounds,
+        popped: &InvisibleMessages,
+    ) -> Option<(Option<i64>, i64)> {
+        let Place { group, topic, queue_id } = place;
+        let out = popped.of(group, topic, *queue_id);
+        let mut next = begun.unwrap_or(min).max(min);
+        if compacted > 0 {
+            next = self.store.skip_compacted(topic, *queue_id, next);
+        }
+        if begun.is_some() && next < max {
+            next = self.first_wanted(place, next);
+        }
+        let removed =
+            if compacted > 0 { self.store.compacted_in(topic, *queue_id, next.min(max)..max) } else { 0 };
         let waiting = (max - next).max(0) - removed + out.map_or(0, |out| out.messages);
         let first = out.map(|out| out.first).into_iter().chain(begun.map(|_| next)).min();
         (waiting > 0).then_some((first, waiting))

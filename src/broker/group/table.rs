@@ -241,6 +241,11 @@ impl SubscriptionGroupTable {
         all
     }
 
+    /// Returns the names of all groups, in no order.
+    pub(crate) fn names(&self) -> Vec<String> {
+        self.groups.pin().keys().map(|name| String::from(&**name)).collect()
+    }
+
     /// Returns the version of the table, which every change counts up.
     pub fn data_version(&self) -> DataVersion {
         self.state.lock().version

@@ -228,7 +228,7 @@ pub(in crate::broker) fn search_offset_by_timestamp(
     if let Some(lite_topic) = lite_topic {
         call.header.topic = lmq_name(&call.header.topic, &lite_topic).into();
     }
-    offset::search_offset_by_timestamp(broker, call)
+    offset::requests::search_offset_by_timestamp(broker, call)
 }
 
 /// Separates the lite topic from a request. Apache 5.3 ignores that field.

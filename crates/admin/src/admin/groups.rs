@@ -9,19 +9,23 @@ use rmq_lite_protocol::wire::fields::shorten;
 use rmq_lite_text::coded;
 
 use super::Admin;
-use crate::backend::{Access, QueueState, Seek, View};
+use crate::backend::{Access, QueueState, Seek, View, keeps_offsets};
 use crate::errors::time_ms;
 use crate::list::{List, ListQuery};
 use crate::model::{Group, GroupDetail, GroupSettings, MovedOffset, MovedOffsets, ResetOffsetsRequest};
 use crate::problem::Problem;
-use crate::report::{self, keeps_offsets, require_group, require_topic};
+use crate::report::{self, require_group, require_topic};
 
 impl Admin {
     /// Lists consumer groups.
     pub async fn groups(&self, query: ListQuery) -> Result<List<Group>, Problem> {
         let recent = self.recent.younger_than(self.max_age);
-        let rows = |view: &dyn View| recent.map_or_else(|| report::groups(view), |rows| rows.groups.clone());
-        self.list(query, self.group_rates.clone(), rows).await
+        let (rates, principal) = (self.group_rates.clone(), self.principal.clone());
+        let list = self.read(Access::Cached, move |view| match recent {
+            Some(recent) => query.select(&recent.groups, &rates, &principal),
+            None => query.select(&report::groups(view), &rates, &principal),
+        });
+        list.await
     }
 
     /// Returns a group with its clients and its progress in each queue.

@@ -10,7 +10,7 @@ use rmq_lite_system::clock::Clock;
 
 use crate::model::{Group, Topic};
 
-/// The rows of all topics and groups, whoever may see them.
+/// The rows of all topics and groups, before permissions are applied.
 pub(super) struct Rows {
     pub(super) topics: Vec<Topic>,
     pub(super) groups: Vec<Group>,

@@ -13,7 +13,9 @@ use rmq_lite_protocol::wire::code::version_name;
 use rmq_lite_system::clock::Clock;
 
 use super::snapshot::{BrokerSnapshot, ClusterSnapshot};
-use crate::backend::{Bounds, CountedLag, OnlineGroup, PendingCounts, QueueState, TopicState, View};
+use crate::backend::{
+    Bounds, CountedLag, GroupCounts, OnlineGroup, PendingCounts, QueueState, TopicState, View,
+};
 use crate::model::{Client, ClientRole, FirstPendingMessage, GroupMember, LiteBinding, Membership};
 
 impl ClusterSnapshot {
@@ -206,7 +208,7 @@ impl View for ClusterSnapshot {
         Some(CountedLag { messages: lags.get(&queue.queue_id).copied().unwrap_or(0), first: None })
     }
 
-    fn pending(&self, groups: &[&str]) -> Vec<Option<PendingCounts>> {
+    fn counts(&self, groups: &[&str]) -> Vec<GroupCounts> {
         let add = |sum: PendingCounts, report: &GroupProgress| PendingCounts {
             messages: sum.messages + report.messages,
             in_flight: sum.in_flight + report.in_flight,
@@ -215,7 +217,8 @@ impl View for ClusterSnapshot {
             condition: sum.condition.zip(report.condition).map(|(one, other)| one.max(other)),
         };
         let none = PendingCounts { condition: Some(GroupCondition::Working), ..PendingCounts::default() };
-        groups.iter().map(|group| Some(self.reports(group)?.into_iter().fold(none, add))).collect()
+        let pending = |group| Some(self.reports(group)?.into_iter().fold(none, add));
+        groups.iter().map(|group| GroupCounts { pending: pending(group), lags: Vec::new() }).collect()
     }
 
     fn delivered_to(&self, group: &str, _: &[&str]) -> Option<u64> {
