@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import json
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -13,7 +14,7 @@ from .generator import Generator
 from .results import EPHEMERAL, FLOOR, GRPC_FLOOR, LOG_FLOOR, STORES, Figures, Outcome, apache_name, number
 from .rows import GrowthRow, Row
 from .servers import Floor, RmqLite, Server
-from .system import FAILURES, Word, await_quiet, log
+from .system import FAILURES, Word, await_quiet, log, run
 
 S = TypeVar("S", bound=Server)
 Starter = Callable[[], contextlib.AbstractContextManager[S]]
@@ -46,6 +47,11 @@ class Lab:
     @functools.cached_property
     def generator(self) -> Generator:
         return Generator(self.binary, self.tools, seconds=0.3 if self.quick else 1.5)
+
+    @functools.cached_property
+    def queue_files(self) -> Figures:
+        """The cost of the files of 10,000 topics × 8 queues without a broker. It is measured once, which takes up to a minute."""
+        return dict(json.loads(run([self.tools / "queue_files", self.work / "queue-files", self.size(10_000)])))
 
     def size(self, full: int) -> int:
         return max(2, full // QUICK_DIVISOR) if self.quick else full

@@ -10,6 +10,7 @@ Figures = dict[str, float]
 # Names under which samples are stored.
 PERSISTENT, EPHEMERAL = STORES = ("persistent", "ephemeral")
 FLOOR, LOG_FLOOR, GRPC_FLOOR, COPY = "floor", "floor with a log", "gRPC floor", "file copy"
+QUEUE_FILES, FRESH_COPY, FLUSHED_COPIES = "queue files alone", "copy into fresh pages", "two flushed copies"
 BASELINE, BASELINE_PERSISTENT = "baseline", "persistent baseline"
 
 

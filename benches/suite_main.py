@@ -5,6 +5,7 @@ import functools
 import os
 import shutil
 import subprocess
+import tempfile
 import time
 from collections.abc import Callable
 
@@ -19,15 +20,18 @@ from .results import (
     COPY,
     EPHEMERAL,
     FLOOR,
+    FLUSHED_COPIES,
+    FRESH_COPY,
     GRPC_FLOOR,
     LOG_FLOOR,
     PERSISTENT,
+    QUEUE_FILES,
     Figures,
     apache_name,
 )
 from .rows import Row
 from .servers import RmqLite, Server
-from .system import ENVIRONMENT, Failure, Word, await_quiet, cpu_us, elapsed_ms, kill, words
+from .system import ENVIRONMENT, Failure, Word, await_quiet, cpu_us, elapsed_ms, kill, touch_free_memory, words
 
 BROKER, PROXY = Setup("broker"), Setup("proxy", proxy=True)
 FLOORS = (FLOOR, LOG_FLOOR)
@@ -36,10 +40,13 @@ ONE_AT_A_TIME = ("--connections", 1, "--in-flight", 1)
 PIPELINED = 120_000
 
 
-def sends(messages: int, *flags: Word) -> Callable[[Lab], None]:
+def sends(messages: int, *flags: Word, before: Callable[[], None] = lambda: None) -> Callable[[Lab], None]:
     def measure(lab: Lab) -> None:
-        servers = {**lab.stores(), **lab.apaches(), **lab.floors()}
-        lab.compare(servers, lambda server: lab.generator.turn(server, "producer", lab.size(messages), *flags))
+        def turn(server: Server) -> Figures:
+            before()
+            return lab.generator.turn(server, "producer", lab.size(messages), *flags)
+
+        lab.compare({**lab.stores(), **lab.apaches(), **lab.floors()}, turn)
 
     return measure
 
@@ -77,7 +84,7 @@ def latency(lab: Lab) -> None:
     def turn(server: Server) -> Figures:
         return lab.generator.bench(server, "latency", "--topic", "waiting", "--rate", 1_000, "--duration", lab.generator.seconds)
 
-    lab.compare({**lab.stores(), **lab.apaches()}, turn, prepare, warm_up=False)
+    lab.compare({**lab.stores(), **lab.apaches(), FLOOR: lab.floors()[FLOOR]}, turn, prepare, warm_up=False)
 
 
 def compare_grpc(lab: Lab, turn: Callable[[Server], Figures], jvm_warm_up: Callable[[Server], object] = lambda _: None) -> None:
@@ -154,6 +161,8 @@ def many_topics(lab: Lab) -> None:
                 turn(many, one)
                 turns[store] = functools.partial(turn, many, one)
         lab.alternate(turns)
+    for single in lab.outcome.values(PERSISTENT, "one_topic_cpu_us"):
+        lab.record(QUEUE_FILES, {"ratio": 1 + lab.queue_files["append_us"] / single})
 
 
 def create_topics(lab: Lab) -> None:
@@ -167,6 +176,7 @@ def create_topics(lab: Lab) -> None:
         return many | {key.replace("_ms", "_growth"): many[key] / few[key] / 10 for key in many}
 
     lab.alternate({store: functools.partial(turn, start) for store, start in lab.stores().items()}, limit=45)
+    lab.record(QUEUE_FILES, lab.queue_files)
     # The baseline has one kind of store, which `--ephemeral` deletes on exit.
     with lab.attempt(BASELINE):
         lab.record(BASELINE, create_and_remove(lambda: RmqLite(lab.work, lab.baseline(), ephemeral=True), lab.size(10_000)))
@@ -175,7 +185,8 @@ def create_topics(lab: Lab) -> None:
 def restore(lab: Lab) -> None:
     messages = lab.size(100_000)
     flags = ("--topic", "fixture", "--topics", 100, "--size", 1_000)
-    original, duplicate = lab.work / "original", lab.work / "duplicate"
+    copies = lab.work / "copies"
+    original, duplicate = copies / "original", copies / "duplicate"
 
     def restore_turn(server: RmqLite) -> Figures:
         # A test changes the server before the next restore.
@@ -188,11 +199,27 @@ def restore(lab: Lab) -> None:
         duplicate.unlink(missing_ok=True)
         return {"ms": elapsed_ms(lambda: shutil.copyfile(original, duplicate))}
 
+    def kept_copies(count: int, is_flushed: bool) -> Figures:
+        """Earlier copies stay, as earlier records stay in the log, so the kernel cannot reuse their pages."""
+
+        def copy() -> None:
+            for _ in range(count):
+                with tempfile.NamedTemporaryFile(dir=copies, delete=False) as target:
+                    shutil.copyfile(original, target.name)
+                    if is_flushed:
+                        os.fsync(target.fileno())
+
+        return {"ms": elapsed_ms(copy)}
+
     with contextlib.ExitStack() as stack:
-        for path in original, duplicate:
-            stack.callback(path.unlink, missing_ok=True)
+        copies.mkdir()
+        stack.callback(shutil.rmtree, copies)
         original.write_bytes(os.urandom(1_000) * messages)
-        turns: dict[str, Callable[[], Figures]] = {COPY: copy_turn}
+        turns: dict[str, Callable[[], Figures]] = {
+            COPY: copy_turn,
+            FRESH_COPY: lambda: kept_copies(1, is_flushed=False),
+            FLUSHED_COPIES: lambda: kept_copies(2, is_flushed=True),
+        }
         for store, start in lab.stores().items():
             with lab.attempt(store):
                 server = stack.enter_context(start())
@@ -281,6 +308,19 @@ LOADS = [
         BROKER,
     ),
     Load("send-16k", sends(8_000, "--topic", "large", "--size", 16_384), [cpu_row("Send of 16 KiB", 3, 8)], BROKER),
+    # The same two loads without the cost of memory that a hypervisor has reclaimed, as on a physical machine.
+    Load(
+        "send-backed",
+        sends(PIPELINED, "--topic", "plain", before=touch_free_memory),
+        [Row("Pipelined send into backed memory, CPU µs/message", "cpu_us", references=FLOORS)],
+        BROKER,
+    ),
+    Load(
+        "send-16k-backed",
+        sends(8_000, "--topic", "large", "--size", 16_384, before=touch_free_memory),
+        [Row("Send of 16 KiB into backed memory, CPU µs/message", "cpu_us", references=FLOORS)],
+        BROKER,
+    ),
     Load(
         "pull",
         pull,
@@ -293,7 +333,7 @@ LOADS = [
     Load(
         "latency",
         latency,
-        [Row("Send to waiting pull, p50 µs", "p50_us", 10), Row("Send to waiting pull, p99 µs", "p99_us")],
+        [Row("Send to waiting pull, p50 µs", "p50_us", 10, references=(FLOOR,)), Row("Send to waiting pull, p99 µs", "p99_us")],
         BROKER,
     ),
     Load("send-topics", send_topics, [cpu_row("Send to 2,000 topics × 8 queues", 10)], BROKER),
@@ -318,20 +358,28 @@ LOADS = [
         many_topics,
         [
             Row("Send to 10,000 topics × 8 queues, CPU µs/message", "cpu_us"),
-            Row("Send to 10,000 topics ÷ send to one topic", "ratio", at_most=1.3),
+            Row("Send to 10,000 topics ÷ send to one topic", "ratio", references=(QUEUE_FILES,), at_most=1.3, only=PERSISTENT),
+            Row("Send to 10,000 topics ÷ send to one topic", "ratio", at_most=1.3, only=EPHEMERAL),
         ],
     ),
     Load(
         "create-topics",
         create_topics,
         [
-            Row("Create 10,000 topics × 8 queues by sending, ms", "create_ms", references=(BASELINE,), within=0.1),
+            Row("Create 10,000 topics × 8 queues by sending, ms", "create_ms", references=(BASELINE, QUEUE_FILES), within=0.1),
             Row("Creation per topic, 10,000 topics ÷ 1,000", "create_growth", at_most=1.5),
-            Row("Stop and remove that server, ms", "remove_ms", references=(BASELINE,), within=0.1),
+            Row("Stop and remove that server, ms", "remove_ms", references=(BASELINE, QUEUE_FILES), within=0.1),
             Row("Removal per topic, 10,000 topics ÷ 1,000", "remove_growth", at_most=1.5),
         ],
     ),
-    Load("restore", restore, [Row("Restore a snapshot of 100 MB, ms", "ms", references=(COPY,), within=2)]),
+    Load(
+        "restore",
+        restore,
+        [
+            Row("Restore a snapshot of 100 MB, ms", "ms", references=(COPY, FLUSHED_COPIES), within=2, only=PERSISTENT),
+            Row("Restore a snapshot of 100 MB, ms", "ms", references=(COPY, FRESH_COPY), within=2, only=EPHEMERAL),
+        ],
+    ),
     Load(
         "start",
         start,

@@ -11,16 +11,20 @@
 //! queues: it appends what each read brought to the file, in one write, before it answers; and the records of a pull
 //! come out of the mapped file, in which they stand as far apart as those of one queue among 32.
 //!
+//! A pull that may be held waits for the next send, whatever its queue. The sender's thread answers it with that body, before
+//! it answers the send.
+//!
 //! `floor [PORT [BODY_BYTES [FILE]]]` prints `floor listens on 127.0.0.1:PORT`.
 
+use std::collections::VecDeque;
 use std::error::Error;
 use std::fs::File;
 use std::io::{IoSlice, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 #[cfg(unix)]
 use std::os::unix::fs::FileExt;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use memchr::memmem;
 use memmap2::Mmap;
@@ -31,6 +35,9 @@ const FRAME_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Larger than any level of cache.
 const PREPARED_BYTES: usize = 256 * 1024 * 1024;
 const PULL_MESSAGE: u64 = 11;
+const GET_MAX_OFFSET: u64 = 30;
+/// The bit of `sysFlag` that lets a pull be held.
+const MAY_HOLD: u64 = 2;
 const PULL_BATCH: usize = 32;
 /// Queues whose messages take turns in a log: as many as `make bench` pulls.
 const QUEUES: usize = 32;
@@ -50,6 +57,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         std::thread::spawn(move || {
             // A peer that goes away ends its thread; there is nobody to tell.
             let _ = Connection::new(stream, prepared, log, number).and_then(Connection::serve);
+            Waiting::forget(number);
         });
     }
     Ok(())
@@ -65,7 +73,7 @@ struct Prepared {
 
 impl Prepared {
     fn new(body_bytes: usize) -> Self {
-        let record = record(body_bytes);
+        let record = record(&vec![b'x'; body_bytes]);
         let records = record.repeat((PREPARED_BYTES / record.len()).max(QUEUES * PULL_BATCH));
         Self { records: Box::new(records), record_bytes: record.len(), queues: 1 }
     }
@@ -132,8 +140,44 @@ struct Log {
     end: AtomicU64,
 }
 
+/// Held pulls, or the records that came while there was none.
+struct Waiting {
+    /// Each with the number and the socket of its connection, and its opaque.
+    pulls: VecDeque<(u64, Arc<TcpStream>, u64)>,
+    records: Vec<u8>,
+}
+
+static WAITING: Mutex<Waiting> = Mutex::new(Waiting { pulls: VecDeque::new(), records: Vec::new() });
+/// Whether a connection holds pulls, so that other loads take no lock.
+static IS_AWAITED: AtomicBool = AtomicBool::new(false);
+
+impl Waiting {
+    fn lock() -> MutexGuard<'static, Self> {
+        WAITING.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Answers the oldest pull if there is something for it.
+    fn deliver(&mut self) {
+        let Some((_, stream, opaque)) = self.pulls.pop_front_if(|_| !self.records.is_empty()) else { return };
+        let mut answer = Vec::with_capacity(512 + self.records.len());
+        push_answer(&mut answer, self.records.len(), |out| pull_header(out, opaque, 0));
+        answer.append(&mut self.records);
+        // Its own thread notices a peer that has gone.
+        let _ = (&*stream).write_all(&answer);
+    }
+
+    /// Ends the waiting if it was that of this connection.
+    fn forget(number: u64) {
+        let mut waiting = Self::lock();
+        if waiting.pulls.iter().any(|(owner, ..)| *owner == number) {
+            IS_AWAITED.store(false, Ordering::Relaxed);
+            *waiting = Self { pulls: VecDeque::new(), records: Vec::new() };
+        }
+    }
+}
+
 struct Connection {
-    stream: TcpStream,
+    stream: Arc<TcpStream>,
     prepared: Arc<Prepared>,
     log: Arc<Option<Log>>,
     /// Counts the connections, so that each pulls from elsewhere.
@@ -154,7 +198,7 @@ impl Connection {
     ) -> Result<Self, Box<dyn Error>> {
         stream.set_nodelay(true)?;
         let (ring, answers, batches) = (vec![0; RING_BYTES], Vec::new(), Vec::new());
-        Ok(Self { stream, prepared, log, number, ring, ring_at: 0, answers, batches })
+        Ok(Self { stream: Arc::new(stream), prepared, log, number, ring, ring_at: 0, answers, batches })
     }
 
     fn serve(mut self) -> Result<(), Box<dyn Error>> {
@@ -164,7 +208,7 @@ impl Connection {
             if end == buffer.len() {
                 buffer.resize(buffer.len() * 2, 0);
             }
-            let count = self.stream.read(&mut buffer[end..])?;
+            let count = (&*self.stream).read(&mut buffer[end..])?;
             if count == 0 {
                 return Ok(());
             }
@@ -183,41 +227,36 @@ impl Connection {
 
     fn answer(&mut self, header: &[u8], body: &[u8]) -> Option<()> {
         let (code, opaque) = (number(header, b"\"code\":")?, number(header, b"\"opaque\":")?);
-        let start = self.answers.len();
-        self.answers.extend_from_slice(&[0; 8]);
-        let body_bytes = if code == PULL_MESSAGE {
+        if code == GET_MAX_OFFSET {
+            // A consumer asks this before it waits, and the first send may overtake its first pull.
+            IS_AWAITED.store(true, Ordering::Relaxed);
+            push_answer(&mut self.answers, 0, |out| {
+                write!(
+                    out,
+                    "{{\"code\":0,\"extFields\":{{\"offset\":\"1\"}},\"flag\":1,\"opaque\":{opaque}}}"
+                )
+            });
+        } else if code != PULL_MESSAGE {
+            self.keep(body);
+            if IS_AWAITED.load(Ordering::Relaxed) {
+                let mut waiting = Waiting::lock();
+                waiting.records.append(&mut record(body));
+                waiting.deliver();
+            }
+            push_answer(&mut self.answers, 0, |out| send_header(out, opaque));
+        } else if number(header, b"\"sysFlag\":\"")? & MAY_HOLD != 0 {
+            let mut waiting = Waiting::lock();
+            waiting.pulls.push_back((self.number, self.stream.clone(), opaque));
+            waiting.deliver();
+        } else {
             let queue_offset = number(header, b"\"queueOffset\":\"")?;
             let next = queue_offset + PULL_BATCH as u64;
-            write!(
-                self.answers,
-                "{{\"code\":0,\"extFields\":{{\"suggestWhichBrokerId\":\"0\",\"nextBeginOffset\":\"{next}\",\
-                 \"minOffset\":\"0\",\"maxOffset\":\"9999999999\",\"topicSysFlag\":\"0\",\
-                 \"groupSysFlag\":\"0\"}},\"flag\":1,\"language\":\"JAVA\",\"opaque\":{opaque},\
-                 \"remark\":\"FOUND\",\"serializeTypeCurrentRPC\":\"JSON\",\"version\":479}}"
-            )
-            .ok()?;
+            push_answer(&mut self.answers, self.prepared.batch_bytes(), |out| pull_header(out, opaque, next));
             // The opaque stands for the queue, of which each connection has its own.
             let queue = opaque % 1_024 + self.number * 8;
             let batch = queue_offset as usize / PULL_BATCH;
             self.batches.push((self.answers.len(), (queue as usize, batch)));
-            self.prepared.batch_bytes()
-        } else {
-            self.keep(body);
-            write!(
-                self.answers,
-                "{{\"code\":0,\"extFields\":{{\"queueId\":\"0\",\"TRACE_ON\":\"true\",\
-                 \"MSG_REGION\":\"DefaultRegion\",\"msgId\":\"7F00000100002A9F0000000000000000\",\
-                 \"queueOffset\":\"0\",\"transactionId\":\"00000000000000000000000000000000\"}},\"flag\":1,\
-                 \"language\":\"JAVA\",\"opaque\":{opaque},\"serializeTypeCurrentRPC\":\"JSON\",\
-                 \"version\":479}}"
-            )
-            .ok()?;
-            0
-        };
-        let header_bytes = self.answers.len() - start - 8;
-        let total = (4 + header_bytes + body_bytes) as u32;
-        self.answers[start..start + 4].copy_from_slice(&total.to_be_bytes());
-        self.answers[start + 4..start + 8].copy_from_slice(&(header_bytes as u32).to_be_bytes());
+        }
         Some(())
     }
 
@@ -240,7 +279,7 @@ impl Connection {
 
     fn flush(&mut self) -> Result<(), Box<dyn Error>> {
         if self.batches.is_empty() {
-            self.stream.write_all(&self.answers)?;
+            (&*self.stream).write_all(&self.answers)?;
         } else {
             let mut pieces = Vec::with_capacity(self.batches.len() * 2);
             let mut from = 0;
@@ -252,13 +291,48 @@ impl Connection {
             let mut rest = &mut pieces[..];
             while !rest.is_empty() {
                 let count = rest.len().min(PIECES_MAX);
-                let written = self.stream.write_vectored(&rest[..count])?;
+                let written = (&*self.stream).write_vectored(&rest[..count])?;
                 IoSlice::advance_slices(&mut rest, written);
             }
         }
         self.answers.clear();
         Ok(())
     }
+}
+
+/// Appends the lengths and the header of an answer, whose body of this many bytes must follow.
+fn push_answer(
+    out: &mut Vec<u8>,
+    body_bytes: usize,
+    header: impl FnOnce(&mut Vec<u8>) -> std::io::Result<()>,
+) {
+    let start = out.len();
+    out.extend_from_slice(&[0; 8]);
+    header(out).expect("a vector grows as needed");
+    let header_bytes = out.len() - start - 8;
+    out[start..start + 4].copy_from_slice(&((4 + header_bytes + body_bytes) as u32).to_be_bytes());
+    out[start + 4..start + 8].copy_from_slice(&(header_bytes as u32).to_be_bytes());
+}
+
+fn pull_header(out: &mut Vec<u8>, opaque: u64, next: u64) -> std::io::Result<()> {
+    write!(
+        out,
+        "{{\"code\":0,\"extFields\":{{\"suggestWhichBrokerId\":\"0\",\"nextBeginOffset\":\"{next}\",\
+         \"minOffset\":\"0\",\"maxOffset\":\"9999999999\",\"topicSysFlag\":\"0\",\
+         \"groupSysFlag\":\"0\"}},\"flag\":1,\"language\":\"JAVA\",\"opaque\":{opaque},\
+         \"remark\":\"FOUND\",\"serializeTypeCurrentRPC\":\"JSON\",\"version\":479}}"
+    )
+}
+
+fn send_header(out: &mut Vec<u8>, opaque: u64) -> std::io::Result<()> {
+    write!(
+        out,
+        "{{\"code\":0,\"extFields\":{{\"queueId\":\"0\",\"TRACE_ON\":\"true\",\
+         \"MSG_REGION\":\"DefaultRegion\",\"msgId\":\"7F00000100002A9F0000000000000000\",\
+         \"queueOffset\":\"0\",\"transactionId\":\"00000000000000000000000000000000\"}},\"flag\":1,\
+         \"language\":\"JAVA\",\"opaque\":{opaque},\"serializeTypeCurrentRPC\":\"JSON\",\
+         \"version\":479}}"
+    )
 }
 
 /// Header and body of a frame.
@@ -282,11 +356,11 @@ fn number(header: &[u8], name: &[u8]) -> Option<u64> {
 }
 
 /// One message record as a consumer gets it: 88 bytes of fixed fields, body, topic and properties.
-fn record(body_bytes: usize) -> Vec<u8> {
+fn record(body: &[u8]) -> Vec<u8> {
     let mut record = vec![0; 88];
     record[4..8].copy_from_slice(&0xDAA3_20A7_u32.to_be_bytes());
-    record[84..88].copy_from_slice(&(body_bytes as u32).to_be_bytes());
-    record.resize(88 + body_bytes, b'x');
+    record[84..88].copy_from_slice(&(body.len() as u32).to_be_bytes());
+    record.extend_from_slice(body);
     let properties = [b'p'; 90];
     record.extend_from_slice(b"\x05floor");
     record.extend_from_slice(&(properties.len() as u16).to_be_bytes());

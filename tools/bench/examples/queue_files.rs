@@ -1,0 +1,93 @@
+//! The floor of a persistent store with many queues: the file operations that Apache's format needs, without a broker.
+//!
+//! It creates a directory and a file with one entry for each queue, flushes them, appends to them in turn, and removes
+//! them. It maps as many files as a process usually may, and opens the others for each entry.
+//!
+//! `queue_files DIRECTORY TOPICS` prints `create_ms`, `append_us` and `remove_ms` as JSON. The directory must not exist.
+
+use std::error::Error;
+use std::fs::{self, File};
+use std::io::{self, Seek as _, SeekFrom, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Instant;
+
+use memmap2::{MmapMut, MmapOptions};
+
+const QUEUES: usize = 8;
+const FILE_BYTES: u64 = 6_000_000;
+const ENTRY: [u8; 20] = [1; 20];
+/// Linux allows 65,530 by default.
+const MAPPINGS_MAX: usize = 61_000;
+/// Entries that are appended to each queue after its first.
+const APPENDS: usize = 3;
+
+fn main() -> Result<(), Box<dyn Error>> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let [directory, topics] = &arguments[..] else {
+        return Err("usage: queue_files DIRECTORY TOPICS".into());
+    };
+    let (directory, count) = (Path::new(directory), topics.parse::<usize>()? * QUEUES);
+    fs::create_dir(directory)?;
+
+    let began = Instant::now();
+    let create = |number: usize| {
+        let queue = directory.join(format!("topic-{}/{}", number / QUEUES, number % QUEUES));
+        Queue::create(&queue, number < MAPPINGS_MAX)
+    };
+    let mut queues = (0..count).map(create).collect::<io::Result<Vec<_>>>()?;
+    let create_ms = began.elapsed().as_secs_f64() * 1e3;
+
+    // After a flush, the first write to a mapped page faults again, as it does in a running store.
+    sync(directory)?;
+    let began = Instant::now();
+    for index in 1..=APPENDS {
+        queues.iter_mut().try_for_each(|queue| queue.write(index))?;
+    }
+    let append_us = began.elapsed().as_secs_f64() * 1e6 / (APPENDS * count) as f64;
+
+    let began = Instant::now();
+    drop(queues);
+    fs::remove_dir_all(directory)?;
+    let remove_ms = began.elapsed().as_secs_f64() * 1e3;
+    println!(r#"{{"create_ms":{create_ms:.1},"append_us":{append_us:.3},"remove_ms":{remove_ms:.1}}}"#);
+    Ok(())
+}
+
+fn sync(directory: &Path) -> Result<(), Box<dyn Error>> {
+    let status = Command::new("sync").arg("--file-system").arg(directory).status()?;
+    if status.success() { Ok(()) } else { Err("sync failed".into()) }
+}
+
+enum Queue {
+    Mapped(MmapMut),
+    Closed(PathBuf),
+}
+
+impl Queue {
+    fn create(directory: &Path, is_mapped: bool) -> io::Result<Self> {
+        fs::create_dir_all(directory)?;
+        let path = directory.join("00000000000000000000");
+        let mut file = File::create_new(&path)?;
+        file.set_len(FILE_BYTES)?;
+        file.write_all(&ENTRY)?;
+        if !is_mapped {
+            return Ok(Self::Closed(path));
+        }
+        #[allow(unsafe_code)]
+        // SAFETY: nobody else has the file.
+        unsafe { MmapOptions::new().len(4_096).map_mut(&file) }.map(Self::Mapped)
+    }
+
+    fn write(&mut self, index: usize) -> io::Result<()> {
+        let at = index * ENTRY.len();
+        match self {
+            Self::Mapped(page) => (&mut page[at..]).write_all(&ENTRY),
+            Self::Closed(path) => {
+                let mut file = File::options().write(true).open(path)?;
+                file.seek(SeekFrom::Start(at as u64))?;
+                file.write_all(&ENTRY)
+            }
+        }
+    }
+}
