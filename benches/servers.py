@@ -105,9 +105,9 @@ class Floor(Server):
 
     stores_messages = False
 
-    def __init__(self, work: Path, program: Path, with_log: bool = False) -> None:
+    def __init__(self, work: Path, program: Path, with_log: bool = False, flags: Sequence[Word] = ()) -> None:
         super().__init__(work)
-        self.command: list[Word] = [program, 0, 1024, self.home / "log"] if with_log else [program]
+        self.command: list[Word] = [program, 0, 1024, self.home / "log"] if with_log else [program, *flags]
 
     def start(self) -> None:
         self.spawn("floor", self.command)

@@ -30,7 +30,7 @@ from .results import (
     apache_name,
 )
 from .rows import Row
-from .servers import RmqLite, Server
+from .servers import Floor, RmqLite, Server
 from .system import ENVIRONMENT, Failure, Word, await_quiet, cpu_us, elapsed_ms, kill, touch_free_memory, words
 
 BROKER, PROXY = Setup("broker"), Setup("proxy", proxy=True)
@@ -84,7 +84,8 @@ def latency(lab: Lab) -> None:
     def turn(server: Server) -> Figures:
         return lab.generator.bench(server, "latency", "--topic", "waiting", "--rate", 1_000, "--duration", lab.generator.seconds)
 
-    lab.compare({**lab.stores(), **lab.apaches(), FLOOR: lab.floors()[FLOOR]}, turn, prepare, warm_up=False)
+    relay = functools.partial(Floor, lab.work, lab.tools / "floor", flags=["--relay"])
+    lab.compare({**lab.stores(), **lab.apaches(), FLOOR: relay}, turn, prepare, warm_up=False)
 
 
 def compare_grpc(lab: Lab, turn: Callable[[Server], Figures], jvm_warm_up: Callable[[Server], object] = lambda _: None) -> None:
@@ -161,8 +162,10 @@ def many_topics(lab: Lab) -> None:
                 turn(many, one)
                 turns[store] = functools.partial(turn, many, one)
         lab.alternate(turns)
-    for single in lab.outcome.values(PERSISTENT, "one_topic_cpu_us"):
-        lab.record(QUEUE_FILES, {"ratio": 1 + lab.queue_files["append_us"] / single})
+    with lab.attempt(QUEUE_FILES):
+        # An estimate: a send to one topic, plus one append to one of that many files.
+        for single in lab.outcome.values(PERSISTENT, "one_topic_cpu_us"):
+            lab.record(QUEUE_FILES, {"ratio": 1 + lab.queue_files["append_us"] / single})
 
 
 def create_topics(lab: Lab) -> None:
@@ -176,7 +179,8 @@ def create_topics(lab: Lab) -> None:
         return many | {key.replace("_ms", "_growth"): many[key] / few[key] / 10 for key in many}
 
     lab.alternate({store: functools.partial(turn, start) for store, start in lab.stores().items()}, limit=45)
-    lab.record(QUEUE_FILES, lab.queue_files)
+    with lab.attempt(QUEUE_FILES):
+        lab.record(QUEUE_FILES, lab.queue_files)
     # The baseline has one kind of store, which `--ephemeral` deletes on exit.
     with lab.attempt(BASELINE):
         lab.record(BASELINE, create_and_remove(lambda: RmqLite(lab.work, lab.baseline(), ephemeral=True), lab.size(10_000)))
@@ -294,6 +298,13 @@ def cpu_row(label: str, advantage: float, ephemeral: float | None = None, within
     return Row(f"{label}, CPU µs/message", "cpu_us", advantage, ephemeral, FLOORS, within)
 
 
+def baseline_rows(label: str, figure: str) -> list[Row]:
+    return [
+        Row(label, figure, references=(BASELINE, QUEUE_FILES), within=0.1, only=PERSISTENT),
+        Row(label, figure, references=(BASELINE,), within=0.1, only=EPHEMERAL),
+    ]
+
+
 def rate_row(label: str, references: tuple[str, ...] = FLOORS) -> Row:
     return Row(f"{label}, messages/s", "per_second", references=references, higher_is_better=True)
 
@@ -366,9 +377,9 @@ LOADS = [
         "create-topics",
         create_topics,
         [
-            Row("Create 10,000 topics × 8 queues by sending, ms", "create_ms", references=(BASELINE, QUEUE_FILES), within=0.1),
+            *baseline_rows("Create 10,000 topics × 8 queues by sending, ms", "create_ms"),
             Row("Creation per topic, 10,000 topics ÷ 1,000", "create_growth", at_most=1.5),
-            Row("Stop and remove that server, ms", "remove_ms", references=(BASELINE, QUEUE_FILES), within=0.1),
+            *baseline_rows("Stop and remove that server, ms", "remove_ms"),
             Row("Removal per topic, 10,000 topics ÷ 1,000", "remove_growth", at_most=1.5),
         ],
     ),

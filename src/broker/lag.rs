@@ -132,7 +132,7 @@ impl Broker {
         self.sorted_group_names().into_iter().collect_tree()
     }
 
-    /// Returns the same as a list.
+    /// Returns the configured and online groups, sorted.
     pub(super) fn sorted_group_names(&self) -> Vec<String> {
         let mut names = self.consumers.names();
         names.extend(self.groups.names());
@@ -220,7 +220,7 @@ impl Broker {
         })
     }
 
-    /// Returns the lag of a group that is at `position` in a queue.
+    /// Returns the lag of a group that is at `position` in a queue. If it has not begun there, only popped messages count.
     pub(super) fn lag_in_queue(
         &self,
         popped: &InvisibleMessages,

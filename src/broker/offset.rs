@@ -308,7 +308,7 @@ impl ConsumerOffsets {
         topics
     }
 
-    /// Visits those topics. `visit` must take no lock.
+    /// Visits the topics in which a group has committed offsets. `visit` must take no lock.
     pub(super) fn each_topic_of_group(&self, group: &str, visit: &mut dyn FnMut(&str)) {
         let groups = self.groups.lock();
         let topics = groups.get(group).into_iter().flatten();

@@ -88,7 +88,7 @@ impl Broker {
         self.outstanding_with_lags(groups).into_iter().map(|(outstanding, _)| outstanding).collect()
     }
 
-    /// Also returns each group's lag in the topics that this has counted, sorted by name.
+    /// As [`Broker::outstanding`], with each group's lag in its topics and retry topics, sorted by name.
     pub(crate) fn outstanding_with_lags(&self, groups: &[&str]) -> Vec<(Outstanding, Vec<TopicLag>)> {
         let mut found = self.look_for_outstanding(groups);
         // A message that moves between places during the look can be missed. It does not move just then twice in a row,

@@ -513,15 +513,15 @@ impl Request {
         let retry_topics = name::retry_topics(&self.topic, &self.group);
         let time_over = broker.clock.sleep(limit);
         tokio::pin!(time_over);
-        let (mut is_over, mut has_arrival) = (false, false);
+        let (mut is_over, mut was_woken) = (false, false);
         loop {
             if broker.pop.modes.explicit(&self.topic, &self.group) == Some(MessageRequestMode::Pull) {
                 // The group is set to pull: its client would ignore what a held pop takes now.
                 broker.clock.sleep(limit.min(PULL_MODE_WAIT)).await;
                 return;
             }
-            // The message that woke the request is nearly always still there, and then nothing needs to be held again.
-            if std::mem::take(&mut has_arrival)
+            // A woken request nearly always finds a message, and then need not be held again.
+            if std::mem::take(&mut was_woken)
                 && (broker.has_lost_lease() || matches!(look(broker.is_stopping()), Poll::Done))
             {
                 return;
@@ -545,7 +545,7 @@ impl Request {
             }
             let freed = broker.clock.appoint(self.free_ms(broker).unwrap_or(NEVER_MS));
             tokio::select! {
-                () = held.woken() => has_arrival = true,
+                () = held.woken() => was_woken = true,
                 () = first.woken(), if self.with_retries => {}
                 () = second.woken(), if self.with_retries => {}
                 () = freed.come() => {}

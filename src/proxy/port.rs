@@ -329,7 +329,7 @@ async fn serve_http2<S>(life: &Lifecycle, services: Services, stream: S, ends: E
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    // One signal of its own for every reason to end: each poll locks it, and the server's is shared by all threads.
+    // One token per connection covers all reasons to close: polling locks a token, and all threads share the server's.
     let closed = life.token().child_token();
     let budget = FrameBudget::of_process();
     let unsent = Unsent::new(budget.clone(), closed.clone());

@@ -40,7 +40,7 @@ impl Unsent {
         Arc::new(Self { kept: Mutex::new((0, Share::of(budget))), connection })
     }
 
-    /// Says whether that has happened.
+    /// Says whether the connection was closed because its client reads too slowly.
     pub(super) fn is_too_slow(&self) -> bool {
         self.connection.is_too_slow.load(Ordering::Acquire)
     }

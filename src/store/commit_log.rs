@@ -147,8 +147,8 @@ impl CommitLog {
     }
 
     /// Announces records of this many bytes, which [`CommitLog::make_room`] then prepares for.
-    pub(crate) fn expect(&self, bytes: u64) {
-        self.room.expect(self.written(), bytes);
+    pub(crate) fn announce(&self, bytes: u64) {
+        self.room.announce(self.written(), bytes);
     }
 
     /// Makes room for coming records, so that puts need not.

@@ -7,7 +7,8 @@
 //! signal that kills the process. The amount prepared grows with what is written, so that a store with few messages
 //! stays small; a stop gives back what is left over.
 //!
-//! Only the last file is prepared. Lock order: the put lock, then `making`.
+//! A restore announces its size, and that is prepared at once. Only the last file is prepared.
+//! Lock order: the put lock, then `making`.
 
 use std::fs::File;
 use std::io;
@@ -38,7 +39,7 @@ pub(crate) struct Preallocation {
     ready: AtomicI64,
     /// More is wanted once the log is longer than this.
     low: AtomicI64,
-    /// Up to where the log is about to be written; see [`Preallocation::expect`].
+    /// Up to where the log is about to be written; see [`Preallocation::announce`].
     expected: AtomicI64,
     making: Mutex<Making>,
 }
@@ -105,8 +106,8 @@ impl Preallocation {
         self.ready.store(mapped.offset() + making.ready as i64, Ordering::Release);
     }
 
-    /// Lets the thread prepare for this many bytes behind `end`, or [`EXPECTED_BYTES_MAX`], without waiting for their puts.
-    pub(crate) fn expect(&self, end: i64, bytes: u64) {
+    /// Lets the thread prepare for this many bytes after `end`, at most [`EXPECTED_BYTES_MAX`], without waiting for their puts.
+    pub(crate) fn announce(&self, end: i64, bytes: u64) {
         let making = self.making();
         self.expected.store(end + bytes.min(EXPECTED_BYTES_MAX) as i64, Ordering::Relaxed);
         self.publish(&making);

@@ -216,7 +216,7 @@ impl MessageStore {
 
     /// Starts to prepare the log for this many bytes, so that their pages are ready when a restore writes them.
     pub(crate) fn prepare_room(&self, bytes: u64) {
-        self.log.expect(bytes);
+        self.log.announce(bytes);
         self.threads.make_room();
     }
 

@@ -178,7 +178,7 @@ pub trait View: Send + Sync {
     fn resent_dead_letters(&self, _topic: &str, _queue: &QueueState) -> i64 {
         0
     }
-    /// Returns what is counted of each of these groups.
+    /// Returns the pending messages and the lags of each of these groups.
     fn counts(&self, groups: &[&str]) -> Vec<GroupCounts>;
     /// Returns how many messages of the topics that it reads were delivered to a group since the start.
     fn delivered_to(&self, group: &str, topics: &[&str]) -> Option<u64>;
@@ -277,11 +277,11 @@ pub(crate) fn keeps_offsets(online: Option<&OnlineGroup>) -> bool {
     online.is_none_or(|online| online.message_model == MessageModel::Clustering)
 }
 
-/// What a backend has counted of a group.
+/// A group's pending messages, and its lag by topic.
 pub struct GroupCounts {
     /// `None` if a broker does not count them.
     pub pending: Option<PendingCounts>,
-    /// The lags that were found on the way, sorted by topic. Those of other topics must be asked for.
+    /// Sorted by topic. A backend may leave out any; [`View::counted_topic_lag`] and [`View::counted_lag`] have them all.
     pub lags: Vec<TopicLag>,
 }
 
@@ -289,7 +289,7 @@ pub struct GroupCounts {
 pub struct TopicLag {
     /// The topic.
     pub config: Arc<TopicConfig>,
-    /// Whether it belongs to a broker.
+    /// Whether it is a system topic.
     pub is_system: bool,
     /// Messages that the group has not consumed.
     pub messages: i64,

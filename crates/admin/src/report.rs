@@ -104,11 +104,12 @@ pub(crate) fn add_usage(view: &dyn View, topics: &mut dyn Iterator<Item = &mut T
     let mut topics: Vec<&mut Topic> = topics.collect();
     // One pass over the groups, instead of one for each topic.
     let groups = view.group_names();
-    let places: HashMap<&str, usize> = topics.iter().map(|topic| &*topic.name).zip(0..).collect();
+    let index_by_name: HashMap<&str, usize> = topics.iter().map(|topic| &*topic.name).zip(0..).collect();
     let mut readers: Vec<Vec<(&str, bool)>> = vec![Vec::new(); topics.len()];
     for group in groups.iter().filter(|group| !name::is_system_group(group)) {
         view.each_topic_of(group, &mut |topic, has_offsets| {
-            let (known, reader) = (places.get(topic).map(|at| &mut readers[*at]), (&**group, has_offsets));
+            let (known, reader) =
+                (index_by_name.get(topic).map(|at| &mut readers[*at]), (&**group, has_offsets));
             if let Some(known) = known.filter(|known| known.last() != Some(&reader)) {
                 known.push(reader);
             }

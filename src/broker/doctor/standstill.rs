@@ -146,12 +146,12 @@ impl Broker {
     ) {
         let topic = &*config.topic_name;
         let positions = self.offsets.positions(group, topic, queue_ids(config).len());
-        let may_wait = self.is_bound_to(group, topic) || self.has_priorities(normal_topic(topic, group));
+        let may_be_exempt = self.is_bound_to(group, topic) || self.has_priorities(normal_topic(topic, group));
         for (queue_id, (bounds, position)) in (0..).zip(self.topic_bounds(config).into_iter().zip(positions))
         {
             let place = Place { group: group.to_owned(), topic: topic.to_owned(), queue_id };
             if let Some((at, waiting)) = self.standing_within(&place, position.begun, bounds, popped)
-                && !(may_wait && self.waits_by_design(&place, popped))
+                && !(may_be_exempt && self.waits_by_design(&place, popped))
             {
                 stands.insert(place, Stand { at, waiting, since_ms });
             }

@@ -65,7 +65,7 @@ impl Broker {
         Ok(replaced)
     }
 
-    /// Fails if the store would refuse a message of the snapshot. Changes nothing, but prepares room in the log.
+    /// Fails if the store would refuse a message of the snapshot. Otherwise starts to prepare room for them in the log.
     pub(crate) fn check_restorable(&self, snapshot: &Snapshot, kept: &[Kept]) -> Result<(), PutError> {
         if self.topics.ignores_case() {
             self.check_spellings(snapshot, kept)
@@ -77,8 +77,11 @@ impl Broker {
         let bytes: u64 = snapshot.records.iter().map(|bytes| bytes.len() as u64).sum();
         // Once in the journal, once in the commit log.
         self.store.check_room(2 * bytes)?;
+        snapshot
+            .decoded()
+            .try_for_each(|record| with_copy(&record, |copy| self.store.check_message(copy)))?;
         self.store.prepare_room(bytes);
-        snapshot.decoded().try_for_each(|record| with_copy(&record, |copy| self.store.check_message(copy)))
+        Ok(())
     }
 
     /// Fails if two topics or two groups would differ only in case after the restore.

@@ -11,10 +11,10 @@
 //! queues: it appends what each read brought to the file, in one write, before it answers; and the records of a pull
 //! come out of the mapped file, in which they stand as far apart as those of one queue among 32.
 //!
-//! A pull that may be held waits for the next send, whatever its queue. The sender's thread answers it with that body, before
-//! it answers the send.
+//! With `--relay` it measures delivery instead: every pull is held until the next send, whatever its queue. The sender's
+//! thread writes that body to the consumer before it responds to the send. GET_MAX_OFFSET always returns 1.
 //!
-//! `floor [PORT [BODY_BYTES [FILE]]]` prints `floor listens on 127.0.0.1:PORT`.
+//! `floor [--relay] [PORT [BODY_BYTES [FILE]]]` prints `floor listens on 127.0.0.1:PORT`.
 
 use std::collections::VecDeque;
 use std::error::Error;
@@ -36,15 +36,14 @@ const FRAME_BYTES_MAX: usize = 16 * 1024 * 1024;
 const PREPARED_BYTES: usize = 256 * 1024 * 1024;
 const PULL_MESSAGE: u64 = 11;
 const GET_MAX_OFFSET: u64 = 30;
-/// The bit of `sysFlag` that lets a pull be held.
-const MAY_HOLD: u64 = 2;
 const PULL_BATCH: usize = 32;
 /// Queues whose messages take turns in a log: as many as `make bench` pulls.
 const QUEUES: usize = 32;
 const PIECES_MAX: usize = 1_024;
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let mut arguments = std::env::args().skip(1);
+    let mut arguments = std::env::args().skip(1).peekable();
+    IS_RELAY.store(arguments.next_if_eq("--relay").is_some(), Ordering::Relaxed);
     let port = arguments.next().map_or(Ok(0), |text| text.parse())?;
     let body_bytes = arguments.next().map_or(Ok(1_024), |text| text.parse())?;
     let mut prepared = Prepared::new(body_bytes);
@@ -57,7 +56,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         std::thread::spawn(move || {
             // A peer that goes away ends its thread; there is nobody to tell.
             let _ = Connection::new(stream, prepared, log, number).and_then(Connection::serve);
-            Waiting::forget(number);
+            Waiting::lock().pulls.retain(|(owner, ..)| *owner != number);
         });
     }
     Ok(())
@@ -148,31 +147,30 @@ struct Waiting {
 }
 
 static WAITING: Mutex<Waiting> = Mutex::new(Waiting { pulls: VecDeque::new(), records: Vec::new() });
-/// Whether a connection holds pulls, so that other loads take no lock.
-static IS_AWAITED: AtomicBool = AtomicBool::new(false);
+static IS_RELAY: AtomicBool = AtomicBool::new(false);
 
 impl Waiting {
     fn lock() -> MutexGuard<'static, Self> {
         WAITING.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Answers the oldest pull if there is something for it.
+    /// Sends the waiting records to the oldest held pull, if there are both.
     fn deliver(&mut self) {
         let Some((_, stream, opaque)) = self.pulls.pop_front_if(|_| !self.records.is_empty()) else { return };
         let mut answer = Vec::with_capacity(512 + self.records.len());
-        push_answer(&mut answer, self.records.len(), |out| pull_header(out, opaque, 0));
+        push_response(&mut answer, self.records.len(), |out| pull_header(out, opaque, 0));
         answer.append(&mut self.records);
         // Its own thread notices a peer that has gone.
         let _ = (&*stream).write_all(&answer);
     }
 
-    /// Ends the waiting if it was that of this connection.
-    fn forget(number: u64) {
-        let mut waiting = Self::lock();
-        if waiting.pulls.iter().any(|(owner, ..)| *owner == number) {
-            IS_AWAITED.store(false, Ordering::Relaxed);
-            *waiting = Self { pulls: VecDeque::new(), records: Vec::new() };
+    /// Adds a message. Records that no pull takes are dropped before they outgrow a frame.
+    fn add(&mut self, body: &[u8]) {
+        if self.records.len() + body.len() > FRAME_BYTES_MAX / 2 {
+            self.records.clear();
         }
+        self.records.append(&mut record(body));
+        self.deliver();
     }
 }
 
@@ -228,9 +226,7 @@ impl Connection {
     fn answer(&mut self, header: &[u8], body: &[u8]) -> Option<()> {
         let (code, opaque) = (number(header, b"\"code\":")?, number(header, b"\"opaque\":")?);
         if code == GET_MAX_OFFSET {
-            // A consumer asks this before it waits, and the first send may overtake its first pull.
-            IS_AWAITED.store(true, Ordering::Relaxed);
-            push_answer(&mut self.answers, 0, |out| {
+            push_response(&mut self.answers, 0, |out| {
                 write!(
                     out,
                     "{{\"code\":0,\"extFields\":{{\"offset\":\"1\"}},\"flag\":1,\"opaque\":{opaque}}}"
@@ -238,20 +234,20 @@ impl Connection {
             });
         } else if code != PULL_MESSAGE {
             self.keep(body);
-            if IS_AWAITED.load(Ordering::Relaxed) {
-                let mut waiting = Waiting::lock();
-                waiting.records.append(&mut record(body));
-                waiting.deliver();
+            if IS_RELAY.load(Ordering::Relaxed) {
+                Waiting::lock().add(body);
             }
-            push_answer(&mut self.answers, 0, |out| send_header(out, opaque));
-        } else if number(header, b"\"sysFlag\":\"")? & MAY_HOLD != 0 {
+            push_response(&mut self.answers, 0, |out| send_header(out, opaque));
+        } else if IS_RELAY.load(Ordering::Relaxed) {
             let mut waiting = Waiting::lock();
             waiting.pulls.push_back((self.number, self.stream.clone(), opaque));
             waiting.deliver();
         } else {
             let queue_offset = number(header, b"\"queueOffset\":\"")?;
             let next = queue_offset + PULL_BATCH as u64;
-            push_answer(&mut self.answers, self.prepared.batch_bytes(), |out| pull_header(out, opaque, next));
+            push_response(&mut self.answers, self.prepared.batch_bytes(), |out| {
+                pull_header(out, opaque, next)
+            });
             // The opaque stands for the queue, of which each connection has its own.
             let queue = opaque % 1_024 + self.number * 8;
             let batch = queue_offset as usize / PULL_BATCH;
@@ -300,8 +296,8 @@ impl Connection {
     }
 }
 
-/// Appends the lengths and the header of an answer, whose body of this many bytes must follow.
-fn push_answer(
+/// Appends the lengths and the header of a response, whose body of this many bytes must follow.
+fn push_response(
     out: &mut Vec<u8>,
     body_bytes: usize,
     header: impl FnOnce(&mut Vec<u8>) -> std::io::Result<()>,

@@ -1,7 +1,8 @@
 //! The floor of a persistent store with many queues: the file operations that Apache's format needs, without a broker.
 //!
 //! It creates a directory and a file with one entry for each queue, flushes them, appends to them in turn, and removes
-//! them. It maps as many files as a process usually may, and opens the others for each entry.
+//! them. It maps as many files as a process usually may, and opens the others for each entry. All times are elapsed
+//! times of one thread, and leave out the flush.
 //!
 //! `queue_files DIRECTORY TOPICS` prints `create_ms`, `append_us` and `remove_ms` as JSON. The directory must not exist.
 
@@ -20,7 +21,7 @@ const ENTRY: [u8; 20] = [1; 20];
 /// Linux allows 65,530 by default.
 const MAPPINGS_MAX: usize = 61_000;
 /// Entries that are appended to each queue after its first.
-const APPENDS: usize = 3;
+const APPENDS: usize = 2;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
