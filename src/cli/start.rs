@@ -8,6 +8,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::SubscriberExt as _;
@@ -78,8 +79,12 @@ impl Running {
         // Without a terminal the log has these lines. The server keeps its listener, and must not keep the bar.
         let progress = terminal::has_bars().then(|| Arc::new(Progress::new()));
         let bar = progress.as_ref().map(Arc::downgrade).unwrap_or_default();
+        let has_told = AtomicBool::new(false);
         let server = Server::start_telling(settings.clone(), move |line| {
-            server_file::tell_start(&telling, &line.to_string());
+            // Replacing a file makes ext4 write it to the disk, which an empty pass is not worth.
+            if !has_told.swap(true, Ordering::Relaxed) || line.all_bytes > 1 {
+                server_file::tell_start(&telling, &line.to_string());
+            }
             if let Some(bar) = bar.upgrade() {
                 bar.bytes(line.what, line.done_bytes, line.all_bytes);
             }

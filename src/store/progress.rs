@@ -1,5 +1,5 @@
 //! Reports the progress of a recovery once a second, to the server's log and to the caller that opens the store; the
-//! caller also gets a line at the beginning of each pass that has something to read.
+//! caller also gets a line at the beginning.
 //!
 //! Flows in: positions in the commit log. Flows out: lines with percentage and rate. The rate is measured in elapsed
 //! time, which no user moves.
@@ -85,9 +85,7 @@ impl<'a> RecoveryProgress<'a> {
     ) -> Self {
         let now_ns = clock.elapsed_ns();
         let progress = Self { listener, clock, what, from, to, began_ns: now_ns, told_ns: now_ns, steps: 0 };
-        if from < to {
-            listener(&progress.line(from, now_ns));
-        }
+        listener(&progress.line(from, now_ns));
         progress
     }
 
