@@ -50,8 +50,9 @@ class Lab:
 
     @functools.cached_property
     def queue_files(self) -> Figures:
-        """The cost of the files of 10,000 topics × 8 queues without a broker. It is measured once, which takes up to a minute."""
-        return dict(json.loads(run([self.tools / "queue_files", self.work / "queue-files", self.size(10_000)])))
+        """The cost of the files of 10,000 topics × 8 queues without a broker. It is measured once, which can take minutes."""
+        command: list[Word] = [self.tools / "queue_files", self.work / "queue-files", self.size(10_000)]
+        return dict(json.loads(run(command, limit=600)))
 
     def size(self, full: int) -> int:
         return max(2, full // QUICK_DIVISOR) if self.quick else full
