@@ -6,6 +6,7 @@ import {mkdtemp, readdir, readFile, rm} from 'node:fs/promises';
 import {connect} from 'node:net';
 import {tmpdir} from 'node:os';
 import {join} from 'node:path';
+import {setImmediate} from 'node:timers/promises';
 import {promisify} from 'node:util';
 import {gzipSync} from 'node:zlib';
 import {chromium} from 'playwright-core';
@@ -160,7 +161,11 @@ export const press = (within, name) => within.getByRole('button', {name, exact: 
 /** Tries something until it says that it has succeeded. */
 export async function until(what, attempt) {
   const limit = AbortSignal.timeout(LIMIT_MS);
-  while (!await attempt()) assert.ok(!limit.aborted, `timed out waiting until ${what}`);
+  while (!await attempt()) {
+    assert.ok(!limit.aborted, `timed out waiting until ${what}`);
+    // An attempt without I/O would otherwise keep out every event, including the limit.
+    await setImmediate();
+  }
 }
 
 /** Waits until everything is there that a page has asked for. */

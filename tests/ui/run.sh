@@ -56,6 +56,7 @@ else
     elsewhere() { unshare $own sh -c 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && exec "$@"' - "$@"; }
     # The boxes that stand in for missing letters are narrower than those, so text that is cut off would pass.
     [ -n "$(fc-list :lang=zh-cn 2> /dev/null)" ] || missing "a Chinese font (fonts-wqy-microhei)"
+    part kit
     part frame
     part messages
     part topics
