@@ -40,7 +40,7 @@ use crate::config::dledger::{GroupKeys, MEMBERS_MAX, PeerAddress};
 use crate::faults::Faults;
 use crate::lifecycle::Lifecycle;
 use crate::store::{self, FileSystem, MessageStore, RecoveryListener, ReplicaError, StoreOptions};
-use change_error::ChangeError;
+pub(crate) use change_error::ChangeError;
 use node::Node;
 use rmq_lite_text::{CodedText, coded};
 
@@ -48,6 +48,8 @@ use rmq_lite_text::{CodedText, coded};
 pub const DIRECTORY: &str = "raft";
 /// The usual [`RaftOptions::journal_bytes`]: some 30,000 entries.
 pub const JOURNAL_BYTES: i64 = 1 << 20;
+/// Time that a group has to elect a leader, also with Apache's timings.
+pub(crate) const ELECTION_LIMIT: Duration = Duration::from_secs(30);
 /// Commands that may wait for the member's task; as many as requests may wait at a broker.
 const COMMANDS_MAX: usize = 32_768;
 

@@ -1,20 +1,27 @@
 //! `raft`: shows a Raft group, adds and removes members, and moves the lead. Its brokers are found by the NameServers.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
 use rmq_lite_client::Cluster;
 use rmq_lite_client::denial::unless_failed;
 use rmq_lite_commands::admin::AdminArgs;
 use rmq_lite_commands::table::{Cell, Column, table};
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::target::Target;
 use crate::broker::dledger::requests::{STEER_GROUP, SteerGroupRequestHeader};
 use crate::config::dledger::PeerAddress;
-use crate::raft::{GroupStatus, MemberStatus, Role, Status};
+use crate::raft::{ChangeError, ELECTION_LIMIT, GroupStatus, MemberStatus, Role, Status};
 use crate::wire::command::Request;
+
+/// The request that changes nothing.
+const SHOW: SteerGroupRequestHeader = SteerGroupRequestHeader { add: None, remove: None, transfer: None };
+/// Time between two looks at a group that is electing a leader.
+const ELECTION_PAUSE: Duration = Duration::from_millis(50);
 
 /// Flags of `raft`.
 #[derive(Clone, Debug, Args)]
@@ -60,55 +67,95 @@ pub enum RaftCommand {
 /// `rmq-lite raft [status|add PEER|remove MEMBER|transfer [MEMBER]]`.
 pub(super) async fn raft(args: RaftArgs, target: &Target) -> anyhow::Result<ExitCode> {
     let cluster = Cluster::behind(&target.name_servers().await?);
-    let show = SteerGroupRequestHeader { add: None, remove: None, transfer: None };
-    let ask = async |address: &str, header: &SteerGroupRequestHeader| -> anyhow::Result<Status> {
-        Ok(serde_json::from_slice(&cluster.ask(address, Request::new(STEER_GROUP, header)).await?.body)?)
-    };
-    let views = async |addresses: &[String]| {
-        let view = async |address: &String| {
-            anyhow::Ok(unless_failed(ask(address, &show).await)?.map(|status| (address.clone(), status)))
-        };
-        let views = futures_util::future::try_join_all(addresses.iter().map(view)).await?;
-        anyhow::Ok(views.into_iter().flatten().unzip())
-    };
-    let mut groups = Vec::new();
-    for (name, brokers) in cluster.brokers().await?.broker_addr_table {
-        if args.broker.as_ref().is_none_or(|wanted| *wanted == name) {
-            let addresses: Vec<String> = brokers.broker_addrs.into_values().collect();
-            let (addresses, members): (Vec<String>, Vec<Status>) = views(&addresses).await?;
-            groups.extend((!members.is_empty()).then_some((name, addresses, members)));
-        }
-    }
-    if groups.len() > 1 {
-        let names: Vec<&str> = groups.iter().map(|(name, ..)| &**name).collect();
-        bail!("the cluster has several Raft groups; select one with --broker: {}", names.join(", "));
-    }
-    let none = "no matching rmq-lite Raft group is registered with the NameServer; start one with `rmq-lite start --raft 3`";
-    let (_, addresses, mut members) = groups.pop().context(none)?;
-    let mut change = show.clone();
+    let mut members = find_group(&cluster, args.broker.as_deref()).await?;
+    let mut change = SHOW;
     match args.wish.unwrap_or(RaftCommand::Status) {
         RaftCommand::Status => {}
         RaftCommand::Add { peer } => change.add = Some(format!("{}-{}", peer.name, peer.address).into()),
         RaftCommand::Remove { member } => change.remove = Some(member.into()),
         RaftCommand::Transfer { member } => change.transfer = Some(member.as_deref().unwrap_or("*").into()),
     }
-    if change != show {
-        let best = Status::best(&members).filter(|best| best.role == Role::Leader);
-        let leader = members.iter().position(|member| Some(member) == best);
-        ask(
-            &addresses[leader.context("the Raft group has no leader; start a majority of its members")?],
-            &change,
-        )
-        .await?;
-        (_, members) = views(&addresses).await?;
+    if change != SHOW {
+        let deadline = Instant::now() + ELECTION_LIMIT;
+        while !members.change(&cluster, &change).await? {
+            ensure!(
+                members.are_a_majority(),
+                "the Raft group has no leader; start a majority of its members"
+            );
+            ensure!(
+                Instant::now() < deadline,
+                "the Raft group has no leader after {} s; run `rmq-lite raft status` for details",
+                ELECTION_LIMIT.as_secs()
+            );
+            tokio::time::sleep(ELECTION_PAUSE).await;
+            members = find_group(&cluster, args.broker.as_deref()).await?;
+        }
+        members = Members::at(&cluster, members.addresses).await?;
     }
-    let group = Status::of_group(&members).context("no member of the Raft group responds")?;
+    let group = Status::of_group(&members.views).context("no member of the Raft group responds")?;
     if args.admin.json {
         println!("{}", json!(group));
     } else {
         print!("{}", text(&group));
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the members of the group with this broker name, or of the only group.
+async fn find_group(cluster: &Cluster, wanted: Option<&str>) -> anyhow::Result<Members> {
+    let mut groups = Vec::new();
+    for (name, brokers) in cluster.brokers().await?.broker_addr_table {
+        if wanted.is_none_or(|wanted| wanted == name) {
+            let members = Members::at(cluster, brokers.broker_addrs.into_values().collect()).await?;
+            groups.extend((!members.views.is_empty()).then_some((name, members)));
+        }
+    }
+    if groups.len() > 1 {
+        let names: Vec<&str> = groups.iter().map(|(name, _)| &**name).collect();
+        bail!("the cluster has several Raft groups; select one with --broker: {}", names.join(", "));
+    }
+    let none = "no matching rmq-lite Raft group is registered with the NameServer; start one with `rmq-lite start --raft 3`";
+    Ok(groups.pop().context(none)?.1)
+}
+
+async fn ask(cluster: &Cluster, address: &str, header: &SteerGroupRequestHeader) -> anyhow::Result<Status> {
+    Ok(serde_json::from_slice(&cluster.ask(address, Request::new(STEER_GROUP, header)).await?.body)?)
+}
+
+/// The members of a group that respond: their broker addresses and, in the same order, their views.
+struct Members {
+    addresses: Vec<String>,
+    views: Vec<Status>,
+}
+
+impl Members {
+    async fn at(cluster: &Cluster, addresses: Vec<String>) -> anyhow::Result<Self> {
+        let view = async |address: String| {
+            anyhow::Ok(unless_failed(ask(cluster, &address, &SHOW).await)?.map(|status| (address, status)))
+        };
+        let views = futures_util::future::try_join_all(addresses.into_iter().map(view)).await?;
+        let (addresses, views) = views.into_iter().flatten().unzip();
+        Ok(Self { addresses, views })
+    }
+
+    /// Has the leader make a change. Returns `false`, with nothing changed, if no member leads at the moment.
+    async fn change(&self, cluster: &Cluster, change: &SteerGroupRequestHeader) -> anyhow::Result<bool> {
+        let best = Status::best(&self.views).filter(|best| best.role == Role::Leader);
+        let Some(leader) = self.views.iter().position(|view| Some(view) == best) else { return Ok(false) };
+        let not_leader = ChangeError::NotLeader(self.views[leader].id.clone()).to_string();
+        match ask(cluster, &self.addresses[leader], change).await {
+            Err(cause) if cause.to_string().contains(&not_leader) => Ok(false),
+            result => result.map(|_| true),
+        }
+    }
+
+    /// Says whether enough voters are up to elect a leader.
+    fn are_a_majority(&self) -> bool {
+        let all = Status::best(&self.views).map_or(&[][..], |best| &best.members);
+        let voters = all.iter().filter(|peer| peer.votes);
+        let is_up = |id: &str| self.views.iter().any(|view| view.id == id && view.role != Role::Failed);
+        2 * voters.clone().filter(|peer| is_up(&peer.id)).count() > voters.count()
+    }
 }
 
 /// Formats a group as a line and a table of its members.

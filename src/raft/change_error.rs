@@ -4,7 +4,7 @@ use crate::config::dledger::MEMBERS_MAX;
 
 /// A rejected `rmq-lite raft add`, `remove` or `transfer`.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ChangeError {
+pub(crate) enum ChangeError {
     #[error("member \"{name:.40}\" is not in the Raft group; the members are {}", members.join(", "))]
     UnknownMember { name: String, members: Vec<String> },
     #[error("member \"{0}\" is not the leader")]

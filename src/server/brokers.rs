@@ -24,7 +24,7 @@ use crate::broker::snapshot::{Replacement, Snapshot};
 use crate::faults::{Fault, Faults};
 use crate::lifecycle::{Lifecycle, spawn_blocking};
 use crate::namesrv::{FirstSight, Neighbour, Requester};
-use crate::raft::Status;
+use crate::raft::{ELECTION_LIMIT, Status};
 use crate::remoting::{Peer, Purpose, Refusal, Routes};
 use crate::store::{self, Leftovers};
 use crate::web::{self, ClockAdvanceReport, Control, Outcome, Which, no_broker};
@@ -34,8 +34,6 @@ use crate::wire::command::Command;
 const SLAVE_LIMIT: Duration = Duration::from_secs(3);
 /// Time that a NameServer has to learn the topics of a restore.
 const ROUTES_LIMIT: Duration = Duration::from_secs(1);
-/// Time that a group has to elect its first leader, also with Apache's timings.
-const ELECTION_LIMIT: Duration = Duration::from_secs(30);
 
 /// The slots of the brokers in this process.
 pub(super) struct BrokerSlots {

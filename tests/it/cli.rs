@@ -43,6 +43,11 @@ impl Home {
         Self(tempfile::tempdir().unwrap())
     }
 
+    /// Returns a home for a Raft group; see [`crate::dledger::directory`].
+    pub fn in_memory() -> Self {
+        Self(crate::dledger::directory())
+    }
+
     /// Returns a path in this directory, written with the system's separator.
     pub fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name).components().collect()

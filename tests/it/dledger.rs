@@ -265,6 +265,24 @@ async fn roles() {
     server.stop().await;
 }
 
+/// A change that is asked for during an election is made by the next leader.
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_wait_for_an_election() {
+    let dir = directory();
+    let server = start(dir.path(), Some(3), &[]).await;
+    caught_up(&server, 3).await;
+    for name in ["n0", "n2"] {
+        run(&server, &format!("replication stop {name}")).await;
+    }
+    until("there is no master", async || route(&server).await.iter().all(|(id, _)| *id != 0).then_some(()))
+        .await;
+    assert!(refusal(&server, "raft add n3-127.0.0.1:1").await.contains("start a majority of its members"));
+    run(&server, "replication start n2").await;
+    let group: Value = serde_json::from_str(&run(&server, "raft add n3-127.0.0.1:1 --json").await).unwrap();
+    assert_eq!(group["members"][3]["id"], "n3", "{group}");
+    server.stop().await;
+}
+
 /// A plain master's directory founds a group; that of a member which only copied it is a plain master's without `raft/`.
 #[tokio::test(flavor = "multi_thread")]
 async fn from_a_plain_master_and_back() {

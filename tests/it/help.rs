@@ -91,7 +91,7 @@ fn here(example: &str, server: &Started) -> String {
 
 /// Runs the examples of one command in order, at a server of their own.
 async fn run(name: &str, examples: &[String]) {
-    let home = Home::new();
+    let home = if name == "raft" { Home::in_memory() } else { Home::new() };
     let message = |topic| {
         format!(
             r#"{{"kind":"message","topic":"{topic}","queueId":0,"text":"x","properties":[["RETRY_TOPIC","orders"]]}}"#

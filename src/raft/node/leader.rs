@@ -389,6 +389,10 @@ impl Node {
 
     fn change_member(&mut self, id: u64, peer: Option<Peer>) -> Result<(), ChangeError> {
         self.check_leading()?;
+        if self.leading.as_ref().is_none_or(|leading| leading.tables.is_none()) {
+            // Until its broker serves, `tell_when_committed` could not confirm the change.
+            return Err(ChangeError::NotLeader(self.context.options.group.own.name.clone()));
+        }
         if self.raw.raft.has_pending_conf() {
             return Err(ChangeError::InProgress);
         }
