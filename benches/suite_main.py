@@ -31,7 +31,7 @@ from .results import (
 )
 from .rows import Row
 from .servers import Floor, RmqLite, Server
-from .system import ENVIRONMENT, Failure, Word, await_quiet, cpu_us, elapsed_ms, kill, touch_free_memory, words
+from .system import ENVIRONMENT, Failure, Word, await_quiet, cpu_us, elapsed_ms, kill, words
 
 BROKER, PROXY = Setup("broker"), Setup("proxy", proxy=True)
 FLOORS = (FLOOR, LOG_FLOOR)
@@ -40,10 +40,9 @@ ONE_AT_A_TIME = ("--connections", 1, "--in-flight", 1)
 PIPELINED = 120_000
 
 
-def sends(messages: int, *flags: Word, before: Callable[[], None] = lambda: None) -> Callable[[Lab], None]:
+def sends(messages: int, *flags: Word) -> Callable[[Lab], None]:
     def measure(lab: Lab) -> None:
         def turn(server: Server) -> Figures:
-            before()
             return lab.generator.turn(server, "producer", lab.size(messages), *flags)
 
         lab.compare({**lab.stores(), **lab.apaches(), **lab.floors()}, turn)
@@ -319,19 +318,6 @@ LOADS = [
         BROKER,
     ),
     Load("send-16k", sends(8_000, "--topic", "large", "--size", 16_384), [cpu_row("Send of 16 KiB", 3, 8)], BROKER),
-    # The same two loads without the cost of memory that a hypervisor has reclaimed, as on a physical machine.
-    Load(
-        "send-backed",
-        sends(PIPELINED, "--topic", "plain", before=touch_free_memory),
-        [Row("Pipelined send into backed memory, CPU µs/message", "cpu_us", references=FLOORS)],
-        BROKER,
-    ),
-    Load(
-        "send-16k-backed",
-        sends(8_000, "--topic", "large", "--size", 16_384, before=touch_free_memory),
-        [Row("Send of 16 KiB into backed memory, CPU µs/message", "cpu_us", references=FLOORS)],
-        BROKER,
-    ),
     Load(
         "pull",
         pull,

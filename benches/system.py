@@ -2,7 +2,6 @@
 
 import contextlib
 import http.client
-import mmap
 import os
 import random
 import shutil
@@ -106,11 +105,6 @@ def until(what: str, attempt: Callable[[], T | None], limit: float = 90) -> T:
 
 
 _assigned_ports: set[int] = set()
-
-
-def touch_free_memory(size: int = 400 << 20) -> None:
-    """Makes a hypervisor that reclaims free memory provide this much again. It stays for about two seconds."""
-    mmap.mmap(-1, size, mmap.MAP_PRIVATE | mmap.MAP_POPULATE).close()
 
 
 def free_port() -> int:
