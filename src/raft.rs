@@ -305,13 +305,13 @@ impl Member {
     /// Adds a member, which votes once it has caught up.
     pub async fn add(&self, peer: PeerAddress) -> Result<(), String> {
         self.ask(|node| node.add(peer)).await?;
-        self.committed().await
+        self.committed().await.map_err(may_take_effect)
     }
 
     /// Removes a member other than the leader.
     pub async fn remove(&self, name: String) -> Result<(), String> {
         self.ask(move |node| node.remove(&name)).await?;
-        self.committed().await
+        self.committed().await.map_err(may_take_effect)
     }
 
     /// Hands the lead to this member, or to the best one; resolves when that leads.
@@ -379,4 +379,9 @@ impl RaftOptions {
         let voter = |PeerAddress { id, name, address }| (id, state::Peer { name, address, is_voter: true });
         self.group.peers.iter().cloned().map(voter).collect_tree()
     }
+}
+
+/// Completes the error of a membership change that is in the log, where a later leader may commit it.
+fn may_take_effect(error: String) -> String {
+    format!("{error}, but it may still take effect; check `rmq-lite raft status`")
 }

@@ -9,6 +9,7 @@ use rmq_lite_client::Cluster;
 use rmq_lite_client::denial::unless_failed;
 use rmq_lite_commands::admin::AdminArgs;
 use rmq_lite_commands::table::{Cell, Column, table};
+use rmq_lite_text::CodedText;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -143,8 +144,11 @@ impl Members {
         let best = Status::best(&self.views).filter(|best| best.role == Role::Leader);
         let Some(leader) = self.views.iter().position(|view| Some(view) == best) else { return Ok(false) };
         let not_leader = ChangeError::NotLeader(self.views[leader].id.clone()).to_string();
+        // A request that got no response may have been served, and is not repeated.
+        let is_unsent = |cause: &CodedText| cause.code() == "cluster-connect-failed";
         match ask(cluster, &self.addresses[leader], change).await {
-            Err(cause) if cause.to_string().contains(&not_leader) => Ok(false),
+            Err(cause) if cause.to_string().ends_with(&not_leader) => Ok(false),
+            Err(cause) if cause.downcast_ref().is_some_and(is_unsent) => Ok(false),
             result => result.map(|_| true),
         }
     }
