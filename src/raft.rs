@@ -305,13 +305,13 @@ impl Member {
     /// Adds a member, which votes once it has caught up.
     pub async fn add(&self, peer: PeerAddress) -> Result<(), String> {
         self.ask(|node| node.add(peer)).await?;
-        self.committed().await.map_err(may_take_effect)
+        self.committed().await.map_err(|_| ChangeError::NotConfirmed.to_string())
     }
 
     /// Removes a member other than the leader.
     pub async fn remove(&self, name: String) -> Result<(), String> {
         self.ask(move |node| node.remove(&name)).await?;
-        self.committed().await.map_err(may_take_effect)
+        self.committed().await.map_err(|_| ChangeError::NotConfirmed.to_string())
     }
 
     /// Hands the lead to this member, or to the best one; resolves when that leads.
@@ -322,8 +322,7 @@ impl Member {
         let limit = self.context.options.tick * 4 * node::ELECTION_TICKS.0 as u32;
         match tokio::time::timeout(limit, status.wait_for(is_over)).await {
             Ok(Ok(now)) if wanted.is_none() || now.leader == wanted => Ok(()),
-            _ => Err("the other member did not take over as leader; the group will hold a normal election"
-                .to_owned()),
+            _ => Err(ChangeError::NotTakenOver.to_string()),
         }
     }
 
@@ -379,9 +378,4 @@ impl RaftOptions {
         let voter = |PeerAddress { id, name, address }| (id, state::Peer { name, address, is_voter: true });
         self.group.peers.iter().cloned().map(voter).collect_tree()
     }
-}
-
-/// Completes the error of a membership change that is in the log, where a later leader may commit it.
-fn may_take_effect(error: String) -> String {
-    format!("{error}, but it may still take effect; check `rmq-lite raft status`")
 }

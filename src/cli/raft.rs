@@ -1,12 +1,15 @@
 //! `raft`: shows a Raft group, adds and removes members, and moves the lead. Its brokers are found by the NameServers.
 
+#[cfg(test)]
+mod tests;
+
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
-use rmq_lite_client::Cluster;
 use rmq_lite_client::denial::unless_failed;
+use rmq_lite_client::{Cluster, Refused};
 use rmq_lite_commands::admin::AdminArgs;
 use rmq_lite_commands::table::{Cell, Column, table};
 use rmq_lite_text::CodedText;
@@ -143,14 +146,24 @@ impl Members {
     async fn change(&self, cluster: &Cluster, change: &SteerGroupRequestHeader) -> anyhow::Result<bool> {
         let best = Status::best(&self.views).filter(|best| best.role == Role::Leader);
         let Some(leader) = self.views.iter().position(|view| Some(view) == best) else { return Ok(false) };
-        let not_leader = ChangeError::NotLeader(self.views[leader].id.clone()).to_string();
-        // A request that got no response may have been served, and is not repeated.
-        let is_unsent = |cause: &CodedText| cause.code() == "cluster-connect-failed";
-        match ask(cluster, &self.addresses[leader], change).await {
-            Err(cause) if cause.to_string().ends_with(&not_leader) => Ok(false),
-            Err(cause) if cause.downcast_ref().is_some_and(is_unsent) => Ok(false),
-            result => result.map(|_| true),
+        let Err(cause) = ask(cluster, &self.addresses[leader], change).await else { return Ok(true) };
+        let remark = cause.downcast_ref::<Refused>().map(|refused| &*refused.refusal.remark);
+        let is = |error: &ChangeError| remark == Some(error.to_string().as_str());
+        let code = cause.downcast_ref().map(CodedText::code);
+        if is(&ChangeError::NotLeader(self.views[leader].id.clone()))
+            || code == Some("cluster-connect-failed")
+        {
+            return Ok(false);
         }
+        // The leader accepted these requests, so they are not reported as rejected.
+        if let Some(error) = [ChangeError::NotConfirmed, ChangeError::NotTakenOver].into_iter().find(is) {
+            bail!(error);
+        }
+        // A request that got no response may have been served, and is not repeated.
+        if code == Some("cluster-no-response") {
+            bail!("{cause}; the change may still take effect, so check `rmq-lite raft status`");
+        }
+        Err(cause)
     }
 
     /// Says whether enough voters are up to elect a leader.

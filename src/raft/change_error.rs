@@ -1,8 +1,8 @@
-//! [`ChangeError`]: why a leader rejects a change of the members or of the leader.
+//! [`ChangeError`]: why a change of the members or of the leader fails.
 
 use crate::config::dledger::MEMBERS_MAX;
 
-/// A rejected `rmq-lite raft add`, `remove` or `transfer`.
+/// A failed `rmq-lite raft add`, `remove` or `transfer`.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ChangeError {
     #[error("member \"{name:.40}\" is not in the Raft group; the members are {}", members.join(", "))]
@@ -27,4 +27,11 @@ pub(crate) enum ChangeError {
     InProgress,
     #[error("{0}")]
     NotProposed(String),
+    /// The change is in the log, where a later leader may commit it.
+    #[error(
+        "a majority of the Raft group did not confirm the change, but it may still take effect; check `rmq-lite raft status`"
+    )]
+    NotConfirmed,
+    #[error("the other member did not take over as leader; the group will hold a normal election")]
+    NotTakenOver,
 }

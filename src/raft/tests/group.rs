@@ -146,6 +146,8 @@ impl Group {
             match output {
                 Output::Send(_, Frame::Raft(message))
                     if self.loses_snapshots && !message.snapshot.is_empty() => {}
+                // A member that was added has no place here.
+                Output::Send(4.., _) => {}
                 Output::Send(to, frame) => {
                     (self.tap)(at, &frame);
                     let mut bytes = BytesMut::new();

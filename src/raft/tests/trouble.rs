@@ -80,6 +80,39 @@ async fn disks_that_hang() {
     assert!(receipt.is_durable());
 }
 
+/// A change of the members that a majority did not confirm in time says that it may still take effect, and it does.
+#[tokio::test(start_paused = true)]
+async fn an_unconfirmed_member_change_takes_effect_later() {
+    for members_after in [4, 2] {
+        let (mut group, _) = started(FlushDiskType::Sync).await;
+        (group.places[1].is_slow, group.places[2].is_slow) = (true, true);
+        // A second handle of the leader, whose commands the test runs.
+        let (commands, mut inbox) = mpsc::channel(1);
+        let leader = Member {
+            context: group.member(0).context.clone(),
+            commands,
+            inbox: Mutex::default(),
+            security: OnceLock::new(),
+            adopts_tables: AtomicBool::new(false),
+        };
+        let mut change = match members_after {
+            4 => leader.add(peer(3)).boxed(),
+            _ => leader.remove("n2".to_owned()).boxed(),
+        };
+        for _ in ["propose", "wait for a majority"] {
+            assert_eq!(change.as_mut().now_or_never(), None);
+            inbox.try_recv().unwrap()(group.node(0));
+        }
+        group.ticks(55).await;
+        let error = change.now_or_never().unwrap().unwrap_err();
+        assert!(error.contains("may still take effect"), "{error}");
+        assert_eq!(leader.status().members.len(), 3);
+        group.places[1].is_slow = false;
+        group.settle();
+        assert_eq!(leader.status().members.len(), members_after);
+    }
+}
+
 /// Leader or follower with a full or broken disk leaves the work to the others, says why, and comes back.
 #[tokio::test(start_paused = true)]
 async fn a_disk_that_is_full_or_broken() {

@@ -1,0 +1,107 @@
+//! The `raft` commands against a member whose responses are scripted.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::net::{TcpListener, TcpSocket};
+
+use super::*;
+use crate::clock::Clock;
+use crate::lifecycle::Lifecycle;
+use crate::raft::PeerStatus;
+use crate::remoting::routes::Lane;
+use crate::remoting::{Answer, Call, Listener, Peer, Refusal, Routes, Service};
+use crate::wire::code::response;
+use crate::wire::command::Reply;
+
+/// Responds to each [`STEER_GROUP`] with the next step of its script.
+struct ScriptedMember {
+    address: String,
+    script: Mutex<VecDeque<Result<Status, ChangeError>>>,
+    life: Lifecycle,
+}
+
+impl Service for ScriptedMember {
+    fn disconnected(&self, _: &Arc<Peer>) {}
+}
+
+impl ScriptedMember {
+    async fn start(script: impl Into<VecDeque<Result<Status, ChangeError>>>) -> Arc<Self> {
+        let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = socket.local_addr().unwrap().to_string();
+        let member = Arc::new(Self { address, script: Mutex::new(script.into()), life: Lifecycle::new() });
+        let routes = Routes::new().on(STEER_GROUP, Lane::Admin, Self::next_step);
+        let idle = Duration::from_secs(120);
+        Listener::serve(socket, Arc::new(routes), member.clone(), Clock::new(), idle, &member.life).unwrap();
+        member
+    }
+
+    fn next_step(self: &Arc<Self>, _: Call<SteerGroupRequestHeader>) -> Answer {
+        match self.script.lock().pop_front().expect("the script has a step for each request") {
+            Ok(view) => Ok(Reply::success().body(json!(view).to_string())),
+            Err(error) => Err(Refusal::new(response::SYSTEM_ERROR, error.to_string())),
+        }
+    }
+}
+
+/// Returns a member's view of a group of `size` voters.
+fn view(id: &str, role: Role, size: usize) -> Status {
+    let voter = |number| PeerStatus {
+        id: format!("n{number}"),
+        address: String::new(),
+        votes: true,
+        reachable: None,
+        lag_entries: None,
+        lag_bytes: None,
+    };
+    let (leader, members) = ((role == Role::Leader).then(|| id.to_owned()), (0..size).map(voter).collect());
+    Status { id: id.to_owned(), role, term: 2, leader, elections: 1, members, ..Status::default() }
+}
+
+/// Sends a change to the leader n0 at this address.
+async fn change_at(address: &str) -> anyhow::Result<bool> {
+    let members = Members { addresses: vec![address.to_owned()], views: vec![view("n0", Role::Leader, 3)] };
+    let change = SteerGroupRequestHeader { remove: Some("n1".into()), ..SHOW };
+    members.change(&Cluster::behind(""), &change).await
+}
+
+async fn change_that_fails_with(error: ChangeError) -> Result<bool, String> {
+    let member = ScriptedMember::start([Err(error)]).await;
+    change_at(&member.address).await.map_err(|cause| format!("{cause:#}"))
+}
+
+#[tokio::test]
+async fn accepted_change_is_not_reported_as_rejected() {
+    for error in [ChangeError::NotConfirmed, ChangeError::NotTakenOver] {
+        let text = error.to_string();
+        assert_eq!(change_that_fails_with(error).await, Err(text));
+    }
+}
+
+#[tokio::test]
+async fn member_name_is_not_taken_for_the_not_leader_error() {
+    let not_leader = ChangeError::NotLeader("n0".to_owned());
+    let unknown = ChangeError::UnknownMember { name: not_leader.to_string(), members: vec!["n0".to_owned()] };
+    assert_eq!(change_that_fails_with(not_leader).await, Ok(false));
+    let error = change_that_fails_with(unknown).await.unwrap_err();
+    assert!(error.contains("is not in the Raft group"), "{error}");
+}
+
+#[tokio::test]
+async fn refused_connection_to_the_leader_is_retried() {
+    // The socket reserves the port without listening on it.
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    assert!(!change_at(&socket.local_addr().unwrap().to_string()).await.unwrap());
+}
+
+#[tokio::test]
+async fn change_without_a_response_is_not_retried() {
+    let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = socket.local_addr().unwrap().to_string();
+    let close_after_request = async { socket.accept().await.unwrap().0.readable().await.unwrap() };
+    let (result, ()) = tokio::join!(change_at(&address), close_after_request);
+    let error = result.unwrap_err().to_string();
+    assert!(error.contains("may still take effect"), "{error}");
+}
