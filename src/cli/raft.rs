@@ -71,7 +71,8 @@ pub enum RaftCommand {
 /// `rmq-lite raft [status|add PEER|remove MEMBER|transfer [MEMBER]]`.
 pub(super) async fn raft(args: RaftArgs, target: &Target) -> anyhow::Result<ExitCode> {
     let cluster = Cluster::behind(&target.name_servers().await?);
-    let mut members = find_group(&cluster, args.broker.as_deref()).await?;
+    let selector = GroupSelector { cluster, broker: args.broker };
+    let mut members = selector.find().await?;
     let mut change = SHOW;
     match args.wish.unwrap_or(RaftCommand::Status) {
         RaftCommand::Status => {}
@@ -80,21 +81,7 @@ pub(super) async fn raft(args: RaftArgs, target: &Target) -> anyhow::Result<Exit
         RaftCommand::Transfer { member } => change.transfer = Some(member.as_deref().unwrap_or("*").into()),
     }
     if change != SHOW {
-        let deadline = Instant::now() + ELECTION_LIMIT;
-        while !members.change(&cluster, &change).await? {
-            ensure!(
-                members.are_a_majority(),
-                "the Raft group has no leader; start a majority of its members"
-            );
-            ensure!(
-                Instant::now() < deadline,
-                "the Raft group has no leader after {} s; run `rmq-lite raft status` for details",
-                ELECTION_LIMIT.as_secs()
-            );
-            tokio::time::sleep(ELECTION_PAUSE).await;
-            members = find_group(&cluster, args.broker.as_deref()).await?;
-        }
-        members = Members::at(&cluster, members.addresses).await?;
+        members = selector.change(members, &change).await?;
     }
     let group = Status::of_group(&members.views).context("no member of the Raft group responds")?;
     if args.admin.json {
@@ -105,21 +92,58 @@ pub(super) async fn raft(args: RaftArgs, target: &Target) -> anyhow::Result<Exit
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the members of the group with this broker name, or of the only group.
-async fn find_group(cluster: &Cluster, wanted: Option<&str>) -> anyhow::Result<Members> {
-    let mut groups = Vec::new();
-    for (name, brokers) in cluster.brokers().await?.broker_addr_table {
-        if wanted.is_none_or(|wanted| wanted == name) {
-            let members = Members::at(cluster, brokers.broker_addrs.into_values().collect()).await?;
-            groups.extend((!members.views.is_empty()).then_some((name, members)));
+/// Says which group a command is for.
+struct GroupSelector {
+    cluster: Cluster,
+    /// The group's broker name; `None` selects the only group.
+    broker: Option<String>,
+}
+
+impl GroupSelector {
+    async fn find(&self) -> anyhow::Result<Members> {
+        let mut groups = Vec::new();
+        for (name, brokers) in self.cluster.brokers().await?.broker_addr_table {
+            if self.broker.as_ref().is_none_or(|wanted| *wanted == name) {
+                let members =
+                    Members::at(&self.cluster, brokers.broker_addrs.into_values().collect()).await?;
+                groups.extend((!members.views.is_empty()).then_some((name, members)));
+            }
         }
+        if groups.len() > 1 {
+            let names: Vec<&str> = groups.iter().map(|(name, _)| &**name).collect();
+            bail!("the cluster has several Raft groups; select one with --broker: {}", names.join(", "));
+        }
+        let none = "no matching rmq-lite Raft group is registered with the NameServer; start one with `rmq-lite start --raft 3`";
+        Ok(groups.pop().context(none)?.1)
     }
-    if groups.len() > 1 {
-        let names: Vec<&str> = groups.iter().map(|(name, _)| &**name).collect();
-        bail!("the cluster has several Raft groups; select one with --broker: {}", names.join(", "));
+
+    /// Makes a change, after an election if necessary, and returns the members as they are afterwards.
+    async fn change(
+        &self,
+        mut members: Members,
+        change: &SteerGroupRequestHeader,
+    ) -> anyhow::Result<Members> {
+        let deadline = Instant::now() + ELECTION_LIMIT;
+        while !members.change(&self.cluster, change).await? {
+            ensure!(
+                members.are_a_majority(),
+                "the Raft group has no leader; start a majority of its members"
+            );
+            ensure!(
+                Instant::now() < deadline,
+                "the Raft group has no leader after {} s; run `rmq-lite raft status` for details",
+                ELECTION_LIMIT.as_secs()
+            );
+            tokio::time::sleep(ELECTION_PAUSE).await;
+            members = self.find().await?;
+            let leader = Status::best(&members.views).filter(|best| best.role == Role::Leader);
+            if leader.is_some_and(|leader| change.transfer.as_deref() == Some(leader.id.as_str())) {
+                // The election has done what the transfer was to do.
+                return Ok(members);
+            }
+        }
+        Members::at(&self.cluster, members.addresses).await
     }
-    let none = "no matching rmq-lite Raft group is registered with the NameServer; start one with `rmq-lite start --raft 3`";
-    Ok(groups.pop().context(none)?.1)
 }
 
 async fn ask(cluster: &Cluster, address: &str, header: &SteerGroupRequestHeader) -> anyhow::Result<Status> {

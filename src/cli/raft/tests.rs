@@ -12,10 +12,11 @@ use crate::lifecycle::Lifecycle;
 use crate::raft::PeerStatus;
 use crate::remoting::routes::Lane;
 use crate::remoting::{Answer, Call, Listener, Peer, Refusal, Routes, Service};
-use crate::wire::code::response;
+use crate::wire::code::{request, response};
 use crate::wire::command::Reply;
+use crate::wire::fields::NoHeader;
 
-/// Responds to each [`STEER_GROUP`] with the next step of its script.
+/// Responds to each [`STEER_GROUP`] with the next step of its script, and is its own NameServer.
 struct ScriptedMember {
     address: String,
     script: Mutex<VecDeque<Result<Status, ChangeError>>>,
@@ -31,10 +32,26 @@ impl ScriptedMember {
         let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = socket.local_addr().unwrap().to_string();
         let member = Arc::new(Self { address, script: Mutex::new(script.into()), life: Lifecycle::new() });
-        let routes = Routes::new().on(STEER_GROUP, Lane::Admin, Self::next_step);
+        let routes = Routes::new().on(STEER_GROUP, Lane::Admin, Self::next_step).on(
+            request::GET_BROKER_CLUSTER_INFO,
+            Lane::Admin,
+            Self::brokers,
+        );
         let idle = Duration::from_secs(120);
         Listener::serve(socket, Arc::new(routes), member.clone(), Clock::new(), idle, &member.life).unwrap();
         member
+    }
+
+    fn brokers(self: &Arc<Self>, _: Call<NoHeader>) -> Answer {
+        let brokers = json!({"brokerAddrTable": {"g": {"brokerAddrs": {"0": self.address}}}});
+        Ok(Reply::success().body(brokers.to_string()))
+    }
+
+    /// Runs `raft transfer n0`.
+    async fn transfer_to_n0(&self) -> anyhow::Result<Vec<Status>> {
+        let selector = GroupSelector { cluster: Cluster::behind(&self.address), broker: None };
+        let change = SteerGroupRequestHeader { transfer: Some("n0".into()), ..SHOW };
+        Ok(selector.change(selector.find().await?, &change).await?.views)
     }
 
     fn next_step(self: &Arc<Self>, _: Call<SteerGroupRequestHeader>) -> Answer {
@@ -104,4 +121,17 @@ async fn change_without_a_response_is_not_retried() {
     let (result, ()) = tokio::join!(change_at(&address), close_after_request);
     let error = result.unwrap_err().to_string();
     assert!(error.contains("may still take effect"), "{error}");
+}
+
+#[tokio::test]
+async fn transfer_succeeds_if_its_member_wins_the_election() {
+    let leader = view("n0", Role::Leader, 1);
+    let already = || Err(ChangeError::AlreadyLeader("n0".to_owned()));
+    let elected =
+        ScriptedMember::start([Ok(view("n0", Role::Candidate, 1)), Ok(leader.clone()), already()]).await;
+    assert_eq!(elected.transfer_to_n0().await.unwrap(), std::slice::from_ref(&leader));
+
+    let led_before = ScriptedMember::start([Ok(leader), already()]).await;
+    let error = led_before.transfer_to_n0().await.unwrap_err().to_string();
+    assert!(error.ends_with("is already the leader"), "{error}");
 }
