@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
 use rmq_lite_client::denial::unless_failed;
-use rmq_lite_client::{Cluster, Refused};
+use rmq_lite_client::{Cluster, Refused, http};
 use rmq_lite_commands::admin::AdminArgs;
 use rmq_lite_commands::table::{Cell, Column, table};
 use rmq_lite_text::CodedText;
@@ -20,6 +20,7 @@ use super::target::Target;
 use crate::broker::dledger::requests::{STEER_GROUP, SteerGroupRequestHeader};
 use crate::config::dledger::PeerAddress;
 use crate::raft::{ChangeError, ELECTION_LIMIT, GroupStatus, MemberStatus, Role, Status};
+use crate::web::api::replication::Replication;
 use crate::wire::command::Request;
 
 /// The request that changes nothing.
@@ -70,8 +71,9 @@ pub enum RaftCommand {
 
 /// `rmq-lite raft [status|add PEER|remove MEMBER|transfer [MEMBER]]`.
 pub(super) async fn raft(args: RaftArgs, target: &Target) -> anyhow::Result<ExitCode> {
-    let cluster = Cluster::behind(&target.name_servers().await?);
-    let selector = GroupSelector { cluster, broker: args.broker };
+    let name_servers = target.name_servers().await?;
+    let (cluster, web) = (Cluster::behind(&name_servers), target.web_beside(&name_servers));
+    let selector = GroupSelector { cluster, broker: args.broker, web };
     let mut members = selector.find().await?;
     let mut change = SHOW;
     match args.wish.unwrap_or(RaftCommand::Status) {
@@ -97,6 +99,8 @@ struct GroupSelector {
     cluster: Cluster,
     /// The group's broker name; `None` selects the only group.
     broker: Option<String>,
+    /// The HTTP API of the NameServer's process, which also knows its stopped members.
+    web: Option<String>,
 }
 
 impl GroupSelector {
@@ -113,8 +117,28 @@ impl GroupSelector {
             let names: Vec<&str> = groups.iter().map(|(name, _)| &**name).collect();
             bail!("the cluster has several Raft groups; select one with --broker: {}", names.join(", "));
         }
-        let none = "no matching rmq-lite Raft group is registered with the NameServer; start one with `rmq-lite start --raft 3`";
-        Ok(groups.pop().context(none)?.1)
+        match groups.pop() {
+            Some((_, members)) => Ok(members),
+            None => bail!("no matching rmq-lite Raft group responds; {}", self.advice().await),
+        }
+    }
+
+    /// Returns the next step when no group is found. A NameServer does not list stopped members.
+    async fn advice(&self) -> &'static str {
+        let own_group = match &self.web {
+            Some(web) => {
+                http::get::<Replication>(web, "/api/v1/replication").await.ok().and_then(|it| it.raft)
+            }
+            None => None,
+        };
+        match own_group {
+            Some(group) if group.members.iter().all(|member| member.role == Role::Away) => {
+                "the server's members are stopped, so start a majority of them, as in `rmq-lite replication start n0`"
+            }
+            _ if self.broker.is_some() => "check --broker, or start the members of that group",
+            Some(_) => "run `rmq-lite replication status` to see the server's members",
+            None => "start the members of an existing group, or create one with `rmq-lite start --raft 3`",
+        }
     }
 
     /// Makes a change, after an election if necessary, and returns the members as they are afterwards.

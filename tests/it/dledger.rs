@@ -283,6 +283,19 @@ async fn changes_wait_for_an_election() {
     server.stop().await;
 }
 
+/// With all members stopped, the error says how to start them, not how to create a group.
+#[tokio::test(flavor = "multi_thread")]
+async fn stopped_group_is_not_taken_for_a_missing_one() {
+    let dir = directory();
+    let server = start(dir.path(), Some(1), &[]).await;
+    run(&server, "replication stop n0").await;
+    for words in ["raft status", "raft transfer --broker broker-a"] {
+        let error = refusal(&server, words).await;
+        assert!(error.contains("`rmq-lite replication start n0`") && !error.contains("--raft"), "{error}");
+    }
+    server.stop().await;
+}
+
 /// A plain master's directory founds a group; that of a member which only copied it is a plain master's without `raft/`.
 #[tokio::test(flavor = "multi_thread")]
 async fn from_a_plain_master_and_back() {

@@ -49,7 +49,7 @@ impl ScriptedMember {
 
     /// Runs `raft transfer n0`.
     async fn transfer_to_n0(&self) -> anyhow::Result<Vec<Status>> {
-        let selector = GroupSelector { cluster: Cluster::behind(&self.address), broker: None };
+        let selector = GroupSelector { cluster: Cluster::behind(&self.address), broker: None, web: None };
         let change = SteerGroupRequestHeader { transfer: Some("n0".into()), ..SHOW };
         Ok(selector.change(selector.find().await?, &change).await?.views)
     }
