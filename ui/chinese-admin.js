@@ -34,7 +34,7 @@ export const admin = {
   'reset-beyond-max-offset': '位点 {offset} 超过了主题“{topic}”队列 {queue_id} 的最大位点 {max_offset}',
   'reset-target-missing': '请指定 to（begin、end 或某个时间）或 offsets',
   'reset-needs-offline-group': '{version} 只能在消费者组离线时重置位点；请先停止其消费者',
-  'reset-not-saved': '位点已重置但未能保存，重启后会失效：{cause}',
+  'reset-not-saved': '位点已重置但未能保存，重启后可能失效：{cause}',
   'cloned-offsets-not-saved': '重启后，复制出的消费者组可能从第一条消息开始：{cause}',
 
   // Clients

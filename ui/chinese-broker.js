@@ -215,7 +215,7 @@ export const broker = {
   'request-rejected': '请求暂时被拒绝：{cause}',
   'no-majority': '同步副本不足：未得到多数成员确认，无法确定是否已存储',
   'message-illegal': '消息不合法，{problem}',
-  'change-not-saved': '未能保存；若 Broker 停止前仍无法保存，更改将丢失：{cause}',
+  'change-not-saved': '未能保存；若 Broker 停止前仍无法保存，更改可能丢失：{cause}',
   'topic-not-created': '主题“{topic}”不存在，请先创建！详见 {url}',
   'slave-takes-no-messages': '此 Broker 是从节点，不接收消息；请发送到主节点',
   'leader-is-other': '此 Broker 不是 Raft 组的领导者；领导者是 {leader}',
@@ -242,7 +242,7 @@ export const broker = {
   'server-is-stopping': '服务正在停止',
   'store-takes-no-messages': '存储当前不接收消息',
   'raft-member-not-ready': 'Raft 成员尚未就绪：{status}',
-  'change-not-confirmed': '未得到多数成员确认',
+  'change-not-confirmed': '未得到多数成员确认，该更改之后仍可能被提交，也可能被丢弃',
   'broker-ended': 'Broker 已停止',
   'slave-read-disabled': '此 Broker 是从节点，且其主节点在线；请从主节点读取，或设置 slaveReadEnable=true',
 

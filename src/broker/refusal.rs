@@ -137,7 +137,7 @@ pub(crate) fn illegal(problem: &CodedText) -> CodedRefusal {
 pub(crate) fn not_saved(why: CodedText) -> CodedRefusal {
     let remark = coded!(
         "change-not-saved",
-        "the change is in effect but not saved, and will be lost if the broker stops before it can be \
+        "the change was applied but not saved, and may be lost if the broker stops before it can be \
          saved: {cause}",
         cause = why
     );

@@ -36,7 +36,7 @@ export const access = {
   'user-exists': '用户“{name}”已存在',
   'user-not-found': '用户“{name}”不存在',
   'users-need-master': '只能在主节点或 Raft Leader 上修改用户和策略，而此 Broker 不是',
-  'users-not-saved': '修改已生效但未保存，可能会丢失：{cause}',
+  'users-not-saved': '修改已应用但未保存，可能会丢失：{cause}',
 
   // ACL files
   'acl-a-file': 'ACL 文件',

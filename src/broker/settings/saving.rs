@@ -117,7 +117,7 @@ impl Saving {
         async move {
             if let Some(committed) = committed {
                 committed.await.map_err(|_| {
-                    coded!("change-not-confirmed", "a majority of the Raft group did not confirm the change")
+                    coded!("change-not-confirmed", "a majority of the Raft group did not confirm the change, so the group may still commit it or discard it")
                 })?;
             }
             let round = last.wait_for(|round| round.served >= asked).await;

@@ -231,7 +231,7 @@ impl Backend for LocalBackend {
             self.flush_offsets(|cause| {
                 coded!(
                     "reset-not-saved",
-                    "the offsets were reset but not saved, so a restart will undo the reset: {cause}",
+                    "the offsets were reset but not saved, so a restart may undo the reset: {cause}",
                     cause
                 )
             })

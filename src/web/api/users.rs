@@ -126,7 +126,7 @@ async fn change(state: &AppState, caller: Caller, name: String, change: Change) 
         broker.return_to_users_of_group().await;
         let text = coded!(
             "users-not-saved",
-            "the change is in force but was not saved, so it may be lost: {cause}",
+            "the change was applied but not saved, so it may be lost: {cause}",
             cause
         );
         return Err(Problem::new(StatusCode::INTERNAL_SERVER_ERROR, text));
