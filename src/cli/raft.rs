@@ -149,10 +149,7 @@ impl GroupSelector {
     ) -> anyhow::Result<Members> {
         let deadline = Instant::now() + ELECTION_LIMIT;
         while !members.change(&self.cluster, change).await? {
-            ensure!(
-                members.are_a_majority(),
-                "the Raft group has no leader; start a majority of its members"
-            );
+            members.check_majority()?;
             ensure!(
                 Instant::now() < deadline,
                 "the Raft group has no leader after {} s; run `rmq-lite raft status` for details",
@@ -214,12 +211,25 @@ impl Members {
         Err(cause)
     }
 
-    /// Says whether enough voters are up to elect a leader.
-    fn are_a_majority(&self) -> bool {
+    /// Fails unless enough voters are up to elect a leader.
+    fn check_majority(&self) -> anyhow::Result<()> {
+        let is_up = |view: &Status| view.role != Role::Failed;
+        ensure!(self.are_a_majority(is_up), "the Raft group has no leader; start a majority of its members");
+        ensure!(
+            self.views.iter().all(|view| view.elections == 0)
+                || self.are_a_majority(|view| is_up(view) && !view.awaits_first_leader()),
+            "the Raft group has no leader, and a member that started with an empty directory cannot vote yet; start a \
+             majority of the members that have their data"
+        );
+        Ok(())
+    }
+
+    /// Says whether the members whose views pass the filter are a majority of the voters.
+    fn are_a_majority(&self, filter: impl Fn(&Status) -> bool) -> bool {
         let all = Status::best(&self.views).map_or(&[][..], |best| &best.members);
         let voters = all.iter().filter(|peer| peer.votes);
-        let is_up = |id: &str| self.views.iter().any(|view| view.id == id && view.role != Role::Failed);
-        2 * voters.clone().filter(|peer| is_up(&peer.id)).count() > voters.count()
+        let counts = |id: &str| self.views.iter().any(|view| view.id == id && filter(view));
+        2 * voters.clone().filter(|peer| counts(&peer.id)).count() > voters.count()
     }
 }
 

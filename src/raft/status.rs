@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::RaftOptions;
+use super::state::FIRST_TERM;
 
 /// The role of a member of a Raft group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -141,6 +142,12 @@ impl Status {
         let members = best.members.iter().map(member).collect();
         let (group, leader) = (best.group.clone(), best.leader.clone());
         Some(GroupStatus { group, term: best.term, leader, elections: best.elections, members })
+    }
+
+    /// Says whether the member started with an empty directory and has not heard from a leader since. In a group that has had
+    /// a leader it does not vote, unlike a learner that is catching up.
+    pub(crate) fn awaits_first_leader(&self) -> bool {
+        self.role == Role::Learner && self.term == FIRST_TERM
     }
 
     /// Returns the view of a member that has not looked at its log yet.

@@ -135,3 +135,17 @@ async fn transfer_succeeds_if_its_member_wins_the_election() {
     let error = led_before.transfer_to_n0().await.unwrap_err().to_string();
     assert!(error.ends_with("is already the leader"), "{error}");
 }
+
+#[test]
+fn wiped_member_does_not_count_towards_a_majority() {
+    let check = |views: [&Status; 2]| {
+        Members { addresses: Vec::new(), views: views.into_iter().cloned().collect() }.check_majority()
+    };
+    let (candidate, catching_up) = (view("n0", Role::Candidate, 3), view("n1", Role::Learner, 3));
+    let empty = Status { term: 1, elections: 0, ..catching_up.clone() };
+    let error = check([&candidate, &empty]).unwrap_err().to_string();
+    assert!(error.contains("cannot vote yet"), "{error}");
+    check([&candidate, &catching_up]).unwrap();
+    // Empty members elect the master whose directory founds the group.
+    check([&Status { term: 1, elections: 0, ..candidate }, &empty]).unwrap();
+}

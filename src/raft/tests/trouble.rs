@@ -151,8 +151,10 @@ async fn an_empty_member_does_not_vote() {
     group.connect(2);
     group.ticks(100).await;
     assert_eq!(group.leader(), None);
+    assert!(group.member(1).status().awaits_first_leader());
     group.start(0).unwrap();
     group.agreed().await;
+    assert!(!group.member(1).status().awaits_first_leader());
     group.kill(0);
     acknowledged(&mut group).await;
     assert_eq!(read(group.store(1), "T", 0), [(0, 1), (1, 2), (2, 3)]);
