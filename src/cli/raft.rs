@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use rmq_lite_client::denial::unless_failed;
 use rmq_lite_client::{Cluster, Refused, http};
 use rmq_lite_commands::admin::AdminArgs;
@@ -27,6 +29,8 @@ use crate::wire::command::Request;
 const SHOW: SteerGroupRequestHeader = SteerGroupRequestHeader { add: None, remove: None, transfer: None };
 /// Time between two looks at a group that is electing a leader.
 const ELECTION_PAUSE: Duration = Duration::from_millis(50);
+/// Time that the remaining members get to respond, once the responses so far describe the group.
+const SLOW_MEMBER_LIMIT: Duration = Duration::from_secs(2);
 
 /// Flags of `raft`.
 #[derive(Clone, Debug, Args)]
@@ -182,9 +186,33 @@ impl Members {
         let view = async |address: String| {
             anyhow::Ok(unless_failed(ask(cluster, &address, &SHOW).await)?.map(|status| (address, status)))
         };
-        let views = futures_util::future::try_join_all(addresses.into_iter().map(view)).await?;
-        let (addresses, views) = views.into_iter().flatten().unzip();
-        Ok(Self { addresses, views })
+        Self::collect(addresses.into_iter().map(view).collect()).await
+    }
+
+    /// Awaits the responses. A hung member costs the whole limit of a call only if the group cannot be described without it.
+    async fn collect(
+        mut responses: FuturesUnordered<impl Future<Output = anyhow::Result<Option<(String, Status)>>>>,
+    ) -> anyhow::Result<Self> {
+        let mut members = Self { addresses: Vec::new(), views: Vec::new() };
+        loop {
+            let next = if members.describe_the_group() {
+                tokio::time::timeout(SLOW_MEMBER_LIMIT, responses.next()).await.unwrap_or(None)
+            } else {
+                responses.next().await
+            };
+            let Some(response) = next else { return Ok(members) };
+            if let Some((address, view)) = response? {
+                members.addresses.push(address);
+                members.views.push(view);
+            }
+        }
+    }
+
+    /// Says whether these members are a majority that includes the leader, if they know of one.
+    fn describe_the_group(&self) -> bool {
+        let leader = Status::best(&self.views).and_then(|best| best.leader.as_ref());
+        self.are_a_majority(|view| view.role != Role::Failed && !view.awaits_first_leader())
+            && leader.is_none_or(|leader| self.views.iter().any(|view| view.id == *leader))
     }
 
     /// Has the leader make a change. Returns `false`, with nothing changed, if no member leads at the moment.

@@ -149,3 +149,22 @@ fn wiped_member_does_not_count_towards_a_majority() {
     // Empty members elect the master whose directory founds the group.
     check([&Status { term: 1, elections: 0, ..candidate }, &empty]).unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn hung_member_is_awaited_only_if_it_is_needed() {
+    let leader = view("n0", Role::Leader, 3);
+    let follower = |id| Status { leader: Some("n0".to_owned()), ..view(id, Role::Follower, 3) };
+    for (views, expected) in [
+        (vec![leader.clone(), follower("n1")], Some(2)),
+        (vec![follower("n1"), follower("n2")], None),
+        (vec![leader], None),
+    ] {
+        let respond = async |view: Option<Status>| match view {
+            Some(view) => Ok(Some((String::new(), view))),
+            None => std::future::pending().await,
+        };
+        let responses = views.into_iter().map(Some).chain([None]).map(respond).collect();
+        let members = tokio::time::timeout(ELECTION_LIMIT, Members::collect(responses)).await;
+        assert_eq!(members.ok().map(|members| members.unwrap().views.len()), expected);
+    }
+}
