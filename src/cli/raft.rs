@@ -152,7 +152,20 @@ impl GroupSelector {
         change: &SteerGroupRequestHeader,
     ) -> anyhow::Result<Members> {
         let deadline = Instant::now() + ELECTION_LIMIT;
-        while !members.change(&self.cluster, change).await? {
+        let elected = change.transfer.as_ref().map(|member| ChangeError::AlreadyLeader(member.to_string()));
+        let mut has_waited = false;
+        loop {
+            match members.change(&self.cluster, change).await {
+                Ok(true) => break,
+                Ok(false) => {}
+                // The member that was to become the leader has won the election.
+                Err(cause)
+                    if has_waited && elected.as_ref().is_some_and(|error| is_response(&cause, error)) =>
+                {
+                    break;
+                }
+                Err(cause) => return Err(cause),
+            }
             members.check_majority()?;
             ensure!(
                 Instant::now() < deadline,
@@ -161,11 +174,7 @@ impl GroupSelector {
             );
             tokio::time::sleep(ELECTION_PAUSE).await;
             members = self.find().await?;
-            let leader = Status::best(&members.views).filter(|best| best.role == Role::Leader);
-            if leader.is_some_and(|leader| change.transfer.as_deref() == Some(leader.id.as_str())) {
-                // The election has done what the transfer was to do.
-                return Ok(members);
-            }
+            has_waited = true;
         }
         Members::at(&self.cluster, members.addresses).await
     }
@@ -173,6 +182,11 @@ impl GroupSelector {
 
 async fn ask(cluster: &Cluster, address: &str, header: &SteerGroupRequestHeader) -> anyhow::Result<Status> {
     Ok(serde_json::from_slice(&cluster.ask(address, Request::new(STEER_GROUP, header)).await?.body)?)
+}
+
+/// Says whether a member responded with this error. All of them have the same response code, so this compares the remark.
+fn is_response(cause: &anyhow::Error, error: &ChangeError) -> bool {
+    cause.downcast_ref::<Refused>().is_some_and(|refused| *refused.refusal.remark == error.to_string())
 }
 
 /// The members of a group that respond: their broker addresses and, in the same order, their views.
@@ -220,8 +234,7 @@ impl Members {
         let best = Status::best(&self.views).filter(|best| best.role == Role::Leader);
         let Some(leader) = self.views.iter().position(|view| Some(view) == best) else { return Ok(false) };
         let Err(cause) = ask(cluster, &self.addresses[leader], change).await else { return Ok(true) };
-        let remark = cause.downcast_ref::<Refused>().map(|refused| &*refused.refusal.remark);
-        let is = |error: &ChangeError| remark == Some(error.to_string().as_str());
+        let is = |error: &ChangeError| is_response(&cause, error);
         let code = cause.downcast_ref().map(CodedText::code);
         if is(&ChangeError::NotLeader(self.views[leader].id.clone()))
             || code == Some("cluster-connect-failed")

@@ -127,8 +127,9 @@ async fn change_without_a_response_is_not_retried() {
 async fn transfer_succeeds_if_its_member_wins_the_election() {
     let leader = view("n0", Role::Leader, 1);
     let already = || Err(ChangeError::AlreadyLeader("n0".to_owned()));
+    let candidate = view("n0", Role::Candidate, 1);
     let elected =
-        ScriptedMember::start([Ok(view("n0", Role::Candidate, 1)), Ok(leader.clone()), already()]).await;
+        ScriptedMember::start([Ok(candidate), Ok(leader.clone()), already(), Ok(leader.clone())]).await;
     assert_eq!(elected.transfer_to_n0().await.unwrap(), std::slice::from_ref(&leader));
 
     let led_before = ScriptedMember::start([Ok(leader), already()]).await;
