@@ -123,25 +123,29 @@ impl GroupSelector {
         }
         match groups.pop() {
             Some((_, members)) => Ok(members),
-            None => bail!("no matching rmq-lite Raft group responds; {}", self.advice().await),
+            None => {
+                bail!("no matching rmq-lite Raft group responds; {}", self.advice(self.own_group().await))
+            }
         }
     }
 
-    /// Returns the next step when no group is found. A NameServer does not list stopped members.
-    async fn advice(&self) -> &'static str {
-        let own_group = match &self.web {
-            Some(web) => {
-                http::get::<Replication>(web, "/api/v1/replication").await.ok().and_then(|it| it.raft)
-            }
-            None => None,
-        };
-        match own_group {
-            Some(group) if group.members.iter().all(|member| member.role == Role::Away) => {
-                "the server's members are stopped, so start a majority of them, as in `rmq-lite replication start n0`"
-            }
-            _ if self.broker.is_some() => "check --broker, or start the members of that group",
-            Some(_) => "run `rmq-lite replication status` to see the server's members",
-            None => "start the members of an existing group, or create one with `rmq-lite start --raft 3`",
+    /// Returns the group of the NameServer's process. A NameServer does not list stopped members.
+    async fn own_group(&self) -> Option<GroupStatus> {
+        http::get::<Replication>(self.web.as_ref()?, "/api/v1/replication").await.ok()?.raft
+    }
+
+    /// Returns the next step when no group is found.
+    fn advice(&self, own_group: Option<GroupStatus>) -> String {
+        let members = own_group.as_ref().map_or(&[][..], |group| &group.members);
+        match members.first() {
+            Some(first) if members.iter().all(|member| member.role == Role::Away) => format!(
+                "the server's members are stopped, so start a majority of them, as in `rmq-lite replication start {}`",
+                first.peer.id
+            ),
+            _ if self.broker.is_some() => "check --broker, or start the members of that group".to_owned(),
+            Some(_) => "run `rmq-lite replication status` to see the server's members".to_owned(),
+            None => "start the members of an existing group, or create one with `rmq-lite start --raft 3`"
+                .to_owned(),
         }
     }
 
@@ -153,7 +157,7 @@ impl GroupSelector {
     ) -> anyhow::Result<Members> {
         let deadline = Instant::now() + ELECTION_LIMIT;
         let elected = change.transfer.as_ref().map(|member| ChangeError::AlreadyLeader(member.to_string()));
-        let mut has_waited = false;
+        let mut has_waited = members.were_asked_again;
         loop {
             match members.change(&self.cluster, change).await {
                 Ok(true) => break,
@@ -190,9 +194,12 @@ fn is_response(cause: &anyhow::Error, error: &ChangeError) -> bool {
 }
 
 /// The members of a group that respond: their broker addresses and, in the same order, their views.
+#[derive(Default)]
 struct Members {
     addresses: Vec<String>,
     views: Vec<Status>,
+    /// Whether a hung member outdated their first responses.
+    were_asked_again: bool,
 }
 
 impl Members {
@@ -200,14 +207,28 @@ impl Members {
         let view = async |address: String| {
             anyhow::Ok(unless_failed(ask(cluster, &address, &SHOW).await)?.map(|status| (address, status)))
         };
-        Self::collect(addresses.into_iter().map(view).collect()).await
+        Self::current(addresses, view).await
+    }
+
+    /// Asks each member for its view. After waiting for a hung one, asks the others again: they may have elected a leader.
+    async fn current<F>(addresses: Vec<String>, view: impl Fn(String) -> F) -> anyhow::Result<Self>
+    where
+        F: Future<Output = anyhow::Result<Option<(String, Status)>>>,
+    {
+        let (began, asked) = (Instant::now(), addresses.len());
+        let first = Self::collect(addresses.into_iter().map(&view).collect()).await?;
+        if first.addresses.len() == asked || began.elapsed() < SLOW_MEMBER_LIMIT {
+            return Ok(first);
+        }
+        let second = Self::collect(first.addresses.into_iter().map(&view).collect()).await?;
+        Ok(Self { were_asked_again: true, ..second })
     }
 
     /// Awaits the responses. A hung member costs the whole limit of a call only if the group cannot be described without it.
     async fn collect(
         mut responses: FuturesUnordered<impl Future<Output = anyhow::Result<Option<(String, Status)>>>>,
     ) -> anyhow::Result<Self> {
-        let mut members = Self { addresses: Vec::new(), views: Vec::new() };
+        let mut members = Self::default();
         loop {
             let next = if members.describe_the_group() {
                 tokio::time::timeout(SLOW_MEMBER_LIMIT, responses.next()).await.unwrap_or(None)
@@ -258,9 +279,11 @@ impl Members {
         ensure!(self.are_a_majority(is_up), "the Raft group has no leader; start a majority of its members");
         ensure!(
             self.views.iter().all(|view| view.elections == 0)
+                || self.views.iter().any(|view| view.role == Role::Leader)
                 || self.are_a_majority(|view| is_up(view) && !view.awaits_first_leader()),
-            "the Raft group has no leader, and a member that started with an empty directory cannot vote yet; start a \
-             majority of the members that have their data"
+            "the Raft group has no leader, and a member that started with an empty directory cannot vote yet; start the \
+             members that have their data, or, if they are not a majority, stop all members and turn the one with the \
+             longest log into a master by deleting its `raft/` directory, which loses the messages that it lacks"
         );
         Ok(())
     }

@@ -147,7 +147,7 @@ impl Status {
     /// Says whether the member started with an empty directory and has not heard from a leader since. In a group that has had
     /// a leader it does not vote, unlike a learner that is catching up.
     pub(crate) fn awaits_first_leader(&self) -> bool {
-        self.role == Role::Learner && self.term == FIRST_TERM
+        matches!(self.role, Role::Learner | Role::Candidate) && self.term == FIRST_TERM
     }
 
     /// Returns the view of a member that has not looked at its log yet.

@@ -78,7 +78,11 @@ fn view(id: &str, role: Role, size: usize) -> Status {
 
 /// Sends a change to the leader n0 at this address.
 async fn change_at(address: &str) -> anyhow::Result<bool> {
-    let members = Members { addresses: vec![address.to_owned()], views: vec![view("n0", Role::Leader, 3)] };
+    let members = Members {
+        addresses: vec![address.to_owned()],
+        views: vec![view("n0", Role::Leader, 3)],
+        ..Members::default()
+    };
     let change = SteerGroupRequestHeader { remove: Some("n1".into()), ..SHOW };
     members.change(&Cluster::behind(""), &change).await
 }
@@ -140,12 +144,15 @@ async fn transfer_succeeds_if_its_member_wins_the_election() {
 #[test]
 fn wiped_member_does_not_count_towards_a_majority() {
     let check = |views: [&Status; 2]| {
-        Members { addresses: Vec::new(), views: views.into_iter().cloned().collect() }.check_majority()
+        Members { views: views.into_iter().cloned().collect(), ..Members::default() }.check_majority()
     };
     let (candidate, catching_up) = (view("n0", Role::Candidate, 3), view("n1", Role::Learner, 3));
     let empty = Status { term: 1, elections: 0, ..catching_up.clone() };
-    let error = check([&candidate, &empty]).unwrap_err().to_string();
-    assert!(error.contains("cannot vote yet"), "{error}");
+    // One that started before the others is a candidate.
+    for role in [Role::Learner, Role::Candidate] {
+        let error = check([&candidate, &Status { role, ..empty.clone() }]).unwrap_err().to_string();
+        assert!(error.contains("cannot vote yet"), "{error}");
+    }
     check([&candidate, &catching_up]).unwrap();
     // Empty members elect the master whose directory founds the group.
     check([&Status { term: 1, elections: 0, ..candidate }, &empty]).unwrap();
@@ -168,4 +175,30 @@ async fn hung_member_is_awaited_only_if_it_is_needed() {
         let members = tokio::time::timeout(ELECTION_LIMIT, Members::collect(responses)).await;
         assert_eq!(members.ok().map(|members| members.unwrap().views.len()), expected);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn views_include_an_election_during_the_wait_for_a_hung_leader() {
+    let began = Instant::now();
+    let respond = async |id: String| {
+        if id == "n0" {
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            return Ok(None);
+        }
+        let leader = if began.elapsed().is_zero() { "n0" } else { "n1" };
+        let role = if id == leader { Role::Leader } else { Role::Follower };
+        Ok(Some((id.clone(), Status { leader: Some(leader.to_owned()), ..view(&id, role, 3) })))
+    };
+    let members = Members::current(["n0", "n1", "n2"].map(str::to_owned).into(), respond).await.unwrap();
+    assert_eq!(Status::of_group(&members.views).unwrap().leader.as_deref(), Some("n1"));
+    assert!(members.were_asked_again);
+}
+
+#[test]
+fn advice_names_a_current_member() {
+    let mut group = Status::of_group(&[view("n0", Role::Leader, 3)]).unwrap();
+    group.members.remove(0);
+    let selector = GroupSelector { cluster: Cluster::behind(""), broker: None, web: None };
+    let advice = selector.advice(Some(group));
+    assert!(advice.ends_with("`rmq-lite replication start n1`"), "{advice}");
 }
