@@ -11,7 +11,21 @@ from typing import TypeVar
 
 from .apache import Apache, Setup
 from .generator import Generator
-from .results import EPHEMERAL, FLOOR, GRPC_FLOOR, LOG_FLOOR, STORES, Figures, Outcome, apache_name, number
+from .results import (
+    EPHEMERAL,
+    FLOOR,
+    GRPC_FLOOR,
+    GRPC_STORE_FLOOR,
+    LOG_FLOOR,
+    RELAY,
+    STORE_FLOOR,
+    STORE_RELAY,
+    STORES,
+    Figures,
+    Outcome,
+    apache_name,
+    number,
+)
 from .rows import GrowthRow, Row
 from .servers import Floor, RmqLite, Server
 from .system import FAILURES, Word, await_quiet, log, run
@@ -20,6 +34,16 @@ S = TypeVar("S", bound=Server)
 Starter = Callable[[], contextlib.AbstractContextManager[S]]
 
 QUICK_DIVISOR = 50
+# The program in tools/bench and the arguments of each floor.
+FLOOR_COMMANDS = {
+    FLOOR: ["floor"],
+    LOG_FLOOR: ["floor", "0", "1024", "log"],
+    STORE_FLOOR: ["floor", "--store", "store"],
+    RELAY: ["floor", "--relay"],
+    STORE_RELAY: ["floor", "--relay", "--store", "store"],
+    GRPC_FLOOR: ["grpc_floor"],
+    GRPC_STORE_FLOOR: ["grpc_floor", "--store", "store"],
+}
 
 
 @dataclass(frozen=True)
@@ -132,11 +156,11 @@ class Lab:
     def stores(self, *flags: Word) -> dict[str, Callable[[], RmqLite]]:
         return {store: functools.partial(RmqLite, self.work, self.binary, store == EPHEMERAL, flags) for store in STORES}
 
-    def floors(self) -> dict[str, Starter[Server]]:
-        return {name: functools.partial(Floor, self.work, self.tools / "floor", name == LOG_FLOOR) for name in (FLOOR, LOG_FLOOR)}
+    def floors(self, *names: str) -> dict[str, Starter[Server]]:
+        def starter(program: str, *arguments: str) -> Starter[Server]:
+            return functools.partial(Floor, self.work, self.tools / program, *arguments)
 
-    def grpc_floor(self) -> dict[str, Starter[Server]]:
-        return {GRPC_FLOOR: functools.partial(Floor, self.work, self.tools / "grpc_floor")}
+        return {name: starter(*FLOOR_COMMANDS[name]) for name in names}
 
     def apaches(self) -> dict[str, Starter[Server]]:
         """Returns warmed-up servers that keep running after the load."""

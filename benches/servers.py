@@ -105,9 +105,10 @@ class Floor(Server):
 
     stores_messages = False
 
-    def __init__(self, work: Path, program: Path, with_log: bool = False, flags: Sequence[Word] = ()) -> None:
+    def __init__(self, work: Path, program: Path, *arguments: Word) -> None:
+        """Paths among the arguments are relative to the server's directory."""
         super().__init__(work)
-        self.command: list[Word] = [program, 0, 1024, self.home / "log"] if with_log else [program, *flags]
+        self.command: list[Word] = [program, *arguments]
 
     def start(self) -> None:
         self.spawn("floor", self.command)

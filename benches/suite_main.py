@@ -8,8 +8,9 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable
+from pathlib import Path
 
-from . import overview, remoting
+from . import fresh_pages, overview, remoting
 from .apache import Setup
 from .generator import metered
 from .lab import Lab, Load
@@ -21,43 +22,50 @@ from .results import (
     EPHEMERAL,
     FLOOR,
     FLUSHED_COPIES,
+    FLUSHES,
     FRESH_COPY,
     GRPC_FLOOR,
+    GRPC_STORE_FLOOR,
     LOG_FLOOR,
     PERSISTENT,
     QUEUE_FILES,
+    RELAY,
+    STORE_FLOOR,
+    STORE_RELAY,
     Figures,
     apache_name,
 )
 from .rows import Row
-from .servers import Floor, RmqLite, Server
+from .servers import RmqLite, Server
 from .system import ENVIRONMENT, Failure, Word, await_quiet, cpu_us, elapsed_ms, kill, words
 
 BROKER, PROXY = Setup("broker"), Setup("proxy", proxy=True)
-FLOORS = (FLOOR, LOG_FLOOR)
+FLOORS, PULL_FLOORS = (FLOOR, STORE_FLOOR), (LOG_FLOOR, FLOOR)
+RELAYS, GRPC_FLOORS = (RELAY, STORE_RELAY), (GRPC_FLOOR, GRPC_STORE_FLOOR)
+START = "Start to first acknowledged message, ms"
 ONE_AT_A_TIME = ("--connections", 1, "--in-flight", 1)
 # The most messages of one pipelined turn. It bounds the disk space, at about 150 MB for each turn.
 PIPELINED = 120_000
 
 
-def sends(messages: int, *flags: Word) -> Callable[[Lab], None]:
-    def measure(lab: Lab) -> None:
+def compare_sends(lab: Lab, messages: int, *flags: Word, prepare: Callable[[Server], object] = lambda _: None) -> None:
+    with fresh_pages.ballast() as occupy:
+
         def turn(server: Server) -> Figures:
+            occupy()
             return lab.generator.turn(server, "producer", lab.size(messages), *flags)
 
-        lab.compare({**lab.stores(), **lab.apaches(), **lab.floors()}, turn)
+        lab.compare({**lab.stores(), **lab.apaches(), **lab.floors(*FLOORS)}, turn, prepare)
 
-    return measure
+
+def sends(messages: int, *flags: Word) -> Callable[[Lab], None]:
+    return lambda lab: compare_sends(lab, messages, *flags)
 
 
 def send_topics(lab: Lab) -> None:
     topics = lab.size(2_000)
     flags = ("--topic", "spread", "--topics", topics, "--queues", 8)
-    lab.compare(
-        {**lab.stores(), **lab.apaches(), **lab.floors()},
-        lambda server: lab.generator.turn(server, "producer", lab.size(PIPELINED), *flags),
-        lambda server: lab.generator.create_topics(server, "spread", topics, 8),
-    )
+    compare_sends(lab, PIPELINED, *flags, prepare=lambda server: lab.generator.create_topics(server, "spread", topics, 8))
 
 
 def pull(lab: Lab) -> None:
@@ -69,7 +77,7 @@ def pull(lab: Lab) -> None:
             lab.generator.fill(server, lab.size(200_000), *flags)
 
     lab.compare(
-        {**lab.stores(), **lab.apaches(), **lab.floors()},
+        {**lab.stores(), **lab.apaches(), **lab.floors(*PULL_FLOORS)},
         lambda server: lab.generator.turn(server, "consumer", lab.size(2_000_000), *flags, "--rewind"),
         prepare,
     )
@@ -83,15 +91,14 @@ def latency(lab: Lab) -> None:
     def turn(server: Server) -> Figures:
         return lab.generator.bench(server, "latency", "--topic", "waiting", "--rate", 1_000, "--duration", lab.generator.seconds)
 
-    relay = functools.partial(Floor, lab.work, lab.tools / "floor", flags=["--relay"])
-    lab.compare({**lab.stores(), **lab.apaches(), FLOOR: relay}, turn, prepare, warm_up=False)
+    lab.compare({**lab.stores(), **lab.apaches(), **lab.floors(*RELAYS)}, turn, prepare, warm_up=False)
 
 
 def compare_grpc(lab: Lab, turn: Callable[[Server], Figures], jvm_warm_up: Callable[[Server], object] = lambda _: None) -> None:
     def prepare(server: Server) -> None:
         (jvm_warm_up if server.is_jvm else lab.generator.create_grpc_topics)(server)
 
-    lab.compare({**lab.stores(), **lab.apaches(), **lab.grpc_floor()}, turn, prepare)
+    lab.compare({**lab.stores(), **lab.apaches(), **lab.floors(*GRPC_FLOORS)}, turn, prepare)
 
 
 def grpc_send(lab: Lab) -> None:
@@ -233,16 +240,31 @@ def restore(lab: Lab) -> None:
         lab.alternate(turns, rounds=lab.rounds + 2)
 
 
+def write_durably(path: Path) -> None:
+    path.write_bytes(b"x")
+    for flushed in path, path.parent:
+        descriptor = os.open(flushed, os.O_RDONLY)
+        os.fsync(descriptor)
+        os.close(descriptor)
+
+
 def start(lab: Lab) -> None:
     def turn(unstarted: Callable[[], RmqLite]) -> Figures:
         with contextlib.closing(unstarted()) as server:
             return lab.generator.first_message(server)
 
+    def flushes_turn() -> Figures:
+        """Writes the files that a persistent store must have on the disk before its first acknowledgement."""
+        with tempfile.TemporaryDirectory(dir=lab.work) as directory:
+            paths = [Path(directory, name) for name in ("checkpoint", "abort", "topics.json")]
+            return {"ms": sum(elapsed_ms(functools.partial(write_durably, path)) for path in paths)}
+
     servers = lab.stores()
     with lab.attempt(BASELINE):
         servers[BASELINE] = functools.partial(RmqLite, lab.work, lab.baseline(), ephemeral=True)
         servers[BASELINE_PERSISTENT] = functools.partial(RmqLite, lab.work, lab.baseline(), ephemeral=False)
-    lab.alternate({name: functools.partial(turn, server) for name, server in servers.items()}, rounds=5 * lab.rounds)
+    turns: dict[str, Callable[[], Figures]] = {name: functools.partial(turn, server) for name, server in servers.items()}
+    lab.alternate(turns | {FLUSHES: flushes_turn}, rounds=5 * lab.rounds)
 
 
 def idle_connections(lab: Lab) -> None:
@@ -322,32 +344,32 @@ LOADS = [
         "pull",
         pull,
         [
-            Row("Pull of a backlog, CPU µs/message", "cpu_us", 10, references=(LOG_FLOOR, FLOOR), within=1.2),
-            rate_row("Pull of a backlog"),
+            Row("Pull of a backlog, CPU µs/message", "cpu_us", 10, references=PULL_FLOORS, within=1.2),
+            rate_row("Pull of a backlog", PULL_FLOORS),
         ],
         BROKER,
     ),
     Load(
         "latency",
         latency,
-        [Row("Send to waiting pull, p50 µs", "p50_us", 10, references=(FLOOR,)), Row("Send to waiting pull, p99 µs", "p99_us")],
+        [Row("Send to waiting pull, p50 µs", "p50_us", 10, references=RELAYS), Row("Send to waiting pull, p99 µs", "p99_us")],
         BROKER,
     ),
     Load("send-topics", send_topics, [cpu_row("Send to 2,000 topics × 8 queues", 10)], BROKER),
     Load(
         "grpc-send",
         grpc_send,
-        [Row("gRPC send, CPU µs/message", "cpu_us", 8, references=(GRPC_FLOOR,)), rate_row("gRPC send", (GRPC_FLOOR,))],
+        [Row("gRPC send, CPU µs/message", "cpu_us", 8, references=GRPC_FLOORS), rate_row("gRPC send", GRPC_FLOORS)],
         PROXY,
     ),
     Load(
         "grpc-receive",
         grpc_receive,
-        [Row("gRPC receive and acknowledge, CPU µs/message", "cpu_us", 8, references=(GRPC_FLOOR,))],
+        [Row("gRPC receive and acknowledge, CPU µs/message", "cpu_us", 8, references=GRPC_FLOORS)],
         PROXY,
     ),
     Load(
-        "grpc-latency", grpc_latency, [Row("gRPC send to waiting receive, p50 µs", "p50_us", 5, references=(GRPC_FLOOR,))], PROXY
+        "grpc-latency", grpc_latency, [Row("gRPC send to waiting receive, p50 µs", "p50_us", 5, references=GRPC_FLOORS)], PROXY
     ),
     Load("raft", raft, [Row("Raft, one send at a time, p50 µs", "p50_us", 15)]),
     Load(
@@ -381,8 +403,8 @@ LOADS = [
         "start",
         start,
         [
-            Row("Start to first acknowledged message, ms", "ms", references=(BASELINE_PERSISTENT,), within=0.5, only=PERSISTENT),
-            Row("Start to first acknowledged message, ms", "ms", references=(BASELINE,), within=0.5, only=EPHEMERAL),
+            Row(START, "ms", references=(BASELINE_PERSISTENT, FLUSHES), within=0.5, only=PERSISTENT),
+            Row(START, "ms", references=(BASELINE,), within=0.5, only=EPHEMERAL),
         ],
     ),
     Load("idle-connections", idle_connections, [Row("Memory per idle connection after one send, KB", "used_kb", at_most=3)]),

@@ -17,7 +17,18 @@ from .raft_group import Group, RaftGroup
 from .results import EPHEMERAL, GRPC_FLOOR, PERSISTENT, Figures
 from .rows import Row
 from .servers import RmqLite, Server
-from .suite_main import BROKER, FLOORS, ONE_AT_A_TIME, PIPELINED, PROXY, compare_groups, compare_grpc, rate_row, sends
+from .suite_main import (
+    BROKER,
+    FLOORS,
+    GRPC_FLOORS,
+    ONE_AT_A_TIME,
+    PIPELINED,
+    PROXY,
+    compare_groups,
+    compare_grpc,
+    rate_row,
+    sends,
+)
 from .system import LOOPBACK, Failure, Word, anonymous_kib, await_quiet, elapsed_ms, kill, run, until, words
 
 # The last term is false for every message.
@@ -162,7 +173,7 @@ def grpc_streams(lab: Lab) -> None:
         lab.generator.create_grpc_topics(server)
         return lab.generator.grpc_streams(server, lab.size(2_000))
 
-    lab.compare_fresh({**lab.stores(), **lab.fresh_apaches(PROXY), **lab.grpc_floor()}, turn)
+    lab.compare_fresh({**lab.stores(), **lab.fresh_apaches(PROXY), **lab.floors(GRPC_FLOOR)}, turn)
 
 
 def memory(lab: Lab) -> None:
@@ -412,8 +423,8 @@ LOADS = [
         "grpc-single",
         grpc_single,
         [
-            Row("gRPC, one send at a time, p50 µs", "p50_us", references=(GRPC_FLOOR,)),
-            Row("gRPC, one send at a time, CPU µs/message", "cpu_us", references=(GRPC_FLOOR,)),
+            Row("gRPC, one send at a time, p50 µs", "p50_us", references=GRPC_FLOORS),
+            Row("gRPC, one send at a time, CPU µs/message", "cpu_us", references=GRPC_FLOORS),
         ],
         PROXY,
     ),

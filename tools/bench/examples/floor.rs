@@ -14,7 +14,9 @@
 //! With `--relay` it measures delivery instead: every pull is held until the next send, whatever its queue. The sender's
 //! thread writes that body to the consumer before it responds to the send. GET_MAX_OFFSET always returns 1.
 //!
-//! `floor [--relay] [PORT [BODY_BYTES [FILE]]]` prints `floor listens on 127.0.0.1:PORT`.
+//! With `--store` it puts each message into a minimal [`Store`] in a new DIRECTORY, instead of the ring.
+//!
+//! `floor [--relay] [--store DIRECTORY] [PORT [BODY_BYTES [FILE]]]` prints `floor listens on 127.0.0.1:PORT`.
 
 use std::collections::VecDeque;
 use std::error::Error;
@@ -24,10 +26,11 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 #[cfg(unix)]
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use memchr::memmem;
 use memmap2::Mmap;
+use rmq_lite_bench_tools::store::{Message, Store};
 
 const READ_BYTES: usize = 256 * 1024;
 const RING_BYTES: usize = 4 * 1024 * 1024;
@@ -44,6 +47,10 @@ const PIECES_MAX: usize = 1_024;
 fn main() -> Result<(), Box<dyn Error>> {
     let mut arguments = std::env::args().skip(1).peekable();
     IS_RELAY.store(arguments.next_if_eq("--relay").is_some(), Ordering::Relaxed);
+    if arguments.next_if_eq("--store").is_some() {
+        let store = Store::create(arguments.next().ok_or("--store needs a directory")?.as_ref())?;
+        STORE.get_or_init(|| store);
+    }
     let port = arguments.next().map_or(Ok(0), |text| text.parse())?;
     let body_bytes = arguments.next().map_or(Ok(1_024), |text| text.parse())?;
     let mut prepared = Prepared::new(body_bytes);
@@ -148,6 +155,7 @@ struct Waiting {
 
 static WAITING: Mutex<Waiting> = Mutex::new(Waiting { pulls: VecDeque::new(), records: Vec::new() });
 static IS_RELAY: AtomicBool = AtomicBool::new(false);
+static STORE: OnceLock<Store> = OnceLock::new();
 
 impl Waiting {
     fn lock() -> MutexGuard<'static, Self> {
@@ -213,7 +221,7 @@ impl Connection {
             end += count;
             let ring_from = self.ring_at;
             while let Some((header, body)) = frame(&buffer[start..end])? {
-                self.answer(header, body).ok_or("a header without code or opaque")?;
+                self.answer(header, body).ok_or("an incomplete header, or a full store")?;
                 start += 8 + header.len() + body.len();
             }
             buffer.copy_within(start..end, 0);
@@ -233,7 +241,11 @@ impl Connection {
                 )
             });
         } else if code != PULL_MESSAGE {
-            self.keep(body);
+            if let Some(store) = STORE.get() {
+                store.put(message(header, body)?).ok()?;
+            } else {
+                self.keep(body);
+            }
             if IS_RELAY.load(Ordering::Relaxed) {
                 Waiting::lock().add(body);
             }
@@ -349,6 +361,29 @@ fn number(header: &[u8], name: &[u8]) -> Option<u64> {
     let at = memmem::find(header, name)? + name.len();
     let digits = header[at..].iter().take_while(|byte| byte.is_ascii_digit()).take(18);
     Some(digits.fold(0, |value, digit| value * 10 + u64::from(digit - b'0')))
+}
+
+/// Reads the message of a SEND_MESSAGE_V2 request. Its properties keep their JSON escapes.
+fn message<'a>(header: &'a [u8], body: &'a [u8]) -> Option<Message<'a>> {
+    // The load generator writes the fields in this order.
+    let (topic, rest) = text(header, b'b')?;
+    let (queue_id, rest) = text(rest, b'e')?;
+    let (properties, _) = text(rest, b'i')?;
+    let key = properties.strip_prefix(br"UNIQ_KEY\u0001")?;
+    Some(Message {
+        topic: str::from_utf8(topic).ok()?,
+        queue_id: str::from_utf8(queue_id).ok()?.parse().ok()?,
+        key: &key[..memchr::memchr(b'\\', key)?],
+        properties,
+        body,
+    })
+}
+
+/// Returns the value of a field whose name is one letter, and what follows it.
+fn text(header: &[u8], name: u8) -> Option<(&[u8], &[u8])> {
+    let start = [b'"', name, b'"', b':', b'"'];
+    let rest = &header[header.windows(start.len()).position(|window| window == start)? + start.len()..];
+    Some(rest.split_at(memchr::memchr(b'"', rest)?))
 }
 
 /// One message record as a consumer gets it: 88 bytes of fixed fields, body, topic and properties.

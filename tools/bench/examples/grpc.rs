@@ -1,5 +1,6 @@
 //! A gRPC client for the loads that h2load cannot generate. It checks every response.
 //!
+//! - `grpc send HOST:PORT [MESSAGES]`: eight producers send that many messages to the topic `grpc`, for those without h2load.
 //! - `grpc latency HOST:PORT [MESSAGES]`: sends to the topic `latency` while a consumer waits. Prints the median and the
 //!   99th percentile of the time from send to receipt.
 //! - `grpc consume HOST:PORT [MESSAGES]`: eight consumers receive that many messages of the topic `grpc`, 32 at a time, and
@@ -31,8 +32,8 @@ const TOPIC: &str = "grpc";
 /// Nobody else sends to this one, so a receive waits.
 const QUIET_TOPIC: &str = "latency";
 const GROUP: &str = "bench";
-/// Consumers that share a backlog.
-const CONSUMERS: usize = 8;
+/// Clients that share a load.
+const CLIENTS: usize = 8;
 const BATCH: usize = 32;
 /// Time for a receive to reach the server and start waiting.
 const PAUSE: Duration = Duration::from_micros(500);
@@ -46,11 +47,23 @@ async fn main() -> Result<(), Failure> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let number = |at: usize, usual| arguments.get(at).map_or(Ok(usual), |text| text.parse());
     match &arguments[..] {
+        [what, address, ..] if what == "send" => send(address, number(2, 10_000)?).await,
         [what, address, ..] if what == "latency" => latency(address, number(2, 2_000)?).await,
         [what, address, ..] if what == "consume" => consume(address, number(2, 10_000)?).await,
         [what, address, ..] if what == "streams" => streams(address, number(2, 2_000)?).await,
-        _ => Err("usage: grpc latency|consume|streams HOST:PORT [COUNT]".into()),
+        _ => Err("usage: grpc send|latency|consume|streams HOST:PORT [COUNT]".into()),
     }
+}
+
+async fn send(address: &str, messages: usize) -> Result<(), Failure> {
+    let sending = (0..CLIENTS).map(async |number| {
+        let mut producer = Client::connect(address, &format!("p{number}"), TOPIC).await?;
+        for _ in (number..messages).step_by(CLIENTS) {
+            producer.send().await?;
+        }
+        Ok(())
+    });
+    future::try_join_all(sending).await.map(drop)
 }
 
 async fn latency(address: &str, messages: usize) -> Result<(), Failure> {
@@ -88,7 +101,7 @@ async fn latency(address: &str, messages: usize) -> Result<(), Failure> {
 
 async fn consume(address: &str, messages: usize) -> Result<(), Failure> {
     let mut consumers = Vec::new();
-    for number in 0..CONSUMERS {
+    for number in 0..CLIENTS {
         let mut consumer = Client::connect(address, &format!("c{number}"), TOPIC).await?;
         let commands = consumer.telemetry().await?;
         consumers.push((consumer, commands));

@@ -1,6 +1,8 @@
-//! The gRPC messages and framing that the benchmark programs in `examples/` share.
+//! The gRPC messages, their framing and the minimal store that the benchmark programs in `examples/` share.
 //!
 //! This package does not depend on the server, so building it never recompiles the server.
+
+pub mod store;
 
 use bytes::Bytes;
 
@@ -15,8 +17,18 @@ pub const PREFIX_BYTES: usize = 5;
 
 /// Encodes a message with its gRPC prefix.
 pub fn framed(message: &impl prost::Message) -> Bytes {
-    let encoded = message.encode_to_vec();
-    [&[0][..], &(encoded.len() as u32).to_be_bytes(), &encoded].concat().into()
+    let mut out = Vec::new();
+    push_framed(&mut out, message);
+    out.into()
+}
+
+/// Appends a message with its gRPC prefix.
+pub fn push_framed(out: &mut Vec<u8>, message: &impl prost::Message) {
+    let length = message.encoded_len();
+    out.reserve(PREFIX_BYTES + length);
+    out.push(0);
+    out.extend_from_slice(&(length as u32).to_be_bytes());
+    message.encode(out).expect("a vector grows as needed");
 }
 
 /// Names a topic or a group.

@@ -4,7 +4,11 @@
 //! counter. A receive takes up to its batch size from that counter, and waits for a send while the counter is zero.
 //! Telemetry returns settings and stays open. Nothing is validated or stored.
 //!
-//! `grpc_floor [PORT]` prints `grpc_floor listens on 127.0.0.1:PORT`.
+//! With `--store` it decodes each request, keeps the messages in a new DIRECTORY and encodes each response; see [`stored`].
+//!
+//! `grpc_floor [--store DIRECTORY] [PORT]` prints `grpc_floor listens on 127.0.0.1:PORT`.
+
+mod stored;
 
 use std::convert::Infallible;
 use std::error::Error;
@@ -13,17 +17,20 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use futures_util::future;
+use futures_util::{FutureExt as _, future};
 use http::{HeaderMap, HeaderValue, Request, Response};
 use hyper::body::{Body, Frame, Incoming};
+use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::TokioIo;
 use prost::Message as _;
 use rmq_lite_bench_tools::v2::{self, receive_message_response::Content, telemetry_command::Command};
 use rmq_lite_bench_tools::{PREFIX_BYTES, framed, resource};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
+
+use self::stored::Stored;
 
 const BATCH_MAX: usize = 32;
 
@@ -31,16 +38,34 @@ type Failure = Box<dyn Error + Send + Sync>;
 
 #[tokio::main]
 async fn main() -> Result<(), Failure> {
-    let port = std::env::args().nth(1).map_or(Ok(0), |text| text.parse())?;
-    let floor: &Floor = Box::leak(Box::new(Floor::new()));
+    let mut arguments = std::env::args().skip(1).peekable();
+    let mut floor = Floor::new();
+    if arguments.next_if_eq("--store").is_some() {
+        floor.stored = Some(Stored::create(arguments.next().ok_or("--store needs a directory")?.as_ref())?);
+    }
+    let port = arguments.next().map_or(Ok(0), |text| text.parse())?;
+    let floor: &Floor = Box::leak(Box::new(floor));
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
     println!("grpc_floor listens on {}", listener.local_addr()?);
     loop {
         let (stream, _) = listener.accept().await?;
         stream.set_nodelay(true)?;
         let service = service_fn(|request| floor.serve(request));
-        let mut builder = http2::Builder::new(TokioExecutor::new());
+        let mut builder = http2::Builder::new(InConnection);
         tokio::spawn(builder.auto_date_header(false).serve_connection(TokioIo::new(stream), service));
+    }
+}
+
+/// Gives a call its own task only if it has to wait, as rmq-lite does.
+#[derive(Clone, Copy)]
+struct InConnection;
+
+impl<F: Future<Output = ()> + Send + 'static> Executor<F> for InConnection {
+    fn execute(&self, call: F) {
+        let mut call = Box::pin(call);
+        if call.as_mut().now_or_never().is_none() {
+            tokio::spawn(call);
+        }
     }
 }
 
@@ -52,6 +77,7 @@ struct Floor {
     settings: Bytes,
     /// The response to a receive of 1, 2, … messages.
     batches: Vec<Bytes>,
+    stored: Option<Stored>,
 }
 
 impl Floor {
@@ -108,6 +134,7 @@ impl Floor {
             }),
             settings: framed(&v2::TelemetryCommand { status: Some(ok), command: settings }),
             batches: (1..=BATCH_MAX).map(batch).collect(),
+            stored: None,
         }
     }
 
@@ -115,7 +142,7 @@ impl Floor {
         let (head, mut body) = request.into_parts();
         let method = head.uri.path().rsplit('/').next().unwrap_or_default();
         if method == "Telemetry" {
-            return Ok(respond(&self.settings, End::Never { _request: body }));
+            return Ok(respond(self.settings.clone(), End::Never { _request: body }));
         }
         let mut request = Bytes::new();
         while let Some(frame) = future::poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {
@@ -124,6 +151,10 @@ impl Floor {
                 Ok(data) if !data.is_empty() => request = [request, data].concat().into(),
                 _ => {}
             }
+        }
+        if let Some(stored) = &self.stored {
+            let request = request.split_off(PREFIX_BYTES.min(request.len()));
+            return Ok(respond(stored.serve(method, request).await?, End::Trailers));
         }
         let response = match method {
             "SendMessage" => {
@@ -139,12 +170,12 @@ impl Floor {
             }
             _ => return Err(format!("unknown method {method}").into()),
         };
-        Ok(respond(response, End::Trailers))
+        Ok(respond(response.clone(), End::Trailers))
     }
 }
 
-fn respond(data: &Bytes, end: End) -> Response<Reply> {
-    let mut response = Response::new(Reply { data: Some(data.clone()), end });
+fn respond(data: Bytes, end: End) -> Response<Reply> {
+    let mut response = Response::new(Reply { data: Some(data), end });
     response.headers_mut().insert(http::header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     response
 }
