@@ -18,7 +18,7 @@ BIN = $(TARGET_DIR)/$(if $(BUILD_TARGET),$(BUILD_TARGET)/)$(PROFILE)/rmq-lite
 # What `make test-all` adds to `make test`, in two lists of about equal duration that can run side by side: the first mostly
 # waits for Java, and the second mostly compiles.
 WAITING := clients ui libraries packages
-COMPILING := portable temporary lints lints-platforms dependencies proto releases instructions image race cargo-install handover mixed
+COMPILING := portable temporary lints lints-platforms dependencies proto releases instructions image race pgo cargo-install handover mixed
 
 .PHONY: start build test test-all test-platforms check steps format rust scenario $(WAITING) $(COMPILING) dist bench docker clean
 
@@ -85,6 +85,10 @@ ui: build
 packages: build
 	RMQ_LITE_BIN=$(BIN) ./tests/packages/run.sh
 
+pgo: build
+	$(CARGO) build --quiet --examples
+	RMQ_LITE_BIN=$(BIN) ./tests/packages/pgo.sh $(TARGET_DIR)/debug/examples/grpc
+
 cargo-install:
 	./tests/packages/cargo-install.sh
 
@@ -115,10 +119,12 @@ mixed: build
 image: build
 	$(if $(BUILD_TARGET),RMQ_LITE_BIN=$(BIN)) ./tests/image/run.sh
 
+# Built like the packages, but for this machine's own C library unless BUILD_TARGET says otherwise.
 bench: PROFILE := dist
-bench: build
+bench:
 	$(CARGO) build --profile $(PROFILE) --locked --package rmq-lite-bench-tools --examples
-	python3 -m benches run --binary $(BIN) --tools $(TARGET_DIR)/$(PROFILE)/examples $(BENCH)
+	binary=$$(DIST_PROFILE=$(PROFILE) ./packaging/build.sh $(or $(BUILD_TARGET),$$(rustc --print host-tuple))) && \
+	python3 -m benches run --binary "$$binary" --tools $(TARGET_DIR)/$(PROFILE)/examples $(BENCH)
 
 docker:
 	docker build -t rmq-lite .

@@ -2,6 +2,8 @@
 # packaging/build.sh TARGET...
 # Builds rmq-lite for each Rust target and prints one path per binary on stdout. All other output goes to stderr.
 #   DIST_PROFILE      the cargo profile (default: dist)
+#   DIST_PGO          1 or 0: whether a Linux target that this machine can run is built twice, first to record a profile of
+#                     train.sh and then with that profile (default: 1 for the cargo profile dist)
 #   CARGO_TARGET_DIR  the build directory (default: target/ of the checkout)
 # Targets that this machine's C compiler cannot link are built with cargo-zigbuild, from PATH or else installed from PyPI.
 set -euo pipefail
@@ -19,6 +21,9 @@ dev | test) profile_dir=debug ;;
 bench) profile_dir=release ;;
 *) profile_dir=$profile ;;
 esac
+pgo=${DIST_PGO:-$([ "$profile" = dist ] && echo 1 || echo 0)}
+[[ $pgo == [01] ]] || { echo "DIST_PGO is '$pgo'; it must be 0 or 1"; exit 2; }
+profdata=$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata
 
 need_zigbuild() {
     ! command -v cargo-zigbuild > /dev/null || return 0
@@ -26,6 +31,40 @@ need_zigbuild() {
     [ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
     "$tools/bin/pip" install -q --disable-pip-version-check cargo-zigbuild==0.24.1 ziglang==0.17.1
     PATH=$tools/bin:$PATH
+}
+
+# compile DIRECTORY [RUSTC_FLAG]: builds $target with the command in $build
+compile() {
+    local flags=() separator=$'\x1f'
+    if [ $# = 2 ]; then
+        # Only this form of the variable allows a space in a path. It overrides RUSTFLAGS.
+        local given=${CARGO_ENCODED_RUSTFLAGS:-$(printf %s "${RUSTFLAGS:-}" | xargs | tr ' ' "$separator")}
+        flags=("CARGO_ENCODED_RUSTFLAGS=${given:+$given$separator}$2")
+    fi
+    env ${flags[@]+"${flags[@]}"} "${build[@]}" --locked --bin rmq-lite --profile "$profile" --target "$target" --target-dir "$1" 3>&-
+}
+
+can_record_profile() {
+    [[ $pgo = 1 && $target == *-linux-* && ${build[*]} != *zigbuild ]] || return 1
+    [ -x "$profdata" ] || rustup component add llvm-tools || true
+    if [ -x "$profdata" ] && command -v curl > /dev/null; then return 0; fi
+    [ -z "${DIST_PGO:-}" ] || { echo "DIST_PGO=1 needs curl and rustup's component llvm-tools"; exit 1; }
+    echo "building without profile-guided optimization, which needs curl and rustup's component llvm-tools"
+    return 1
+}
+
+# record_profile FILE: keeps the file while it is up to date, because a new one has every crate compiled again
+record_profile() {
+    local recorder=$target_dir/pgo/$target/$profile_dir/rmq-lite raw=$1.raw
+    compile "$target_dir/pgo" -Cprofile-generate
+    [[ $recorder -nt $1 || packaging/train.sh -nt $1 ]] || return 0
+    cargo build --locked --release --package rmq-lite-bench-tools --example grpc --target-dir "$target_dir/pgo" 3>&-
+    rm -rf "$raw"
+    echo "recording a profile"
+    LLVM_PROFILE_FILE=$raw/%m.profraw packaging/train.sh "$recorder" "$target_dir/pgo/release/examples/grpc" 3>&-
+    "$profdata" merge --output "$raw/merged" "$raw"/*.profraw
+    mv "$raw/merged" "$1"
+    rm -r "$raw"
 }
 
 for target; do
@@ -40,7 +79,13 @@ for target; do
         need_zigbuild
         build=(cargo zigbuild)
     fi
-    "${build[@]}" --locked --bin rmq-lite --profile "$profile" --target "$target" --target-dir "$target_dir" 3>&-
+    if can_record_profile; then
+        recorded=$target_dir/pgo/$target/$profile_dir.profdata
+        record_profile "$recorded"
+        compile "$target_dir" "-Cprofile-use=$recorded"
+    else
+        compile "$target_dir"
+    fi
     binary=$target_dir/$target/$profile_dir/rmq-lite
     [[ $target != *-windows-* ]] || binary=$binary.exe
     [ -f "$binary" ] || { echo "cargo succeeded, but '$binary' does not exist"; exit 1; }

@@ -32,12 +32,17 @@ jobs:
       matrix:
         target: ${{ fromJSON(needs.targets.outputs.list) }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 120
     env:
       TARGET: ${{ matrix.target }}
     steps:
       - uses: actions/checkout@v6
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - name: Require a profile-guided build of the target that runs here
+        if: matrix.target == 'x86_64-unknown-linux-musl'
+        run: |
+          sudo apt-get update && sudo apt-get install -y musl-tools
+          echo DIST_PGO=1 >> "$GITHUB_ENV"
       - run: |
           binary=$(packaging/build.sh "$TARGET")
           install -D "$binary" "binaries/$TARGET"
