@@ -20,14 +20,16 @@ BIN = $(TARGET_DIR)/$(if $(BUILD_TARGET),$(BUILD_TARGET)/)$(PROFILE)/rmq-lite
 WAITING := clients ui libraries packages
 COMPILING := portable temporary lints lints-platforms dependencies proto releases instructions image race pgo cargo-install handover mixed
 
-.PHONY: start build test test-all test-platforms check steps format rust scenario $(WAITING) $(COMPILING) dist bench docker clean
+.PHONY: start compilers build test test-all test-platforms check steps format rust scenario $(WAITING) $(COMPILING) dist bench docker clean
 
 start: build
 	@exec $(BIN) start
 
-build:
+compilers:
 	@command -v $(CARGO) > /dev/null || { echo "cargo is missing: install Rust 1.95 or newer (rustup, or your system's package)"; exit 1; }
 	@command -v cc > /dev/null || { echo "a C compiler is missing: install gcc or clang; Rust links with it, and TLS has parts in C"; exit 1; }
+
+build: compilers
 	$(if $(BUILD_TARGET),TARGET_CC=musl-gcc) $(CARGO) build --profile $(PROFILE) --locked --bin rmq-lite $(if $(BUILD_TARGET),--target $(BUILD_TARGET))
 
 test: format rust scenario
@@ -121,10 +123,11 @@ image: build
 
 # Built like the packages, but for this machine's own C library unless BUILD_TARGET says otherwise.
 bench: PROFILE := dist
-bench:
-	$(CARGO) build --profile $(PROFILE) --locked --package rmq-lite-bench-tools --examples
-	binary=$$(DIST_PROFILE=$(PROFILE) ./packaging/build.sh $(or $(BUILD_TARGET),$$(rustc --print host-tuple))) && \
-	python3 -m benches run --binary "$$binary" --tools $(TARGET_DIR)/$(PROFILE)/examples $(BENCH)
+bench: compilers
+	binary=$$(CARGO="$(CARGO)" DIST_PROFILE=$(PROFILE) ./packaging/build.sh $(or $(BUILD_TARGET),$$(rustc --print host-tuple))) && \
+	mkdir -p "$(TARGET_DIR)/bench" && ln -sf "$$binary" "$(TARGET_DIR)/bench/rmq-lite"
+	CARGO="$(CARGO)" DIST_PROFILE=$(PROFILE) ./tools/bench/build.sh "$(TARGET_DIR)/bench"
+	python3 -m benches run --binary "$(TARGET_DIR)/bench/rmq-lite" --tools "$(TARGET_DIR)/bench/tools" $(BENCH)
 
 docker:
 	docker build -t rmq-lite .

@@ -2,8 +2,9 @@
 # packaging/build.sh TARGET...
 # Builds rmq-lite for each Rust target and prints one path per binary on stdout. All other output goes to stderr.
 #   DIST_PROFILE      the cargo profile (default: dist)
-#   DIST_PGO          1 or 0: whether a Linux target that this machine can run is built twice, first to record a profile of
-#                     train.sh and then with that profile (default: 1 for the cargo profile dist)
+#   DIST_PGO          1 or 0: whether a Linux target that this machine links and runs itself is built twice, first to record a
+#                     profile of train.sh and then with that profile (default: for the cargo profile dist, where possible).
+#                     Such a build takes further compiler flags from RUSTFLAGS, but not from Cargo's configuration files.
 #   CARGO_TARGET_DIR  the build directory (default: target/ of the checkout)
 # Targets that this machine's C compiler cannot link are built with cargo-zigbuild, from PATH or else installed from PyPI.
 set -euo pipefail
@@ -14,6 +15,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 mkdir -p "${CARGO_TARGET_DIR:-$root/target}"
 target_dir=$(cd "${CARGO_TARGET_DIR:-$root/target}" && pwd)
 cd "$root"
+read -r -a cargo <<< "${CARGO:-cargo}"
 host=$(rustc -vV | sed -n 's/^host: //p')
 profile=${DIST_PROFILE:-dist}
 case $profile in
@@ -38,30 +40,34 @@ compile() {
     local flags=() separator=$'\x1f'
     if [ $# = 2 ]; then
         # Only this form of the variable allows a space in a path. It overrides RUSTFLAGS.
-        local given=${CARGO_ENCODED_RUSTFLAGS:-$(printf %s "${RUSTFLAGS:-}" | xargs | tr ' ' "$separator")}
+        local words given=
+        read -r -a words <<< "${RUSTFLAGS:-}"
+        [ ${#words[@]} = 0 ] || given=$(IFS=$separator && echo "${words[*]}")
+        given=${CARGO_ENCODED_RUSTFLAGS:-$given}
         flags=("CARGO_ENCODED_RUSTFLAGS=${given:+$given$separator}$2")
     fi
     env ${flags[@]+"${flags[@]}"} "${build[@]}" --locked --bin rmq-lite --profile "$profile" --target "$target" --target-dir "$1" 3>&-
 }
 
 can_record_profile() {
-    [[ $pgo = 1 && $target == *-linux-* && ${build[*]} != *zigbuild ]] || return 1
+    local needed="curl, rustup's component llvm-tools, and a C compiler for the target such as musl-gcc"
+    [[ $pgo = 1 && $target == *-linux-* && ${target%-*} = "${host%-*}" ]] || return 1
     [ -x "$profdata" ] || rustup component add llvm-tools || true
-    if [ -x "$profdata" ] && command -v curl > /dev/null; then return 0; fi
-    [ -z "${DIST_PGO:-}" ] || { echo "DIST_PGO=1 needs curl and rustup's component llvm-tools"; exit 1; }
-    echo "building without profile-guided optimization, which needs curl and rustup's component llvm-tools"
+    if [[ -x $profdata && ${build[*]} != *zigbuild ]] && command -v curl > /dev/null; then return 0; fi
+    [ -z "${DIST_PGO:-}" ] || { echo "DIST_PGO=1 needs $needed"; exit 1; }
+    echo "building without profile-guided optimization, which needs $needed"
     return 1
 }
 
 # record_profile FILE: keeps the file while it is up to date, because a new one has every crate compiled again
 record_profile() {
-    local recorder=$target_dir/pgo/$target/$profile_dir/rmq-lite raw=$1.raw
+    local recorder=$target_dir/pgo/$target/$profile_dir/rmq-lite client=$target_dir/pgo/$host/release/examples/grpc raw=$1.raw
+    "${cargo[@]}" build --locked --release --package rmq-lite-bench-tools --example grpc --target "$host" --target-dir "$target_dir/pgo" 3>&-
     compile "$target_dir/pgo" -Cprofile-generate
-    [[ $recorder -nt $1 || packaging/train.sh -nt $1 ]] || return 0
-    cargo build --locked --release --package rmq-lite-bench-tools --example grpc --target-dir "$target_dir/pgo" 3>&-
+    [[ $recorder -nt $1 || $client -nt $1 || packaging/train.sh -nt $1 ]] || return 0
     rm -rf "$raw"
     echo "recording a profile"
-    LLVM_PROFILE_FILE=$raw/%m.profraw packaging/train.sh "$recorder" "$target_dir/pgo/release/examples/grpc" 3>&-
+    LLVM_PROFILE_FILE=$raw/%m.profraw TRAIN_MESSAGES='' packaging/train.sh "$recorder" "$client" 3>&-
     "$profdata" merge --output "$raw/merged" "$raw"/*.profraw
     mv "$raw/merged" "$1"
     rm -r "$raw"
@@ -71,13 +77,13 @@ for target; do
     libraries=$(rustc --print target-libdir --target "$target")
     [ -d "$libraries" ] || rustup target add "$target"
     if [ "$target" = "$host" ] || [[ $host == *-apple-darwin && $target == *-apple-darwin ]]; then
-        build=(cargo build)
+        build=("${cargo[@]}" build)
     elif [ "$target" = "${host%-gnu}-musl" ] && command -v musl-gcc > /dev/null; then
         # The same command as `make build BUILD_TARGET=…`, so that the two share compiled crates.
-        build=(env TARGET_CC=musl-gcc cargo build)
+        build=(env TARGET_CC=musl-gcc "${cargo[@]}" build)
     else
         need_zigbuild
-        build=(cargo zigbuild)
+        build=("${cargo[@]}" zigbuild)
     fi
     if can_record_profile; then
         recorded=$target_dir/pgo/$target/$profile_dir.profdata

@@ -25,12 +25,12 @@ echo 'fn main() {}' | tee src/main.rs > tools/examples/grpc.rs
 cat > packaging/train.sh << 'END'
 #!/bin/sh
 echo run >> trainings
-"$1" && "$1" && "$1"
+[ -z "$TRAIN_MESSAGES" ] && [ -x "$2" ] && "$1" && "$1" && "$1"
 END
 chmod +x packaging/train.sh
 cargo generate-lockfile --offline --quiet
 unset CARGO_TARGET_DIR DIST_PROFILE DIST_PGO CARGO_ENCODED_RUSTFLAGS
-export RUSTFLAGS='--emit=llvm-ir  -Cdebuginfo=0'
+export RUSTFLAGS='--emit=llvm-ir  --cfg quoted="value"' CARGO_BUILD_TARGET=$target TRAIN_MESSAGES=100
 
 # check <trainings so far> <whether the compiler knew that main runs three times>
 check() {
@@ -44,12 +44,20 @@ check() {
     ! grep -qF '"function_entry_count", i64 3}' compiled.ll || has_profile=yes
     [ "$(wc -l < trainings) $has_profile" = "$*" ] || fail "expected '$*', got '$(wc -l < trainings) $has_profile'"
 }
-check 1 yes
+DIST_PGO=1 check 1 yes
 check 1 yes
 echo 'fn main() { std::hint::black_box(1); }' > src/main.rs
 check 2 yes
-DIST_PGO=0 check 2 no
+echo 'fn main() { std::hint::black_box(1); }' > tools/examples/grpc.rs
+check 3 yes
+DIST_PGO=0 check 3 no
 
 echo 'exit 7' >> packaging/train.sh
 expect 7 "recording a profile" packaging/build.sh "$target"
 expect 2 "must be 0 or 1" env DIST_PGO=yes packaging/build.sh "$target"
+
+# Without musl-gcc the target would be linked by cargo-zigbuild, and not be trained.
+mkdir bin
+for tool in cargo rustc sed dirname mkdir curl; do ln -s "$(command -v $tool)" bin; done
+ln -s /bin/false bin/cargo-zigbuild
+expect 1 "DIST_PGO=1 needs" env DIST_PGO=1 PATH="$work/bin" packaging/build.sh "$target"

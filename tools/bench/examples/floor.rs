@@ -4,36 +4,33 @@
 //! In: SEND_MESSAGE_V2, SEND_MESSAGE and PULL_MESSAGE frames with JSON headers. Out: answers of the size that
 //! Apache's have; a pull gets 32 prepared message records, from a stretch of memory too large for the
 //! processor's caches, as a backlog is. A thread per connection reads what is there, scans
-//! each header for code and opaque, copies the body of a send into a ring in memory, and writes all answers of
-//! one read at once. It validates nothing, keeps nothing and serves nobody but the load generator.
+//! each header for code and opaque, and writes all answers of one read at once. It validates nothing, keeps nothing
+//! and serves nobody but the load generator.
 //!
-//! With a FILE it also does what no server can save that lets its messages outlive its process and has one log for all
-//! queues: it appends what each read brought to the file, in one write, before it answers; and the records of a pull
-//! come out of the mapped file, in which they stand as far apart as those of one queue among 32.
+//! With a FILE, the records of a pull come out of that mapped file, in which they stand as far apart as those of one
+//! queue among 32 do in a log.
 //!
 //! With `--relay` it measures delivery instead: every pull is held until the next send, whatever its queue. The sender's
 //! thread writes that body to the consumer before it responds to the send. GET_MAX_OFFSET always returns 1.
 //!
-//! With `--store` it puts each message into a minimal [`Store`] in a new DIRECTORY, instead of the ring.
+//! With `--store` it puts each message into a minimal [`Store`] in a new DIRECTORY.
 //!
 //! `floor [--relay] [--store DIRECTORY] [PORT [BODY_BYTES [FILE]]]` prints `floor listens on 127.0.0.1:PORT`.
 
 use std::collections::VecDeque;
 use std::error::Error;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{IoSlice, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
-#[cfg(unix)]
-use std::os::unix::fs::FileExt;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use memchr::memmem;
 use memmap2::Mmap;
 use rmq_lite_bench_tools::store::{Message, Store};
 
-const READ_BYTES: usize = 256 * 1024;
-const RING_BYTES: usize = 4 * 1024 * 1024;
+/// A read buffer at first, and the size up to which it grows when a read fills it.
+const READ_BYTES: (usize, usize) = (4 * 1024, 256 * 1024);
 const FRAME_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Larger than any level of cache.
 const PREPARED_BYTES: usize = 256 * 1024 * 1024;
@@ -54,15 +51,17 @@ fn main() -> Result<(), Box<dyn Error>> {
     let port = arguments.next().map_or(Ok(0), |text| text.parse())?;
     let body_bytes = arguments.next().map_or(Ok(1_024), |text| text.parse())?;
     let mut prepared = Prepared::new(body_bytes);
-    let log = arguments.next().map(|path| prepared.move_to(&path)).transpose()?;
-    let (prepared, log) = (Arc::new(prepared), Arc::new(log));
+    if let Some(path) = arguments.next() {
+        prepared.move_to(&path)?;
+    }
+    let prepared = Arc::new(prepared);
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
     println!("floor listens on {}", listener.local_addr()?);
     for (stream, number) in listener.incoming().zip(0..) {
-        let (stream, prepared, log) = (stream?, Arc::clone(&prepared), Arc::clone(&log));
+        let (stream, prepared) = (stream?, Arc::clone(&prepared));
         std::thread::spawn(move || {
             // A peer that goes away ends its thread; there is nobody to tell.
-            let _ = Connection::new(stream, prepared, log, number).and_then(Connection::serve);
+            let _ = Connection::new(stream, prepared, number).and_then(Connection::serve);
             Waiting::lock().pulls.retain(|(owner, ..)| *owner != number);
         });
     }
@@ -84,17 +83,14 @@ impl Prepared {
         Self { records: Box::new(records), record_bytes: record.len(), queues: 1 }
     }
 
-    /// Moves the records to a file, as the log of many queues; what is appended goes behind them.
-    fn move_to(&mut self, path: &str) -> Result<Log, Box<dyn Error>> {
-        let file = File::options().read(true).write(true).create(true).truncate(true).open(path)?;
-        let records = (*self.records).as_ref();
-        file.write_all_at(records, 0)?;
-        let end = AtomicU64::new(records.len() as u64);
+    /// Moves the records to a file, as the log of many queues.
+    fn move_to(&mut self, path: &str) -> Result<(), Box<dyn Error>> {
+        fs::write(path, (*self.records).as_ref())?;
         #[allow(unsafe_code)]
-        // SAFETY: nobody else has the file, and what is mapped now is never written again.
-        let records = unsafe { Mmap::map(&file)? };
+        // SAFETY: nobody else has the file, and it is never written again.
+        let records = unsafe { Mmap::map(&File::open(path)?)? };
         (self.records, self.queues) = (Box::new(records), QUEUES);
-        Ok(Log { file, end })
+        Ok(())
     }
 
     fn batch_bytes(&self) -> usize {
@@ -117,33 +113,6 @@ impl Prepared {
             IoSlice::new(&records[start..start + self.record_bytes])
         }));
     }
-}
-
-/// The positioned write that the standard library has only for Unix.
-#[cfg(windows)]
-trait FileExt {
-    fn write_all_at(&self, bytes: &[u8], at: u64) -> std::io::Result<()>;
-}
-
-#[cfg(windows)]
-impl FileExt for File {
-    fn write_all_at(&self, mut bytes: &[u8], mut at: u64) -> std::io::Result<()> {
-        while !bytes.is_empty() {
-            let count = std::os::windows::fs::FileExt::seek_write(self, bytes, at)?;
-            if count == 0 {
-                return Err(std::io::ErrorKind::WriteZero.into());
-            }
-            bytes = &bytes[count..];
-            at += count as u64;
-        }
-        Ok(())
-    }
-}
-
-/// A file that every connection appends to.
-struct Log {
-    file: File,
-    end: AtomicU64,
 }
 
 /// Held pulls, or the records that came while there was none.
@@ -185,30 +154,21 @@ impl Waiting {
 struct Connection {
     stream: Arc<TcpStream>,
     prepared: Arc<Prepared>,
-    log: Arc<Option<Log>>,
     /// Counts the connections, so that each pulls from elsewhere.
     number: u64,
-    ring: Vec<u8>,
-    ring_at: usize,
     answers: Vec<u8>,
     /// Where in `answers` a prepared batch belongs, of which queue and which one.
     batches: Vec<(usize, (usize, usize))>,
 }
 
 impl Connection {
-    fn new(
-        stream: TcpStream,
-        prepared: Arc<Prepared>,
-        log: Arc<Option<Log>>,
-        number: u64,
-    ) -> Result<Self, Box<dyn Error>> {
+    fn new(stream: TcpStream, prepared: Arc<Prepared>, number: u64) -> Result<Self, Box<dyn Error>> {
         stream.set_nodelay(true)?;
-        let (ring, answers, batches) = (vec![0; RING_BYTES], Vec::new(), Vec::new());
-        Ok(Self { stream: Arc::new(stream), prepared, log, number, ring, ring_at: 0, answers, batches })
+        Ok(Self { stream: Arc::new(stream), prepared, number, answers: Vec::new(), batches: Vec::new() })
     }
 
     fn serve(mut self) -> Result<(), Box<dyn Error>> {
-        let mut buffer = vec![0; READ_BYTES];
+        let mut buffer = vec![0; READ_BYTES.0];
         let (mut start, mut end) = (0, 0);
         loop {
             if end == buffer.len() {
@@ -219,14 +179,15 @@ impl Connection {
                 return Ok(());
             }
             end += count;
-            let ring_from = self.ring_at;
+            if end == buffer.len() && end < READ_BYTES.1 {
+                buffer.resize(end * 2, 0);
+            }
             while let Some((header, body)) = frame(&buffer[start..end])? {
                 self.answer(header, body).ok_or("an incomplete header, or a full store")?;
                 start += 8 + header.len() + body.len();
             }
             buffer.copy_within(start..end, 0);
             (start, end) = (0, end - start);
-            self.append(ring_from)?;
             self.flush()?;
         }
     }
@@ -243,8 +204,6 @@ impl Connection {
         } else if code != PULL_MESSAGE {
             if let Some(store) = STORE.get() {
                 store.put(message(header, body)?).ok()?;
-            } else {
-                self.keep(body);
             }
             if IS_RELAY.load(Ordering::Relaxed) {
                 Waiting::lock().add(body);
@@ -266,23 +225,6 @@ impl Connection {
             self.batches.push((self.answers.len(), (queue as usize, batch)));
         }
         Some(())
-    }
-
-    fn keep(&mut self, body: &[u8]) {
-        let body = &body[..body.len().min(RING_BYTES)];
-        if self.ring_at + body.len() > RING_BYTES {
-            self.ring_at = 0;
-        }
-        self.ring[self.ring_at..self.ring_at + body.len()].copy_from_slice(body);
-        self.ring_at += body.len();
-    }
-
-    /// Writes what came into the ring since `from` to the file, if there is one; a little less where the ring began anew.
-    fn append(&self, from: usize) -> Result<(), Box<dyn Error>> {
-        let Some(log) = &*self.log else { return Ok(()) };
-        let kept = &self.ring[if from <= self.ring_at { from } else { 0 }..self.ring_at];
-        let at = log.end.fetch_add(kept.len() as u64, Ordering::Relaxed);
-        Ok(log.file.write_all_at(kept, at)?)
     }
 
     fn flush(&mut self) -> Result<(), Box<dyn Error>> {

@@ -1,8 +1,8 @@
 //! The least that Apache's store format needs for a message: a record with its checksum in the log, an entry in its
 //! queue's file, and an entry in the index for its unique key.
 //!
-//! It checks nothing, flushes nothing, reserves no disk space and cannot be opened again. Each kind of file is one
-//! mapping, and a put fails when that is full.
+//! It checks nothing, flushes nothing, reserves no disk space and cannot be opened again. Records have Apache's size,
+//! but their queue offset, hosts and flags stay zero. Each file is one mapping, and a put fails when that is full.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -28,7 +28,7 @@ const MAGIC: u32 = 0xDAA3_20A7;
 /// A message to store.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Message<'a> {
-    /// The topic, which becomes the name of a directory.
+    /// The topic, which becomes a part of file names.
     pub topic: &'a str,
     /// The queue of that topic.
     pub queue_id: usize,
@@ -117,8 +117,10 @@ impl Files {
         let Message { topic, queue_id, properties, body, .. } = message;
         let (at, size) = (self.log.end, HEAD_BYTES + body.len() + 1 + topic.len() + 2 + properties.len());
         while self.populated < (at + size).min(LOG_BYTES) {
+            // Where the kernel does not know this advice, the pages fault in one by one.
             #[cfg(target_os = "linux")]
-            self.log.map.advise_range(memmap2::Advice::PopulateWrite, self.populated, POPULATED_BYTES)?;
+            let _ =
+                self.log.map.advise_range(memmap2::Advice::PopulateWrite, self.populated, POPULATED_BYTES);
             self.populated += POPULATED_BYTES;
         }
         let mut head = [0; HEAD_BYTES];
