@@ -126,8 +126,8 @@ bench: PROFILE := dist
 bench: compilers
 	binary=$$(CARGO="$(CARGO)" DIST_PROFILE=$(PROFILE) ./packaging/build.sh $(or $(BUILD_TARGET),$$(rustc --print host-tuple))) && \
 	mkdir -p "$(TARGET_DIR)/bench" && ln -sf "$$binary" "$(TARGET_DIR)/bench/rmq-lite"
-	CARGO="$(CARGO)" DIST_PROFILE=$(PROFILE) ./tools/bench/build.sh "$(TARGET_DIR)/bench"
-	python3 -m benches run --binary "$(TARGET_DIR)/bench/rmq-lite" --tools "$(TARGET_DIR)/bench/tools" $(BENCH)
+	$(CARGO) build --profile $(PROFILE) --locked --package rmq-lite-bench-tools --examples
+	python3 -m benches run --binary "$(TARGET_DIR)/bench/rmq-lite" --tools "$(TARGET_DIR)/$(PROFILE)/examples" $(BENCH)
 
 docker:
 	docker build -t rmq-lite .

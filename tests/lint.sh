@@ -19,4 +19,4 @@ tools=target/lint
 "$tools/bin/mypy" --strict --cache-dir "$tools/cache" tests/releases/record.py tests/releases/rust_paths.py \
     tests/proto/compare.py packaging/archive.py packaging/licenses.py
 "$tools/bin/mypy" --strict --cache-dir "$tools/cache" --package benches --package tests.instructions
-shellcheck -x .ci/run tests/lint.sh tests/clients/priority-and-lite.sh {packaging,recipes,tools/bench}/*.sh tests/{image,packages,platforms,proto}/*.sh
+shellcheck -x .ci/run tests/lint.sh tests/clients/priority-and-lite.sh {packaging,recipes}/*.sh tests/{image,packages,platforms,proto}/*.sh
