@@ -87,8 +87,9 @@ ui: build
 packages: build
 	RMQ_LITE_BIN=$(BIN) ./tests/packages/run.sh
 
+# `cargo test` builds the examples, so after `make test` there is nothing to compile.
 pgo: build
-	$(CARGO) build --quiet --examples
+	$(CARGO) test --quiet --no-run
 	RMQ_LITE_BIN=$(BIN) ./tests/packages/pgo.sh $(TARGET_DIR)/debug/examples/grpc
 
 cargo-install:

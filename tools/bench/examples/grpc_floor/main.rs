@@ -33,6 +33,7 @@ use tokio::sync::Semaphore;
 use self::stored::Stored;
 
 const BATCH_MAX: usize = 32;
+const TIME: prost_types::Timestamp = prost_types::Timestamp { seconds: 1_700_000_000, nanos: 1_000_000 };
 
 type Failure = Box<dyn Error + Send + Sync>;
 
@@ -82,12 +83,10 @@ struct Floor {
 
 impl Floor {
     fn new() -> Self {
-        let ok = v2::Status { code: v2::Code::Ok.into(), message: "OK".to_owned() };
         let id = "0".repeat(34);
         let handle = "1000000 1700000000000 3600000 0 0 broker-a 0 1000000 1000000000".to_owned();
-        let time = prost_types::Timestamp { seconds: 1_700_000_000, nanos: 1_000_000 };
         let sent = v2::SendResultEntry {
-            status: Some(ok.clone()),
+            status: Some(ok()),
             message_id: id.clone(),
             transaction_id: id.clone(),
             offset: 1_000_000,
@@ -96,7 +95,7 @@ impl Floor {
         let acknowledged = v2::AckMessageResultEntry {
             message_id: id.clone(),
             receipt_handle: handle.clone(),
-            status: Some(ok.clone()),
+            status: Some(ok()),
         };
         let message = v2::Message {
             topic: resource("grpc"),
@@ -108,9 +107,9 @@ impl Floor {
                 }),
                 body_encoding: v2::Encoding::Identity.into(),
                 message_type: v2::MessageType::Normal.into(),
-                born_timestamp: Some(time),
+                born_timestamp: Some(TIME),
                 born_host: "bench".to_owned(),
-                store_timestamp: Some(time),
+                store_timestamp: Some(TIME),
                 store_host: "127.0.0.1:10911".to_owned(),
                 receipt_handle: Some(handle),
                 queue_offset: Some(1_000_000),
@@ -121,18 +120,15 @@ impl Floor {
             ..Default::default()
         };
         let [status, message, end] =
-            [Content::Status(ok.clone()), Content::Message(message), Content::DeliveryTimestamp(time)]
+            [Content::Status(ok()), Content::Message(message), Content::DeliveryTimestamp(TIME)]
                 .map(|content| framed(&v2::ReceiveMessageResponse { content: Some(content) }));
         let batch = |count| [&status[..], &message.repeat(count), &end].concat().into();
         let settings = Some(Command::Settings(v2::Settings::default()));
         Self {
             backlog: Semaphore::new(0),
-            sent: framed(&v2::SendMessageResponse { status: Some(ok.clone()), entries: vec![sent] }),
-            acknowledged: framed(&v2::AckMessageResponse {
-                status: Some(ok.clone()),
-                entries: vec![acknowledged],
-            }),
-            settings: framed(&v2::TelemetryCommand { status: Some(ok), command: settings }),
+            sent: framed(&v2::SendMessageResponse { status: Some(ok()), entries: vec![sent] }),
+            acknowledged: framed(&v2::AckMessageResponse { status: Some(ok()), entries: vec![acknowledged] }),
+            settings: framed(&v2::TelemetryCommand { status: Some(ok()), command: settings }),
             batches: (1..=BATCH_MAX).map(batch).collect(),
             stored: None,
         }
@@ -164,14 +160,23 @@ impl Floor {
             "AckMessage" => &self.acknowledged,
             "ReceiveMessage" => {
                 let encoded = request.get(PREFIX_BYTES..).ok_or("the request is truncated")?;
-                let wanted = v2::ReceiveMessageRequest::decode(encoded)?.batch_size as usize;
-                self.backlog.acquire().await?.forget();
-                &self.batches[self.backlog.forget_permits(wanted.clamp(1, BATCH_MAX) - 1)]
+                let wanted = v2::ReceiveMessageRequest::decode(encoded)?.batch_size;
+                &self.batches[take_batch(&self.backlog, wanted).await? - 1]
             }
             _ => return Err(format!("unknown method {method}").into()),
         };
         Ok(respond(response.clone(), End::Trailers))
     }
+}
+
+/// Waits for a message, and returns how many it took of those that are there.
+async fn take_batch(backlog: &Semaphore, wanted: i32) -> Result<usize, Failure> {
+    backlog.acquire().await?.forget();
+    Ok(1 + backlog.forget_permits((wanted as usize).clamp(1, BATCH_MAX) - 1))
+}
+
+fn ok() -> v2::Status {
+    v2::Status { code: v2::Code::Ok.into(), message: "OK".to_owned() }
 }
 
 fn respond(data: Bytes, end: End) -> Response<Reply> {

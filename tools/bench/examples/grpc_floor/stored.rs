@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
@@ -17,14 +18,13 @@ use rmq_lite_bench_tools::v2::{self, receive_message_response::Content};
 use rmq_lite_bench_tools::{framed, push_framed, resource};
 use tokio::sync::Semaphore;
 
-use crate::{BATCH_MAX, Failure};
+use crate::{Failure, TIME, ok, take_batch};
 
 /// Apache's topic for the records of receives and acknowledgements.
 const REVIVE_TOPIC: &str = "rmq_sys_REVIVE_LOG_DefaultCluster";
 /// As long as Apache's JSON for an acknowledgement.
 const REVIVE_BODY: &[u8] = &[b'r'; 90];
 const KEY_NAME: &[u8] = b"UNIQ_KEY\x01";
-const TIME: prost_types::Timestamp = prost_types::Timestamp { seconds: 1_700_000_000, nanos: 1_000_000 };
 
 pub struct Stored {
     store: Store,
@@ -35,7 +35,7 @@ pub struct Stored {
 struct Backlog {
     /// One permit for each.
     count: Semaphore,
-    first: Mutex<u64>,
+    first: AtomicU64,
 }
 
 impl Stored {
@@ -58,7 +58,7 @@ impl Stored {
         if let Some(known) = backlogs.get(topic) {
             return known.clone();
         }
-        let new = Arc::new(Backlog { count: Semaphore::new(0), first: Mutex::new(0) });
+        let new = Arc::new(Backlog { count: Semaphore::new(0), first: AtomicU64::new(0) });
         backlogs.insert(topic.to_owned(), new.clone());
         new
     }
@@ -85,19 +85,14 @@ impl Stored {
     async fn receive(&self, request: v2::ReceiveMessageRequest) -> Result<Bytes, Failure> {
         let topic = request.message_queue.and_then(|queue| queue.topic).ok_or("no topic")?.name;
         let backlog = self.backlog(&topic);
-        backlog.count.acquire().await?.forget();
-        let count = 1 + backlog.count.forget_permits((request.batch_size as usize).clamp(1, BATCH_MAX) - 1);
-        let offsets = {
-            let mut first = backlog.first.lock().unwrap_or_else(PoisonError::into_inner);
-            *first += count as u64;
-            *first - count as u64..*first
-        };
+        let count = take_batch(&backlog.count, request.batch_size).await?;
+        let first = backlog.first.fetch_add(count as u64, Ordering::Relaxed);
         self.put_revive_record()?;
         let mut response = Vec::with_capacity(count * 1_536);
         let mut push =
             |content| push_framed(&mut response, &v2::ReceiveMessageResponse { content: Some(content) });
         push(Content::Status(ok()));
-        for offset in offsets {
+        for offset in first..first + count as u64 {
             let mut message = self.store.read(&topic, offset, copy).ok_or("a message is missing")?;
             complete(&mut message, &topic, offset);
             push(Content::Message(message));
@@ -145,8 +140,4 @@ fn complete(message: &mut v2::Message, topic: &str, offset: u64) {
         delivery_attempt: Some(1),
         ..message.system_properties.take().unwrap_or_default()
     });
-}
-
-fn ok() -> v2::Status {
-    v2::Status { code: v2::Code::Ok.into(), message: "OK".to_owned() }
 }
