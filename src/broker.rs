@@ -298,7 +298,7 @@ impl Broker {
             unsupported: UnsupportedRequests::default(),
             due: unanswered::Due::default(),
             stats: Stats::new(&keys.broker_cluster_name, &keys.broker_name, clock.now_ms()),
-            events: Arc::default(),
+            events: Arc::new(event::Events::new(&store)),
             doctor: doctor::Records::default(),
             requests: requests::Requests::default(),
             snapshots: snapshot::Snapshots::default(),

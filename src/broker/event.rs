@@ -1,7 +1,7 @@
 //! Events that leave no record in the store: deliveries, commits, acknowledgements, failures and decisions about half
 //! messages; clients that come and go.
 //!
-//! A handler adds one [`Event`] of 40 bytes, for a pull one per answer; sends add nothing. The latest 20,000 are kept
+//! A handler adds one [`Event`] of 48 bytes, for a pull one per answer; sends add nothing. The latest 20,000 are kept
 //! in a ring. A [`Subscription`] reads from the same ring and remembers only its position, so a slow reader costs
 //! nothing; it learns how many events it missed. [`super::message::timeline`] searches the ring for single messages,
 //! [`super::message::feed`] sends it to listeners. The same calls keep the `ledger` up to date, which outlasts the
@@ -12,7 +12,7 @@ mod spans;
 
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use foldhash::HashMap;
 use parking_lot::{Mutex, MutexGuard};
@@ -21,10 +21,10 @@ use tokio::sync::Notify;
 use self::ledger::Ledger;
 pub(crate) use self::ledger::{LedgerEntry, QueueRead, ReadFilter, ReadOutcome};
 use crate::broker::Broker;
-use crate::store::{PhysicalOffset, QueueOffset};
+use crate::store::{MessageStore, PhysicalOffset, QueueOffset};
 use crate::wire::message::MessageRecord;
 
-/// Events kept; after that each new one replaces the oldest. Each takes 40 bytes.
+/// Events kept; after that each new one replaces the oldest. Each takes 48 bytes.
 const EVENTS_MAX: usize = 20_000;
 /// Names kept before unused ones are dropped; the events in the ring use at most half of them.
 const NAMES_MAX: usize = 2 * EVENTS_MAX;
@@ -43,6 +43,8 @@ pub struct Event {
     pub from: i64,
     /// One past the last queue offset of a delivery; otherwise the same as `from`.
     pub to: i64,
+    /// Where the commit log ended, which orders the event among the records of the same millisecond.
+    pub(crate) log_end: i64,
     /// Index of its [`Names`].
     names: u32,
     /// The queue.
@@ -109,6 +111,8 @@ pub(crate) struct Events {
     ledger: Mutex<Ledger>,
     /// Wakes subscribers that have read everything.
     news: Notify,
+    /// Weak, because a subscription may outlive the broker and must not keep its files open.
+    store: Weak<MessageStore>,
 }
 
 #[derive(Debug, Default)]
@@ -258,6 +262,10 @@ impl EventSnapshot {
 }
 
 impl Events {
+    pub(crate) fn new(store: &Arc<MessageStore>) -> Self {
+        Self { store: Arc::downgrade(store), ..Self::default() }
+    }
+
     /// Adds an event and wakes waiting subscribers.
     #[inline]
     fn add(&self, state: MutexGuard<'_, State>, event: Event) {
@@ -266,7 +274,8 @@ impl Events {
 
     #[inline]
     fn add_with_detail(&self, mut state: MutexGuard<'_, State>, event: Event, detail: i64) {
-        state.add(event, detail);
+        let log_end = self.store.upgrade().map_or(0, |store| store.max_physical_offset().0);
+        state.add(Event { log_end, ..event }, detail);
         if std::mem::take(&mut state.awaited) {
             drop(state);
             self.news.notify_waiters();
@@ -320,8 +329,7 @@ impl Events {
         let (from, to, what) = (read.offsets.start, read.offsets.end, What::Delivered);
         let mut state = self.state.lock();
         let names = state.number(read.group, read.topic, read.client);
-        let event =
-            Event { at_ms: read.at_ms, from, to, names, queue_id: read.queue_id, messages, popped, what };
+        let event = Event { to, messages, popped, ..Event::at(read.at_ms, from, names, read.queue_id, what) };
         self.add_with_detail(state, event, filter.into());
     }
 
@@ -459,7 +467,17 @@ impl Events {
 
 impl Event {
     fn at(at_ms: i64, offset: i64, names: u32, queue_id: i32, what: What) -> Self {
-        Self { at_ms, from: offset, to: offset, names, queue_id, messages: 0, popped: false, what }
+        Self {
+            at_ms,
+            from: offset,
+            to: offset,
+            log_end: 0,
+            names,
+            queue_id,
+            messages: 0,
+            popped: false,
+            what,
+        }
     }
 }
 
@@ -576,7 +594,7 @@ mod tests {
     /// bound.
     #[test]
     fn names_of_events() {
-        assert!(size_of::<Event>() <= 40);
+        assert!(size_of::<Event>() <= 48);
         let events = Events::default();
         let client = |at: usize| SocketAddr::from(([127, 0, 0, 1], at as u16));
         let mut wanted = std::collections::VecDeque::new();

@@ -102,9 +102,10 @@ pub(crate) enum ReadOutcome {
     Failed {
         dead: bool,
     },
-    /// Passed by an offset reset at this time.
+    /// Passed by an offset reset at this time, when the commit log ended here.
     Skipped {
         at_ms: i64,
+        log_end: i64,
     },
 }
 
@@ -293,7 +294,7 @@ impl Ledger {
             queue.committed = moved.end;
             queue.spans.update(moved.clone(), |old| match old.map(|old| old.outcome) {
                 None | Some(ReadOutcome::Pulled | ReadOutcome::Popped) => {
-                    Some(Mark::changed(old, ReadOutcome::Skipped { at_ms }))
+                    Some(Mark::changed(old, ReadOutcome::Skipped { at_ms, log_end }))
                 }
                 _ => old,
             });

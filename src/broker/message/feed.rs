@@ -39,8 +39,6 @@ const IN_EVENTS: [&str; 10] = [
 const RECORDS_MAX: usize = 1_000;
 /// Most bytes of ids and names that are read in one go; clients choose their length.
 const ID_BYTES_MAX: usize = 256 << 10;
-/// An event can have the time at which its request began, and a message of a later time be the reason for it.
-const EARLY_MS: i64 = 10;
 /// Queues and groups of which the last commit is remembered.
 const COMMITS_MAX: usize = 4_096;
 
@@ -226,7 +224,7 @@ impl Feed {
                 }
                 break;
             };
-            let is_earlier = |event: &Event| event.at_ms + EARLY_MS < record.store_timestamp;
+            let is_earlier = |event: &Event| event.log_end <= record.physical_offset;
             while !is_full(&happened)
                 && let Some((event, names)) = events.next_if(|(event, _)| is_earlier(event))
             {

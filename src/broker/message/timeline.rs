@@ -106,6 +106,21 @@ pub struct Step {
     pub times: Option<i32>,
 }
 
+/// Orders the steps of one millisecond, which are all steps while the clock is stopped.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Sequence {
+    /// Where the commit log ended after the step.
+    log_end: i64,
+    /// The position among the events; `None` for a record, which precedes the events that saw it.
+    event: Option<usize>,
+}
+
+impl Sequence {
+    fn of(record: &MessageRecord<'_>) -> Self {
+        Self { log_end: record.physical_offset + i64::from(record.total_size), event: None }
+    }
+}
+
 /// A line for a person: when, what, and who took part.
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -252,12 +267,12 @@ impl Broker {
             client: Some(first.born_host.to_string()),
             ..Step::of("sent", first)
         };
-        let mut steps = vec![Step { topic: topic.clone(), ..sent }];
+        let mut steps = vec![(Sequence::default(), Step { topic: topic.clone(), ..sent })];
         let mut history = History::Complete;
         for record in &records {
-            steps.push(self.stored(record));
+            steps.push((Sequence::of(record), self.stored(record)));
             if record.topic == TRANS_HALF_TOPIC {
-                decisions(record, events, &mut steps);
+                decisions(record, &records, events, &mut steps);
             } else if record.topic != SCHEDULE_TOPIC && record.topic != TIMER_TOPIC {
                 history = history.max(self.consumption(record, events, &mut steps));
             }
@@ -265,7 +280,7 @@ impl Broker {
         let own = || records.iter().filter(|record| record.topic == topic);
         let is_decided = own().next().is_some()
             || self.events.is_rolled_back(records.last()?.physical_offset) == Some(true);
-        let has_decision = steps.iter().any(|step| ["committed", "rolled back"].contains(&step.what));
+        let has_decision = steps.iter().any(|(_, step)| ["committed", "rolled back"].contains(&step.what));
         if first.topic == TRANS_HALF_TOPIC
             && is_decided
             && !has_decision
@@ -279,8 +294,8 @@ impl Broker {
         let latest = self.record_at(own().next_back().unwrap_or(first).physical_offset);
         // An index entry can outlast its queue's.
         let latest = latest.or_else(|| found.first().cloned())?;
-        // Sending and storing can fall into one millisecond, and clocks of clients are their own.
-        steps[1..].sort_by_key(|step| step.at_ms);
+        // The send stays first, because its time is from the client's clock.
+        steps[1..].sort_by_key(|(sequence, step)| (step.at_ms, *sequence));
         let text = |name| first.property(name).map(str::to_owned);
         let own = records.iter().find(|record| record.topic == meant_for(record)).unwrap_or(first);
         let timeline = Timeline {
@@ -290,7 +305,7 @@ impl Broker {
             keys: text(property_name::KEYS),
             body: beginning(&first.unpacked_body(BODY_BYTES_SHOWN)),
             body_bytes: first.body.len(),
-            steps,
+            steps: steps.into_iter().map(|(_, step)| step).collect(),
             physical_offset: own.physical_offset,
         };
         Some((timeline, history, latest))
@@ -301,7 +316,7 @@ impl Broker {
         &self,
         record: &MessageRecord<'_>,
         events: &EventSnapshot,
-        steps: &mut Vec<Step>,
+        steps: &mut Vec<(Sequence, Step)>,
     ) -> History {
         let mut readers = self.events.readers(record.topic);
         // Tools read messages as a system group, which is no consumption.
@@ -310,24 +325,25 @@ impl Broker {
             readers.iter().map(|group| (&**group, self.events.entry(group, record))).collect_tree();
         let (offset, is_observed) = (record.queue_offset, self.events.has_observed(record.physical_offset));
         let mut seen = BTreeSet::new();
-        let mut add = |at_ms, what, group: &str, client: Option<SocketAddr>| {
+        let mut add = |(at_ms, sequence), what, group: &str, client: Option<SocketAddr>| {
             let (group, client) = (Some(group.to_owned()), client.map(|client| client.to_string()));
             if steps.len() < STEPS_MAX {
-                steps.push(Step { at_ms, group, client, ..Step::of(what, record) });
+                steps.push((sequence, Step { at_ms, group, client, ..Step::of(what, record) }));
             }
         };
-        for (event, names, detail) in events.with_details() {
+        for (position, (event, names, detail)) in events.with_details().enumerate() {
             if event.queue_id != record.queue_id || *names.topic != *record.topic {
                 continue;
             }
             let group = &*names.group;
             let Some(entry) = entries.get(group) else { continue };
+            let when = (event.at_ms, Sequence { log_end: event.log_end, event: Some(position) });
             match event.what {
                 What::Delivered if (event.from..event.to).contains(&offset) => {
                     let Some(admitted) = self.events.filter(detail).admits(record) else { continue };
                     let what = if admitted { "delivered" } else { "filtered" };
                     seen.insert((group, what));
-                    add(event.at_ms, what, group, Some(names.client));
+                    add(when, what, group, Some(names.client));
                 }
                 // Only the commit that passed the message has the right time, and idle consumers repeat it. The first one that
                 // this process sees may be such a repetition.
@@ -336,9 +352,9 @@ impl Broker {
                         && (detail >= 0 || is_observed || entry.outcome.is_some()) =>
                 {
                     if entry.filter.admits(record) == Some(false) && seen.insert((group, "filtered")) {
-                        add(event.at_ms, "filtered", group, None);
+                        add(when, "filtered", group, None);
                     }
-                    add(event.at_ms, "offset passed", group, None);
+                    add(when, "offset passed", group, None);
                 }
                 What::Acknowledged
                     if event.from == offset
@@ -346,7 +362,7 @@ impl Broker {
                         && !entry.is_discarded(record)
                         && seen.insert((group, "consumed")) =>
                 {
-                    add(event.at_ms, "consumed", group, Some(names.client));
+                    add(when, "consumed", group, Some(names.client));
                 }
                 _ => {}
             }
@@ -354,8 +370,9 @@ impl Broker {
         let mut is_missing = false;
         for (group, entry) in &entries {
             is_missing |= match entry.outcome {
-                Some(ReadOutcome::Skipped { at_ms }) => {
-                    add(at_ms, "skipped", group, None);
+                Some(ReadOutcome::Skipped { at_ms, log_end }) => {
+                    // A reset is no event, so its place among the events up to the next record is unknown.
+                    add((at_ms, Sequence { log_end, event: Some(usize::MAX) }), "skipped", group, None);
                     false
                 }
                 Some(_) => !seen.contains(&(*group, "delivered")) && !seen.contains(&(*group, "filtered")),
@@ -428,8 +445,13 @@ impl Step {
     }
 }
 
-/// Adds how the transaction of a half message was decided.
-fn decisions(half: &MessageRecord<'_>, events: &EventSnapshot, steps: &mut Vec<Step>) {
+/// Adds how the transaction of a half message was decided. `records` are all of its message, in the order of the log.
+fn decisions(
+    half: &MessageRecord<'_>,
+    records: &[MessageRecord<'_>],
+    events: &EventSnapshot,
+    steps: &mut Vec<(Sequence, Step)>,
+) {
     for (event, names) in events.all() {
         if let What::Decided { commit, asked } = event.what
             && event.from == half.physical_offset
@@ -438,7 +460,11 @@ fn decisions(half: &MessageRecord<'_>, events: &EventSnapshot, steps: &mut Vec<S
             let times =
                 asked.then(|| half.property(transaction::CHECK_TIMES).and_then(|text| text.parse().ok()));
             let client = Some(names.client.to_string());
-            steps.push(Step { at_ms: event.at_ms, client, times: times.flatten(), ..Step::of(what, half) });
+            // The event is added only after a committed message is stored, but the decision directly follows the last check.
+            let mut earlier = records.iter().filter(|record| record.physical_offset < event.log_end);
+            let last_half = earlier.rfind(|record| record.topic == TRANS_HALF_TOPIC).unwrap_or(half);
+            let step = Step { at_ms: event.at_ms, client, times: times.flatten(), ..Step::of(what, half) };
+            steps.push((Sequence { event: Some(0), ..Sequence::of(last_half) }, step));
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::*;
+use crate::broker::message::feed::{Feed, Interest};
 use crate::broker::tests::kit::{Kit, RawClient};
 use crate::wire::code::{request, response};
 use crate::wire::command::Command;
@@ -70,6 +71,26 @@ async fn from_sent_to_dead() {
     );
 }
 
+#[tokio::test]
+async fn steps_of_one_millisecond_keep_their_order() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    client.join("c", "g", "T").await;
+    kit.clock.set_pace(0.0);
+    let mut feed = Feed::new(&kit.broker, Interest::default(), None);
+    client.send_message("T", 0, "hello", "UNIQ_KEY\u{1}K1\u{2}").await;
+    let pulled = client.pull("T", 0, 0).await;
+    kit.broker.record_reset("other", "T", 0, 1);
+    send_back(&mut client, &pulled, "-1").await;
+    client.pull("T", 0, 0).await;
+    commit(&mut client, "T", "1").await;
+
+    let expected = ["stored", "delivered", "skipped", "dead", "delivered", "offset passed"];
+    assert_eq!(told(&kit.broker.timeline(None, "K1")[0])[1..], expected);
+    let live: Vec<_> = feed.read(&kit.broker).happened.iter().map(|(_, it)| it.step.what).collect();
+    assert_eq!(live, ["stored", "delivered", "dead", "delivered", "offset passed"]);
+}
+
 /// A message shows what is in it, as far as that is text, and traces of it are shown only to who asks for their topic.
 #[tokio::test]
 async fn contents() {
@@ -112,6 +133,8 @@ async fn delayed() {
 #[tokio::test]
 async fn transactions() {
     let kit = Kit::start(&[]).await;
+    // The order of the steps must not depend on their times.
+    kit.clock.set_pace(0.0);
     let mut client = kit.client().await;
     for (key, decision) in [("K1", "8"), ("K2", "12")] {
         let properties = format!("TRAN_MSG\u{1}true\u{2}PGROUP\u{1}p\u{2}UNIQ_KEY\u{1}{key}\u{2}");
@@ -129,9 +152,9 @@ async fn transactions() {
         let answer = client.call(request::END_TRANSACTION, &fields, "").await;
         assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
     }
-    let mut committed = told(&kit.broker.timeline(Some("T"), "K1")[0]);
-    committed[2..].sort_unstable();
-    assert_eq!(committed, ["sent", "half", "committed", "stored"]);
+    assert_eq!(told(&kit.broker.timeline(Some("T"), "K1")[0]), ["sent", "half", "committed", "stored"]);
+    client.send_message("T", 0, "again", "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}p\u{2}UNIQ_KEY\u{1}K1\u{2}").await;
+    assert_eq!(told(&kit.broker.timeline(Some("T"), "K1")[0])[2..], ["committed", "stored", "half"]);
     let rolled_back = kit.broker.timeline(Some("T"), "K2");
     assert_eq!(told(&rolled_back[0]), ["sent", "half", "rolled back"]);
     assert!(rolled_back[0].steps[2].client.as_deref().unwrap().starts_with("127.0.0.1:"));
