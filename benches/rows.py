@@ -56,7 +56,7 @@ class Row:
         if not self.goal(store):
             return ""
         median = statistics.median(outcome.values(store, self.figure))
-        checks, beaten = [], []
+        checks, beaten, is_complete = [], [], True
         if self.at_most:
             checks.append(median <= self.at_most)
         if self.at_least:
@@ -66,9 +66,12 @@ class Row:
         if goal := self.advantage_goal(store):
             measured = {name: values for name in apaches if (values := self.advantages(outcome, store, name))}
             beaten = [name for name, values in measured.items() if statistics.median(values) >= goal]
-            checks += [beaten == apaches] if measured else []
+            is_complete = bool(apaches) and list(measured) == apaches
+            checks.append(is_complete and beaten == apaches)
         if any(checks):
             return "met"
+        if not is_complete:
+            return "not compared"
         if beaten:
             return f"met only against {', '.join(beaten)}"
         return "missed" if checks else "not compared"

@@ -45,6 +45,7 @@ def comparison_lines(row: Row, outcome: Outcome, apaches: list[str]) -> Iterator
         has_failed = any(failure.startswith((f"{store}:", "the load:")) for failure in outcome.failures)
         if not values and not has_failed:
             continue
+        is_partial = any(failure.startswith(f"{name}:") for failure in outcome.failures for name in (*apaches, *row.references))
         references = [name for name in row.references if outcome.values(name, row.figure)]
         yield [
             row.label,
@@ -55,7 +56,7 @@ def comparison_lines(row: Row, outcome: Outcome, apaches: list[str]) -> Iterator
             joined(f"{name} {summary(outcome.values(name, row.figure))}" for name in references),
             joined(summary(row.reference_ratios(outcome, store, name)) for name in references),
             row.goal(store),
-            "failed" if has_failed else row.verdict(outcome, store, apaches),
+            "failed" if has_failed else "incomplete" if is_partial else row.verdict(outcome, store, apaches),
         ]
 
 
