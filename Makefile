@@ -18,7 +18,7 @@ BIN = $(TARGET_DIR)/$(if $(BUILD_TARGET),$(BUILD_TARGET)/)$(PROFILE)/rmq-lite
 # What `make test-all` adds to `make test`, in two lists of about equal duration that can run side by side: the first mostly
 # waits for Java, and the second mostly compiles.
 WAITING := clients ui libraries packages
-COMPILING := portable temporary lints lints-platforms dependencies proto releases instructions image race pgo cargo-install handover mixed
+COMPILING := portable temporary lints lints-platforms dependencies proto releases verdicts instructions image race pgo cargo-install handover mixed
 
 .PHONY: start compilers build test test-all test-platforms check steps format rust scenario $(WAITING) $(COMPILING) dist bench docker clean
 
@@ -107,6 +107,9 @@ clients: build
 releases: build
 	cd tests/releases && RMQ_LITE_BIN=$(BIN) python3 -m unittest
 
+verdicts:
+	python3 -m unittest tests/bench_verdicts.py
+
 instructions: build
 	RMQ_LITE_BIN=$(BIN) BUILD_TARGET=$(BUILD_TARGET) python3 -m tests.instructions
 
@@ -127,8 +130,8 @@ bench: PROFILE := dist
 bench: compilers
 	binary=$$(CARGO="$(CARGO)" DIST_PROFILE=$(PROFILE) ./packaging/build.sh $(or $(BUILD_TARGET),$$(rustc --print host-tuple))) && \
 	mkdir -p "$(TARGET_DIR)/bench" && ln -sf "$$binary" "$(TARGET_DIR)/bench/rmq-lite"
-	$(CARGO) build --profile $(PROFILE) --locked --package rmq-lite-bench-tools --examples
-	python3 -m benches run --binary "$(TARGET_DIR)/bench/rmq-lite" --tools "$(TARGET_DIR)/$(PROFILE)/examples" $(BENCH)
+	CARGO="$(CARGO)" DIST_PROFILE=$(PROFILE) ./tools/bench/build.sh "$(TARGET_DIR)/bench"
+	python3 -m benches run --binary "$(TARGET_DIR)/bench/rmq-lite" --tools "$(TARGET_DIR)/bench/tools" $(BENCH)
 
 docker:
 	docker build -t rmq-lite .

@@ -25,7 +25,7 @@ from pathlib import Path
 from . import apache, baseline, chart, suites, table
 from .lab import Lab
 from .results import Results, apache_name
-from .system import CACHE, FAILURES, TARGET, Failure, log, run
+from .system import CACHE, FAILURES, Failure, log, run
 
 RESULTS = CACHE / "results.json"
 
@@ -92,7 +92,7 @@ def arguments() -> argparse.Namespace:
     add = commands.add_parser("run", help="measure, save the results after each load, and print the table").add_argument
     add("loads", nargs="*", metavar="NAME", help="suites or loads (default: main)")
     add("--binary", type=absolute, default=CACHE / "rmq-lite", help="rmq-lite, as server and as load generator")
-    add("--tools", type=absolute, default=TARGET / "dist/examples", metavar="DIR", help="the programs of tools/bench")
+    add("--tools", type=absolute, default=CACHE / "tools", metavar="DIR", help="the programs of tools/bench")
     add("--baseline", type=absolute, metavar="BIN", help=f"an earlier rmq-lite (default: build {baseline.COMMIT[:7]} once)")
     add("--apache", default=",".join(apache.VERSIONS), metavar="VERSIONS", help="releases, or `none` (default: %(default)s)")
     add("--output", type=absolute, default=RESULTS, metavar="FILE.json", help="default: target/bench/results.json")

@@ -92,10 +92,7 @@ impl Store {
         if !message.key.is_empty() {
             files.index_key(key_hash.unsigned_abs(), at)?;
         }
-        let queue = files.queue(message.topic, message.queue_id)?;
-        let offset = queue.end / ENTRY_BYTES;
-        queue.append(&[&at.to_be_bytes(), &size.to_be_bytes(), &[0; 8]])?;
-        Ok(offset as u64)
+        files.append_entry(message, at, size)
     }
 
     /// Calls `look` with the message at an offset of a topic's queue 0, if there is one.
@@ -150,15 +147,17 @@ impl Files {
         Ok(())
     }
 
-    fn queue(&mut self, topic: &str, queue_id: usize) -> io::Result<&mut Appended> {
-        if !self.topics.contains_key(topic) {
-            self.topics.insert(topic.into(), Vec::new());
-        }
-        let queues = self.topics.get_mut(topic).expect("inserted above");
+    /// Returns the message's offset in its queue.
+    fn append_entry(&mut self, message: Message<'_>, record_at: u64, size: u32) -> io::Result<u64> {
+        let Message { topic, queue_id, .. } = message;
+        let queues = match self.topics.get_mut(topic) {
+            Some(queues) => queues,
+            None => self.topics.entry(topic.into()).or_default(),
+        };
         if queues.len() <= queue_id {
             queues.resize_with(queue_id + 1, || None);
         }
-        Ok(match &mut queues[queue_id] {
+        let queue = match &mut queues[queue_id] {
             Some(queue) => queue,
             missing => {
                 let queue =
@@ -168,7 +167,10 @@ impl Files {
                 queue.map.advise(memmap2::Advice::Random)?;
                 missing.insert(queue)
             }
-        })
+        };
+        let offset = queue.end / ENTRY_BYTES;
+        queue.append(&[&record_at.to_be_bytes(), &size.to_be_bytes(), &[0; 8]])?;
+        Ok(offset as u64)
     }
 }
 

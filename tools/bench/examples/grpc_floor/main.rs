@@ -48,6 +48,14 @@ async fn main() -> Result<(), Failure> {
     let floor: &Floor = Box::leak(Box::new(floor));
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
     println!("grpc_floor listens on {}", listener.local_addr()?);
+    // A process writes its profile for the compiler only when it ends by itself.
+    tokio::select! {
+        failed = accept(listener, floor) => failed,
+        interrupted = tokio::signal::ctrl_c() => Ok(interrupted?),
+    }
+}
+
+async fn accept(listener: TcpListener, floor: &'static Floor) -> Result<(), Failure> {
     loop {
         let (stream, _) = listener.accept().await?;
         stream.set_nodelay(true)?;
