@@ -8,12 +8,12 @@
 //! stays small; a stop gives back what is left over.
 //!
 //! A restore announces its size, and that is prepared at once. Only the last file is prepared.
-//! Lock order: the put lock, then `making`.
+//! Lock order: the put lock, `handover`, `making`.
 
 use std::fs::File;
 use std::io;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::Error;
 use super::mapped_file::MappedFile;
@@ -42,6 +42,40 @@ pub(crate) struct Preallocation {
     /// Up to where the log is about to be written; see [`Preallocation::announce`].
     expected: AtomicI64,
     making: Mutex<Making>,
+    handover: parking_lot::Mutex<Handover>,
+    /// Wakes a put when its pages are ready, or the thread has stopped working.
+    progressed: parking_lot::Condvar,
+}
+
+/// Lets a put sleep while the thread prepares its pages. A put that prepares them itself holds the lock.
+#[derive(Debug, Default)]
+struct Handover {
+    is_thread_working: bool,
+    /// Up to where a sleeping put needs pages.
+    awaited: i64,
+}
+
+/// Marks the thread as working until it is dropped, also by an error or a panic.
+struct Working<'a>(&'a Preallocation);
+
+impl<'a> Working<'a> {
+    fn begin(room: &'a Preallocation) -> Self {
+        room.handover.lock().is_thread_working = true;
+        Self(room)
+    }
+
+    fn wake_ready_put(&self) {
+        if self.0.is_ready(self.0.handover.lock().awaited) {
+            self.0.progressed.notify_all();
+        }
+    }
+}
+
+impl Drop for Working<'_> {
+    fn drop(&mut self) {
+        self.0.handover.lock().is_thread_working = false;
+        self.0.progressed.notify_all();
+    }
 }
 
 /// The file that room is made in.
@@ -63,7 +97,8 @@ impl Preallocation {
     pub(crate) fn new(mapped: Option<&Arc<MappedFile>>) -> Self {
         let making = Making { ahead_step: AHEAD_BYTES.0, space_step: SPACE_BYTES.0, ..Making::default() };
         let (ready, low, expected) = (AtomicI64::new(0), AtomicI64::new(i64::MAX), AtomicI64::new(0));
-        let room = Self { ready, low, expected, making: Mutex::new(making) };
+        let (handover, progressed) = Default::default();
+        let room = Self { ready, low, expected, making: Mutex::new(making), handover, progressed };
         if let Some(mapped) = mapped {
             room.begin(mapped);
         }
@@ -127,25 +162,24 @@ impl Preallocation {
 
     /// Makes pages ready up to `end`, which lies in the last file.
     pub(crate) fn make(&self, files: &MappedQueue, end: i64) -> Result<(), Error> {
+        let mut handover = self.handover.lock();
         while !self.is_ready(end) {
-            let mut making = match self.making.try_lock() {
-                Ok(making) => making,
-                Err(TryLockError::Poisoned(making)) => making.into_inner(),
-                // The thread is at a piece, which is soon ready. Whoever slept at the lock would find it taken for the next one.
-                Err(TryLockError::WouldBlock) => {
-                    std::thread::yield_now();
-                    continue;
-                }
-            };
+            if handover.is_thread_working {
+                // Whoever slept at `making` would find it taken again for the next piece.
+                handover.awaited = end;
+                self.progressed.wait(&mut handover);
+                continue;
+            }
+            let mut making = self.making();
             making.piece(files, end)?;
             self.publish(&making);
         }
         Ok(())
     }
 
-    /// Prepares pages ahead of `end`, each time twice as many up to a limit. A put waits for one piece at most.
+    /// Prepares pages ahead of `end`, each time twice as many up to a limit. A put waits only for its own pages.
     pub(crate) fn make_ahead(&self, files: &MappedQueue, end: i64) -> Result<(), Error> {
-        let mut until = 0;
+        let (working, mut until) = (Working::begin(self), 0);
         while self.is_low(end) || !self.is_ready(until) {
             let mut making = self.making();
             let Some(mapped) = &making.mapped else { return Ok(()) };
@@ -161,6 +195,8 @@ impl Preallocation {
             until = until.max(self.expected.load(Ordering::Relaxed).min(file_end));
             making.piece(files, until)?;
             self.publish(&making);
+            drop(making);
+            working.wake_ready_put();
         }
         Ok(())
     }
@@ -211,5 +247,40 @@ impl Making {
         mapped.populate(self.ready, to).map_err(failed)?;
         self.ready = to;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Disk;
+
+    /// A put sleeps while the thread works. It continues when its pages are ready, or prepares them if the thread gives up.
+    #[test]
+    fn a_put_sleeps_until_the_thread_wakes_it() {
+        const END: i64 = PIECE_BYTES as i64;
+        for gives_up in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            let (files, _) = MappedQueue::load(dir.path(), 1 << 20, "size", Arc::new(Disk)).unwrap();
+            let room = Preallocation::new(Some(files.create(0).unwrap().file()));
+            std::thread::scope(|scope| {
+                let working = Working::begin(&room);
+                let put = scope.spawn(|| room.make(&files, END));
+                while room.handover.lock().awaited != END {
+                    assert!(!put.is_finished());
+                    std::thread::yield_now();
+                }
+                assert!(!room.is_ready(END));
+                if gives_up {
+                    drop(working);
+                } else {
+                    room.making().piece(&files, END).unwrap();
+                    room.publish(&room.making());
+                    working.wake_ready_put();
+                }
+                put.join().unwrap().unwrap();
+            });
+            assert!(room.is_ready(END));
+        }
     }
 }
