@@ -170,7 +170,7 @@ pub(crate) enum Units {
 
 impl Units {
     /// Returns the entries in order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = QueueEntry> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = QueueEntry> + Clone {
         let bytes = match self {
             Self::Mapped(file, range) => &file.bytes()[range.clone()],
             Self::Copied(bytes) => bytes.as_slice(),
@@ -180,6 +180,7 @@ impl Units {
 }
 
 /// Reads one entry.
+#[inline]
 pub(crate) fn decode_unit(unit: &[u8; UNIT_BYTES]) -> QueueEntry {
     let (physical, rest) = unit.split_first_chunk::<8>().expect("20 bytes");
     let (size, tags) = rest.split_first_chunk::<4>().expect("12 bytes");

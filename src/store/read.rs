@@ -58,6 +58,17 @@ impl<'a> Gathered<'a> {
         Self { files, view: None, piece: 0..0, pieces: SmallVec::new(), records, count: 0, bytes: 0, end: 0 }
     }
 
+    /// Reads the first byte of these records, as far as they are in one file. In this short loop the processor waits for all
+    /// their cache misses together, and in [`Gathered::add`] for each in turn.
+    fn preload(&self, first_at: i64, entries: impl Iterator<Item = QueueEntry>) {
+        let Some(file) = MappedQueue::find(self.files, first_at) else { return };
+        let (bytes, offset) = (file.bytes(), file.offset());
+        let first_byte = |entry: QueueEntry| {
+            bytes.get(usize::try_from(entry.physical_offset.0.checked_sub(offset)?).ok()?)
+        };
+        std::hint::black_box(entries.map_while(first_byte).fold(0, |sum, byte| sum ^ byte));
+    }
+
     /// Adds the record of `entry` if it is there and wanted; `None` when it is not there.
     #[inline]
     fn add(&mut self, entry: &QueueEntry, filter: Option<RecordFilter<'_>>) -> Option<bool> {
@@ -226,7 +237,7 @@ impl MessageStore {
         let memory = self.memory_for_messages();
         let mut status = GetMessageStatus::NoMatchedMessage;
         let mut next = from;
-        let mut filtered_bytes = 0;
+        let (mut filtered_bytes, mut is_first) = (0, gathered.count == 0);
         while next < scan_end && filtered_bytes <= FILTERED_BYTES_MAX {
             let units = match queue.units(self.queues.space(), next, (scan_end - next) as usize, true) {
                 Ok(Some(units)) => units,
@@ -245,7 +256,8 @@ impl MessageStore {
                     return (GetMessageStatus::OffsetFoundNull, next);
                 }
             };
-            for entry in units.iter() {
+            let mut entries = units.iter();
+            while let Some(entry) = entries.next() {
                 let at = entry.physical_offset.0;
                 if at < log_min || is_blank(&entry) {
                     status = GetMessageStatus::MessageWasRemoving;
@@ -259,6 +271,12 @@ impl MessageStore {
                         || gathered.bytes + entry.size as usize > limits.max_bytes.min(bytes);
                     if gathered.count > 0 && is_full {
                         return (GetMessageStatus::Found, next);
+                    }
+                    // Not for old records, which may have to come from the disk.
+                    if std::mem::take(&mut is_first) && log_max - at <= memory {
+                        let fitting = limits.max_bytes.min(bytes) / (entry.size as usize).max(1);
+                        let batch = limits.max_messages.min(fitting).min(BATCH_USUAL);
+                        gathered.preload(at, entries.clone().take(batch.saturating_sub(1)));
                     }
                     if gathered.add(&entry, record_filter).is_none() {
                         status = GetMessageStatus::MessageWasRemoving;
