@@ -26,6 +26,7 @@ use crate::lifecycle::Lifecycle;
 mod access;
 mod admission;
 mod apache_needs;
+mod batched;
 mod caller;
 mod checks;
 mod clients;
@@ -175,7 +176,7 @@ impl Proxy {
         let broker = (self.broker)().filter(|broker| broker.member().is_some());
         let done = call.await?;
         if let Some(broker) = broker {
-            broker.committed().await?;
+            Box::pin(broker.committed()).await?;
         }
         Ok(done)
     }

@@ -33,6 +33,7 @@ use tower_service::Service as _;
 
 use super::access::Admitted;
 use super::admission::{Rejection, RequestReader, StreamResponse};
+use super::batched::Batched;
 use super::caller::Ends;
 use super::direct::DirectCall;
 use super::health::EndpointHealth;
@@ -325,6 +326,23 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for InConnection {
     }
 }
 
+fn http2_settings() -> http2::Builder<InConnection> {
+    let mut builder = http2::Builder::new(InConnection);
+    builder
+        .timer(TokioTimer::new())
+        .auto_date_header(false)
+        .keep_alive_interval(KEEP_ALIVE.0)
+        .keep_alive_timeout(KEEP_ALIVE.1)
+        .max_concurrent_streams(STREAMS_MAX)
+        // Calls that expire while the server is paused arrive together with their cancellations. They take no more memory
+        // than open calls.
+        .max_pending_accept_reset_streams(STREAMS_MAX as usize)
+        .initial_stream_window_size(WINDOW_BYTES)
+        .initial_connection_window_size(WINDOW_BYTES)
+        .max_header_list_size(HEADER_BYTES_MAX);
+    builder
+}
+
 async fn serve_http2<S>(life: &Lifecycle, services: Services, stream: S, ends: Ends) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -344,29 +362,18 @@ where
         call.boxed()
     });
     // In a box, or the task of a connection would have room for it several times.
-    let connection = http2::Builder::new(InConnection)
-        .timer(TokioTimer::new())
-        .auto_date_header(false)
-        .keep_alive_interval(KEEP_ALIVE.0)
-        .keep_alive_timeout(KEEP_ALIVE.1)
-        .max_concurrent_streams(STREAMS_MAX)
-        // Calls that expire while the server is paused arrive together with their cancellations. They take no more memory
-        // than open calls.
-        .max_pending_accept_reset_streams(STREAMS_MAX as usize)
-        .initial_stream_window_size(WINDOW_BYTES)
-        .initial_connection_window_size(WINDOW_BYTES)
-        .max_header_list_size(HEADER_BYTES_MAX)
-        .serve_connection(TokioIo::new(stream), service);
-    let mut connection = Repolled::new(Box::pin(connection));
+    let mut connection = Batched::new(stream, |stream| {
+        Repolled::new(Box::pin(http2_settings().serve_connection(TokioIo::new(stream), service)))
+    });
     tokio::select! {
-        ended = &mut connection => return ended.map_err(io::Error::other),
+        ended = &mut connection => return ended,
         () = closed.cancelled() => {}
     }
     if unsent.is_too_slow() {
         tracing::warn!(peer = %ends.remote, "closed a gRPC connection: the client is not reading its responses");
     } else if life.token().is_cancelled() {
-        connection.future.as_mut().graceful_shutdown();
-        return tokio::time::timeout(GOODBYE, connection).await.unwrap_or(Ok(())).map_err(io::Error::other);
+        connection.inner.future.as_mut().graceful_shutdown();
+        return tokio::time::timeout(GOODBYE, connection).await.unwrap_or(Ok(()));
     }
     Ok(())
 }
