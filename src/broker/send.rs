@@ -117,12 +117,14 @@ pub(crate) async fn send(
         (stored.receipt, topic, stored.recall_handle, stored.unsaved)
     })?;
     let queue_offset = receipt.queue_offset.0;
-    let status = if receipt.is_durable() { PutStatus::Ok } else { durable(broker, topic, receipt).await };
+    // The waits are boxed, or every send would copy their state.
+    let status =
+        if receipt.is_durable() { PutStatus::Ok } else { Box::pin(durable(broker, topic, receipt)).await };
     if status == PutStatus::InSyncReplicasNotEnough {
         return Err(super::refusal::no_majority());
     }
     if unsaved && let Some(saved) = broker.topics_saved() {
-        saved.await;
+        Box::pin(saved).await;
     }
     broker.chaos_after_grpc_send(call).await?;
     Ok(Sent { status, queue_offset, recall_handle })

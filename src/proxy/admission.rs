@@ -142,7 +142,7 @@ impl RequestReader {
             if framed[0] != 1 || !self.is_gzip {
                 return Err(Status::unimplemented("a compressed request needs grpc-encoding: gzip").into());
             }
-            let inflated = self.proxy.inflater.inflate(framed.slice(PREFIX_BYTES..), max, 0).await;
+            let inflated = Box::pin(self.proxy.inflater.inflate(framed.slice(PREFIX_BYTES..), max, 0)).await;
             let request = inflated.map_err(|error| match error {
                 InflateError::Corrupt => Status::internal("the compressed request is not valid gzip"),
                 InflateError::TooLarge => Status::resource_exhausted(format!(

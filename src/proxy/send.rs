@@ -116,7 +116,7 @@ impl InflatedBodies {
             return Ok((message.body.clone(), sys_flag::COMPRESSED));
         }
         let max = body_max.min(SEND_BYTES_MAX - self.bytes);
-        let inflated = proxy.inflater.inflate(message.body.clone(), max, self.bytes).await;
+        let inflated = Box::pin(proxy.inflater.inflate(message.body.clone(), max, self.bytes)).await;
         let body = inflated.map_err(|error| match error {
             InflateError::Corrupt => {
                 Failure::new(Code::MessageCorrupted, "the body encoding is GZIP, but the body cannot be decompressed")
