@@ -1,16 +1,19 @@
 //! Collects what an HTTP/2 connection writes during one poll, and writes it with one system call.
 //!
 //! hyper flushes after every call that it accepts and after every larger frame. So concurrent calls would each get a write of
-//! their own, and a received message and its trailers two.
+//! their own, and a received message and its trailers two. In return, a response waits for the other calls of its
+//! poll, even for one that has to create a file.
 
+use std::future::poll_fn;
 use std::io::{self, IoSlice};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, BytesMut};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::task::coop;
 
 /// Most bytes that wait for the socket. An idle connection keeps no buffer.
 const BATCH_BYTES_MAX: usize = 64 << 10;
@@ -42,14 +45,12 @@ pub(super) struct BatchedStream<S>(Arc<Mutex<Socket<S>>>);
 pub(super) struct Batched<S, F> {
     pub(super) inner: F,
     socket: Arc<Mutex<Socket<S>>>,
-    /// Whether the last poll has left something to write.
-    is_behind: bool,
 }
 
 impl<S, F> Batched<S, F> {
     pub(super) fn new(stream: S, connect: impl FnOnce(BatchedStream<S>) -> F) -> Self {
         let socket = Arc::new(Mutex::new(Socket { stream, batch: BytesMut::new() }));
-        Self { inner: connect(BatchedStream(socket.clone())), socket, is_behind: false }
+        Self { inner: connect(BatchedStream(socket.clone())), socket }
     }
 }
 
@@ -62,16 +63,15 @@ where
     type Output = io::Result<()>;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Self { inner, socket, is_behind } = self.get_mut();
-        if *is_behind {
-            // First, because new calls could use up the task's budget each time.
-            let _ = socket.lock().poll_write_batch(context)?;
-        }
+        let Self { inner, socket } = self.get_mut();
         let ended = Pin::new(inner).poll(context);
-        // A connection that ends in order has shut its stream down, which writes everything.
-        let written = socket.lock().poll_write_batch(context);
-        if ended.is_pending() {
-            *is_behind = written?.is_pending();
+        // Many calls use up the task's budget, and the connection may be closed before the next poll. One that ends in order
+        // has shut its stream down, which writes everything.
+        let write = poll_fn(|context| socket.lock().poll_write_batch(context));
+        if let Poll::Ready(Err(error)) = pin!(coop::unconstrained(write)).poll(context)
+            && ended.is_pending()
+        {
+            return Poll::Ready(Err(error));
         }
         ended.map_err(io::Error::other)
     }
@@ -183,6 +183,24 @@ mod tests {
             tokio::time::timeout(limit, client.read_exact(&mut read)).await.unwrap().unwrap();
             assert!(read == expected);
         }
+    }
+
+    #[tokio::test]
+    async fn responses_leave_although_their_poll_has_used_up_the_budget() {
+        let (server, mut client) = duplex(1_024);
+        let connection = Batched::new(server, |mut stream| {
+            Box::pin(async move {
+                stream.write_all(b"response").await?;
+                while coop::has_budget_remaining() {
+                    coop::consume_budget().await;
+                }
+                pending::<io::Result<()>>().await
+            })
+        });
+        assert!(connection.now_or_never().is_none());
+        let mut read = String::new();
+        client.read_to_string(&mut read).await.unwrap();
+        assert_eq!(read, "response");
     }
 
     #[tokio::test]
