@@ -156,6 +156,7 @@ fn put_one<R>(
     let mut known = broker.topics.find(&header.topic, &guard);
     let made;
     let config: &TopicConfig = if let Some(known) = known {
+        known.prefetch(header.queue_id);
         may_send(broker, &keys)?;
         may_send_to(broker, &known.config, &keys)?;
         &known.config
@@ -202,6 +203,7 @@ fn put_one<R>(
         made_key = broker.next_unique_key();
         (made_key.1.as_str(), made_key.0.as_str())
     };
+    broker.store.prefetch_index_slot(&header.topic, unique_key);
     let properties = [properties, separator(properties), made_property, keys.own_properties.as_str()];
     let message = message_of(broker, call, (&*config.topic_name, queue_id), &properties, wanted.wait_store);
     let mut recall_handle = None;

@@ -152,6 +152,13 @@ pub struct Rates {
 }
 
 impl TopicStats {
+    /// Prefetches the counters of puts.
+    #[inline]
+    pub(super) fn prefetch(&self) {
+        crate::os::prefetch(&self.put_calls);
+        crate::os::prefetch(&self.put_bytes);
+    }
+
     fn new(system: bool) -> Self {
         Self {
             system,

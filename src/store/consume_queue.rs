@@ -29,7 +29,7 @@ use super::disk::{FileSystem, file_name, list_offsets};
 use super::gaps::GapSlot;
 use super::mapped_file::{Appender, MappedFile};
 use super::{Error, PhysicalOffset, QueueEntry};
-use crate::os::FileExt as _;
+use crate::os::{self, FileExt as _, PrefetchHint};
 
 /// Bytes of one entry.
 pub(crate) const UNIT_BYTES: usize = 20;
@@ -99,6 +99,10 @@ pub(crate) struct ConsumeQueue {
     /// The offsets that compaction has removed.
     pub(super) gaps: GapSlot,
     files: Mutex<Files>,
+    /// Where the next entry is probably written.
+    next_unit: PrefetchHint,
+    /// The [`MappedFile`] of the window.
+    window: PrefetchHint,
 }
 
 #[derive(Debug, Default)]
@@ -225,6 +229,8 @@ impl ConsumeQueue {
             dead: AtomicBool::new(false),
             gaps: GapSlot::default(),
             files: Mutex::default(),
+            next_unit: PrefetchHint::default(),
+            window: PrefetchHint::default(),
         }
     }
 
@@ -336,6 +342,16 @@ impl ConsumeQueue {
         File::open(&path).map_err(Error::io("open", &path))
     }
 
+    /// Prefetches what the next append touches.
+    #[inline]
+    pub(super) fn prefetch_end(&self) {
+        self.next_unit.prefetch(0);
+        self.next_unit.prefetch(UNIT_BYTES - 1);
+        self.window.prefetch(0);
+        self.window.prefetch(size_of::<MappedFile>() - 1);
+        os::prefetch(&*self.topic);
+    }
+
     /// Appends the entry of a message whose record has the queue offset `index`. Blocks only when a new file or window
     /// is needed.
     pub(crate) fn append(
@@ -436,6 +452,7 @@ impl ConsumeQueue {
         unit: &[u8; UNIT_BYTES],
     ) -> Result<(), Error> {
         if files.append_in_memory(space, index, unit) {
+            self.next_unit.set(files.memory.as_deref().unwrap_or_default().as_ptr_range().end);
             return Ok(());
         }
         self.write_out_locked(space, files)?;
@@ -463,6 +480,8 @@ impl ConsumeQueue {
         let rest = window.rest();
         rest[..UNIT_BYTES].copy_from_slice(unit);
         let full = rest.len() == UNIT_BYTES;
+        self.next_unit.set(rest[UNIT_BYTES..].as_ptr());
+        self.window.set(Arc::as_ptr(window.file()));
         window.publish(UNIT_BYTES);
         if full {
             files.window = None;

@@ -19,6 +19,7 @@ use memmap2::MmapMut;
 use super::disk::FileSystem;
 use super::mapped_file::map_owned;
 use super::{Error, PhysicalOffset};
+use crate::os::PrefetchHint;
 use crate::wire::message::{java_string_hash, java_string_hash_from};
 
 pub(crate) const HEADER_BYTES: usize = 40;
@@ -64,6 +65,8 @@ pub(crate) struct Index {
     entries: u32,
     disk: Arc<dyn FileSystem>,
     files: RwLock<Vec<Arc<IndexFile>>>,
+    /// The mapping of the file that was opened last.
+    newest: PrefetchHint,
 }
 
 #[derive(Debug)]
@@ -137,7 +140,8 @@ impl Index {
         entries: u32,
         disk: Arc<dyn FileSystem>,
     ) -> Result<Self, Error> {
-        let index = Self { dir, slots, entries, disk, files: RwLock::default() };
+        let index =
+            Self { dir, slots, entries, disk, files: RwLock::default(), newest: PrefetchHint::default() };
         let names = names_of(&index.dir, slots, entries)?;
         for (number, &name) in names.iter().enumerate() {
             let file = index.open(name)?;
@@ -166,6 +170,7 @@ impl Index {
         let bytes = file_bytes(self.slots, self.entries);
         let file = self.disk.create(&path, bytes).map_err(Error::io("create", &path))?;
         let map = map_owned(&file, bytes as usize).map_err(Error::io("map", &path))?;
+        self.newest.set(map.as_ptr());
         let groups = (HEADER_BYTES + 4 * self.slots as usize) / SPACE_BYTES + 1;
         Ok(IndexFile {
             name,
@@ -188,6 +193,14 @@ impl Index {
 
     fn files_mut(&self) -> RwLockWriteGuard<'_, Vec<Arc<IndexFile>>> {
         self.files.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Prefetches the slot of a key.
+    #[inline]
+    pub(super) fn prefetch_slot(&self, topic: &str, key: &str) {
+        if let Some(slot) = (TopicHash::new(topic).key(key) as u32).checked_rem(self.slots) {
+            self.newest.prefetch(HEADER_BYTES + 4 * slot as usize);
+        }
     }
 
     /// Enters a record under each of `hashes`, unless it is there already. Returns the end timestamp of a file that

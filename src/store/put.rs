@@ -35,6 +35,14 @@ const COPIES_BATCH_BYTES: i64 = 128 << 10;
 pub struct QueueSlot(OnceLock<Arc<ConsumeQueue>>);
 
 impl QueueSlot {
+    /// Prefetches the queue's handle.
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        if let Some(queue) = self.0.get() {
+            crate::os::prefetch(&**queue);
+        }
+    }
+
     /// Returns the queue, if a put has filled the slot and the queue was not deleted since.
     #[inline]
     pub(crate) fn get(&self) -> Option<&Arc<ConsumeQueue>> {
@@ -115,6 +123,12 @@ impl MessageStore {
         let is_topic = |name: &str| matches!(self.queues.get(name, 0), Ok(Some(_)));
         let mut listing = Listing::is_mentioned(message).then(|| Listing::of(message, admit, &is_topic));
         self.append(std::slice::from_ref(message), slot, stored_ms, listing.as_mut())
+    }
+
+    /// Prefetches the index slot of a message that is about to be put.
+    #[inline]
+    pub(crate) fn prefetch_index_slot(&self, topic: &str, key: &str) {
+        self.index.prefetch_slot(topic, key);
     }
 
     /// Appends messages of one topic and queue: all or none, in one file, with consecutive queue offsets. As on
@@ -283,6 +297,7 @@ impl MessageStore {
             }
             None => Cow::Owned(queue_of()?),
         };
+        queue.prefetch_end();
         // Read before taking the lock, which is held for hardly longer than reading the clock takes.
         let now_ms = self.clock.now_ms();
         let mut tail = self.log.lock()?;

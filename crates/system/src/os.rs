@@ -9,6 +9,7 @@ use std::ffi::OsStr;
 mod names;
 pub mod network;
 mod portable;
+mod prefetch;
 
 #[cfg(target_os = "linux")]
 mod linux;
@@ -24,6 +25,7 @@ pub use linux::*;
 #[cfg(target_os = "macos")]
 pub use macos::*;
 pub use names::{dir_name, name_of_dir};
+pub use prefetch::{PrefetchHint, prefetch};
 #[cfg(unix)]
 pub use unix::*;
 #[cfg(windows)]

@@ -23,6 +23,7 @@ use crate::broker::persist::{self, PersistError};
 use crate::broker::stats::TopicStats;
 use crate::clock::Clock;
 use crate::collect::CollectTree as _;
+use crate::os;
 use crate::store::QueueSlot;
 use crate::wire::body::data_version::DataVersion;
 use crate::wire::body::topic::{TopicConfig, TopicConfigSerializeWrapper, perm};
@@ -118,6 +119,18 @@ impl Topic {
             (0..queues).map(|_| QueueSlot::default()).collect()
         });
         slots.get(usize::try_from(queue_id).ok()?)
+    }
+
+    /// Prefetches what a send to this queue reads. With thousands of topics, none of it is in the processor's cache.
+    #[inline]
+    pub(in crate::broker) fn prefetch(&self, queue_id: i32) {
+        os::prefetch(&*self.config);
+        if let Some(stats) = self.stats.get() {
+            stats.prefetch();
+        }
+        if let Some(slot) = self.queue(queue_id) {
+            slot.prefetch();
+        }
     }
 }
 
