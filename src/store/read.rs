@@ -58,15 +58,15 @@ impl<'a> Gathered<'a> {
         Self { files, view: None, piece: 0..0, pieces: SmallVec::new(), records, count: 0, bytes: 0, end: 0 }
     }
 
-    /// Reads the first byte of these records, as far as they are in one file. In this short loop the processor waits for all
-    /// their cache misses together, and in [`Gathered::add`] for each in turn.
-    fn preload(&self, first_at: i64, entries: impl Iterator<Item = QueueEntry>) {
+    /// Prefetches the start of these records, as far as they are in one file, so that [`Gathered::add`] does not wait for each
+    /// in turn. Unlike a read, this loads no page from the disk for a record that is not wanted.
+    fn prefetch(&self, first_at: i64, entries: impl Iterator<Item = QueueEntry>) {
         let Some(file) = MappedQueue::find(self.files, first_at) else { return };
         let (bytes, offset) = (file.bytes(), file.offset());
         let first_byte = |entry: QueueEntry| {
             bytes.get(usize::try_from(entry.physical_offset.0.checked_sub(offset)?).ok()?)
         };
-        std::hint::black_box(entries.map_while(first_byte).fold(0, |sum, byte| sum ^ byte));
+        entries.map_while(first_byte).for_each(crate::os::prefetch);
     }
 
     /// Adds the record of `entry` if it is there and wanted; `None` when it is not there.
@@ -272,11 +272,10 @@ impl MessageStore {
                     if gathered.count > 0 && is_full {
                         return (GetMessageStatus::Found, next);
                     }
-                    // Not for old records, which may have to come from the disk.
-                    if std::mem::take(&mut is_first) && log_max - at <= memory {
+                    if std::mem::take(&mut is_first) {
                         let fitting = limits.max_bytes.min(bytes) / (entry.size as usize).max(1);
                         let batch = limits.max_messages.min(fitting).min(BATCH_USUAL);
-                        gathered.preload(at, entries.clone().take(batch.saturating_sub(1)));
+                        gathered.prefetch(at, entries.clone().take(batch.saturating_sub(1)));
                     }
                     if gathered.add(&entry, record_filter).is_none() {
                         status = GetMessageStatus::MessageWasRemoving;

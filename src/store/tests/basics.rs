@@ -695,3 +695,20 @@ fn many_single_reads_map_their_window() {
     // The last five of each of the three files.
     assert!(mapped >= 15 || space.window_limit == 0, "{mapped}");
 }
+
+/// Touching a page behind the end of the shortened file would kill the process.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_read_does_not_touch_records_that_its_tags_reject() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(StoreOptions { commit_log_file_bytes: 1 << 20, ..options(dir.path()) });
+    put(&store, "T", 0, "wanted");
+    for _ in 0..8 {
+        store.put(&message("T", 0, &vec![b'x'; 40_000], &["TAGS\u{1}other\u{2}"])).unwrap();
+    }
+    let log = File::options().write(true).open(dir.path().join("commitlog/00000000000000000000")).unwrap();
+    log.set_len(4_096).unwrap();
+    let outcome = store.read("T", 0, QueueOffset(0), &ReadLimits::messages(32), &|tags| tags == 0, None);
+    log.set_len(1 << 20).unwrap();
+    assert_eq!(bodies(&outcome.records), ["wanted"]);
+}
