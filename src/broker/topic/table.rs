@@ -128,7 +128,8 @@ impl Topic {
         if let Some(stats) = self.stats.get() {
             stats.prefetch();
         }
-        if let Some(slot) = self.queue(queue_id) {
+        // The send may still be refused, so it must not allocate the slots.
+        if let Some(slot) = self.queues.get().and_then(|slots| slots.get(usize::try_from(queue_id).ok()?)) {
             slot.prefetch();
         }
     }
@@ -851,4 +852,18 @@ fn own_topics(options: &TopicOptions) -> Vec<TopicConfig> {
     }
     own.extend(options.trace_topic.as_deref().map(|trace| TopicConfig::new(trace, 1, OPEN)));
     own
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_prefetch_allocates_no_queue_slots() {
+        let topic = Topic::new(Arc::new(TopicConfig { write_queue_nums: 8, ..TopicConfig::default() }));
+        for queue_id in [-1, 0, i32::MAX] {
+            topic.prefetch(queue_id);
+        }
+        assert!(topic.queues.get().is_none());
+    }
 }
