@@ -41,8 +41,12 @@ class DoctorTest extends ClientTest {
         server.needsWeb();
     }
 
-    /** Waits until a finding of this kind has the text. */
     private void finds(String kind, String text) {
+        finds(server, kind, text);
+    }
+
+    /** Waits until a finding of this kind has the text. */
+    static void finds(Server server, String kind, String text) {
         Until.holds("the doctor finds " + kind + " with " + text, SOON, () -> {
             // With little patience, or what stands still would take a minute.
             for (String finding : server.get("/api/v1/doctor?patience=2s").split("\\{\"id\":")) {
@@ -321,16 +325,6 @@ class DoctorTest extends ClientTest {
             return server.get("/api/v1/transactions").contains("\"total\":0");
         });
         finds("transaction-given-up", "the broker moved 1 message to topic");
-    }
-
-    /** A broker that names its loopback address to a client on another machine. */
-    @Test
-    void anAddressOutOfReach() throws Exception {
-        server = closing(Server.elsewhere("--set", "brokerIP1=127.0.0.1", "--web-read-only"));
-        DefaultMQProducer producer = producer(server);
-        producer.setRetryTimesWhenSendFailed(0);
-        assertThrows(Exception.class, () -> producer.send(message("orders", "to nobody"), 2_000));
-        finds("broker-out-of-reach", "cannot reach the advertised broker address 127.0.0.1");
     }
 
     /** A producer whose clock is ahead. */

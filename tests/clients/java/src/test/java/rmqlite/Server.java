@@ -482,6 +482,8 @@ final class Server implements AutoCloseable {
         beside.forEach(Server::close);
         if (network != null) {
             try {
+                // Deleting only the namespace would remove the interface later, while the next test runs.
+                new ProcessBuilder("ip", "link", "del", network).inheritIO().start().waitFor();
                 new ProcessBuilder("ip", "netns", "del", network).inheritIO().start().waitFor();
             } catch (IOException | InterruptedException e) {
                 throw new IllegalStateException("the network " + network + " stays", e);
