@@ -40,6 +40,12 @@ pub(crate) const fn file_bytes(slots: u32, entries: u32) -> u64 {
     HEADER_BYTES as u64 + 4 * slots as u64 + ENTRY_BYTES as u64 * entries as u64
 }
 
+/// Returns the byte at which the slot of `hash` begins.
+#[inline]
+fn slot_at(slots: u32, hash: i32) -> usize {
+    HEADER_BYTES + 4 * (hash as u32 % slots) as usize
+}
+
 /// The hash of `topic#`, which is continued with each key.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TopicHash(i32);
@@ -198,8 +204,8 @@ impl Index {
     /// Prefetches the slot of a key.
     #[inline]
     pub(super) fn prefetch_slot(&self, topic: &str, key: &str) {
-        if let Some(slot) = (TopicHash::new(topic).key(key) as u32).checked_rem(self.slots) {
-            self.newest.prefetch(HEADER_BYTES + 4 * slot as usize);
+        if self.newest.is_set() {
+            self.newest.prefetch(slot_at(self.slots, TopicHash::new(topic).key(key)));
         }
     }
 
@@ -348,10 +354,6 @@ impl IndexFile {
         Ok(())
     }
 
-    fn slot_at(&self, hash: i32) -> usize {
-        HEADER_BYTES + 4 * (hash as u32 % self.slots) as usize
-    }
-
     fn entry_at(&self, number: i32) -> usize {
         HEADER_BYTES + 4 * self.slots as usize + ENTRY_BYTES * number as usize
     }
@@ -359,7 +361,7 @@ impl IndexFile {
     /// Allocates space on the volume for the slot of `hash` and for entry `number`.
     #[inline]
     fn make_room(&self, disk: &dyn FileSystem, hash: i32, number: i32) -> Result<(), Error> {
-        let group = self.slot_at(hash) / SPACE_BYTES;
+        let group = slot_at(self.slots, hash) / SPACE_BYTES;
         if self.allocated.slots[group / 64].load(Ordering::Relaxed) & (1 << (group % 64)) == 0 {
             self.allocate_slots(disk, group)?;
         }
@@ -439,7 +441,7 @@ impl IndexFile {
                 }
                 return Err(error);
             }
-            let slot_at = self.slot_at(hash);
+            let slot_at = slot_at(self.slots, hash);
             let newest = self.checked(&header, read_i32(&map, slot_at));
             if header.count <= 1 {
                 header.begin_timestamp = store_timestamp;
@@ -477,7 +479,7 @@ impl IndexFile {
     /// Walks the chain of `hash` from its newest entry; `visit` gets physical offset, seconds and whether the hash
     /// is the same, and says whether to go on.
     fn walk(&self, map: &[u8], header: &Header, hash: i32, mut visit: impl FnMut(i64, i32, bool) -> bool) {
-        let mut number = self.checked(header, read_i32(map, self.slot_at(hash)));
+        let mut number = self.checked(header, read_i32(map, slot_at(self.slots, hash)));
         while number > 0 && number < self.entries as i32 {
             let at = self.entry_at(number);
             if !visit(read_i64(map, at + 4), read_i32(map, at + 12), read_i32(map, at) == hash) {
@@ -522,7 +524,7 @@ impl IndexFile {
         map[HEADER_BYTES..slots_end].fill(0);
         header.slots_used = 0;
         for number in 1..count {
-            let slot_at = self.slot_at(read_i32(&map, self.entry_at(number)));
+            let slot_at = slot_at(self.slots, read_i32(&map, self.entry_at(number)));
             header.slots_used += i32::from(read_i32(&map, slot_at) == 0);
             map[slot_at..slot_at + 4].copy_from_slice(&number.to_be_bytes());
         }
