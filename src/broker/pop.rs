@@ -672,7 +672,8 @@ impl Request {
             records(&found).map(|(_, record)| lmq::offset_when_read_from(topic, &record)).collect();
         // Recorded before the committed offset passes the messages, which would look skipped otherwise.
         let read = QueueRead {
-            at_ms: popped.pop_time_ms,
+            // A message can be stored after the pop began.
+            at_ms: broker.clock.now_ms(),
             group: &self.group,
             topic,
             queue_id,

@@ -266,7 +266,8 @@ impl Broker {
                 was_acknowledged: false,
             });
             let read = QueueRead {
-                at_ms: round.pop_time_ms,
+                // A message can be stored after the round began.
+                at_ms: self.clock.now_ms(),
                 group: request.group,
                 topic: request.topic,
                 queue_id: parent.0,
@@ -468,5 +469,41 @@ impl Broker {
         }
         self.ack_lite(group, topic, &message.lite_topic, &popped.handle, peer.address())?;
         Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broker::tests::kit::Kit;
+
+    #[tokio::test]
+    async fn a_message_stored_during_a_receive_is_delivered_after_it_is_stored() {
+        let kit = Kit::start(&[]).await;
+        kit.broker.topics.create_in_send("TBW102", "T", 1).unwrap();
+        let request = LiteReceive {
+            client_id: "c",
+            group: "g",
+            topic: "T",
+            max: 1,
+            invisible_ms: 60_000,
+            poll: Duration::ZERO,
+            attempt_id: None,
+            client: ([127, 0, 0, 1], 1).into(),
+        };
+        let mut round = Round {
+            messages: Vec::new(),
+            bytes: 0,
+            pop_time_ms: kit.clock.now_ms(),
+            client_id: "c".into(),
+            attempt_id: None,
+            has_backlog: false,
+        };
+        kit.clock.travel(Duration::from_secs(1));
+        kit.put("T", 0, &["m"], "UNIQ_KEY\u{1}K1\u{2}__LITE_TOPIC\u{1}x\u{2}");
+        kit.broker.take_lite_batch(&request, &"%LMQ%$T$x".into(), 1, &mut round);
+        let timelines = kit.broker.timeline(Some("T"), "K1");
+        let steps: Vec<_> = timelines[0].steps.iter().map(|step| step.what).collect();
+        assert_eq!(steps, ["sent", "stored", "delivered"]);
     }
 }

@@ -499,6 +499,37 @@ async fn pipelined_acknowledgements_share_a_record_that_survives_a_crash() {
     assert_eq!(bodies(&got(&client.answer(opaque).await)), ["c"]);
 }
 
+#[tokio::test]
+async fn a_message_stored_during_a_pop_is_delivered_after_it_is_stored() {
+    let (kit, _client) = start(1).await;
+    let began_ms = kit.clock.now_ms();
+    let request = super::Request {
+        group: "g".into(),
+        topic: "T".into(),
+        queue_id: 0,
+        queue_nums: 1,
+        queues: None,
+        max: 1,
+        invisible_ms: 60_000,
+        poll_until_ms: began_ms,
+        init_mode: 0,
+        order: false,
+        attempt: None,
+        filter: super::Filter::ALL.into(),
+        expression: "".into(),
+        came_ms: began_ms,
+        client: ([127, 0, 0, 1], 1).into(),
+        with_retries: false,
+        stops_at_fifo: false,
+    };
+    let mut popped = super::Popped { pop_time_ms: began_ms, ..Default::default() };
+    kit.clock.travel(Duration::from_secs(1));
+    kit.put("T", 0, &["m"], "UNIQ_KEY\u{1}K1\u{2}");
+    request.pop_queue(&kit.broker, "T", 0, &mut popped);
+    let steps: Vec<_> = kit.broker.timeline(Some("T"), "K1")[0].steps.iter().map(|step| step.what).collect();
+    assert_eq!(steps, ["sent", "stored", "delivered"]);
+}
+
 /// The life of a popped message can be told: lent, lent again, done with.
 #[tokio::test]
 async fn a_popped_message_has_a_timeline() {
