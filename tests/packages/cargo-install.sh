@@ -30,8 +30,6 @@ for package in "$work"/packaged/package/*.crate; do
     tar -xzf "$package" -C "$name" --strip-components 1
     [ "$name" != rmq-lite ] || continue
     echo "patch.crates-io.$name.path = '$name'" >> .cargo/config.toml
-    # The dev profile optimises every dependency, which these now are.
-    echo "profile.dev.package.$name.opt-level = 0" >> .cargo/config.toml
 done
 cmp "$root/LICENSE" rmq-lite/LICENSE
 cmp "$root/NOTICE" rmq-lite/NOTICE
