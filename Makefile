@@ -15,12 +15,12 @@ TARGET_DIR := $(abspath $(or $(CARGO_TARGET_DIR),target))
 # BUILD_TARGET=x86_64-unknown-linux-musl builds and tests the static binary of the container image instead.
 BIN = $(TARGET_DIR)/$(if $(BUILD_TARGET),$(BUILD_TARGET)/)$(PROFILE)/rmq-lite
 
-# What `make test-all` adds to `make test`, in two lists of about equal duration that can run side by side: the first mostly
-# waits for Java, and the second mostly compiles.
-WAITING := clients ui libraries packages
-COMPILING := portable temporary lints lints-platforms dependencies proto releases verdicts instructions image race pgo cargo-install handover mixed
+# What `make test-all` adds to `make test`, besides `clients`, in three lists that can run side by side.
+WAITING := ui libraries packages
+APACHE := handover mixed
+COMPILING := portable temporary lints lints-platforms dependencies proto releases verdicts instructions image race pgo cargo-install
 
-.PHONY: start compilers build test test-all test-platforms check steps format rust scenario $(WAITING) $(COMPILING) dist bench docker clean
+.PHONY: start compilers build test test-all test-platforms check steps format rust scenario clients $(WAITING) $(APACHE) $(COMPILING) dist bench docker clean
 
 start: build
 	@exec $(BIN) start
@@ -34,13 +34,14 @@ build: compilers
 
 test: format rust scenario
 
-test-all: test $(WAITING) $(COMPILING)
+test-all: test clients $(WAITING) $(COMPILING) $(APACHE)
 
 check: format lints rust ui dependencies
 
-# The two lists, a line each.
+# The three lists, a line each.
 steps:
 	@echo $(WAITING)
+	@echo $(APACHE)
 	@echo $(COMPILING)
 
 format:
