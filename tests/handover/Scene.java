@@ -55,8 +55,8 @@ abstract class Scene {
     /** A scene at the first of so many ports in a row of which those at these places are free; its NameServer has the first. */
     Scene(String name, int ports, int... places) throws IOException {
         work = Files.createTempDirectory(name);
-        // Below the ports that systems give to clients, of which any may be taken when the next server starts.
-        int first = 20_000 + (int) (ProcessHandle.current().pid() % (10_000 / ports)) * ports;
+        // Below the ports of clients and of `--free-ports`, which other tests could take before the next server starts.
+        int first = 2_000 + (int) (ProcessHandle.current().pid() % (5_700 / ports)) * ports;
         while (!isFree(first, places)) {
             first += ports;
         }
