@@ -32,6 +32,8 @@ const NAMES_MAX: usize = 2 * EVENTS_MAX;
 const NAMES_NEAR: usize = 4_096;
 /// Most events that a subscriber gets at once: they are copied under the lock that handlers need.
 const BATCH_MAX: usize = 256;
+/// Marks an orderly pop in the detail of a delivery, above the number of its filter. An [`Event`] has no room for it.
+const ORDERLY: i64 = 1 << u32::BITS;
 
 /// One event. It holds only numbers, because every pull adds one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -255,6 +257,13 @@ impl EventSnapshot {
         self.all().zip(&self.details).map(|((event, names), detail)| (event, names, *detail))
     }
 
+    /// Returns the deliveries to orderly pops, the oldest first.
+    pub(crate) fn orderly_pops(&self) -> impl Iterator<Item = (&Event, &Names)> {
+        self.with_details()
+            .filter(|(event, _, detail)| event.popped && detail & ORDERLY != 0)
+            .map(|(event, names, _)| (event, names))
+    }
+
     /// Says whether events from this time on may have been evicted.
     pub(crate) fn lacks_events_since(&self, at_ms: i64) -> bool {
         self.has_evicted && self.events.first().is_some_and(|oldest| at_ms <= oldest.at_ms)
@@ -312,16 +321,22 @@ impl Events {
     /// Records a pull that returned so many messages; none if its filter excluded the whole range.
     pub(crate) fn pulled(&self, read: &QueueRead<'_>, messages: usize) {
         let filter = self.ledger.lock().pulled(read);
-        self.add_delivery(read, messages, false, filter);
+        self.add_delivery(read, messages, false, filter.into());
     }
 
     /// Records a pop that returned the messages at these ascending offsets; none if its filter excluded the whole range.
     pub(crate) fn popped(&self, read: &QueueRead<'_>, taken: &[i64]) {
         let filter = self.ledger.lock().popped(read, taken);
-        self.add_delivery(read, taken.len(), true, filter);
+        self.add_delivery(read, taken.len(), true, filter.into());
     }
 
-    fn add_delivery(&self, read: &QueueRead<'_>, messages: usize, popped: bool, filter: u32) {
+    /// Records an orderly pop in the same way.
+    pub(crate) fn popped_in_order(&self, read: &QueueRead<'_>, taken: &[i64]) {
+        let filter = self.ledger.lock().popped(read, taken);
+        self.add_delivery(read, taken.len(), true, i64::from(filter) | ORDERLY);
+    }
+
+    fn add_delivery(&self, read: &QueueRead<'_>, messages: usize, popped: bool, detail: i64) {
         if messages == 0 {
             return;
         }
@@ -330,7 +345,7 @@ impl Events {
         let mut state = self.state.lock();
         let names = state.number(read.group, read.topic, read.client);
         let event = Event { to, messages, popped, ..Event::at(read.at_ms, from, names, read.queue_id, what) };
-        self.add_with_detail(state, event, filter.into());
+        self.add_with_detail(state, event, detail);
     }
 
     /// Records that a group has consumed everything before `offset`.

@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use serde::Serialize;
 
 use super::Broker;
-use super::event::What;
 use super::pop::order::BlockedQueue;
 
 /// A queue that is reserved for one consumer of a group, for ordered consumption.
@@ -52,19 +51,20 @@ impl Broker {
     }
 }
 
-/// Returns the queues that orderly pops hold. Their table names no client, so the event of the delivery has to.
+/// Returns the queues that orderly pops hold. Their table names no client, so the last orderly delivery has to.
 fn pop_locks(broker: &Broker, now_ms: i64) -> Vec<QueueLock> {
     let blocked = broker.pop.orders.blocked(now_ms);
     let Some(oldest_ms) = blocked.iter().map(|queue| queue.pop_time_ms).min() else { return Vec::new() };
     let events = broker.events.snapshot();
     let receivers: HashMap<_, _> = events
-        .all()
-        .filter(|(event, _)| event.what == What::Delivered && event.at_ms >= oldest_ms)
-        .map(|(event, names)| ((&*names.group, &*names.topic, event.queue_id, event.at_ms), names.client))
+        .orderly_pops()
+        .filter(|(event, _)| event.at_ms >= oldest_ms)
+        .map(|(event, names)| ((&*names.group, &*names.topic, event.queue_id), (event.at_ms, names.client)))
         .collect();
     let lock = |BlockedQueue { topic, group, queue_id, pop_time_ms, until_ms }| {
-        let receiver = receivers.get(&(&*group, &*topic, queue_id, pop_time_ms));
-        let client_id = receiver.map(|address| client_name(broker, &group, *address));
+        let receiver =
+            receivers.get(&(&*group, &*topic, queue_id)).filter(|(at_ms, _)| *at_ms >= pop_time_ms);
+        let client_id = receiver.map(|(_, address)| client_name(broker, &group, *address));
         QueueLock { group, topic, queue_id, client_id, renewed_ms: pop_time_ms, expires_ms: until_ms }
     };
     blocked.into_iter().map(lock).collect()

@@ -693,7 +693,7 @@ impl Request {
             let counts = if in_order {
                 let (attempt, time_ms) = (self.attempt.as_deref(), popped.pop_time_ms);
                 let counts = broker.pop.orders.popped(queue, attempt, time_ms, self.invisible_ms, &offsets);
-                broker.events.popped(&read, &offsets);
+                broker.events.popped_in_order(&read, &offsets);
                 broker.saving.soon();
                 Some(counts)
             } else if leave_check_point(broker, queue, &receipt, &offsets) {

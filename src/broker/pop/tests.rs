@@ -501,7 +501,7 @@ async fn pipelined_acknowledgements_share_a_record_that_survives_a_crash() {
 
 #[tokio::test]
 async fn a_message_stored_during_a_pop_is_delivered_after_it_is_stored() {
-    let (kit, _client) = start(1).await;
+    let (kit, mut client) = start(1).await;
     let began_ms = kit.clock.now_ms();
     let request = super::Request {
         group: "g".into(),
@@ -513,7 +513,7 @@ async fn a_message_stored_during_a_pop_is_delivered_after_it_is_stored() {
         invisible_ms: 60_000,
         poll_until_ms: began_ms,
         init_mode: 0,
-        order: false,
+        order: true,
         attempt: None,
         filter: super::Filter::ALL.into(),
         expression: "".into(),
@@ -528,6 +528,9 @@ async fn a_message_stored_during_a_pop_is_delivered_after_it_is_stored() {
     request.pop_queue(&kit.broker, "T", 0, &mut popped);
     let steps: Vec<_> = kit.broker.timeline(Some("T"), "K1")[0].steps.iter().map(|step| step.what).collect();
     assert_eq!(steps, ["sent", "stored", "delivered"]);
+    // The pop holds the queue, even when another client pops without order.
+    assert_eq!(pop(&mut client, &[]).await.len(), 1);
+    assert_eq!(kit.broker.queue_locks()[0].client_id.as_deref(), Some("127.0.0.1:1"));
 }
 
 /// The life of a popped message can be told: lent, lent again, done with.
