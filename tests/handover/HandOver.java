@@ -506,6 +506,7 @@ public final class HandOver extends Scene {
         keys.put("transactionCheckInterval", "2000");
         keys.put("transactionCheckMax", "1000");
         if (executable.equals(apache)) {
+            NEVER_BUSY_KEYS.forEach(key -> command.addAll(List.of("--set", key)));
             keys.put("flushConsumerOffsetInterval", "500");
             // A check within this time of a commit asks once more, and Apache delivers once more.
             keys.put("transactionOpBatchInterval", "100");

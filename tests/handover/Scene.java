@@ -44,6 +44,8 @@ abstract class Scene {
         "authorizationMetadataProvider=" + AUTH + "authorization.provider.LocalAuthorizationMetadataProvider",
         "initAuthenticationUser={\"username\":\"admin\",\"password\":\"admin-secret\"}",
         "innerClientAuthenticationCredentials={\"accessKey\":\"inner\",\"secretKey\":\"inner-secret\"}");
+    /** Without these keys, Apache rejects requests with SYSTEM_BUSY on a busy machine. rmq-lite ignores them. */
+    static final List<String> NEVER_BUSY_KEYS = List.of("brokerFastFailureEnable=false", "osPageCacheBusyTimeOutMills=60000");
     private static final long BEGAN = System.nanoTime();
 
     private static int clients;

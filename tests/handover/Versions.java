@@ -248,6 +248,7 @@ public final class Versions extends Scene {
             "--broker-port", Integer.toString(namesrv + 4), "--ports-file", ports.toString()));
         List<String> all = new ArrayList<>(List.of("mappedFileSizeCommitLog=1048576", "mappedFileSizeConsumeQueue=100", "maxHashSlotNum=1000",
             "maxIndexNum=4000", "recallMessageEnable=true"));
+        all.addAll(NEVER_BUSY_KEYS);
         all.addAll(List.of(keys));
         all.forEach(key -> command.addAll(List.of("--set", key)));
         Process process = background(name, command);

@@ -160,7 +160,8 @@ class Broker:
         return [record.body for record in self.pull(topic)]
 
     def pop(self, group: str, topic: str, invisible_ms: int) -> Response:
-        now_ms = time.time_ns() // 1_000_000
+        # A broker rejects a POP that arrives more than 500 ms after its bornTime.
+        deadline_ms = int((time.time() + TIMEOUT_S) * 1_000)
         return self.call(
             POP,
             consumerGroup=group,
@@ -169,7 +170,7 @@ class Broker:
             maxMsgNums=32,
             invisibleTime=invisible_ms,
             pollTime=0,
-            bornTime=now_ms,
+            bornTime=deadline_ms,
             initMode=0,
         )
 

@@ -5,6 +5,7 @@ import java.util.Map;
 import java.util.Random;
 import java.util.TreeMap;
 import java.util.stream.Collectors;
+import org.apache.rocketmq.remoting.protocol.RemotingCommand;
 
 /**
  * The differential test of policy decisions: random users, policies, changes and requests go to both servers, and code and remark
@@ -23,6 +24,8 @@ final class Decisions {
     private static final List<String> OUTCOMES = List.of("no matched policies", "the decision is deny", "is disabled", "is not found",
         "check signature failed", "username cannot be null");
     private static final int REQUESTS_PER_USER = 60;
+    /** A broker rejects a POP that arrives more than 500 ms after its bornTime. This one is in the year 2100. */
+    private static final long NEVER_LATE_MS = 4_102_444_800_000L;
 
     private final Comparison both;
     private final Random random;
@@ -89,10 +92,25 @@ final class Decisions {
         for (int i = 0; i < count; i++) {
             Node.Caller caller = caller(user);
             Node.Request request = request(pick(NAMES), pick(NAMES));
+            RemotingCommand ofApache = both.apache.call(caller, request);
+            if (ofApache.getCode() == 0 && (request.code == 10 || request.code == 310)) {
+                awaitInQueue(request.field(request.code == 10 ? "topic" : "b"), number(ofApache, "queueOffset"));
+            }
             String response = both.same(caller + ": " + request + "\n  policies: " + policies,
-                Comparison.codeAndRemark(both.apache.call(caller, request)), Comparison.codeAndRemark(both.lite.call(caller, request)));
+                Comparison.codeAndRemark(ofApache), Comparison.codeAndRemark(both.lite.call(caller, request)));
             outcomes.merge(OUTCOMES.stream().filter(response::contains).findAny().orElse("allowed"), 1, Integer::sum);
         }
+    }
+
+    /** Waits until Apache has added a message to its queue, because the next request may be a POP. */
+    private void awaitInQueue(String topic, long offset) throws Exception {
+        Node.Request maxOffset = new Node.Request(30, null, "topic", topic, "queueId", 0);
+        Scene.await(both.apache.name + " serves offset " + offset + " of " + topic, 60,
+            () -> number(both.apache.call(Node.ADMIN, maxOffset), "offset") > offset);
+    }
+
+    private static long number(RemotingCommand response, String field) {
+        return Long.parseLong(response.getExtFields().get(field));
     }
 
     private Node.Caller caller(String user) {
@@ -145,7 +163,7 @@ final class Decisions {
             new Node.Request(352, null, "group", group),
             new Node.Request(353, null, "group", group, "topic", topic),
             new Node.Request(200050, null, "consumerGroup", group, "topic", topic, "queueId", 0, "maxMsgNums", 1, "invisibleTime", 600_000,
-                "pollTime", 0, "bornTime", System.currentTimeMillis(), "initMode", 0),
+                "pollTime", 0, "bornTime", NEVER_LATE_MS, "initMode", 0),
             Node.createTopic(topic),
             new Node.Request(3003, null, "username", "absent"),
             new Node.Request(3004, null, "username", "absent")));

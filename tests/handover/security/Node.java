@@ -74,6 +74,10 @@ final class Node {
             }
         }
 
+        String field(String name) {
+            return fields.get(name);
+        }
+
         @Override
         public String toString() {
             return code + " " + fields + (body == null ? "" : " " + body);

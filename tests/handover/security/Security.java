@@ -165,7 +165,10 @@ public final class Security extends Scene {
         command.addAll(List.of("--data-dir", work.resolve(file).toString(), "--namesrv-port", "" + port, "--broker-port", "" + (port + 4),
             "--grpc-port", "0", "--web-port", "" + (port + 7), "--ports-file", ports.toString()));
         List<String> allKeys = new ArrayList<>(keys);
+        allKeys.addAll(NEVER_BUSY_KEYS);
         allKeys.addAll(List.of("brokerName=broker-a", "transactionTimeOut=1000", "transactionCheckInterval=1000"));
+        // Decisions sends heartbeats at random, and a broker closes the connection of a consumer that has expired.
+        allKeys.add("channelExpiredTimeout=600000");
         allKeys.forEach(key -> command.addAll(List.of("--set", key)));
         Process process = background(file, command);
         return () -> {
