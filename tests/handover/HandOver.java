@@ -76,8 +76,8 @@ public final class HandOver extends Scene {
                     }
                 } catch (Throwable e) {
                     status = 1;
-                    e.printStackTrace();
                     handOver.showLogs();
+                    showFailure("hand-over" + (member ? " from a Raft member" : "") + (kill ? " after kill -9" : ""), e);
                 } finally {
                     handOver.close();
                 }

@@ -186,6 +186,15 @@ abstract class Scene {
         }
     }
 
+    /** Prints the stack trace and then the reasons alone. Call it after showLogs: often only the end of the output is kept. */
+    static void showFailure(String what, Throwable failure) {
+        failure.printStackTrace();
+        for (Throwable cause = failure; cause != null; cause = cause.getCause()) {
+            System.err.println(cause);
+        }
+        System.err.println("FAILED: " + what);
+    }
+
     final void close() throws Exception {
         running.forEach(Process::destroyForcibly);
         for (Process process : running) {

@@ -62,9 +62,8 @@ public final class Versions extends Scene {
             versions.run(args[1], args[2]);
         } catch (Throwable e) {
             status = 1;
-            System.err.println("-- failed with " + args[2]);
-            e.printStackTrace();
             versions.showLogs();
+            showFailure("hand-over with " + args[2], e);
         } finally {
             versions.close();
         }

@@ -104,10 +104,10 @@ public final class Mixed extends Scene {
             }
         } catch (Throwable e) {
             status = 1;
-            e.printStackTrace();
             if (current != null) {
                 current.showLogs();
             }
+            showFailure(current == null ? "the first pair" : current.pair(), e);
         }
         for (Mixed pair : pairs) {
             pair.close();

@@ -2,6 +2,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
@@ -20,8 +21,8 @@ public final class Security extends Scene {
     private static final int SERVERS = 6;
 
     private final String lite;
+    private final Map<String, Throwable> failures = new LinkedHashMap<>();
     private int started;
-    private boolean hasFailed;
 
     private Security(String lite) throws Exception {
         super("security-", 10 * SERVERS, IntStream.range(0, 10 * SERVERS).toArray());
@@ -29,13 +30,16 @@ public final class Security extends Scene {
     }
 
     public static void main(String[] args) throws Exception {
+        String given = System.getenv("SEED");
+        long seed = given == null || given.isEmpty() ? new Random().nextInt(Integer.MAX_VALUE) : Long.parseLong(given);
         Security scene = new Security(args[0]);
-        scene.part("all parts have run", () -> scene.run(args[1], args[2], args[3]));
-        if (scene.hasFailed) {
+        scene.part("all parts have run", () -> scene.run(args[1], args[2], args[3], seed));
+        if (!scene.failures.isEmpty()) {
             scene.showLogs();
+            scene.failures.forEach((part, failure) -> showFailure(part + ", SEED=" + seed, failure));
         }
         scene.close();
-        System.exit(scene.hasFailed ? 1 : 0);
+        System.exit(scene.failures.isEmpty() ? 0 : 1);
     }
 
     private interface Part {
@@ -48,14 +52,12 @@ public final class Security extends Scene {
             part.run();
             step(success);
         } catch (Throwable failure) {
-            hasFailed = true;
-            failure.printStackTrace();
+            step("FAILED: " + success + ": " + failure);
+            failures.put(success, failure);
         }
     }
 
-    private void run(String oracle, String jars, String newerJars) throws Exception {
-        String given = System.getenv("SEED");
-        long seed = given == null || given.isEmpty() ? new Random().nextInt(Integer.MAX_VALUE) : Long.parseLong(given);
+    private void run(String oracle, String jars, String newerJars, long seed) throws Exception {
         System.out.println("-- access control, SEED=" + seed);
         Files.writeString(Files.createDirectory(work.resolve("conf")).resolve("tools.yml"), "accessKey: admin\nsecretKey: admin-secret\n");
         Files.createSymbolicLink(work.resolve("mqadmin"), Path.of(lite));
