@@ -104,6 +104,10 @@ final class Decisions {
 
     /** Waits until Apache has added a message to its queue, because the next request may be a POP. */
     private void awaitInQueue(String topic, long offset) throws Exception {
+        // No POP reads these, and the message may have gone to the dead-letter queue instead.
+        if (topic.startsWith("%RETRY%")) {
+            return;
+        }
         Node.Request maxOffset = new Node.Request(30, null, "topic", topic, "queueId", 0);
         Scene.await(both.apache.name + " serves offset " + offset + " of " + topic, 60,
             () -> number(both.apache.call(Node.ADMIN, maxOffset), "offset") > offset);
