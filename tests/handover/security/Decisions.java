@@ -13,7 +13,7 @@ import org.apache.rocketmq.remoting.protocol.RemotingCommand;
  */
 final class Decisions {
     /** Topics and groups have the same names, so that a policy for the wrong type of resource would match. */
-    private static final List<String> NAMES = List.of("ord", "order", "orders", "orders-eu", "Orders", "pay");
+    private static final List<String> NAMES = List.of("ord", "order", "orders", "orders-eu", "Order", "pay");
     private static final List<String> PATTERNS = List.of("*", "*", "o*", "ord*", "order*", "orders*", "orders-*", "p*", "ord*s*", "*s");
     private static final List<String> OTHER_RESOURCES = List.of("*", "*", "Cluster:*", "Cluster:DefaultCluster", "Cluster:Default*",
         "Cluster:Other", "Namespace:*");
@@ -60,7 +60,8 @@ final class Decisions {
     /** Apache fills its queues in the background, so a queue that starts empty would make the result of a pull depend on timing. */
     private static void createWithMessage(Node node, String topic, String group) throws Exception {
         node.setUp(Node.createTopic(topic));
-        node.setUp(send(topic, group));
+        long offset = number(node.setUp(send(topic, group)), "queueOffset");
+        Scene.check(offset == 0, "another part has sent to " + topic + " on " + node.name + ", so the servers would differ");
         Scene.await(node.name + " serves " + topic, 60, () -> node.call(Node.ADMIN, pull(11, topic, group)).getCode() == 0);
     }
 

@@ -108,9 +108,10 @@ final class Node {
     }
 
     /** Sends a request as the admin, which must succeed. */
-    void setUp(Request request) throws Exception {
+    RemotingCommand setUp(Request request) throws Exception {
         RemotingCommand response = call(ADMIN, request);
         Scene.check(response.getCode() == 0, name + " rejects " + request + ": " + response);
+        return response;
     }
 
     private Socket connection(String source) throws IOException {
