@@ -180,7 +180,8 @@ abstract class Scene {
             logs = listed.filter(path -> path.toString().endsWith(".log")).sorted().collect(Collectors.toList());
         }
         for (Path log : logs) {
-            List<String> lines = Files.readAllLines(log);
+            // Not readAllLines: it throws when a running server has written half a character.
+            List<String> lines = new String(Files.readAllBytes(log), StandardCharsets.UTF_8).lines().collect(Collectors.toList());
             System.err.println("== " + log.getFileName());
             lines.subList(Math.max(0, lines.size() - 30), lines.size()).forEach(System.err::println);
         }
