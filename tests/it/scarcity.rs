@@ -37,6 +37,8 @@ async fn connections_leave_files_to_the_store() {
     let (namesrv, broker) = (said["namesrv"].as_str().unwrap(), said["broker"].as_str().unwrap());
     let (life, clock) = (Lifecycle::new(), Clock::new());
     let client = Client::connect(broker, &clock, &life).await.unwrap();
+    // A connection counts only once the server has accepted it, and only a response proves that.
+    client.call(request(code::GET_BROKER_CONFIG, &[]), LIMIT).await.unwrap();
 
     let mut idle = Vec::new();
     for _ in 0..300 {
