@@ -275,6 +275,15 @@ fn a_stranger_is_not_stopped() {
     let home = Home::new();
     let mut server = home.start(&["--data-dir", "data"]);
     server.child.kill().unwrap();
+    // On Unix the process stays a zombie, which must not count as running either.
+    #[cfg(unix)]
+    {
+        use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+        let process = WaitId::Pid(Pid::from_child(&server.child));
+        waitid(process, WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).unwrap();
+    }
+    #[cfg(not(unix))]
+    server.child.wait().unwrap();
     let file = home.path("data/server.json");
     let mut left: Value = serde_json::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();
     for words in [["stop", "--data-dir", "data"], ["status", "--data-dir", "data"]] {

@@ -469,7 +469,8 @@ async fn strangers_at_the_replication_port() {
             }
         }
     };
-    tokio::time::timeout(LIMIT, async { tokio::join!(served, gone) }).await.expect("a deaf slave is cut off");
+    tokio::time::timeout(LIMIT, served).await.expect("a deaf slave is cut off");
+    tokio::time::timeout(LIMIT, gone).await.expect("the master no longer lists it");
     assert_eq!(send(&client, "after".to_owned()).await, response::SUCCESS);
     server.stop().await;
 }

@@ -27,6 +27,8 @@ async fn connections_leave_files_to_the_store() {
         ])
         .args(["--namesrv-port", "0", "--broker-port", "0", "--web-port", "0", "--data-dir"])
         .arg(folder.path())
+        // Otherwise the log is held back until just after the first line of output.
+        .env("RMQ_LITE_PROGRESS_DELAY", "0")
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()

@@ -61,6 +61,8 @@ impl Running {
         // No transaction check interferes, however far a test moves the clock.
         command.args(["--set=transactionTimeOut=200000000", "--set=transactionCheckInterval=200000000"]);
         command.arg("--data-dir").arg(folder.join("data"));
+        // Otherwise the log is held back until just after the first line of output.
+        command.env("RMQ_LITE_PROGRESS_DELAY", "0");
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log).spawn().unwrap();
         let stdout = child.stdout.take().unwrap();
         let line = tokio::task::spawn_blocking(|| std::io::BufReader::new(stdout).lines().next());
