@@ -13,9 +13,10 @@ use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
+use tokio::net::TcpSocket;
 use tokio::sync::watch;
 
-use super::ports::{BrokerSockets, dialable, local};
+use super::ports::{BrokerSockets, dialable, local, reserve};
 use super::{DRAIN_LIMIT, REGISTER_LIMIT, StartError, StartProgress, next_start, seconds, serve};
 use crate::broker::access::{Access, SharedAccess};
 use crate::broker::register::address::Address;
@@ -60,6 +61,8 @@ pub(super) struct BrokerSlot {
     access: Access,
     /// The ports: of clients, the fast one, of slaves.
     bound: [SocketAddr; 3],
+    /// Keep other servers from picking these ports while the broker is stopped.
+    reservations: Mutex<Vec<TcpSocket>>,
     running: ArcSwapOption<Running>,
     /// What the broker says of its Raft group, or said last.
     status: ArcSwapOption<watch::Receiver<Status>>,
@@ -99,6 +102,7 @@ impl BrokerSlot {
             advertised_port,
             faults,
             bound,
+            reservations: Mutex::default(),
             running: ArcSwapOption::empty(),
             status: ArcSwapOption::empty(),
             turn: tokio::sync::Mutex::default(),
@@ -203,9 +207,16 @@ impl BrokerSlot {
 
     async fn remove(&self, running: &Running) {
         running.drain().await;
+        self.reserve_closed_ports();
         running.end().await;
+        // The replication port closes last.
+        self.reserve_closed_ports();
         self.keep(running.broker.configured_keys());
         self.running.store(None);
+    }
+
+    fn reserve_closed_ports(&self) {
+        *self.reservations.lock() = self.bound.into_iter().filter_map(reserve).collect();
     }
 
     /// Waits until a NameServer has registered the broker; says whether one did in time.

@@ -84,6 +84,27 @@ pub(super) struct BrokerSockets {
     pub(super) ha: TcpListener,
 }
 
+fn socket_for(address: SocketAddr) -> io::Result<TcpSocket> {
+    if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }
+}
+
+fn bound(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = socket_for(address)?;
+    os::allow_rebinding(&socket)?;
+    socket.bind(address).map(|()| socket)
+}
+
+/// Says whether no socket has this port, not even a reservation or a connection that lingers after its server ended.
+/// Clients of that server may still dial the port, and a new server there would acknowledge their messages.
+fn is_unused(address: SocketAddr) -> bool {
+    socket_for(address).and_then(|socket| socket.bind(address)).is_ok()
+}
+
+/// Keeps a closed port from being picked as a free one while the returned socket lives, where the system can.
+pub(super) fn reserve(address: SocketAddr) -> Option<TcpSocket> {
+    if os::RESERVES_PORTS { bound(address).ok() } else { None }
+}
+
 /// Binds a port and listens there.
 pub(super) fn listen(
     role: &'static str,
@@ -92,11 +113,6 @@ pub(super) fn listen(
     flag: &'static str,
     backlog: i32,
 ) -> Result<TcpListener, StartError> {
-    let bound = |address: SocketAddr| {
-        let socket = if ip.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-        os::allow_rebinding(&socket)?;
-        socket.bind(address).map(|()| socket)
-    };
     let bind = |address: SocketAddr| {
         if os::SHADOWS_PORTS && address.port() != 0 {
             // Otherwise this server would take the local clients of one that listens on all addresses.
@@ -107,7 +123,10 @@ pub(super) fn listen(
     };
     if port == 0 {
         for _ in 0..FREE_PORT_TRIES {
-            if let Ok(socket) = bind((ip, fastrand::u16(FREE_PORTS)).into()) {
+            let address = SocketAddr::new(ip, fastrand::u16(FREE_PORTS));
+            if is_unused(address)
+                && let Ok(socket) = bind(address)
+            {
                 return Ok(socket);
             }
         }
@@ -131,23 +150,26 @@ impl BrokerSockets {
         let (fast_role, ha_role) = ("broker's VIP channel", "broker's replication port");
         let ha_port = u16::try_from(keys.ha_listen_port).ok().filter(|port| *port != 0);
         let ha_flag = if keys.enable_dledger_commit_log { "dLegerPeers" } else { HA_PORT_FLAG };
-        let mut tries = if port == 0 { FREE_PORT_TRIES } else { 1 };
-        loop {
+        let complete = |main, below, above| {
+            let fast = listen(fast_role, ip, below, flag, backlog)?;
+            let ha = listen(ha_role, ha_ip, ha_port.unwrap_or(above), ha_flag, backlog)?;
+            Ok(Self { main, fast, ha })
+        };
+        for _ in 0..FREE_PORT_TRIES {
             let main = listen("broker", ip, port, flag, backlog)?;
             let own = local(&main)?.port();
-            let fast = listen(fast_role, ip, own.wrapping_sub(2), flag, backlog);
-            let ha = listen(ha_role, ha_ip, ha_port.unwrap_or(own.wrapping_add(1)), ha_flag, backlog);
-            match (fast, ha) {
-                (Ok(fast), Ok(ha)) => return Ok(Self { main, fast, ha }),
-                (Err(cause), _) | (_, Err(cause)) if port != 0 => return Err(cause),
-                _ if tries == 0 => {
-                    let fast = listen(fast_role, ip, 0, flag, backlog)?;
-                    let ha = listen(ha_role, ha_ip, ha_port.unwrap_or(0), ha_flag, backlog)?;
-                    return Ok(Self { main, fast, ha });
-                }
-                _ => tries -= 1,
+            let (below, above) = (own.wrapping_sub(2), own.wrapping_add(1));
+            if port != 0 {
+                return complete(main, below, above);
+            }
+            if is_unused((ip, below).into())
+                && is_unused((ha_ip, above).into())
+                && let Ok(sockets) = complete(main, below, above)
+            {
+                return Ok(sockets);
             }
         }
+        complete(listen("broker", ip, 0, flag, backlog)?, 0, 0)
     }
 
     /// Binds the ports that a broker had.

@@ -26,6 +26,8 @@ mod faults;
 mod figures;
 mod files;
 mod first_sight;
+#[cfg(target_os = "linux")]
+mod free_ports;
 mod fuzz_corpus;
 mod golden;
 mod grpc_limits;

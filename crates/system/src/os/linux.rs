@@ -27,6 +27,9 @@ pub(super) fn escapes_names() -> bool {
 /// Whether a port can be bound on one address while another program listens there on all addresses.
 pub const SHADOWS_PORTS: bool = false;
 
+/// Whether a socket that is only bound refuses connections, and lets another socket listen on its port.
+pub const RESERVES_PORTS: bool = true;
+
 /// Allocates space for a range of a file without changing its content or length. Does nothing where that is impossible.
 pub fn allocate(file: &File, at: u64, bytes: u64) -> io::Result<()> {
     if is_portable() {

@@ -14,6 +14,7 @@ use memmap2::MmapRaw;
 use super::{Process, portable, unix};
 
 pub const SHADOWS_PORTS: bool = true;
+pub const RESERVES_PORTS: bool = false;
 
 pub(super) fn escapes_names() -> bool {
     false

@@ -28,6 +28,7 @@ fn check(succeeded: i32) -> io::Result<()> {
 }
 
 pub const SHADOWS_PORTS: bool = true;
+pub const RESERVES_PORTS: bool = false;
 
 pub(super) fn escapes_names() -> bool {
     true
