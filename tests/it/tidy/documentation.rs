@@ -70,6 +70,16 @@ fn examples_match_their_sources() {
     assert!(examples > 5, "only {examples} examples found");
 }
 
+/// Readers try both on one server, which rejects a second spelling if its volume ignores case.
+#[test]
+fn client_examples_do_not_respell_the_topic_of_the_readme() {
+    let read = |page| fs::read_to_string(Path::new(ROOT).join(page)).unwrap();
+    let (readme, examples) = (read("README.md"), read("docs/clients.md"));
+    let topic = readme.split_once("\nrmq-lite send ").unwrap().1.split(' ').next().unwrap();
+    let other = examples.split(['"', '\'']).find(|name| name.eq_ignore_ascii_case(topic) && *name != topic);
+    assert_eq!(other, None);
+}
+
 #[test]
 fn links_lead_to_existing_files_and_headings() {
     let mut broken = Vec::new();

@@ -20,14 +20,14 @@ func main() {
 
 	billing, err := rocketmq.NewSimpleConsumer(config,
 		rocketmq.WithSimpleAwaitDuration(5*time.Second),
-		rocketmq.WithSimpleSubscriptionExpressions(map[string]*rocketmq.FilterExpression{"Orders": rocketmq.SUB_ALL}))
+		rocketmq.WithSimpleSubscriptionExpressions(map[string]*rocketmq.FilterExpression{"sales": rocketmq.SUB_ALL}))
 	check(err)
 	check(billing.Start())
 
-	shop, err := rocketmq.NewProducer(config, rocketmq.WithTopics("Orders"))
+	shop, err := rocketmq.NewProducer(config, rocketmq.WithTopics("sales"))
 	check(err)
 	check(shop.Start())
-	_, err = shop.Send(context.Background(), &rocketmq.Message{Topic: "Orders", Body: []byte("order 1")})
+	_, err = shop.Send(context.Background(), &rocketmq.Message{Topic: "sales", Body: []byte("order 1")})
 	check(err)
 
 	messages, err := billing.Receive(context.Background(), 16, 20*time.Second)

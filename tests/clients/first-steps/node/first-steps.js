@@ -3,11 +3,11 @@ const { Producer, SimpleConsumer } = require('rocketmq-client-nodejs');
 const server = { endpoints: process.env.ROCKETMQ_ENDPOINTS ?? '127.0.0.1:8081', namespace: '' };
 
 async function main() {
-  const consumer = new SimpleConsumer({ ...server, consumerGroup: 'billing', subscriptions: new Map([['Orders', '*']]) });
+  const consumer = new SimpleConsumer({ ...server, consumerGroup: 'billing', subscriptions: new Map([['sales', '*']]) });
   await consumer.startup();
   const producer = new Producer(server);
   await producer.startup();
-  await producer.send({ topic: 'Orders', body: Buffer.from('order 1') });
+  await producer.send({ topic: 'sales', body: Buffer.from('order 1') });
 
   for (const message of await consumer.receive(16)) {
     console.log('received', message.body.toString());

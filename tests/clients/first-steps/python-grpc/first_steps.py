@@ -21,13 +21,13 @@ class Billing(MessageListener):
         return ConsumeResult.SUCCESS
 
 
-consumer = PushConsumer(server, "billing", Billing(), {"Orders": FilterExpression()})
+consumer = PushConsumer(server, "billing", Billing(), {"sales": FilterExpression()})
 consumer.startup()
 
-producer = Producer(server, ("Orders",))
+producer = Producer(server, ("sales",))
 producer.startup()
 message = Message()
-message.topic = "Orders"
+message.topic = "sales"
 message.body = b"order 1"
 producer.send(message)
 

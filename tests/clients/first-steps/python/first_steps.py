@@ -15,11 +15,11 @@ server = os.environ.get("NAMESRV_ADDR", "127.0.0.1:9876")
 producer = DefaultMQProducer("shop")
 producer.setNamesrvAddr(server)
 producer.start()
-producer.send(Message("Orders", String("order 1").getBytes("UTF-8")))
+producer.send(Message("sales", String("order 1").getBytes("UTF-8")))
 
 consumer = DefaultLitePullConsumer("billing")
 consumer.setNamesrvAddr(server)
-consumer.subscribe("Orders", "*")
+consumer.subscribe("sales", "*")
 consumer.start()
 while not (messages := consumer.poll(1000)):
     pass

@@ -21,7 +21,7 @@ func main() {
 
 	billing, err := rocketmq.NewPushConsumer(consumer.WithNameServer(server), consumer.WithGroupName("billing"))
 	check(err)
-	check(billing.Subscribe("Orders", consumer.MessageSelector{}, func(_ context.Context, messages ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+	check(billing.Subscribe("sales", consumer.MessageSelector{}, func(_ context.Context, messages ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		for _, message := range messages {
 			fmt.Println("received", string(message.Body))
 		}
@@ -33,7 +33,7 @@ func main() {
 	shop, err := rocketmq.NewProducer(producer.WithNameServer(server), producer.WithGroupName("shop"))
 	check(err)
 	check(shop.Start())
-	_, err = shop.SendSync(context.Background(), primitive.NewMessage("Orders", []byte("order 1")))
+	_, err = shop.SendSync(context.Background(), primitive.NewMessage("sales", []byte("order 1")))
 	check(err)
 
 	<-received

@@ -10,14 +10,14 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let mut producer = Producer::new(ProducerOption::default(), server.clone())?;
     producer.start().await?;
-    let message = MessageBuilder::builder().set_topic("Orders").set_body(b"order 1".to_vec()).build()?;
+    let message = MessageBuilder::builder().set_topic("sales").set_body(b"order 1".to_vec()).build()?;
     producer.send(message).await?;
 
     let mut billing = SimpleConsumerOption::default();
     billing.set_consumer_group("billing");
     let mut consumer = SimpleConsumer::new(billing, server)?;
     consumer.start().await?;
-    for message in consumer.receive("Orders", &FilterExpression::new(FilterType::Tag, "*")).await? {
+    for message in consumer.receive("sales", &FilterExpression::new(FilterType::Tag, "*")).await? {
         println!("received {}", String::from_utf8_lossy(message.body()));
         consumer.ack(&message).await?;
     }

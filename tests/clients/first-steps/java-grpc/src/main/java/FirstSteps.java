@@ -19,7 +19,7 @@ public class FirstSteps {
         PushConsumer consumer = rocketmq.newPushConsumerBuilder()
             .setClientConfiguration(server)
             .setConsumerGroup("billing")
-            .setSubscriptionExpressions(Map.of("Orders", FilterExpression.SUB_ALL))
+            .setSubscriptionExpressions(Map.of("sales", FilterExpression.SUB_ALL))
             .setMessageListener(message -> {
                 System.out.println("received " + UTF_8.decode(message.getBody()));
                 received.countDown();
@@ -27,8 +27,8 @@ public class FirstSteps {
             })
             .build();
 
-        Producer producer = rocketmq.newProducerBuilder().setClientConfiguration(server).setTopics("Orders").build();
-        producer.send(rocketmq.newMessageBuilder().setTopic("Orders").setBody("order 1".getBytes(UTF_8)).build());
+        Producer producer = rocketmq.newProducerBuilder().setClientConfiguration(server).setTopics("sales").build();
+        producer.send(rocketmq.newMessageBuilder().setTopic("sales").setBody("order 1".getBytes(UTF_8)).build());
 
         received.await();
         producer.close();

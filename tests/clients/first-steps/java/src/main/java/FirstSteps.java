@@ -14,7 +14,7 @@ public class FirstSteps {
 
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer("billing");
         consumer.setNamesrvAddr(server);
-        consumer.subscribe("Orders", "*");
+        consumer.subscribe("sales", "*");
         consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
             messages.forEach(message -> System.out.println("received " + new String(message.getBody(), UTF_8)));
             received.countDown();
@@ -25,7 +25,7 @@ public class FirstSteps {
         DefaultMQProducer producer = new DefaultMQProducer("shop");
         producer.setNamesrvAddr(server);
         producer.start();
-        producer.send(new Message("Orders", "order 1".getBytes(UTF_8)));
+        producer.send(new Message("sales", "order 1".getBytes(UTF_8)));
 
         received.await();
         producer.shutdown();

@@ -18,13 +18,13 @@ public class FirstSteps {
 
     public static void main(String[] args) throws InterruptedException {
         try (var application = SpringApplication.run(FirstSteps.class, args)) {
-            application.getBean(RocketMQClientTemplate.class).syncSendNormalMessage("Orders", "order 1");
+            application.getBean(RocketMQClientTemplate.class).syncSendNormalMessage("sales", "order 1");
             RECEIVED.await();
         }
     }
 
     @Component
-    @RocketMQMessageListener(topic = "Orders", consumerGroup = "billing", tag = "*")
+    @RocketMQMessageListener(topic = "sales", consumerGroup = "billing", tag = "*")
     static class Billing implements RocketMQListener {
         @Override
         public ConsumeResult consume(MessageView order) {

@@ -14,13 +14,13 @@ public class FirstSteps {
 
     public static void main(String[] args) throws InterruptedException {
         try (var application = SpringApplication.run(FirstSteps.class, args)) {
-            application.getBean(RocketMQTemplate.class).convertAndSend("Orders", "order 1");
+            application.getBean(RocketMQTemplate.class).convertAndSend("sales", "order 1");
             RECEIVED.await();
         }
     }
 
     @Component
-    @RocketMQMessageListener(topic = "Orders", consumerGroup = "billing")
+    @RocketMQMessageListener(topic = "sales", consumerGroup = "billing")
     static class Billing implements RocketMQListener<String> {
         @Override
         public void onMessage(String order) {
