@@ -147,27 +147,26 @@ pub(super) fn open_or_make(path: &Path) -> io::Result<File> {
     let dir = path.parent().unwrap_or(Path::new("."));
     let mut options = OpenOptions::new();
     options.read(true).write(true).create(true).truncate(false);
-    os::set_mode(&mut options, access(dir) & 0o666);
+    let mode = access(dir);
+    os::set_mode(&mut options, mode & 0o666);
     options.open(path).or_else(|error| {
         if error.kind() != io::ErrorKind::NotFound {
             return Err(error);
         }
-        make_dirs(dir)?;
-        os::set_mode(&mut options, access(dir) & 0o666);
+        os::create_dirs(dir, mode)?;
         options.open(path)
     })
 }
 
 /// Makes a directory, with those above it.
 pub(super) fn make_dirs(dir: &Path) -> io::Result<()> {
-    let there = dir.ancestors().find(|dir| dir.exists()).unwrap_or(Path::new("."));
-    os::create_dirs(dir, access(there))
+    os::create_dirs(dir, access(dir))
 }
 
-/// Returns the permissions for new files and directories in `dir`: those of `dir`, to which the umask is applied. So a
-/// private data directory stays private, and one that is open to a group stays open.
+/// Returns the permissions for new files and directories in `dir`: those of `dir` or its nearest existing parent, to
+/// which the umask is applied. So a private data directory stays private, and one that is open to a group stays open.
 fn access(dir: &Path) -> u32 {
-    os::mode_of(dir).unwrap_or_default() | 0o700
+    dir.ancestors().chain([Path::new(".")]).find_map(os::mode_of).unwrap_or_default() | 0o700
 }
 
 /// Replaces a file so that a power cut leaves the old one or the new one, whole. Returns once the new one is on the
