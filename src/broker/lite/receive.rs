@@ -227,6 +227,8 @@ impl Broker {
     /// Adds up to `count` messages of one lite topic to a response, and blocks the lite topic.
     fn take_lite_batch(&self, request: &LiteReceive<'_>, lmq: &Arc<str>, count: usize, round: &mut Round) {
         let Some((from, found)) = self.read_lite(request.group, lmq, count) else { return };
+        // A message can be stored after the round began.
+        let at_ms = self.clock.now_ms();
         let (end, first) = (found.next_begin_offset.0, round.messages.len());
         let visible_ms = round.pop_time_ms.saturating_add(request.invisible_ms);
         let has_gaps = end - from != found.message_count as i64;
@@ -266,8 +268,7 @@ impl Broker {
                 was_acknowledged: false,
             });
             let read = QueueRead {
-                // A message can be stored after the round began.
-                at_ms: self.clock.now_ms(),
+                at_ms,
                 group: request.group,
                 topic: request.topic,
                 queue_id: parent.0,
