@@ -13,7 +13,8 @@ use crate::cli::Home;
 async fn pick_beginning_with(address: SocketAddr) -> SocketAddr {
     let settings = Settings { bind: address.ip(), ..Settings::for_test() };
     let first_choice = |seed| fastrand::Rng::with_seed(seed).u16(15_000..30_900);
-    fastrand::seed((0..1_000_000).find(|seed| first_choice(*seed) == address.port()).unwrap());
+    // No seed gives a broker's neighboring port that lies just outside the range.
+    fastrand::seed((0..1_000_000).find(|seed| first_choice(*seed) == address.port()).unwrap_or_default());
     let server = Server::start(settings).await.unwrap();
     let picked = server.namesrv().parse().unwrap();
     server.stop().await;
@@ -45,7 +46,7 @@ async fn a_stopped_raft_member_keeps_its_ports() {
 }
 
 #[tokio::test]
-async fn a_killed_server_keeps_only_the_ports_that_had_clients() {
+async fn a_port_with_a_lingering_connection_is_not_picked() {
     let home = Home::in_memory();
     // No other test picks ports on this address.
     let mut server = home.start(&["--bind", "127.78.0.1"]);

@@ -2,6 +2,7 @@
 //! happens when a master or slave stops, returns, or returns without its data, and other peers at the replication port.
 //! Several slaves, and those that cannot keep up, are in `ha_slaves`.
 
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::time::Duration;
 
@@ -52,19 +53,32 @@ pub struct Group {
     pub dir: tempfile::TempDir,
     pub life: Lifecycle,
     pub clock: Clock,
+    /// Where the brokers listen.
+    ip: IpAddr,
 }
 
 impl Group {
     pub async fn start() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let namesrv = Server::start(settings(Role::NameServer, 0, None, dir.path(), &[])).await.unwrap();
-        Self { namesrv, dir, life: Lifecycle::new(), clock: Clock::new() }
+        Self { namesrv, dir, life: Lifecycle::new(), clock: Clock::new(), ip: Ipv4Addr::LOCALHOST.into() }
+    }
+
+    /// On Linux the brokers get an address of their own, so that no other test takes a stopped master's ports.
+    async fn start_for_restarts() -> Self {
+        let mut group = Self::start().await;
+        if cfg!(target_os = "linux") {
+            let port: u16 = group.namesrv.namesrv().rsplit(':').next().unwrap().parse().unwrap();
+            let [high, low] = port.to_be_bytes();
+            group.ip = [127, 79, high, low].into();
+        }
+        group
     }
 
     pub async fn broker(&self, name: &str, port: u16, keys: &[(&str, &str)]) -> Server {
         let dir = self.dir.path().join(name);
         let settings = settings(Role::Broker, port, Some(self.namesrv.namesrv()), &dir, keys);
-        Server::start(settings).await.unwrap()
+        Server::start(Settings { bind: self.ip, ..settings }).await.unwrap()
     }
 
     pub async fn master(&self, port: u16) -> Server {
@@ -322,7 +336,7 @@ async fn without_a_slave() {
 /// it returns without its data.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_master_goes_and_comes() {
-    let group = Group::start().await;
+    let group = Group::start_for_restarts().await;
     let master = group.master(0).await;
     let port: u16 = master.endpoints().broker.as_ref().unwrap().rsplit(':').next().unwrap().parse().unwrap();
     let to_master = group.client(&master).await;
@@ -386,7 +400,7 @@ async fn until_at(client: &Client, consumers: &str, offset: &str) {
 /// known group, those of a new one, and even after a restart of the slave.
 #[tokio::test(flavor = "multi_thread")]
 async fn consumed_from_the_slave() {
-    let group = Group::start().await;
+    let group = Group::start_for_restarts().await;
     let master = group.master(0).await;
     let port: u16 = master.endpoints().broker.as_ref().unwrap().rsplit(':').next().unwrap().parse().unwrap();
     let to_master = group.client(&master).await;
