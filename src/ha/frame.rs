@@ -17,7 +17,7 @@ pub const BODY_BYTES_MAX: usize = FRAME_BYTES_MAX - HEADER_BYTES;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// No log has this offset.
-    #[error("offset {0} is negative")]
+    #[error("no commit log has offset {0}")]
     Offset(i64),
     /// No frame has this length.
     #[error("invalid body length {0}; expected 0 to {BODY_BYTES_MAX} bytes")]

@@ -32,6 +32,8 @@ use crate::store::MessageStore;
 
 /// Slaves that are served at a time; more are turned away.
 const SLAVES_MAX: usize = 64;
+/// No log reaches this offset, 64 PiB. The first bytes of HTTP, TLS and Raft read as a higher one.
+const IMPOSSIBLE_OFFSET: i64 = 1 << 56;
 /// Pause after a connection could not be accepted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -299,7 +301,7 @@ impl Master {
             Trouble::Io(cause) if served => tracing::info!(%address, "slave disconnected: {cause}"),
             // Mostly a probe that only checked whether the port is open.
             Trouble::Io(cause) => tracing::debug!(%address, "replication connection closed: {cause}"),
-            trouble => tracing::warn!(%address, "closed the connection to a slave: {trouble}"),
+            trouble => tracing::warn!(%address, "closed a replication connection: {trouble}"),
         }
     }
 
@@ -317,7 +319,11 @@ impl Master {
             Start::From(at) => Ok((Transfer::starting_at(at, reported == 0), is_admitted)),
             Start::Disagree(at) => {
                 self.write(write, at, Bytes::new()).await?;
-                Err(Trouble::Disagrees { reported, min, max })
+                Err(if reported >= IMPOSSIBLE_OFFSET {
+                    frame::FrameError::Offset(reported).into()
+                } else {
+                    Trouble::Disagrees { reported, min, max }
+                })
             }
         }
     }

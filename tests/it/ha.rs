@@ -433,6 +433,21 @@ async fn consumed_from_the_slave() {
     slave.stop().await;
 }
 
+#[tokio::test]
+async fn the_log_tells_other_protocols_from_a_slave_that_needs_a_resync() {
+    let home = crate::cli::Home::in_memory();
+    let server = home.start(&["--slave-port", "0"]);
+    let tls_hello = [0x16, 3, 1, 2, 0, 1, 0, 1];
+    for first in [*b"RMQRAFT1", *b"GET / HT", tls_hello, (1_i64 << 40).to_be_bytes()] {
+        let mut stream = TcpStream::connect(server.text("broker_ha")).await.unwrap();
+        stream.write_all(&first).await.unwrap();
+        tokio::time::timeout(LIMIT, stream.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
+    }
+    let (_, _, log) = server.terminate();
+    assert_eq!(log.matches("does not use the replication protocol").count(), 3, "{log}");
+    assert_eq!(log.matches("needs a full resync").count(), 1, "{log}");
+}
+
 /// A peer that does not speak the protocol, acknowledges an impossible offset or does not read is disconnected; others
 /// are not affected.
 #[tokio::test(flavor = "multi_thread")]
