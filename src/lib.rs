@@ -21,6 +21,7 @@ use rmq_lite_text::{document, escape};
 
 mod collect;
 pub mod config;
+mod joined;
 
 pub mod store;
 

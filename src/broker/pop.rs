@@ -25,10 +25,11 @@ use self::order::{GroupQueue, OrderTable};
 use self::receipt::{ORDERLY, PopHandle, ReceiptHandle, TopicKind};
 use self::retries::Retries;
 use self::revive::{ReviveLog, check_point};
+use self::scan::Scan;
 use super::event::QueueRead;
 use super::filter::{Filter, is_tag};
 use super::persist::PersistError;
-use super::priority::{self, QueueOrder};
+use super::priority::QueueOrder;
 use super::refusal::{
     filter_not_supported, group_not_exist, not_endless, subscription_parse_failed, topic_not_exist,
 };
@@ -44,7 +45,7 @@ use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::response;
 use crate::wire::fields::detached;
 use crate::wire::header::pop::PopMessageRequestHeader;
-use crate::wire::message::{MessageRecord, property_name};
+use crate::wire::message::MessageRecord;
 
 pub(super) mod ack;
 mod answer;
@@ -60,6 +61,7 @@ mod points;
 pub(crate) mod receipt;
 pub(crate) mod retries;
 pub(crate) mod revive;
+mod scan;
 
 #[cfg(test)]
 mod tests;
@@ -651,14 +653,19 @@ impl Request {
             broker.pop_committed(queue, offset);
             found = self.read(broker, queue, offset, left);
         }
-        if self.stops_at_fifo && !self.order && *topic == *self.topic && has_fifo(&found) {
+        let (mut scan, scanned) = (Scan::of(topic, &found), found.message_count);
+        if self.stops_at_fifo && !self.order && *topic == *self.topic && scan.has_fifo {
             popped.met_fifo = true;
             return;
         }
         if broker.chaos_holds_pop(&self.group, topic, in_order, &mut found) {
             return;
         }
-        if popped.queue_order == QueueOrder::RandomUntilPriority && has_priority(&found) {
+        if found.message_count != scanned {
+            // Chaos has shortened the read.
+            scan = Scan::of(topic, &found);
+        }
+        if popped.queue_order == QueueOrder::RandomUntilPriority && scan.has_priority {
             // From before a restart, a seed or a former leader. The next round reads in priority order.
             broker.note_priority(&self.topic);
             popped.rest += (found.max_offset.0 - offset.0).max(0);
@@ -668,10 +675,9 @@ impl Request {
         let next = found.next_begin_offset;
         popped.is_closed =
             popped.queue_order == QueueOrder::Priority && offset < next && next < found.max_offset;
-        let offsets: Offsets =
-            records(&found).map(|(_, record)| lmq::offset_when_read_from(topic, &record)).collect();
+        let offsets = scan.offsets;
         // Recorded before the committed offset passes the messages, which would look skipped otherwise.
-        let read = QueueRead {
+        let read = || QueueRead {
             // A message can be stored after the pop began.
             at_ms: broker.clock.now_ms(),
             group: &self.group,
@@ -693,11 +699,11 @@ impl Request {
             let counts = if in_order {
                 let (attempt, time_ms) = (self.attempt.as_deref(), popped.pop_time_ms);
                 let counts = broker.pop.orders.popped(queue, attempt, time_ms, self.invisible_ms, &offsets);
-                broker.events.popped_in_order(&read, &offsets);
+                broker.events.popped_in_order(&read(), &offsets);
                 broker.saving.soon();
                 Some(counts)
             } else if leave_check_point(broker, queue, &receipt, &offsets) {
-                broker.events.popped(&read, &offsets);
+                broker.events.popped(&read(), &offsets);
                 broker.pop_committed(queue, next);
                 None
             } else {
@@ -718,7 +724,7 @@ impl Request {
                 | GetMessageStatus::MessageWasRemoving
         ) {
             if found.status == GetMessageStatus::NoMatchedMessage {
-                broker.events.popped(&read, &[]);
+                broker.events.popped(&read(), &[]);
             }
             broker.pop_committed(queue, next);
             popped.rest += (found.max_offset.0 - next.0).max(0);
@@ -768,20 +774,6 @@ fn leave_check_point(
     }
     broker.stats.topic(queue.topic).group(queue.group).check_pointed();
     true
-}
-
-fn has_fifo(found: &ReadOutcome) -> bool {
-    let mut records = found.records.iter().flat_map(|piece| MessageRecord::decode_all(piece).flatten());
-    records.any(|record| record.property(property_name::SHARDING_KEY).is_some())
-}
-
-fn has_priority(found: &ReadOutcome) -> bool {
-    let mut records = found.records.iter().flat_map(|piece| MessageRecord::decode_all(piece).flatten());
-    records.any(|record| {
-        record
-            .property(property_name::PRIORITY)
-            .is_some_and(|value| priority::parse(value.as_bytes()).is_some())
-    })
 }
 
 /// Returns each record of a read with its bytes, without damaged ones.

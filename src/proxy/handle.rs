@@ -3,7 +3,6 @@
 //! A handle is the receipt of the pop and, as a ninth item, the message's offset in the commit log. A handle that is
 //! malformed or no longer valid is rejected as INVALID_RECEIPT_HANDLE, because clients retry forever on any other code.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use smallvec::SmallVec;
@@ -94,7 +93,7 @@ impl Handle {
         let PopHandle { receipt, kind, queue_id, queue_offset } = self.pop;
         let mut text = receipt.text(kind, broker_name, queue_id, queue_offset.0);
         if let Some(PhysicalOffset(physical_offset)) = self.physical_offset {
-            write!(text, " {physical_offset}").expect("a string takes every text");
+            text.extend([" ", itoa::Buffer::new().format(physical_offset)]);
         }
         text
     }

@@ -1,7 +1,7 @@
 //! Messages as gRPC clients have them, and as the store does. Mirrors `GrpcConverter`.
 
 use std::borrow::Cow;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 use digest::Digest as _;
@@ -12,6 +12,7 @@ use super::status::Failure;
 use super::time::timestamp;
 use super::v2::{self, Code, DigestType, Encoding, MessageType};
 use crate::broker::name::DLQ_PREFIX;
+use crate::joined::Joined;
 use crate::wire::message::{MessageRecord, for_each_property, property_name, sys_flag, upper_hex};
 
 /// Longest body that is decompressed for a client, in bytes.
@@ -25,7 +26,6 @@ pub(super) fn of_record(bytes: &Bytes, topic: Option<&str>) -> Option<v2::Messag
     let mut system = v2::SystemProperties {
         message_type: MessageType::Normal.into(),
         born_timestamp: Some(timestamp(record.born_timestamp)),
-        born_host: host(record.born_host),
         store_timestamp: Some(timestamp(record.store_timestamp)),
         store_host: host(record.store_host),
         queue_id: record.queue_id,
@@ -64,6 +64,9 @@ pub(super) fn of_record(bytes: &Bytes, topic: Option<&str>) -> Option<v2::Messag
             _ => {}
         }
     });
+    if system.born_host.is_empty() {
+        system.born_host = host(record.born_host);
+    }
     if system.message_id.is_empty() {
         system.message_id = record.offset_message_id();
     }
@@ -132,5 +135,18 @@ pub(super) fn check_digest(message: &v2::Message, digest: Option<&v2::Digest>) -
 }
 
 fn host(address: SocketAddr) -> String {
-    address.ip().to_canonical().to_string()
+    match address.ip().to_canonical() {
+        IpAddr::V4(ip) => ip.octets().into_iter().fold(Joined::by('.'), Joined::number).finish(),
+        IpAddr::V6(ip) => ip.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_host_has_no_port_and_no_ipv6_mapping() {
+        let hosts = ["10.0.255.7:1", "[::ffff:10.0.255.7]:1", "[2001:db8::7]:1"];
+        let hosts = hosts.map(|address| super::host(address.parse().unwrap()));
+        assert_eq!(hosts, ["10.0.255.7", "10.0.255.7", "2001:db8::7"]);
+    }
 }

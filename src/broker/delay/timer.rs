@@ -48,7 +48,7 @@ use crate::wire::fields::shorten;
 use crate::wire::message::property_name::{
     TIMER_DEL_UNIQKEY, TIMER_DELAY_MS, TIMER_DELAY_SEC, TIMER_DELIVER_MS, TIMER_OUT_MS,
 };
-use crate::wire::message::{MessageRecord, java_string_hash, property_name};
+use crate::wire::message::{MessageRecord, append_property, java_string_hash, property_name};
 use rmq_lite_text::coded;
 use waiting::{Before, Timer, Waiting};
 
@@ -97,7 +97,7 @@ pub(in crate::broker) fn redirect(broker: &Broker, message: &mut InnerMessage) -
         TIMER_DELAY_MS => now_ms.saturating_add(number),
         _ => number,
     };
-    let max_ms = i64::from(broker.keys().timer_max_delay_sec) * 1_000;
+    let max_ms = delay_ms_max(broker);
     let late = deliver_ms <= now_ms;
     if deliver_ms.saturating_sub(now_ms) > max_ms || late && message.property(TIMER_DEL_UNIQKEY).is_some() {
         let remark = coded!(
@@ -118,6 +118,31 @@ pub(in crate::broker) fn redirect(broker: &Broker, message: &mut InnerMessage) -
         message.redirect_to(TIMER_TOPIC, 0);
     }
     Ok(())
+}
+
+/// Gives a new message of the broker a delivery time, with the same result as [`redirect`]. The message has no other
+/// delay, so its properties need not be searched.
+pub(in crate::broker) fn redirect_own(
+    broker: &Broker,
+    message: &mut InnerMessage,
+    deliver_ms: i64,
+) -> Result<(), CodedRefusal> {
+    let (properties, mut digits) = (&mut message.properties, itoa::Buffer::new());
+    append_property(properties, TIMER_DELIVER_MS, digits.format(deliver_ms));
+    let delay_ms = deliver_ms.saturating_sub(message.born_timestamp);
+    if !broker.timers.enabled || !(1..=delay_ms_max(broker)).contains(&delay_ms) {
+        return redirect(broker, message);
+    }
+    append_property(properties, TIMER_OUT_MS, digits.format(deliver_ms - 1));
+    append_property(properties, property_name::REAL_TOPIC, &message.topic);
+    append_property(properties, property_name::REAL_QID, digits.format(message.queue_id));
+    TIMER_TOPIC.clone_into(&mut message.topic);
+    message.queue_id = 0;
+    Ok(())
+}
+
+fn delay_ms_max(broker: &Broker) -> i64 {
+    i64::from(broker.keys().timer_max_delay_sec) * 1_000
 }
 
 /// The timers of one broker.

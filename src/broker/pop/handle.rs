@@ -148,9 +148,11 @@ impl Broker {
         message: &PoppedMessage,
     ) -> Result<bool, Refusal> {
         let PopMessageRequestHeader { consumer_group: group, topic, exp_type, exp, .. } = &pop.header;
-        let tag = MessageRecord::decode(&message.record).ok().and_then(|it| it.property(property_name::TAGS));
-        let is_subscribed =
-            !is_tag(exp_type.as_deref().unwrap_or_default()) || asks_for(exp.as_deref().unwrap_or("*"), tag);
+        let tag = || MessageRecord::decode(&message.record).ok()?.property(property_name::TAGS);
+        let expression = exp.as_deref().unwrap_or("*");
+        let is_subscribed = expression == "*"
+            || !is_tag(exp_type.as_deref().unwrap_or_default())
+            || asks_for(expression, tag());
         if is_subscribed {
             let retries_max = || self.group_config_or_default(group).retry_max_times;
             if message.deliveries.is_none_or(|deliveries| deliveries - 1 <= retries_max()) {

@@ -7,6 +7,7 @@
 use std::fmt::{self, Write as _};
 
 use crate::broker::name::{RETRY_PREFIX, retry_topics};
+use crate::joined::Joined;
 use crate::remoting::Refusal;
 use crate::store::QueueOffset;
 use crate::wire::code::response;
@@ -108,10 +109,16 @@ impl ReceiptHandle {
         queue_id: i32,
         queue_offset: i64,
     ) -> String {
-        let Self { start_offset, pop_time_ms, invisible_ms, revive_queue_id } = self;
-        format!(
-            "{start_offset} {pop_time_ms} {invisible_ms} {revive_queue_id} {kind} {broker_name} {queue_id} {queue_offset}"
-        )
+        Joined::by(' ')
+            .number(self.start_offset)
+            .number(self.pop_time_ms)
+            .number(self.invisible_ms)
+            .number(self.revive_queue_id)
+            .text(kind.as_str())
+            .text(broker_name)
+            .number(queue_id)
+            .number(queue_offset)
+            .finish()
     }
 }
 
@@ -146,6 +153,14 @@ impl TopicKind {
         })
     }
 
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::Normal => "0",
+            Self::Retry => "1",
+            Self::RetryV2 => "2",
+        }
+    }
+
     /// Returns the topic that has the message when `topic` was popped.
     pub(crate) fn stored_topic(self, topic: &str, group: &str) -> String {
         let [retry, retry_v2] = match self {
@@ -158,11 +173,7 @@ impl TopicKind {
 
 impl fmt::Display for TopicKind {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(match self {
-            Self::Normal => "0",
-            Self::Retry => "1",
-            Self::RetryV2 => "2",
-        })
+        out.write_str(self.as_str())
     }
 }
 

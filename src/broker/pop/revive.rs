@@ -20,13 +20,16 @@ use parking_lot::Mutex;
 use super::log_record::{ACK_TAG, BATCH_ACK_TAG, CHECK_POINT_TAG, Key, LogRecord, Redelivery, SUSPENDED};
 use super::points::{Met, Points};
 use super::receipt::ReceiptHandle;
+use crate::broker::delay::timer;
 use crate::broker::inner::InnerMessage;
 use crate::broker::strict::ApacheVersion;
 use crate::broker::{Broker, name, retry};
 use crate::clock::{Alarm, NEVER_MS};
+use crate::joined::Joined;
 use crate::remoting::Refusal;
 use crate::store::{Arrival, QueueOffset, ReadLimits};
 use crate::wire::body::pop::{AckMsg, MessageRequestMode, PopCheckPoint};
+use crate::wire::code::response;
 use crate::wire::fastjson;
 use crate::wire::message::{MessageRecord, append_property, property_name};
 
@@ -350,8 +353,15 @@ impl Broker {
 }
 
 fn unique_key(key: &Key, offset: i64, broker_name: &str, tag: &str) -> String {
-    let Key { topic, group, queue_id, pop_time_ms, .. } = key;
-    format!("{topic}@{queue_id}@{offset}@{group}@{pop_time_ms}@{broker_name}@{tag}")
+    Joined::by('@')
+        .text(&key.topic)
+        .number(key.queue_id)
+        .number(offset)
+        .text(&key.group)
+        .number(key.pop_time_ms)
+        .text(broker_name)
+        .text(tag)
+        .finish()
 }
 
 fn put(
@@ -362,14 +372,19 @@ fn put(
     unique_key: &str,
     deliver_ms: i64,
 ) -> Result<(), Refusal> {
+    // The group in the key comes unchecked from an acknowledgement, and must not add properties.
+    if memchr::memchr2(1, 2, unique_key.as_bytes()).is_some() {
+        let remark = "a consumer group's name must not contain U+0001 or U+0002";
+        return Err(Refusal::new(response::MESSAGE_ILLEGAL, remark));
+    }
     let host = broker.store.options().store_host;
     let now_ms = broker.clock.now_ms();
     let mut message = InnerMessage::own(&broker.pop.log.topic, queue_id, host, now_ms, body.into());
     message.properties.reserve(unique_key.len() + PROPERTIES_BYTES_USUAL);
     append_property(&mut message.properties, property_name::TAGS, tag);
     append_property(&mut message.properties, property_name::UNIQ_KEY, unique_key);
-    append_property(&mut message.properties, property_name::TIMER_DELIVER_MS, &deliver_ms.to_string());
-    broker.put_inner(message)?;
+    timer::redirect_own(broker, &mut message, deliver_ms)?;
+    broker.put_as_it_is(&mut message)?;
     Ok(())
 }
 

@@ -12,6 +12,7 @@ use crate::wire::command::Command;
 use crate::wire::message::{MessageRecord, property_name};
 
 mod retries;
+mod revive_log;
 
 const RETRY: &str = "%RETRY%g_T";
 

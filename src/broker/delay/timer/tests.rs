@@ -28,6 +28,23 @@ async fn read_all(kit: &Kit) {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn own_timers_are_redirected_like_those_of_clients() {
+    for enabled in ["true", "false"] {
+        let kit = Kit::start(&[("timerWheelEnable", enabled)]).await;
+        let (now_ms, max_ms) = (kit.clock.now_ms(), delay_ms_max(&kit.broker));
+        for delay_ms in [-1, 0, 1, 30_000, max_ms, max_ms + 1] {
+            let mut own = InnerMessage::own("T", 3, "127.0.0.1:5".parse().unwrap(), now_ms, "x".into());
+            own.set_property("TAGS", "ack");
+            let mut sent = own.clone();
+            sent.set_property(TIMER_DELIVER_MS, &(now_ms + delay_ms).to_string());
+            let own = (redirect_own(&kit.broker, &mut own, now_ms + delay_ms), own);
+            let sent = (kit.broker.redirect(&mut sent), sent);
+            assert_eq!(format!("{own:?}"), format!("{sent:?}"));
+        }
+    }
+}
+
 /// While another thread still enters an acknowledged timer in its queue, not everything is delivered.
 #[tokio::test]
 async fn what_is_not_in_its_queue_yet_is_not_delivered() {

@@ -1,0 +1,35 @@
+//! What pops and acknowledgements store, and what the next start makes of it.
+
+use super::*;
+use crate::broker::name::TIMER_TOPIC;
+
+async fn with_one_popped() -> (Kit, RawClient, Got) {
+    let (kit, mut client) = start(1).await;
+    assert_eq!(client.send_message("T", 0, "a", "").await.code, 0);
+    let got = pop(&mut client, &[("invisibleTime", "900000")]).await.remove(0);
+    (kit, client, got)
+}
+
+#[tokio::test]
+async fn a_unique_key_names_the_pop() {
+    let (kit, mut client, got) = with_one_popped().await;
+    assert_eq!(ack(&mut client, &got).await.code, 0);
+    let pop_time = got.receipt.split(' ').nth(1).unwrap();
+    for (record, tag) in kit.records(TIMER_TOPIC, 0, 2).await.iter().zip(["ck", "ack"]) {
+        let key = MessageRecord::decode(record).unwrap().property(property_name::UNIQ_KEY);
+        assert_eq!(key.unwrap(), format!("T@0@0@g@{pop_time}@b@{tag}"));
+    }
+}
+
+#[tokio::test]
+async fn a_group_name_cannot_add_properties() {
+    let (kit, mut client, got) = with_one_popped().await;
+    let log_end = kit.broker.store.max_physical_offset();
+    let own = [("consumerGroup", "g\u{2}DELAY\u{1}1\u{2}"), ("invisibleTime", "900000")];
+    for code in [request::ACK_MESSAGE, request::CHANGE_MESSAGE_INVISIBLETIME] {
+        let answer = client.call(code, &[&own[..], &ack_fields(&got)[1..]].concat(), "").await;
+        assert_eq!(answer.code, response::MESSAGE_ILLEGAL);
+    }
+    assert_eq!(kit.broker.store.max_physical_offset(), log_end);
+    assert_eq!(kit.broker.pop.log.all_out().len(), 1);
+}
