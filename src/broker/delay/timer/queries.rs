@@ -22,9 +22,10 @@ impl Timers {
             .collect()
     }
 
-    /// Returns the queue offsets of the broker's own timers, and the first offset that is not read yet.
+    /// Returns the queue offsets of the broker's own timers, and the first offset that is not read yet. Reads them in any
+    /// role, because a new Raft leader asks before it counts as the master.
     pub(crate) fn internal(&self, broker: &Broker) -> (Vec<QueueOffset>, QueueOffset) {
-        let waiting = &self.up_to_date(broker).waiting;
+        let waiting = &self.read_while(broker, || true).waiting;
         let offsets = waiting.offsets().into_iter().filter(|offset| waiting.is_internal(*offset));
         (offsets.map(QueueOffset).collect(), QueueOffset(waiting.next_unread()))
     }
@@ -60,13 +61,18 @@ impl Timers {
         (of_users, waiting.count_due(until_ms) - of_users)
     }
 
-    /// Reads the timers that are stored now, a batch at a time, and locks the state.
+    /// Locks the state, which on a master has every stored timer. A slave takes its progress from its master.
     fn up_to_date(&self, broker: &Broker) -> MutexGuard<'_, State> {
+        self.read_while(broker, || !broker.is_slave())
+    }
+
+    /// Reads the timers that are stored now, a batch at a time, and locks the state.
+    fn read_while(&self, broker: &Broker, may_read: impl Fn() -> bool) -> MutexGuard<'_, State> {
         let end = broker.store.max_offset_in_queue(TIMER_TOPIC, 0).0;
         loop {
             let mut state = self.lock();
-            // A slave takes its progress from its master, and nothing may change after the last save.
-            let is_active = self.enabled && !broker.is_slave() && !broker.is_stopping();
+            // Nothing may change after the last save.
+            let is_active = self.enabled && may_read() && !broker.is_stopping();
             if !is_active || state.waiting.next_unread() >= end {
                 return state;
             }

@@ -2,6 +2,8 @@
 
 use super::*;
 use crate::broker::name::TIMER_TOPIC;
+use crate::broker::pop::revive;
+use crate::lifecycle::Lifecycle;
 
 async fn with_one_popped() -> (Kit, RawClient, Got) {
     let (kit, mut client) = start(1).await;
@@ -32,4 +34,16 @@ async fn a_group_name_cannot_add_properties() {
     }
     assert_eq!(kit.broker.store.max_physical_offset(), log_end);
     assert_eq!(kit.broker.pop.log.all_out().len(), 1);
+}
+
+/// A new Raft leader starts a master's tasks while it still counts as a slave.
+#[tokio::test]
+async fn earlier_pops_are_loaded_before_the_role_changes() {
+    let (kit, _, _) = with_one_popped().await;
+    let in_flight = kit.broker.pop.log.all_out();
+    let kit = kit.restart(&[("brokerRole", "SLAVE"), ("brokerId", "1")]).await;
+    assert!(kit.broker.is_slave());
+    revive::start(&kit.broker, &Lifecycle::new());
+    kit.broker.pop.log.load_earlier_pops(&kit.broker);
+    assert_eq!((in_flight.len(), kit.broker.pop.log.all_out()), (1, in_flight));
 }
