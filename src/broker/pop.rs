@@ -410,7 +410,7 @@ fn check(broker: &Arc<Broker>, call: &Call<PopMessageRequestHeader>) -> Result<R
 }
 
 pub(super) fn check_invisible(broker: &Broker, invisible_ms: i64) -> Result<(), Refusal> {
-    let max_ms = i64::from(broker.keys().timer_max_delay_sec) * 1_000;
+    let max_ms = broker.timer_delay_ms_max();
     if (0..=max_ms).contains(&invisible_ms) {
         return Ok(());
     }

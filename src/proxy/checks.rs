@@ -324,7 +324,7 @@ fn type_properties(
     }
     if let Some(at) = &properties.delivery_timestamp {
         let delay_ms = time::millis(at).saturating_sub(broker.clock().now_ms());
-        let broker_max_ms = i64::from(broker.keys().timer_max_delay_sec) * 1_000;
+        let broker_max_ms = broker.timer_delay_ms_max();
         let is_lifted = !limits.is_set(Limit::DelayMs) && broker.offers(Convenience::LongDelay);
         let proxy_max_ms = limits.or_unlimited(Limit::DelayMs);
         let max_ms = if is_lifted { broker_max_ms } else { broker_max_ms.min(proxy_max_ms) };

@@ -97,7 +97,7 @@ pub(in crate::broker) fn redirect(broker: &Broker, message: &mut InnerMessage) -
         TIMER_DELAY_MS => now_ms.saturating_add(number),
         _ => number,
     };
-    let max_ms = delay_ms_max(broker);
+    let max_ms = broker.timer_delay_ms_max();
     let late = deliver_ms <= now_ms;
     if deliver_ms.saturating_sub(now_ms) > max_ms || late && message.property(TIMER_DEL_UNIQKEY).is_some() {
         let remark = coded!(
@@ -130,7 +130,7 @@ pub(in crate::broker) fn redirect_own(
     let (properties, mut digits) = (&mut message.properties, itoa::Buffer::new());
     append_property(properties, TIMER_DELIVER_MS, digits.format(deliver_ms));
     let delay_ms = deliver_ms.saturating_sub(message.born_timestamp);
-    if !broker.timers.enabled || !(1..=delay_ms_max(broker)).contains(&delay_ms) {
+    if !broker.timers.enabled || !(1..=broker.timer_delay_ms_max()).contains(&delay_ms) {
         return redirect(broker, message);
     }
     append_property(properties, TIMER_OUT_MS, digits.format(deliver_ms - 1));
@@ -141,8 +141,11 @@ pub(in crate::broker) fn redirect_own(
     Ok(())
 }
 
-fn delay_ms_max(broker: &Broker) -> i64 {
-    i64::from(broker.keys().timer_max_delay_sec) * 1_000
+impl Broker {
+    /// Returns the longest delay of a timer.
+    pub(crate) fn timer_delay_ms_max(&self) -> i64 {
+        i64::from(self.keys().timer_max_delay_sec) * 1_000
+    }
 }
 
 /// The timers of one broker.

@@ -90,7 +90,7 @@ pub(crate) fn recall(broker: &Broker, call: &Call<RecallMessageRequestHeader>) -
     }
     let deliver_ms = time.parse().unwrap_or(-1_i64);
     let left_ms = deliver_ms.saturating_sub(now_ms);
-    let max_ms = i64::from(keys.timer_max_delay_sec) * 1_000;
+    let max_ms = broker.timer_delay_ms_max();
     // A separator in the key would add properties to the cancelling message.
     if left_ms <= 0 || left_ms >= max_ms || key.is_empty() || key.contains(['\u{1}', '\u{2}']) {
         return Err(illegal(format!(

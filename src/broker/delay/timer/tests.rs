@@ -32,7 +32,7 @@ async fn read_all(kit: &Kit) {
 async fn own_timers_are_redirected_like_those_of_clients() {
     for enabled in ["true", "false"] {
         let kit = Kit::start(&[("timerWheelEnable", enabled)]).await;
-        let (now_ms, max_ms) = (kit.clock.now_ms(), delay_ms_max(&kit.broker));
+        let (now_ms, max_ms) = (kit.clock.now_ms(), kit.broker.timer_delay_ms_max());
         for delay_ms in [-1, 0, 1, 30_000, max_ms, max_ms + 1] {
             let mut own = InnerMessage::own("T", 3, "127.0.0.1:5".parse().unwrap(), now_ms, "x".into());
             own.set_property("TAGS", "ack");
