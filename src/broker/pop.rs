@@ -690,6 +690,8 @@ impl Request {
             client_tags: "",
         };
         if !offsets.is_empty() {
+            // Timed before the checkpoint, whose retry may follow at once.
+            let read = read();
             let receipt = ReceiptHandle {
                 start_offset: offset.0,
                 pop_time_ms: popped.pop_time_ms,
@@ -699,11 +701,11 @@ impl Request {
             let counts = if in_order {
                 let (attempt, time_ms) = (self.attempt.as_deref(), popped.pop_time_ms);
                 let counts = broker.pop.orders.popped(queue, attempt, time_ms, self.invisible_ms, &offsets);
-                broker.events.popped_in_order(&read(), &offsets);
+                broker.events.popped_in_order(&read, &offsets);
                 broker.saving.soon();
                 Some(counts)
             } else if leave_check_point(broker, queue, &receipt, &offsets) {
-                broker.events.popped(&read(), &offsets);
+                broker.events.popped(&read, &offsets);
                 broker.pop_committed(queue, next);
                 None
             } else {
