@@ -24,7 +24,7 @@ prepare() { # prepare <name of the test> <sources>...: fetches Apache's jars and
         exit 0
     done
     fetch "$jars"
-    javac -Xlint:none -cp "$jars/*" -d "$classes" "$handover/Scene.java" "${@:2}"
+    javac -J-XX:TieredStopAtLevel=1 -Xlint:none -cp "$jars/*" -d "$classes" "$handover/Scene.java" "${@:2}"
     # Found first, so that the client logs nothing.
     echo '<configuration><root level="OFF"/></configuration>' > "$classes/rmq.logback.xml"
 }

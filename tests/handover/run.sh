@@ -10,8 +10,8 @@ oracle=$handover/../clients/oracle
 [ $# -gt 0 ] || set -- store versions security
 prepare "the tests beside Apache" "$handover/HandOver.java" "$handover/Export.java" "$handover/Versions.java" "$handover"/security/*.java
 # Not left to the first start of a server: two may start at once.
-javac -cp "$jars/*" -d "$handover/target/oracle-classes" "$oracle/ApacheServer.java"
-export APACHE_LIB=$jars APACHE_HEAP=${APACHE_HEAP:--Xms128m -Xmx400m}
+javac -J-XX:TieredStopAtLevel=1 -cp "$jars/*" -d "$handover/target/oracle-classes" "$oracle/ApacheServer.java"
+export APACHE_LIB=$jars APACHE_HEAP="${APACHE_HEAP:--Xms128m -Xmx400m} -XX:TieredStopAtLevel=1"
 status=0
 for part; do
     case $part in
@@ -20,14 +20,14 @@ for part; do
     versions)
         fetch "$jars-5.5.1" -Drocketmq.version=5.5.1
         # Side by side, because most of the time is spent waiting for timers and for Apache to stop.
-        (APACHE_HEAP+=" -XX:TieredStopAtLevel=1" && run Versions "$bin" "$oracle/apache" "$jars") &
+        (run Versions "$bin" "$oracle/apache" "$jars") &
         older=$!
-        (APACHE_HEAP+=" -XX:TieredStopAtLevel=1" && run Versions "$bin" "$oracle/apache" "$jars-5.5.1") || status=1
+        (run Versions "$bin" "$oracle/apache" "$jars-5.5.1") || status=1
         wait "$older" || status=1 ;;
     security)
         # Beside the other jars, so that both versions use the classes compiled above.
         fetch "$jars-5.5.0" -Drocketmq.version=5.5.0
-        (APACHE_HEAP+=" -XX:TieredStopAtLevel=1" && run Security "$bin" "$oracle/apache" "$jars" "$jars-5.5.0") || status=1 ;;
+        (run Security "$bin" "$oracle/apache" "$jars" "$jars-5.5.0") || status=1 ;;
     *)
         echo "unknown part: $part" >&2; exit 2 ;;
     esac
