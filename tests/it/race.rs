@@ -1,16 +1,24 @@
 //! Resets, restores and waits among busy clients: nobody waits in vain, and nothing of before is seen afterwards.
+//!
+//! `make race` runs more rounds (`RACE_ROUNDS`) against the release build (`RACE_PROGRAM`).
 
+use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use rmq_lite::clock::Clock;
+use rmq_lite::lifecycle::Lifecycle;
 use rmq_lite::remoting::client::Client;
 use rmq_lite::wire::code::{request as code, response};
 use rmq_lite::wire::message::MessageRecord;
 use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::net::TcpStream;
+use tokio::process::{Child, Command};
 use tokio::sync::Notify;
 
-use crate::kit::{LIMIT, Rig, request, send_request};
-use crate::web::{self, rig};
+use crate::kit::{LIMIT, request, send_request};
+use crate::web;
 
 /// Rounds without `RACE_ROUNDS`; each takes some 15 ms without optimisation.
 const ROUNDS: u64 = 1_000;
@@ -29,10 +37,51 @@ struct Race {
     is_over: AtomicBool,
 }
 
-async fn ask(rig: &Rig, path: &str, wish: Value) -> Value {
-    let (status, answer) = web::post(&rig.server, path, &wish.to_string()).await;
-    assert_eq!(status, 200, "{path} {wish}: {answer}");
-    serde_json::from_str(&answer).unwrap()
+/// An ephemeral server process, which ends when this is dropped.
+struct Server {
+    process: Child,
+    endpoints: Value,
+    life: Lifecycle,
+}
+
+impl Server {
+    async fn start() -> Self {
+        let program = std::env::var_os("RACE_PROGRAM").unwrap_or(env!("CARGO_BIN_EXE_rmq-lite").into());
+        let mut command = Command::new(program);
+        command
+            .args(["start", "--ephemeral", "--free-ports", "--json", "--until-stdin-closes"])
+            .env("RMQ_LITE_LOG", "error");
+        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(process.stdout.as_mut().unwrap()).lines();
+        let line = tokio::time::timeout(LIMIT, lines.next_line()).await.unwrap().unwrap().unwrap();
+        Self { process, endpoints: serde_json::from_str(&line).unwrap(), life: Lifecycle::new() }
+    }
+
+    async fn client(&self) -> Client {
+        Client::connect(self.endpoints["broker"].as_str().unwrap(), &Clock::new(), &self.life).await.unwrap()
+    }
+
+    async fn http(&self, method: &str, path: &str, body: &str) -> Value {
+        let address = self.endpoints["web"].as_str().unwrap().trim_start_matches("http://");
+        let (status, answer) =
+            web::exchange(TcpStream::connect(address).await.unwrap(), method, path, body).await;
+        assert_eq!(status, 200, "{path} {body}: {answer}");
+        serde_json::from_str(&answer).unwrap()
+    }
+
+    async fn post(&self, path: &str, body: Value) -> Value {
+        self.http("POST", path, &body.to_string()).await
+    }
+
+    async fn stop(mut self) {
+        drop(self.process.stdin.take());
+        assert!(tokio::time::timeout(LIMIT, self.process.wait()).await.unwrap().unwrap().success());
+    }
+}
+
+async fn send(client: &Client, topic: &str, body: &str) {
+    let answer = client.call(send_request(topic, 0, "").with_body(body.to_owned()), LIMIT).await.unwrap();
+    assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
 }
 
 /// Consumes one queue as a push consumer does, in a group of its own: each pull goes on where the answer to the last one says.
@@ -92,8 +141,7 @@ async fn produce(race: Arc<Race>, client: Client, number: usize) {
         if race.is_over.load(Ordering::SeqCst) {
             return;
         }
-        let answer = client.call(send_request(topic, 0, "").with_body("busy"), LIMIT).await.unwrap();
-        assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
+        send(&client, topic, "busy").await;
         // Without a pause the test would measure how fast the machine is.
         tokio::time::sleep(std::time::Duration::from_millis(2)).await;
     }
@@ -104,19 +152,19 @@ async fn produce(race: Arc<Race>, client: Client, number: usize) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn resets_among_busy_clients() {
     let rounds = std::env::var("RACE_ROUNDS").map_or(ROUNDS, |rounds| rounds.parse().unwrap());
-    let (rig, race) = (rig().await, Arc::new(Race::default()));
-    rig.send(TOPIC, 0, "first", "").await;
-    ask(&rig, "/api/v1/snapshot", json!({"name": "first"})).await;
+    let (server, race) = (Server::start().await, Arc::new(Race::default()));
+    let sender = server.client().await;
+    send(&sender, TOPIC, "first").await;
+    server.post("/api/v1/snapshot", json!({"name": "first"})).await;
     let mut clients = tokio::task::JoinSet::new();
     for number in 0..CLIENTS {
-        clients.spawn(consume(race.clone(), rig.client().await, number));
-        clients.spawn(produce(race.clone(), rig.client().await, number));
+        clients.spawn(consume(race.clone(), server.client().await, number));
+        clients.spawn(produce(race.clone(), server.client().await, number));
     }
     for round in 1..=rounds {
         let body = format!("marked {round}");
         let wish = json!({"topic": TOPIC, "body_contains": body, "timeout": "20s"});
-        let (found, sent) = tokio::join!(ask(&rig, "/api/v1/await", wish), rig.send(TOPIC, 0, &body, ""));
-        assert_eq!(sent.code, response::SUCCESS);
+        let (found, ()) = tokio::join!(server.post("/api/v1/await", wish), send(&sender, TOPIC, &body));
         assert_eq!(found["messages"][0]["body"], *body);
         let got = async {
             while race.got.iter().any(|got| got.load(Ordering::SeqCst) < round) {
@@ -129,19 +177,19 @@ async fn resets_among_busy_clients() {
             () = tokio::time::sleep(LIMIT) => panic!("round {round}: consumers got {:?}", race.got),
         }
         if round % 5 == 0 {
-            ask(&rig, "/api/v1/restore", json!({"name": "first"})).await;
+            server.post("/api/v1/restore", json!({"name": "first"})).await;
         } else {
-            ask(&rig, "/api/v1/reset", json!({})).await;
+            server.post("/api/v1/reset", json!({})).await;
         }
         race.cleared.store(round, Ordering::SeqCst);
         let left =
-            web::json(&rig.server, &format!("/api/v1/topics/{TOPIC}/messages?body_contains=marked")).await;
+            server.http("GET", &format!("/api/v1/topics/{TOPIC}/messages?body_contains=marked"), "").await;
         assert_eq!(left["messages"], json!([]), "round {round}");
     }
     race.is_over.store(true, Ordering::SeqCst);
-    rig.send(TOPIC, 0, "last", "").await;
+    send(&sender, TOPIC, "last").await;
     while let Some(ended) = clients.join_next().await {
         ended.unwrap();
     }
-    rig.server.stop().await;
+    server.stop().await;
 }

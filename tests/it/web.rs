@@ -157,7 +157,11 @@ pub async fn post(server: &Server, path: &str, body: &str) -> (u16, String) {
 
 /// Sends a request that may change something.
 pub async fn change(server: &Server, method: &str, path: &str, body: &str) -> (u16, String) {
-    let mut stream = connect(server).await;
+    exchange(connect(server).await, method, path, body).await
+}
+
+/// Sends the only request of a connection, and returns the status and the body.
+pub async fn exchange(mut stream: TcpStream, method: &str, path: &str, body: &str) -> (u16, String) {
     let ask = format!(
         "{method} {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Type: application/json\r\n\
          Content-Length: {}\r\n\r\n{body}",
