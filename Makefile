@@ -15,12 +15,14 @@ TARGET_DIR := $(abspath $(or $(CARGO_TARGET_DIR),target))
 # BUILD_TARGET=x86_64-unknown-linux-musl builds and tests the static binary of the container image instead.
 BIN = $(TARGET_DIR)/$(if $(BUILD_TARGET),$(BUILD_TARGET)/)$(PROFILE)/rmq-lite
 
-# What `make test-all` adds to `make test`, besides `clients`, in three lists that can run side by side.
+# What `make test-all` adds to `make test`, besides `clients`, in lists that can run side by side.
 WAITING := ui libraries packages
-APACHE := handover mixed
-COMPILING := portable temporary lints lints-platforms dependencies proto releases verdicts instructions image race pgo cargo-install
+APACHE := handover mixed proto releases verdicts instructions image
+# These two share cargo's debug directory, so one follows the other. Only the second needs `build`.
+COMPILING := cargo-install lints lints-platforms dependencies portable temporary
+COMPILED := race pgo
 
-.PHONY: start compilers build test test-all test-platforms check steps format rust scenario clients $(WAITING) $(APACHE) $(COMPILING) dist bench docker clean
+.PHONY: start compilers build test test-all test-platforms check steps format rust scenario clients $(WAITING) $(APACHE) $(COMPILING) $(COMPILED) dist bench docker clean
 
 start: build
 	@exec $(BIN) start
@@ -34,15 +36,16 @@ build: compilers
 
 test: format rust scenario
 
-test-all: test clients $(WAITING) $(COMPILING) $(APACHE)
+test-all: test clients $(WAITING) $(COMPILING) $(COMPILED) $(APACHE)
 
 check: format lints rust ui dependencies
 
-# The three lists, a line each.
+# The lists, a line each.
 steps:
 	@echo $(WAITING)
 	@echo $(APACHE)
 	@echo $(COMPILING)
+	@echo $(COMPILED)
 
 format:
 	$(CARGO) fmt --all --check
@@ -73,8 +76,8 @@ temporary:
 		$(addprefix --skip=,$(READ_FILES))
 
 # Finds what happens once in thousands of resets and restores.
-race:
-	RACE_ROUNDS=10000 $(CARGO) test --quiet --test it -- resets_among_busy_clients
+race: build
+	RACE_ROUNDS=10000 RACE_PROGRAM=$(BIN) $(CARGO) test --quiet --test it -- resets_among_busy_clients
 
 test-platforms:
 	./tests/platforms/run.sh
