@@ -17,6 +17,7 @@ use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 use tokio::sync::Notify;
 
+use crate::cli::Home;
 use crate::kit::{LIMIT, request, send_request};
 use crate::web;
 
@@ -45,12 +46,11 @@ struct Server {
 }
 
 impl Server {
-    async fn start() -> Self {
+    async fn start(home: &Home) -> Self {
         let program = std::env::var_os("RACE_PROGRAM").unwrap_or(env!("CARGO_BIN_EXE_rmq-lite").into());
-        let mut command = Command::new(program);
-        command
-            .args(["start", "--ephemeral", "--free-ports", "--json", "--until-stdin-closes"])
-            .env("RMQ_LITE_LOG", "error");
+        let words = ["start", "--ephemeral", "--free-ports", "--json", "--until-stdin-closes"];
+        let mut command = Command::from(home.called(program.as_ref(), &words));
+        command.env("RMQ_LITE_LOG", "error");
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(process.stdout.as_mut().unwrap()).lines();
         let line = tokio::time::timeout(LIMIT, lines.next_line()).await.unwrap().unwrap().unwrap();
@@ -152,7 +152,8 @@ async fn produce(race: Arc<Race>, client: Client, number: usize) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn resets_among_busy_clients() {
     let rounds = std::env::var("RACE_ROUNDS").map_or(ROUNDS, |rounds| rounds.parse().unwrap());
-    let (server, race) = (Server::start().await, Arc::new(Race::default()));
+    let home = Home::new();
+    let (server, race) = (Server::start(&home).await, Arc::new(Race::default()));
     let sender = server.client().await;
     send(&sender, TOPIC, "first").await;
     server.post("/api/v1/snapshot", json!({"name": "first"})).await;
@@ -163,8 +164,8 @@ async fn resets_among_busy_clients() {
     }
     for round in 1..=rounds {
         let body = format!("marked {round}");
-        let wish = json!({"topic": TOPIC, "body_contains": body, "timeout": "20s"});
-        let (found, ()) = tokio::join!(server.post("/api/v1/await", wish), send(&sender, TOPIC, &body));
+        let query = json!({"topic": TOPIC, "body_contains": body, "timeout": "20s"});
+        let (found, ()) = tokio::join!(server.post("/api/v1/await", query), send(&sender, TOPIC, &body));
         assert_eq!(found["messages"][0]["body"], *body);
         let got = async {
             while race.got.iter().any(|got| got.load(Ordering::SeqCst) < round) {
