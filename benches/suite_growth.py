@@ -71,7 +71,7 @@ def messages(run: Scenario) -> None:
     run.step("Newest 50 messages", run.requests("GET", *["messages?topic=growth&max=50&newest=true"] * 20), 20)
     run.snapshot_restore_restart()
     run.step("Delete the topic", run.requests("DELETE", "topics/growth"))
-    generator.fill(server, run.size, "--topic", "growth")
+    run.step("Send with one shared key", lambda: generator.fill(server, run.size, "--topic", "growth", "--property", "KEYS=k"))
     run.step("Reset", run.requests("POST", "reset", body={}))
 
 
@@ -163,7 +163,7 @@ LOADS = [
         "messages",
         dict.fromkeys(["Send", "Pull", "POP and acknowledge"], "message")
         | dict.fromkeys(["Query by key", "Newest 50 messages"], "request")
-        | dict.fromkeys(["Snapshot", "Restore", "Restart", "Delete the topic", "Reset"], "message"),
+        | dict.fromkeys(["Snapshot", "Restore", "Restart", "Delete the topic", "Send with one shared key", "Reset"], "message"),
     ),
     load(
         "topics",

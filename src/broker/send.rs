@@ -203,7 +203,6 @@ fn put_one<R>(
         made_key = broker.next_unique_key();
         (made_key.1.as_str(), made_key.0.as_str())
     };
-    broker.store.prefetch_index_slot(&header.topic, unique_key);
     let properties = [properties, separator(properties), made_property, keys.own_properties.as_str()];
     let message = message_of(broker, call, (&*config.topic_name, queue_id), &properties, wanted.wait_store);
     let mut recall_handle = None;

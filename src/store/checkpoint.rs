@@ -25,11 +25,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use memmap2::MmapMut;
-
 use super::Error;
 use super::disk::FileSystem;
-use super::mapped_file::map_owned;
+use super::mapped_file::OwnedMap;
 
 /// Length of the file in bytes.
 const CHECKPOINT_BYTES: usize = 4_096;
@@ -45,7 +43,7 @@ const SAFETY_MS: i64 = 3_000;
 #[derive(Debug)]
 pub(crate) struct Checkpoint {
     path: PathBuf,
-    map: Mutex<MmapMut>,
+    map: Mutex<OwnedMap>,
 }
 
 /// A field of the checkpoint; the number is its position.
@@ -78,11 +76,11 @@ impl Checkpoint {
         let file = disk.create(path, CHECKPOINT_BYTES as u64).map_err(Error::io("open", path))?;
         // Writing to a mapped page for which the volume has no space would kill the process.
         disk.allocate(&file, 0, CHECKPOINT_BYTES as u64).map_err(Error::io("allocate space in", path))?;
-        let map = map_owned(&file, CHECKPOINT_BYTES).map_err(Error::io("map", path))?;
+        let map = OwnedMap::new(&file, CHECKPOINT_BYTES).map_err(Error::io("map", path))?;
         Ok(Self { path: path.to_owned(), map: Mutex::new(map) })
     }
 
-    fn map(&self) -> MutexGuard<'_, MmapMut> {
+    fn map(&self) -> MutexGuard<'_, OwnedMap> {
         self.map.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -163,6 +161,6 @@ impl Checkpoint {
     pub(crate) fn flush(&self, disk: &dyn FileSystem) -> Result<(), Error> {
         let map = self.map();
         let bytes = 0..CHECKPOINT_BYTES as u64;
-        disk.sync_mapped(&self.path, bytes, &|| map.flush()).map_err(Error::io("flush", &self.path))
+        disk.sync_mapped(&self.path, bytes, &|| map.flusher().flush()).map_err(Error::io("flush", &self.path))
     }
 }

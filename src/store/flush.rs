@@ -269,6 +269,7 @@ fn finish(store: &MessageStore, flush_ns: u64) -> Result<usize, Error> {
     store.flush_commit_log(0)?;
     store.dispatch_and_wait();
     store.close_lmqs()?;
+    store.index.link()?;
     if store.is_temporary() {
         store.queues.write_out()?;
         store.sync_earlier_writes()?;

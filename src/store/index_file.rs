@@ -9,17 +9,19 @@
 //! The entry count begins at 1: entry 0 is never used. A key is hashed as `topic#key`. Different keys can have the same
 //! hash, so a reader must check the keys of the record.
 
+mod table;
+#[cfg(test)]
+mod tests;
+
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use memmap2::MmapMut;
-
+use self::table::Table;
 use super::disk::FileSystem;
-use super::mapped_file::map_owned;
+use super::mapped_file::{MapFlusher, OwnedMap};
 use super::{Error, PhysicalOffset};
-use crate::os::PrefetchHint;
 use crate::wire::message::{java_string_hash, java_string_hash_from};
 
 pub(crate) const HEADER_BYTES: usize = 40;
@@ -32,6 +34,8 @@ const SPACE_BYTES: usize = 16_384;
 const SINGLE_GROUPS_MAX: u32 = 32;
 /// Most bytes allocated at a time for entries.
 const ENTRY_SPACE_BYTES_MAX: usize = 4 << 20;
+/// Most entries that wait to be linked, which every look-up scans. Beyond that, each put links one.
+const UNLINKED_MAX: i32 = 4_096;
 /// Digits of a file's name: local time to the millisecond.
 pub(crate) const NAME_DIGITS: usize = 17;
 
@@ -44,6 +48,12 @@ pub(crate) const fn file_bytes(slots: u32, entries: u32) -> u64 {
 #[inline]
 fn slot_at(slots: u32, hash: i32) -> usize {
     HEADER_BYTES + 4 * (hash as u32 % slots) as usize
+}
+
+/// Returns the byte at which entry `number` begins.
+#[inline]
+fn entry_at(slots: u32, number: i32) -> usize {
+    HEADER_BYTES + 4 * slots as usize + ENTRY_BYTES * number as usize
 }
 
 /// The hash of `topic#`, which is continued with each key.
@@ -71,8 +81,6 @@ pub(crate) struct Index {
     entries: u32,
     disk: Arc<dyn FileSystem>,
     files: RwLock<Vec<Arc<IndexFile>>>,
-    /// The mapping of the file that was opened last.
-    newest: PrefetchHint,
 }
 
 #[derive(Debug)]
@@ -81,7 +89,10 @@ struct IndexFile {
     path: PathBuf,
     slots: u32,
     entries: u32,
-    map: RwLock<MmapMut>,
+    table: parking_lot::RwLock<Table>,
+    flusher: MapFlusher,
+    /// Whether a put has linked an entry since the last [`Index::link_unless_busy`].
+    has_put_linked: AtomicBool,
     /// Whether its name is on the disk.
     named: AtomicBool,
     file: File,
@@ -146,8 +157,7 @@ impl Index {
         entries: u32,
         disk: Arc<dyn FileSystem>,
     ) -> Result<Self, Error> {
-        let index =
-            Self { dir, slots, entries, disk, files: RwLock::default(), newest: PrefetchHint::default() };
+        let index = Self { dir, slots, entries, disk, files: RwLock::default() };
         let names = names_of(&index.dir, slots, entries)?;
         for (number, &name) in names.iter().enumerate() {
             let file = index.open(name)?;
@@ -175,15 +185,16 @@ impl Index {
         let path = self.path(name);
         let bytes = file_bytes(self.slots, self.entries);
         let file = self.disk.create(&path, bytes).map_err(Error::io("create", &path))?;
-        let map = map_owned(&file, bytes as usize).map_err(Error::io("map", &path))?;
-        self.newest.set(map.as_ptr());
+        let map = OwnedMap::new(&file, bytes as usize).map_err(Error::io("map", &path))?;
         let groups = (HEADER_BYTES + 4 * self.slots as usize) / SPACE_BYTES + 1;
         Ok(IndexFile {
             name,
             path,
             slots: self.slots,
             entries: self.entries,
-            map: RwLock::new(map),
+            flusher: map.flusher(),
+            table: parking_lot::RwLock::new(Table::new(map, self.slots, self.entries)),
+            has_put_linked: AtomicBool::new(false),
             named: AtomicBool::new(false),
             file,
             allocated: Allocated {
@@ -199,14 +210,6 @@ impl Index {
 
     fn files_mut(&self) -> RwLockWriteGuard<'_, Vec<Arc<IndexFile>>> {
         self.files.write().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Prefetches the slot of a key.
-    #[inline]
-    pub(super) fn prefetch_slot(&self, topic: &str, key: &str) {
-        if self.newest.is_set() {
-            self.newest.prefetch(slot_at(self.slots, TopicHash::new(topic).key(key)));
-        }
     }
 
     /// Enters a record under each of `hashes`, unless it is there already. Returns the end timestamp of a file that
@@ -242,11 +245,14 @@ impl Index {
     /// Returns the physical offsets entered under `hash`, newest first, at most `max`, of messages stored in
     /// `begin_ms..=end_ms` give or take a second.
     pub(crate) fn query(&self, hash: i32, max: usize, begin_ms: i64, end_ms: i64) -> Vec<i64> {
-        let mut found = Vec::new();
+        // A message can have a key twice, and after a kill an entry may stand in two files.
+        let (mut found, mut seen) = (Vec::new(), foldhash::HashSet::default());
         for file in self.files().iter().rev() {
-            let header = file.header();
+            let table = file.table.read();
+            let header = table.header();
             if header.begin_timestamp <= end_ms && header.end_timestamp >= begin_ms {
-                file.query(hash, max, begin_ms, end_ms, &mut found);
+                let new = table.query(hash, begin_ms, end_ms).filter(|&physical| seen.insert(physical));
+                found.extend(new.take(max - found.len()));
             }
             if found.len() >= max || header.begin_timestamp < begin_ms {
                 break;
@@ -257,10 +263,7 @@ impl Index {
 
     /// Says whether the message at a physical offset is entered under `hash`.
     pub(crate) fn has(&self, hash: i32, physical: i64) -> bool {
-        self.files().iter().rev().any(|file| {
-            let map = file.map();
-            file.contains(&map, &Header::read(&map), hash, physical)
-        })
+        self.files().iter().rev().any(|file| file.table.read().contains(hash, physical))
     }
 
     /// Returns timestamp and physical offset of the last entered message.
@@ -319,6 +322,19 @@ impl Index {
         Ok(())
     }
 
+    /// Links the new entries into their chains, where an Apache broker looks for them.
+    pub(crate) fn link(&self) -> Result<(), Error> {
+        let last = self.files().last().cloned();
+        last.map_or(Ok(()), |last| last.link(&*self.disk))
+    }
+
+    /// Does the same, unless puts come so fast that they link, too: they would wait for the lock at every entry.
+    pub(crate) fn link_unless_busy(&self) -> Result<(), Error> {
+        let is_busy =
+            self.files().last().is_some_and(|last| last.has_put_linked.swap(false, Ordering::Relaxed));
+        if is_busy { Ok(()) } else { self.link() }
+    }
+
     /// Returns once the newest file is on the disk.
     pub(crate) fn flush(&self) -> Result<(), Error> {
         self.flush_last().map(drop)
@@ -333,17 +349,14 @@ impl Index {
 }
 
 impl IndexFile {
-    fn map(&self) -> RwLockReadGuard<'_, MmapMut> {
-        self.map.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn header(&self) -> Header {
-        Header::read(&self.map())
+        self.table.read().header()
     }
 
     fn flush(&self, disk: &dyn FileSystem) -> Result<(), Error> {
+        self.link(disk)?;
         let bytes = file_bytes(self.slots, self.entries);
-        disk.sync_mapped(&self.path, 0..bytes, &|| self.map().flush())
+        disk.sync_mapped(&self.path, 0..bytes, &|| self.flusher.flush())
             .map_err(Error::io("flush", &self.path))?;
         if !self.named.load(Ordering::Acquire) {
             for dir in self.path.ancestors().skip(1).take(2) {
@@ -354,18 +367,21 @@ impl IndexFile {
         Ok(())
     }
 
-    fn entry_at(&self, number: i32) -> usize {
-        HEADER_BYTES + 4 * self.slots as usize + ENTRY_BYTES * number as usize
+    #[inline]
+    fn make_slot_room(&self, disk: &dyn FileSystem, hash: i32) -> Result<(), Error> {
+        let group = slot_at(self.slots, hash) / SPACE_BYTES;
+        if self.allocated.slots[group / 64].load(Ordering::Relaxed) & (1 << (group % 64)) == 0 {
+            self.allocate_slots(disk, group)?;
+        }
+        Ok(())
     }
 
     /// Allocates space on the volume for the slot of `hash` and for entry `number`.
     #[inline]
     fn make_room(&self, disk: &dyn FileSystem, hash: i32, number: i32) -> Result<(), Error> {
-        let group = slot_at(self.slots, hash) / SPACE_BYTES;
-        if self.allocated.slots[group / 64].load(Ordering::Relaxed) & (1 << (group % 64)) == 0 {
-            self.allocate_slots(disk, group)?;
-        }
-        let (at, end) = (self.entry_at(number), self.entry_at(number) + ENTRY_BYTES);
+        self.make_slot_room(disk, hash)?;
+        let at = entry_at(self.slots, number);
+        let end = at + ENTRY_BYTES;
         if end > self.allocated.entries_to.load(Ordering::Relaxed) {
             let from = at - at % PAGE_BYTES;
             let step = if number <= 1 { PAGE_BYTES } else { SPACE_BYTES };
@@ -386,7 +402,7 @@ impl IndexFile {
     fn allocate_slots(&self, disk: &dyn FileSystem, group: usize) -> Result<(), Error> {
         let words = &self.allocated.slots;
         let singles: u32 = words.iter().map(|word| word.load(Ordering::Relaxed).count_ones()).sum();
-        if singles == SINGLE_GROUPS_MAX && self.allocate(disk, 0, self.entry_at(0)).is_ok() {
+        if singles == SINGLE_GROUPS_MAX && self.allocate(disk, 0, entry_at(self.slots, 0)).is_ok() {
             for word in words {
                 word.store(u64::MAX, Ordering::Relaxed);
             }
@@ -415,80 +431,51 @@ impl IndexFile {
         physical: i64,
         store_timestamp: i64,
     ) -> Result<usize, Error> {
-        let mut map = self.map.write().unwrap_or_else(PoisonError::into_inner);
-        let mut header = Header::read(&map);
+        let mut table = self.table.write();
+        let header = table.header();
         // A record that is dispatched again after a kill may have been entered before this file was begun.
         let was_older = |hash| {
-            let older = older.iter().rev().map(|file| (file, file.header()));
+            let older = older.iter().rev().map(|file| file.table.read());
             older
-                .take_while(|(_, header)| header.end_physical >= physical)
-                .any(|(file, header)| file.contains(&file.map(), &header, hash, physical))
+                .take_while(|table| table.header().end_physical >= physical)
+                .any(|table| table.contains(hash, physical))
         };
         let is_late = header.count > 1 && physical <= header.end_physical;
-        let mut done = 0;
-        for &hash in hashes {
-            if header.count >= self.entries as i32 {
-                break;
+        for (done, &hash) in hashes.iter().enumerate() {
+            let number = table.count();
+            if number >= self.entries as i32 {
+                return Ok(done);
             }
-            done += 1;
-            let again = header.count > 1 && physical <= header.end_physical;
-            if again && self.contains(&map, &header, hash, physical) || is_late && was_older(hash) {
+            if is_late && (was_older(hash) || table.contains(hash, physical)) {
                 continue;
             }
-            if let Err(error) = self.make_room(disk, hash, header.count) {
-                if done > 1 {
-                    header.write(&mut map);
-                }
-                return Err(error);
+            self.make_room(disk, hash, number)?;
+            if self.link_one(disk, &mut table, number + 1 - UNLINKED_MAX)? {
+                self.has_put_linked.store(true, Ordering::Relaxed);
             }
-            let slot_at = slot_at(self.slots, hash);
-            let newest = self.checked(&header, read_i32(&map, slot_at));
-            if header.count <= 1 {
-                header.begin_timestamp = store_timestamp;
-                header.begin_physical = physical;
-            }
-            let mut seconds = (store_timestamp - header.begin_timestamp) / 1_000;
-            if header.begin_timestamp <= 0 {
-                seconds = 0;
-            }
-            let at = self.entry_at(header.count);
-            let entry = &mut map[at..at + ENTRY_BYTES];
-            entry[..4].copy_from_slice(&hash.to_be_bytes());
-            entry[4..12].copy_from_slice(&physical.to_be_bytes());
-            entry[12..16].copy_from_slice(&(seconds.clamp(0, i64::from(i32::MAX)) as i32).to_be_bytes());
-            entry[16..].copy_from_slice(&newest.to_be_bytes());
-            map[slot_at..slot_at + 4].copy_from_slice(&header.count.to_be_bytes());
-            header.slots_used += i32::from(newest == 0);
-            header.count += 1;
-            header.end_timestamp = header.end_timestamp.max(store_timestamp);
-            header.end_physical = header.end_physical.max(physical);
+            table.append(hash, physical, store_timestamp);
         }
-        // A full file is not written to, because there may be no space allocated for its header.
-        if done > 0 {
-            header.write(&mut map);
-        }
-        Ok(done)
+        Ok(hashes.len())
     }
 
-    /// Returns an entry's number if there is such an entry, else 0.
-    fn checked(&self, header: &Header, number: i32) -> i32 {
-        let count = header.count.min(self.entries as i32);
-        if (1..=count).contains(&number) { number } else { 0 }
+    /// Links the first unlinked entry if its number is below `end`; says whether it did.
+    #[inline]
+    fn link_one(&self, disk: &dyn FileSystem, table: &mut Table, end: i32) -> Result<bool, Error> {
+        let Some(hash) = table.unlinked_below(end) else { return Ok(false) };
+        // The entry may be from before the start, and the file a sparse copy.
+        self.make_slot_room(disk, hash)?;
+        table.link_next();
+        Ok(true)
     }
 
-    /// Walks the chain of `hash` from its newest entry; `visit` gets physical offset, seconds and whether the hash
-    /// is the same, and says whether to go on.
-    fn walk(&self, map: &[u8], header: &Header, hash: i32, mut visit: impl FnMut(i64, i32, bool) -> bool) {
-        let mut number = self.checked(header, read_i32(map, slot_at(self.slots, hash)));
-        while number > 0 && number < self.entries as i32 {
-            let at = self.entry_at(number);
-            if !visit(read_i64(map, at + 4), read_i32(map, at + 12), read_i32(map, at) == hash) {
-                return;
-            }
-            let older = read_i32(map, at + 16);
-            // Chains lead to smaller numbers; any other number is damage and could make this loop endless.
-            number = if older < number { older } else { 0 };
+    /// Links all present entries. A put waits for at most one of them.
+    fn link(&self, disk: &dyn FileSystem) -> Result<(), Error> {
+        let mut table = self.table.write();
+        let end = table.count();
+        while self.link_one(disk, &mut table, end)? {
+            parking_lot::RwLockWriteGuard::bump(&mut table);
         }
+        Ok(())
     }
 
     /// Keeps the entries of messages before `safe`; says whether there are any. See [`Index::after_cut`].
@@ -498,74 +485,17 @@ impl IndexFile {
         safe: i64,
         stored: &mut dyn FnMut(i64, i32) -> Option<i64>,
     ) -> Result<bool, Error> {
-        let mut map = self.map.write().unwrap_or_else(PoisonError::into_inner);
-        let mut header = Header::read(&map);
-        let (mut count, mut previous) = (1, 0);
-        while count < self.entries as i32 {
-            let at = self.entry_at(count);
-            let physical = read_i64(&map, at + 4);
-            let is_unused = map[at..at + ENTRY_BYTES].iter().all(|&byte| byte == 0);
-            if is_unused || physical < previous || physical >= safe {
-                break;
-            }
-            previous = physical;
-            count += 1;
-        }
-        if count > 1 {
-            // A torn entry can look like an earlier one, but no entry behind it can: only the last one is checked.
-            let last = self.entry_at(count - 1);
-            let (hash, physical) = (read_i32(&map, last), read_i64(&map, last + 4));
-            match stored(physical, hash) {
-                Some(stored) => header.end_timestamp = stored,
-                None => count -= 1,
-            }
-        }
-        let slots_end = self.entry_at(0);
-        map[HEADER_BYTES..slots_end].fill(0);
-        header.slots_used = 0;
-        for number in 1..count {
-            let slot_at = slot_at(self.slots, read_i32(&map, self.entry_at(number)));
-            header.slots_used += i32::from(read_i32(&map, slot_at) == 0);
-            map[slot_at..slot_at + 4].copy_from_slice(&number.to_be_bytes());
-        }
-        header.count = count;
-        header.end_physical = if count > 1 { read_i64(&map, self.entry_at(count - 1) + 4) } else { 0 };
-        header.write(&mut map);
-        let (from, end) = (self.entry_at(count) as u64, file_bytes(self.slots, self.entries));
+        let mut table = self.table.write();
+        table.cut(safe, stored);
+        let (from, end) = (entry_at(self.slots, table.count()) as u64, file_bytes(self.slots, self.entries));
         let file = disk.open(&self.path).map_err(Error::io("open", &self.path))?;
         disk.clear(&file, from, end - from).map_err(Error::io("clear the end of", &self.path))?;
-        Ok(count > 1)
-    }
-
-    fn contains(&self, map: &[u8], header: &Header, hash: i32, physical: i64) -> bool {
-        let mut found = false;
-        self.walk(map, header, hash, |at, _, same| {
-            found = same && at == physical;
-            !found
-        });
-        found
-    }
-
-    fn query(&self, hash: i32, max: usize, begin_ms: i64, end_ms: i64, found: &mut Vec<i64>) {
-        let map = self.map();
-        let header = Header::read(&map);
-        self.walk(&map, &header, hash, |physical, seconds, same| {
-            // Seconds are rounded down, so an entry looks up to a second older than its message.
-            let stored = header.begin_timestamp + i64::from(seconds) * 1_000;
-            // After a kill the same entry may stand in two files.
-            if same
-                && stored >= begin_ms.saturating_sub(999)
-                && stored <= end_ms
-                && !found.contains(&physical)
-            {
-                found.push(physical);
-            }
-            found.len() < max && stored >= begin_ms.saturating_sub(999)
-        });
+        Ok(table.count() > 1)
     }
 }
 
 impl Header {
+    #[inline]
     pub(crate) fn read(map: &[u8]) -> Self {
         Self {
             begin_timestamp: read_i64(map, 0),
@@ -577,6 +507,7 @@ impl Header {
         }
     }
 
+    #[inline]
     fn write(&self, map: &mut [u8]) {
         map[..8].copy_from_slice(&self.begin_timestamp.to_be_bytes());
         map[8..16].copy_from_slice(&self.end_timestamp.to_be_bytes());
@@ -587,10 +518,12 @@ impl Header {
     }
 }
 
+#[inline]
 fn read_i32(map: &[u8], at: usize) -> i32 {
     i32::from_be_bytes(map[at..at + 4].try_into().expect("four bytes"))
 }
 
+#[inline]
 fn read_i64(map: &[u8], at: usize) -> i64 {
     i64::from_be_bytes(map[at..at + 8].try_into().expect("eight bytes"))
 }

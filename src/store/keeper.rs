@@ -1,5 +1,6 @@
-//! The keeper thread: flushes the consume queues and the index, writes the checkpoint, releases the mappings and files
-//! of idle queues, and deletes old files; mirrors `FlushConsumeQueueService`, and the timers of `DefaultMessageStore`.
+//! The keeper thread: flushes the consume queues, links and flushes the index, writes the checkpoint, releases the
+//! mappings and files of idle queues, and deletes old files; mirrors `FlushConsumeQueueService`, and the timers of
+//! `DefaultMessageStore`.
 //!
 //! While queues wait for the disk it runs every `flushIntervalConsumeQueue`, otherwise every `cleanResourceInterval`,
 //! unless the flush thread wakes it earlier. The checkpoint guarantees only what was flushed without a failure: a
@@ -85,6 +86,10 @@ impl MessageStore {
         let now_ns = self.clock.elapsed_ns();
         if self.is_refused(RunningFlag::QueueError) {
             self.dispatch();
+        }
+        if let Err(error) = self.index.link_unless_busy() {
+            // Look-ups find these entries anyway, and the next flush reports the error.
+            tracing::debug!(%error, "cannot link index entries");
         }
         let thorough_ms = options.flush_consume_queue_thorough_interval_ms;
         let usual = options.flush_consume_queue_least_pages;

@@ -11,11 +11,12 @@
 
 use std::fs::File;
 use std::io;
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use memmap2::{MmapMut, MmapOptions, MmapRaw};
+use memmap2::{MmapOptions, MmapRaw};
 
 use crate::os;
 
@@ -171,13 +172,51 @@ impl Appender {
     }
 }
 
-/// Maps a whole file for one owner that reads and writes anywhere in it.
-pub(crate) fn map_owned(file: &File, len: usize) -> io::Result<MmapMut> {
-    // SAFETY: the only mapping of this file in this process, owned by the caller, so that the borrow checker
-    // orders all access; other brokers are kept away by the lock file.
-    let map = unsafe { MmapOptions::new().len(len).map_mut(file) }?;
-    scattered(os::advise_random_owned(&map));
-    Ok(map)
+/// A whole mapped file with one owner, which reads and writes anywhere in it.
+#[derive(Debug)]
+pub(crate) struct OwnedMap(Arc<MmapRaw>);
+
+/// Flushes an [`OwnedMap`] without the lock that its writers need.
+#[derive(Debug)]
+pub(crate) struct MapFlusher(Arc<MmapRaw>);
+
+impl OwnedMap {
+    /// Maps a file that has no other mapping in this process.
+    pub(crate) fn new(file: &File, len: usize) -> io::Result<Self> {
+        let map = MmapOptions::new().len(len).map_raw(file)?;
+        scattered(os::advise_random(&map));
+        Ok(Self(Arc::new(map)))
+    }
+
+    pub(crate) fn flusher(&self) -> MapFlusher {
+        MapFlusher(Arc::clone(&self.0))
+    }
+}
+
+impl Deref for OwnedMap {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        // SAFETY: the mapping lives as long as `self`. A flusher never accesses its bytes, so the borrow checker orders
+        // all access; other brokers are kept away by the lock file.
+        unsafe { std::slice::from_raw_parts(self.0.as_ptr(), self.0.len()) }
+    }
+}
+
+impl DerefMut for OwnedMap {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut [u8] {
+        // SAFETY: as in `deref`, and `&mut self` makes this the only slice.
+        unsafe { std::slice::from_raw_parts_mut(self.0.as_mut_ptr(), self.0.len()) }
+    }
+}
+
+impl MapFlusher {
+    /// Returns once everything that was written before is on the disk. Blocks.
+    pub(crate) fn flush(&self) -> io::Result<()> {
+        self.0.flush()
+    }
 }
 
 /// Logs that the kernel refused the advice not to read around a page fault. Without it, one entry in a sparse file

@@ -125,12 +125,6 @@ impl MessageStore {
         self.append(std::slice::from_ref(message), slot, stored_ms, listing.as_mut())
     }
 
-    /// Prefetches the index slot of a message that is about to be put.
-    #[inline]
-    pub(crate) fn prefetch_index_slot(&self, topic: &str, key: &str) {
-        self.index.prefetch_slot(topic, key);
-    }
-
     /// Appends messages of one topic and queue: all or none, in one file, with consecutive queue offsets. As on
     /// Apache, they are listed in no LMQ.
     pub fn put_batch(&self, messages: &[NewMessage<'_>]) -> Result<Receipt, PutError> {

@@ -27,12 +27,6 @@ impl PrefetchHint {
         self.0.store(pointer.addr(), Ordering::Relaxed);
     }
 
-    /// Says whether there is an address.
-    #[inline]
-    pub fn is_set(&self) -> bool {
-        self.0.load(Ordering::Relaxed) != 0
-    }
-
     /// Starts to load the byte at `offset` from the address.
     #[inline]
     pub fn prefetch(&self, offset: usize) {

@@ -310,8 +310,3 @@ impl Drop for SingleKeys {
 pub fn advise_random(map: &memmap2::MmapRaw) -> io::Result<()> {
     map.advise(memmap2::Advice::Random)
 }
-
-/// Does the same for a mapping with one owner.
-pub fn advise_random_owned(map: &memmap2::MmapMut) -> io::Result<()> {
-    map.advise(memmap2::Advice::Random)
-}

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::ptr::{null, null_mut};
 use std::time::Duration;
 
-use memmap2::{MmapMut, MmapRaw};
+use memmap2::MmapRaw;
 use windows_sys::Win32::Foundation::{
     ERROR_ACCESS_DENIED, ERROR_SHARING_VIOLATION, ERROR_TOO_MANY_OPEN_FILES, ERROR_USER_MAPPED_FILE,
 };
@@ -165,10 +165,6 @@ pub fn populate(_map: &MmapRaw, _at: usize, _bytes: usize) -> io::Result<()> {
 }
 
 pub fn advise_random(_map: &MmapRaw) -> io::Result<()> {
-    Ok(())
-}
-
-pub fn advise_random_owned(_map: &MmapMut) -> io::Result<()> {
     Ok(())
 }
 

@@ -1,0 +1,183 @@
+//! The hash table in one index file.
+//!
+//! An entry is appended at once, and *linked* into the chain of its slot later. Slots are scattered over thousands of
+//! pages, and the first write to each page after a flush is a page fault, for which no send should wait.
+//!
+//! Entries are linked in their order, and a look-up scans the unlinked ones. An entry is unlinked exactly when its slot
+//! has a smaller number, so a start after a kill needs no other mark.
+
+use std::sync::atomic::{Ordering, compiler_fence};
+
+use super::{ENTRY_BYTES, HEADER_BYTES, Header, read_i32, read_i64, slot_at};
+use crate::os::prefetch;
+use crate::store::mapped_file::OwnedMap;
+
+/// How many entries before its linking an entry's slot is prefetched.
+const PREFETCH_AHEAD: i32 = 4;
+
+#[derive(Debug)]
+pub(super) struct Table {
+    map: OwnedMap,
+    slots: u32,
+    entries: i32,
+    /// Number of the first unlinked entry.
+    linked: i32,
+}
+
+impl Table {
+    pub(super) fn new(map: OwnedMap, slots: u32, entries: u32) -> Self {
+        let mut table = Self { map, slots, entries: entries as i32, linked: 1 };
+        let last = (1..table.count()).rfind(|&number| table.newest(table.hash(number)) >= number);
+        table.linked = last.unwrap_or(0) + 1;
+        table
+    }
+
+    #[inline]
+    pub(super) fn header(&self) -> Header {
+        Header::read(&self.map)
+    }
+
+    /// Returns the number of the next entry.
+    #[inline]
+    pub(super) fn count(&self) -> i32 {
+        self.header().count.min(self.entries)
+    }
+
+    #[inline]
+    fn entry_at(&self, number: i32) -> usize {
+        super::entry_at(self.slots, number)
+    }
+
+    #[inline]
+    fn hash(&self, number: i32) -> i32 {
+        read_i32(&self.map, self.entry_at(number))
+    }
+
+    fn physical(&self, number: i32) -> i64 {
+        read_i64(&self.map, self.entry_at(number) + 4)
+    }
+
+    fn newest(&self, hash: i32) -> i32 {
+        read_i32(&self.map, slot_at(self.slots, hash))
+    }
+
+    /// Appends an unlinked entry. The table is not full.
+    #[inline]
+    pub(super) fn append(&mut self, hash: i32, physical: i64, store_timestamp: i64) {
+        let mut header = self.header();
+        if header.count <= 1 {
+            header.begin_timestamp = store_timestamp;
+            header.begin_physical = physical;
+        }
+        let seconds =
+            if header.begin_timestamp > 0 { (store_timestamp - header.begin_timestamp) / 1_000 } else { 0 };
+        let at = self.entry_at(header.count);
+        let entry = &mut self.map[at..at + ENTRY_BYTES];
+        entry[..4].copy_from_slice(&hash.to_be_bytes());
+        entry[4..12].copy_from_slice(&physical.to_be_bytes());
+        entry[12..16].copy_from_slice(&(seconds.clamp(0, i64::from(i32::MAX)) as i32).to_be_bytes());
+        entry[16..].fill(0);
+        header.count += 1;
+        header.end_timestamp = header.end_timestamp.max(store_timestamp);
+        header.end_physical = header.end_physical.max(physical);
+        // A kill must not leave an entry that is counted but not written.
+        compiler_fence(Ordering::Release);
+        header.write(&mut self.map);
+    }
+
+    /// Returns the hash of the first unlinked entry, if its number is below `end`.
+    #[inline]
+    pub(super) fn unlinked_below(&self, end: i32) -> Option<i32> {
+        (self.linked < end).then(|| self.hash(self.linked))
+    }
+
+    /// Links the first unlinked entry, which exists.
+    pub(super) fn link_next(&mut self) {
+        let (number, mut header) = (self.linked, self.header());
+        if PREFETCH_AHEAD < self.count() - number {
+            prefetch(&self.map[slot_at(self.slots, self.hash(number + PREFETCH_AHEAD))]);
+        }
+        let (slot_at, older_at) = (slot_at(self.slots, self.hash(number)), self.entry_at(number) + 16);
+        let map = &mut *self.map;
+        let older = Some(read_i32(map, slot_at)).filter(|older| (1..number).contains(older)).unwrap_or(0);
+        // A page that does not change need not be flushed again.
+        if read_i32(map, older_at) != older {
+            map[older_at..older_at + 4].copy_from_slice(&older.to_be_bytes());
+        }
+        // A kill must not leave a slot whose entry lacks the rest of the chain.
+        compiler_fence(Ordering::Release);
+        map[slot_at..slot_at + 4].copy_from_slice(&number.to_be_bytes());
+        header.slots_used = header.slots_used.saturating_add(i32::from(older == 0));
+        header.write(map);
+        self.linked += 1;
+    }
+
+    /// Returns the numbers of the entries with this hash, newest first.
+    fn with_hash(&self, hash: i32) -> impl Iterator<Item = i32> {
+        // A killed broker of another version may have linked an entry that it had not counted yet.
+        let end = self.entries.min(self.count().saturating_add(1));
+        let newest = Some(self.newest(hash)).filter(|number| (1..end).contains(number));
+        let chain = std::iter::successors(newest, |&number| {
+            // Chains lead to smaller numbers; any other number is damage and could make a chain endless.
+            Some(read_i32(&self.map, self.entry_at(number) + 16)).filter(|older| (1..number).contains(older))
+        });
+        (self.linked..self.count()).rev().chain(chain).filter(move |&number| self.hash(number) == hash)
+    }
+
+    /// Says whether the message at a physical offset is entered under `hash`.
+    pub(super) fn contains(&self, hash: i32, physical: i64) -> bool {
+        // Entries are nearly always in the order of the log, whereas a chain has every message with that key.
+        let (mut low, mut high) = (1, self.count());
+        while low < high {
+            let middle = low.midpoint(high);
+            if self.physical(middle) < physical { low = middle + 1 } else { high = middle }
+        }
+        let is_of_message = |number: &i32| self.physical(*number) == physical;
+        (low..self.count()).take_while(is_of_message).any(|number| self.hash(number) == hash)
+            || self.with_hash(hash).any(|number| number < self.count() && is_of_message(&number))
+    }
+
+    /// Returns the physical offsets entered under `hash`, newest first, of messages stored in `begin_ms..=end_ms` give or
+    /// take a second. An offset may repeat.
+    pub(super) fn query(&self, hash: i32, begin_ms: i64, end_ms: i64) -> impl Iterator<Item = i64> {
+        let first_ms = self.header().begin_timestamp;
+        let stored_ms =
+            move |number: i32| first_ms + i64::from(read_i32(&self.map, self.entry_at(number) + 12)) * 1_000;
+        self.with_hash(hash)
+            // Seconds are rounded down, so an entry looks up to a second older than its message.
+            .take_while(move |&number| stored_ms(number) >= begin_ms.saturating_sub(999))
+            .filter(move |&number| stored_ms(number) <= end_ms)
+            .map(|number| self.physical(number))
+    }
+
+    /// Keeps the entries of messages before `safe`, and links them again. See [`super::Index::after_cut`].
+    pub(super) fn cut(&mut self, safe: i64, stored: &mut dyn FnMut(i64, i32) -> Option<i64>) {
+        let mut header = self.header();
+        let (mut count, mut previous) = (1, 0);
+        while count < self.entries {
+            let (at, physical) = (self.entry_at(count), self.physical(count));
+            let is_unused = self.map[at..at + ENTRY_BYTES].iter().all(|&byte| byte == 0);
+            if is_unused || physical < previous || physical >= safe {
+                break;
+            }
+            previous = physical;
+            count += 1;
+        }
+        if count > 1 {
+            // A torn entry can look like an earlier one, but no entry behind it can: only the last one is checked.
+            match stored(self.physical(count - 1), self.hash(count - 1)) {
+                Some(stored) => header.end_timestamp = stored,
+                None => count -= 1,
+            }
+        }
+        let slots_end = self.entry_at(0);
+        self.map[HEADER_BYTES..slots_end].fill(0);
+        (header.slots_used, header.count) = (0, count);
+        header.end_physical = if count > 1 { self.physical(count - 1) } else { 0 };
+        header.write(&mut self.map);
+        self.linked = 1;
+        while self.linked < count {
+            self.link_next();
+        }
+    }
+}
