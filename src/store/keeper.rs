@@ -103,6 +103,8 @@ impl MessageStore {
             rounds.idle_ns = now_ns;
             self.queues.unmap_idle();
         }
+        self.log.files().unmap_retired();
+        self.lmqs.unmap_retired();
         self.check_disk_space();
         if now_ns - rounds.retention_ns >= options.clean_resource_interval_ms.saturating_mul(1_000_000) {
             rounds.retention_ns = now_ns;

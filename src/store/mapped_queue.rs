@@ -24,6 +24,8 @@ pub(crate) struct MappedQueue {
     files: ArcSwap<Vec<Arc<MappedFile>>>,
     /// The names and lengths of files that begin below it are on the disk.
     named: AtomicI64,
+    /// Deleted files that readers still hold. Unmapping one can take a second, which no connection's thread may spend.
+    retired: parking_lot::Mutex<Vec<Arc<MappedFile>>>,
 }
 
 impl MappedQueue {
@@ -72,7 +74,14 @@ impl MappedQueue {
         let files = ArcSwap::from_pointee(files);
         // Unknown after a kill, so the first flush syncs the names.
         let named = AtomicI64::new(i64::MIN);
-        let queue = Self { dir: dir.to_owned(), file_bytes, disk, files, named };
+        let queue = Self {
+            dir: dir.to_owned(),
+            file_bytes,
+            disk,
+            files,
+            named,
+            retired: parking_lot::Mutex::default(),
+        };
         Ok((queue, appenders))
     }
 
@@ -160,9 +169,17 @@ impl MappedQueue {
         let path = self.path(first.offset());
         self.disk.remove(&path).map_err(Error::io("delete", &path))?;
         self.files.rcu(|files| files[1..].to_vec());
+        self.retired.lock().push(Arc::clone(first));
+        drop(files);
+        self.unmap_retired();
         // Synced after every file, so that a power cut leaves no gap.
         self.sync_dir()?;
         Ok(true)
+    }
+
+    /// Unmaps the deleted files that no reader holds any more, which frees their space. Blocks.
+    pub(crate) fn unmap_retired(&self) {
+        self.retired.lock().retain(|file| Arc::strong_count(file) > 1);
     }
 
     /// Removes every file from the list and moves it, oldest first, to another directory of the same volume.

@@ -109,9 +109,13 @@ impl ConsumeQueue {
                 return Ok(deleted);
             }
             let path = self.path(space, first);
+            // The slow part of a deletion comes with the last close, which is then outside the lock that puts need.
+            let open = cfg!(unix).then(|| space.disk.open(&path));
             space.disk.remove(&path).map_err(Error::io("delete", &path))?;
             files.first = Some(next);
-            files.reading = None;
+            let reading = files.reading.take();
+            drop(files);
+            drop((open, reading));
             deleted += 1;
         }
     }

@@ -192,6 +192,11 @@ impl LmqIndex {
         Ok(())
     }
 
+    /// See [`MappedQueue::unmap_retired`].
+    pub(crate) fn unmap_retired(&self) {
+        self.files.unmap_retired();
+    }
+
     /// Locks the table for one LMQ at a time, because old entries may have to be read from the disk.
     fn hide_before(&self, prefix: &str, floor: i64, is_cleared: bool) {
         let names: Vec<_> = self.table().names(prefix, None).cloned().collect();

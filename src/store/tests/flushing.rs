@@ -450,3 +450,21 @@ fn no_descriptor_is_no_failed_flush() {
         drop(dir);
     }
 }
+
+#[test]
+fn the_keeper_unmaps_a_deleted_file_after_its_last_reader() {
+    let (_dir, _disk, store, _faults, clock) = moody(|_| {});
+    let (files, body) = (store.log.files(), "x".repeat(10_000));
+    for _ in 0..3 {
+        put(&store, "T", 0, &body);
+    }
+    let [held, unread] = [0, 1].map(|at| Arc::downgrade(&files.files()[at]));
+    let response = read(&store, "T", 0, 0, 1);
+    assert!(files.remove_first().unwrap() && files.remove_first().unwrap());
+    assert_eq!(unread.strong_count(), 0);
+    assert_eq!(bodies(&response.records), [body]);
+    drop(response);
+    assert_eq!(held.strong_count(), 1);
+    store.keep_round(&mut Rounds::new(clock.elapsed_ns()));
+    assert_eq!(held.strong_count(), 0);
+}
