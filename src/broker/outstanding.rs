@@ -122,7 +122,7 @@ impl Broker {
         }
         let popped = self.popped();
         let delayed = self.delayed_retries.waiting(self);
-        let timers = self.timers.by_topic(self);
+        let timers = self.timers.by_topic_where(self, &|topic| topic.starts_with(RETRY_PREFIX));
         let of_group = |group: &&str| {
             let (mut left, lags) = self.outstanding_in_topics(&popped, group);
             left.delayed = delayed.get(*group).copied().unwrap_or(0);

@@ -32,11 +32,24 @@ impl Timers {
 
     /// Counts users' messages that will be delivered, by the topic that they will be stored in.
     pub(crate) fn by_topic(&self, broker: &Broker) -> BTreeMap<String, usize> {
+        self.by_topic_where(broker, &|_| true)
+    }
+
+    /// Does the same for some topics. If they have no timers, no record is read, however many were recalled elsewhere.
+    pub(crate) fn by_topic_where(
+        &self,
+        broker: &Broker,
+        is_meant: &dyn Fn(&str) -> bool,
+    ) -> BTreeMap<String, usize> {
         let state = self.up_to_date(broker);
-        let counts = state.waiting.counts().iter().filter(|(topic, _)| !is_system_topic(topic));
+        let counts =
+            state.waiting.counts().iter().filter(|(topic, _)| !is_system_topic(topic) && is_meant(topic));
         let mut counts: BTreeMap<String, usize> = counts
             .map(|(topic, (count, _))| (topic.clone(), usize::try_from(*count).unwrap_or(0)))
             .collect_tree();
+        if counts.is_empty() {
+            return counts;
+        }
         for offset in state.waiting.maybe_unwanted() {
             if let Some(entry) = broker.store.queue_entries(TIMER_TOPIC, 0, QueueOffset(offset), 1).pop()
                 && let Ok(Some(bytes)) = broker.store.read_record(entry.physical_offset)

@@ -54,8 +54,7 @@ impl Broker {
     /// Counts the delayed messages of the topics that are meant, without retries.
     pub(crate) fn delayed_for(&self, is_meant: &dyn Fn(&str) -> bool) -> usize {
         let is_meant = |topic: &str| !topic.starts_with(RETRY_PREFIX) && is_meant(topic);
-        let timers = self.timers.by_topic(self);
-        let mut count = timers.iter().filter(|(topic, _)| is_meant(topic)).map(|(_, count)| count).sum();
+        let mut count = self.timers.by_topic_where(self, &is_meant).values().sum();
         let is_counted =
             |record: &MessageRecord<'_>| record.property(property_name::REAL_TOPIC).is_some_and(is_meant);
         let mut skipped = self.schedule.snapshot().skipped_table;
