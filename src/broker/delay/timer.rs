@@ -14,6 +14,7 @@
 //! Mirrors `TimerMessageStore` and `HookUtils.transformTimerMessage`. Unlike there, a time is not rounded to a slot,
 //! far timers are not stored again every two days, and no slot can be full.
 
+mod own;
 mod queries;
 pub(crate) mod recall;
 mod waiting;
@@ -48,7 +49,8 @@ use crate::wire::fields::shorten;
 use crate::wire::message::property_name::{
     TIMER_DEL_UNIQKEY, TIMER_DELAY_MS, TIMER_DELAY_SEC, TIMER_DELIVER_MS, TIMER_OUT_MS,
 };
-use crate::wire::message::{MessageRecord, append_property, java_string_hash, property_name};
+use crate::wire::message::{MessageRecord, java_string_hash, property_name};
+pub(in crate::broker) use own::put_own;
 use rmq_lite_text::coded;
 use waiting::{Before, Timer, Waiting};
 
@@ -117,27 +119,6 @@ pub(in crate::broker) fn redirect(broker: &Broker, message: &mut InnerMessage) -
         message.set_property(TIMER_OUT_MS, &(deliver_ms - 1).to_string());
         message.redirect_to(TIMER_TOPIC, 0);
     }
-    Ok(())
-}
-
-/// Gives a new message of the broker a delivery time, with the same result as [`redirect`]. The message has no other
-/// delay, so its properties need not be searched.
-pub(in crate::broker) fn redirect_own(
-    broker: &Broker,
-    message: &mut InnerMessage,
-    deliver_ms: i64,
-) -> Result<(), CodedRefusal> {
-    let (properties, mut digits) = (&mut message.properties, itoa::Buffer::new());
-    append_property(properties, TIMER_DELIVER_MS, digits.format(deliver_ms));
-    let delay_ms = deliver_ms.saturating_sub(message.born_timestamp);
-    if !broker.timers.enabled || !(1..=broker.timer_delay_ms_max()).contains(&delay_ms) {
-        return redirect(broker, message);
-    }
-    append_property(properties, TIMER_OUT_MS, digits.format(deliver_ms - 1));
-    append_property(properties, property_name::REAL_TOPIC, &message.topic);
-    append_property(properties, property_name::REAL_QID, digits.format(message.queue_id));
-    TIMER_TOPIC.clone_into(&mut message.topic);
-    message.queue_id = 0;
     Ok(())
 }
 
@@ -242,7 +223,10 @@ impl Timers {
     #[inline]
     pub fn arrived(&self, arrivals: &[Arrival]) {
         for arrival in arrivals {
-            if *arrival.topic == *TIMER_TOPIC && self.read_all.swap(false, Ordering::SeqCst) {
+            if *arrival.topic == *TIMER_TOPIC
+                && !own::takes(arrival)
+                && self.read_all.swap(false, Ordering::SeqCst)
+            {
                 self.alarm.ring();
             }
         }

@@ -183,7 +183,7 @@ impl ReviveLog {
         }
     }
 
-    /// Returns what is out now; takes time in proportion to it.
+    /// Returns what is out now; after a pop or an acknowledgement, takes time in proportion to it.
     pub(crate) fn out(&self) -> InvisibleMessages {
         self.popped(true)
     }
@@ -383,9 +383,7 @@ fn put(
     message.properties.reserve(unique_key.len() + PROPERTIES_BYTES_USUAL);
     append_property(&mut message.properties, property_name::TAGS, tag);
     append_property(&mut message.properties, property_name::UNIQ_KEY, unique_key);
-    timer::redirect_own(broker, &mut message, deliver_ms)?;
-    broker.put_as_it_is(&mut message)?;
-    Ok(())
+    Ok(timer::put_own(broker, &broker.pop.log.topic, &mut message, deliver_ms)?)
 }
 
 /// Follows one queue of the log and revives what is due; ends with the broker.

@@ -38,10 +38,65 @@ async fn own_timers_are_redirected_like_those_of_clients() {
             own.set_property("TAGS", "ack");
             let mut sent = own.clone();
             sent.set_property(TIMER_DELIVER_MS, &(now_ms + delay_ms).to_string());
-            let own = (redirect_own(&kit.broker, &mut own, now_ms + delay_ms), own);
+            let own = (own::redirect_own(&kit.broker, &mut own, now_ms + delay_ms), own);
             let sent = (kit.broker.redirect(&mut sent), sent);
             assert_eq!(format!("{own:?}"), format!("{sent:?}"));
         }
+    }
+}
+
+const OWN_TOPIC: &str = "rmq_sys_own";
+
+fn put_own_after(kit: &Kit, after_ms: i64) {
+    let (host, body) = ("127.0.0.1:5".parse().unwrap(), after_ms.to_string().into());
+    let mut message = InnerMessage::own(OWN_TOPIC, 0, host, kit.clock.now_ms(), body);
+    put_own(&kit.broker, OWN_TOPIC, &mut message, START_MS + after_ms).unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn own_timers_wait_as_if_the_task_had_read_them() {
+    let kit = Kit::start(&[]).await;
+    let (timers, store) = (&kit.broker.timers, &kit.broker.store);
+    for after_ms in [30_000, 30_001, 20_000] {
+        put_own_after(&kit, after_ms);
+    }
+    let mut state = timers.lock();
+    let added = format!("{:?}", state.waiting);
+    timers.clear(&mut state, store, kit.clock.now_ms());
+    assert_eq!(read(&mut state, store, kit.clock.now_ms()), (3, false));
+    assert_eq!(added, format!("{:?}", state.waiting));
+}
+
+#[tokio::test]
+async fn own_timers_and_those_between_them_are_delivered() {
+    for flush in ["ASYNC_FLUSH", "SYNC_FLUSH"] {
+        let kit = Kit::start(&[("flushDiskType", flush)]).await;
+        let store = &kit.broker.store;
+        let delivered = async |after_ms, count| {
+            travel_to(&kit, after_ms);
+            while store.max_offset_in_queue(OWN_TOPIC, 0).0 < count {
+                store.dispatch_all().unwrap();
+                tokio::task::yield_now().await;
+            }
+            let read =
+                store.read(OWN_TOPIC, 0, QueueOffset(count - 1), &ReadLimits::messages(1), &|_| true, None);
+            assert_eq!(store.max_offset_in_queue(OWN_TOPIC, 0).0, count);
+            bodies(&read.records)
+        };
+        put_own_after(&kit, 9_000_000);
+        let mut other =
+            InnerMessage::own(OWN_TOPIC, 0, "127.0.0.1:5".parse().unwrap(), START_MS, "other".into());
+        other.set_property(TIMER_DELIVER_MS, &(START_MS + 5_000_000).to_string());
+        kit.broker.put_inner(other).unwrap();
+        put_own_after(&kit, 7_000_000);
+        store.dispatch_all().unwrap();
+        read_all(&kit).await;
+        // The task now sleeps until a later time than this one's.
+        put_own_after(&kit, 3_000_000);
+        assert_eq!(delivered(3_000_000, 1).await, ["3000000"]);
+        assert_eq!(delivered(5_000_000, 2).await, ["other"]);
+        assert_eq!(delivered(7_000_000, 3).await, ["7000000"]);
+        assert_eq!(delivered(9_000_000, 4).await, ["9000000"]);
     }
 }
 

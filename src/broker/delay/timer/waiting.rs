@@ -193,9 +193,21 @@ impl Waiting {
             }
         }
         if cancels.is_some() || record.property(REAL_TOPIC).is_some_and(is_system_topic) {
-            *self.internal.entry(offset / 64).or_default() |= 1 << (offset % 64);
+            self.mark_internal(offset);
         }
         self.heap.push(Reverse(Timer { due_ms, offset }));
+    }
+
+    /// Adds the next unread message without its record. It is new, cancels nothing, and `topic` is a system topic.
+    pub(super) fn take_own(&mut self, timer: Timer, topic: &str, now_ms: i64) {
+        self.count_for(topic, 1, now_ms);
+        self.mark_internal(timer.offset);
+        self.heap.push(Reverse(timer));
+        self.read_until(timer.offset + 1);
+    }
+
+    fn mark_internal(&mut self, offset: i64) {
+        *self.internal.entry(offset / 64).or_default() |= 1 << (offset % 64);
     }
 
     fn is_delivered(&self, record: &MessageRecord<'_>, due_ms: i64, out_ms: i64) -> bool {
@@ -278,7 +290,12 @@ impl Waiting {
     }
 
     fn count(&mut self, record: &MessageRecord<'_>, change: i64, now_ms: i64) {
-        let Some(topic) = record.property(REAL_TOPIC) else { return };
+        if let Some(topic) = record.property(REAL_TOPIC) {
+            self.count_for(topic, change, now_ms);
+        }
+    }
+
+    fn count_for(&mut self, topic: &str, change: i64, now_ms: i64) {
         if let Some(known) = self.counts.get_mut(topic) {
             *known = (known.0 + change, now_ms);
             if known.0 <= 0 {
