@@ -2,11 +2,14 @@
 //!
 //! It knows neither clock nor store; [`super::revive`] keeps one for each queue of the revive log.
 
+mod cached;
+
 use std::collections::BTreeSet;
 
 use foldhash::HashMap;
 use smallvec::SmallVec;
 
+use self::cached::Cached;
 use super::log_record::{Key, Redelivery};
 
 /// Pause while the timers have not brought everything that is due.
@@ -36,9 +39,40 @@ impl Point {
     }
 
     fn unacked(&self) -> Vec<i64> {
-        let open = self.offsets.iter().enumerate().filter(|(at, _)| self.acked >> at & 1 == 0);
-        open.map(|(_, offset)| *offset).collect()
+        self.open().collect()
     }
+
+    fn open(&self) -> impl Iterator<Item = i64> {
+        let open = self.offsets.iter().enumerate().filter(|(at, _)| self.acked >> at & 1 == 0);
+        open.map(|(_, offset)| *offset)
+    }
+}
+
+/// The unacknowledged messages that a group has of one queue, and has put off or not.
+struct Total {
+    /// Any of their check points.
+    key: Key,
+    put_off: bool,
+    messages: i64,
+    /// Queue offset of the first.
+    first: i64,
+}
+
+fn totals(points: &HashMap<Key, Point>) -> Vec<Total> {
+    let mut totals = HashMap::default();
+    for (key, point) in points.iter().filter(|(_, point)| point.due_ms.is_some()) {
+        let total =
+            totals.entry((&key.group, &key.topic, key.queue_id, point.put_off)).or_insert_with(|| Total {
+                key: key.clone(),
+                put_off: point.put_off,
+                messages: 0,
+                first: i64::MAX,
+            });
+        for offset in point.open() {
+            (total.messages, total.first) = (total.messages + 1, total.first.min(offset));
+        }
+    }
+    totals.into_values().filter(|total| total.messages > 0).collect()
 }
 
 /// What an acknowledgement refers to.
@@ -55,7 +89,7 @@ pub(super) enum Met {
 /// The check points of one queue of the log; pure, so that it can be compared with a model.
 #[derive(Default)]
 pub(super) struct Points {
-    points: HashMap<Key, Point>,
+    points: Cached<HashMap<Key, Point>, Vec<Total>>,
     due: BTreeSet<(i64, Key)>,
     /// Places in the log of check points that are not settled.
     logged: BTreeSet<i64>,
@@ -254,17 +288,11 @@ impl Points {
         of_topic.filter_map(|(key, point)| Some((key.clone(), point.unacked(), point.due_ms?))).collect()
     }
 
-    /// Calls `each` with every check point that has unacknowledged messages, their number, and the first of them; with
-    /// those that were put off only if `also_put_off`.
+    /// Calls `each` with a key that names a group's queue, a number of unacknowledged messages there, and the first of
+    /// them. Those that were put off get their own call, if `also_put_off`.
     pub(super) fn for_each_out(&self, also_put_off: bool, mut each: impl FnMut(&Key, i64, i64)) {
-        let is_out = |point: &Point| point.due_ms.is_some() && (also_put_off || !point.put_off);
-        for (key, point) in self.points.iter().filter(|(_, point)| is_out(point)) {
-            let open = point.offsets.iter().enumerate().filter(|(at, _)| point.acked >> at & 1 == 0);
-            let (count, first) =
-                open.fold((0, i64::MAX), |(count, first), (_, offset)| (count + 1, first.min(*offset)));
-            if count > 0 {
-                each(key, count, first);
-            }
+        for total in self.points.summary(totals).iter().filter(|total| also_put_off || !total.put_off) {
+            each(&total.key, total.messages, total.first);
         }
     }
 

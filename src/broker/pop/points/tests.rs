@@ -89,6 +89,10 @@ proptest! {
                 }
                 Event::Log => {}
             }
+            let mut totals = Vec::new();
+            points.for_each_out(true, |_, messages, first| totals.push((messages, first)));
+            let expected = out.keys().next().map(|(pop, at)| (out.len() as i64, (pop * 10 + at) as i64));
+            prop_assert_eq!(totals, Vec::from_iter(expected));
             let first_open = out.keys().map(|(pop, _)| *pop).find(|pop| *pop < logged);
             prop_assert_eq!(points.settled_before(logged as i64), first_open.unwrap_or(logged) as i64);
             let open = (0..logged).filter(|pop| out.keys().any(|(of, _)| of == pop)).count();
