@@ -79,8 +79,12 @@ impl Tables for Published {
                 None => self.replace(OFFSETS, broker.offsets.snapshot().offset_table),
             }
         }
+        let is_first = self.versions.orders.is_none();
         if is_new(&mut self.versions.orders, broker.pop.orders.version()) {
-            self.replace(ORDERS, broker.pop.orders.snapshot().table);
+            match broker.pop.orders.take_changed().filter(|_| !is_first) {
+                Some(changed) => self.put(ORDERS, changed),
+                None => self.replace(ORDERS, broker.pop.orders.snapshot().table),
+            }
         }
         // With the end of the log: the next leader delivers exactly what this one has not.
         let (delays, timers) = (broker.schedule.lock(), broker.timers.lock());

@@ -5,7 +5,7 @@
 //! acknowledged, so that whatever ends the wait, the next pop begins there. Mirrors `ConsumerOrderInfoManager`;
 //! `config/consumerOrderInfo.json` is its file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
@@ -34,6 +34,17 @@ struct State {
     saved: u64,
     /// Whether pops were dropped with their messages. Acknowledging an unknown pop could then skip other messages.
     has_dropped_pops: bool,
+    /// The rows that changed since [`OrderTable::take_changed`]; `None` before its first call, or if rows were removed.
+    changed_rows: Option<BTreeSet<String>>,
+}
+
+impl State {
+    fn changed(&mut self, queue: GroupQueue<'_>) {
+        self.changes += 1;
+        if let Some(rows) = &mut self.changed_rows {
+            rows.insert(key(queue));
+        }
+    }
 }
 
 /// What an acknowledgement led to.
@@ -173,7 +184,7 @@ impl OrderTable {
     ) -> Vec<(i64, i32)> {
         let Some(first) = offsets.first() else { return Vec::new() };
         let mut state = self.state.lock();
-        state.changes += 1;
+        state.changed(queue);
         let queues = state.content.table.entry(key(queue)).or_default();
         let before = queues.remove(&queue.queue_id);
         let mut info = OrderInfo {
@@ -214,7 +225,7 @@ impl OrderTable {
         let Some(at) = info.offsets().iter().position(|known| *known == offset) else { return Next::Illegal };
         info.commit_offset_bit |= 1 << at;
         let next = info.next_offset();
-        state.changes += 1;
+        state.changed(queue);
         Next::Commit(next)
     }
 
@@ -230,7 +241,7 @@ impl OrderTable {
         let found = state.content.table.get_mut(&key(queue)).and_then(|it| it.get_mut(&queue.queue_id));
         let Some(info) = found.filter(|info| info.holds(offset, pop_time_ms)) else { return false };
         info.offset_next_visible_time.insert(offset, visible_ms);
-        state.changes += 1;
+        state.changed(queue);
         true
     }
 
@@ -249,7 +260,7 @@ impl OrderTable {
         if let Some(queues) = state.content.table.get_mut(&key(queue))
             && queues.remove(&queue.queue_id).is_some()
         {
-            state.changes += 1;
+            state.changed(queue);
         }
     }
 
@@ -261,12 +272,14 @@ impl OrderTable {
         let has_changed = state.content.table.len() != before;
         state.changes += u64::from(has_changed);
         state.has_dropped_pops |= has_changed;
+        state.changed_rows.take_if(|_| has_changed);
     }
 
     /// Frees every queue.
     pub(super) fn clear_all(&self) {
         let mut state = self.state.lock();
         state.content.table.clear();
+        state.changed_rows = None;
         state.has_dropped_pops = true;
         state.changes += 1;
     }
@@ -281,10 +294,18 @@ impl OrderTable {
         self.state.lock().content.clone()
     }
 
+    /// Returns the rows of [`OrderTable::snapshot`] that changed since the last call; `None` if some may be gone.
+    pub(crate) fn take_changed(&self) -> Option<Vec<(String, BTreeMap<i32, OrderInfo>)>> {
+        let mut state = self.state.lock();
+        let keys = state.changed_rows.replace(BTreeSet::new())?;
+        keys.into_iter().map(|key| state.content.table.get(&key).map(|row| (key, row.clone()))).collect()
+    }
+
     /// Makes this the whole table.
     pub(crate) fn replace(&self, table: BTreeMap<String, BTreeMap<i32, OrderInfo>>) {
         let mut state = self.state.lock();
         state.content.table = table;
+        state.changed_rows = None;
         state.changes += 1;
     }
 
@@ -294,10 +315,14 @@ impl OrderTable {
         if state.changes == state.saved {
             return Ok(false);
         }
+        let mut has_removed = false;
         state.content.table.retain(|_, queues| {
+            let before = queues.len();
             queues.retain(|_, info| now_ms - info.last_consume_timestamp < KEPT_MS);
+            has_removed |= queues.len() < before || queues.is_empty();
             !queues.is_empty()
         });
+        state.changed_rows.take_if(|_| has_removed);
         let (content, changes) = (state.content.clone(), state.changes);
         drop(state);
         persist::save(&self.path, &content)?;
@@ -370,5 +395,39 @@ mod tests {
         let again = OrderTable::load(folder.path()).unwrap();
         assert_eq!(again.blocked_until_ms(PLACE, None, 120), Some(150));
         assert_eq!(again.acked(PLACE, 7, 100), Next::Commit(8));
+    }
+
+    #[test]
+    fn the_changed_rows_keep_a_copy_equal() {
+        let dir = tempfile::tempdir().unwrap();
+        let orders = OrderTable::load(dir.path()).unwrap();
+        let [a, b, c] = ["a", "b", "c"].map(|topic| GroupQueue { topic, group: "g", queue_id: 0 });
+        let mut copy = BTreeMap::new();
+        let mut copied = || {
+            let (changed, table) = (orders.take_changed(), orders.snapshot().table);
+            match changed.clone() {
+                Some(rows) => copy.extend(rows),
+                None => copy.clone_from(&table),
+            }
+            assert_eq!(copy, table);
+            changed.map(|rows| rows.len())
+        };
+        orders.popped(a, None, 1, 10, &[0, 1]);
+        assert_eq!(copied(), None);
+        orders.popped(b, None, 2, 10, &[0]);
+        orders.popped(c, None, 2, 10, &[0]);
+        assert_eq!(copied(), Some(2));
+        orders.acked(a, 0, 1);
+        assert_eq!(copied(), Some(1));
+        orders.set_visible(a, 1, 1, 50);
+        assert_eq!(copied(), Some(1));
+        orders.save(KEPT_MS + 1).unwrap();
+        assert_eq!(copied(), None);
+        orders.clear(b);
+        assert_eq!(copied(), Some(1));
+        orders.clear_topic("b");
+        assert_eq!(copied(), None);
+        orders.clear_all();
+        assert_eq!(copied(), None);
     }
 }
