@@ -496,11 +496,19 @@ impl ConsumerOffsets {
     }
 
     fn ordinary_rows(&self) -> ConsumerOffsetSerializeWrapper {
-        let groups = self.groups.lock();
-        let rows = groups.iter().flat_map(|(group, topics)| {
-            let topics = topics.iter().filter(|(_, progress)| !progress.committed.is_empty());
-            topics.map(move |(topic, progress)| (format!("{topic}@{group}"), progress.committed.clone()))
-        });
+        // Pulls and pops wait for the lock, so under it the rows are only copied into flat buffers.
+        let (mut names, mut offsets, mut rows) = (String::new(), Vec::new(), Vec::new());
+        for (group, topics) in &*self.groups.lock() {
+            for (topic, progress) in topics.iter().filter(|(_, progress)| !progress.committed.is_empty()) {
+                let (name_at, offsets_at) = (names.len(), offsets.len());
+                names.extend([topic, "@", group]);
+                offsets.extend(progress.committed.iter().map(|(queue_id, offset)| (*queue_id, *offset)));
+                rows.push((name_at..names.len(), offsets_at..offsets.len()));
+            }
+        }
+        let rows = rows
+            .into_iter()
+            .map(|(name, queues)| (names[name].to_owned(), offsets[queues].iter().copied().collect_tree()));
         ConsumerOffsetSerializeWrapper { offset_table: rows.collect_tree(), ..Default::default() }
     }
 

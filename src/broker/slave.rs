@@ -28,6 +28,7 @@ use super::{Broker, persist};
 use crate::collect::CollectTree as _;
 use crate::ha::slave::{Replica, dial};
 use crate::lifecycle::Lifecycle;
+use crate::lifecycle::blocking;
 use crate::remoting::Refusal;
 use crate::remoting::client::Client;
 use crate::store::{PhysicalOffset, replace};
@@ -353,7 +354,7 @@ async fn copy(
     if let Some(table) = ask::<DelayOffsetSerializeWrapper>(client, request::GET_ALL_DELAY_OFFSET).await? {
         let is_news = slave.copied.lock().delays.as_ref() != Some(&table);
         if is_news {
-            match persist::save(&broker.config_dir.join(super::DELAYS_FILE), &table) {
+            match blocking(|| persist::save(&broker.config_dir.join(super::DELAYS_FILE), &table)) {
                 Ok(()) => {
                     slave.copied.lock().delays = Some(table.clone());
                     broker.schedule.take_over(table);
@@ -456,7 +457,7 @@ async fn take_offsets(
 /// Saves the master's offsets; says whether that succeeded.
 fn keep(file: &std::path::Path, offset_table: Offsets) -> bool {
     let table = ConsumerOffsetSerializeWrapper { offset_table, ..Default::default() };
-    let saved = persist::save(file, &table);
+    let saved = blocking(|| persist::save(file, &table));
     if let Err(cause) = &saved {
         tracing::error!("cannot save the master's offsets: {cause}");
     }
