@@ -3,7 +3,7 @@
 //! The store's index finds them by the message's id. Without an id or an index, the newest records of the retry and
 //! dead-letter topics are compared with the message instead.
 
-use std::cell::OnceCell;
+use std::cell::{LazyCell, OnceCell};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
@@ -78,6 +78,7 @@ impl<'a> Copies<'a> {
         let mut latest: Vec<RetryCopy> = Vec::new();
         let mut attempts = HashSet::new();
         let id = record.property(property_name::UNIQ_KEY);
+        let next_twin = LazyCell::new(|| self.next_twin(record));
         for (group, bytes) in self.candidates(record, readers) {
             let Ok(copy) = MessageRecord::decode(&bytes) else { continue };
             let is_same_topic = origin_topic(&copy, &group)
@@ -86,7 +87,8 @@ impl<'a> Copies<'a> {
                 continue;
             }
             let origin = self.origin(&copy, record);
-            if origin.map_or_else(|| self.has_twin_before(record, &copy), |at| at != record.physical_offset) {
+            let follows_twin = || next_twin.is_some_and(|twin| twin < copy.physical_offset);
+            if origin.map_or_else(follows_twin, |at| at != record.physical_offset) {
                 continue;
             }
             let attempt = (copy.topic.to_owned(), copy.reconsume_times);
@@ -166,13 +168,12 @@ impl<'a> Copies<'a> {
             .then_some(origin.physical_offset)
     }
 
-    /// Says whether the message was stored in its topic once more before a copy was made, as when a dead letter is resent.
-    fn has_twin_before(&self, record: &MessageRecord<'_>, copy: &MessageRecord<'_>) -> bool {
+    /// Returns the physical offset at which the message was next stored in its topic, as when a dead letter is resent.
+    fn next_twin(&self, record: &MessageRecord<'_>) -> Option<i64> {
         let id = record.property(property_name::UNIQ_KEY).filter(|_| !record.topic.starts_with(RETRY_PREFIX));
         let twins = id.map(|id| self.broker.records_with_id(record.topic, id)).unwrap_or_default();
-        let between = record.physical_offset + 1..copy.physical_offset;
-        let mut twins = twins.iter().filter_map(|bytes| MessageRecord::decode(bytes).ok());
-        twins.any(|twin| between.contains(&twin.physical_offset))
+        let twins = twins.iter().filter_map(|bytes| MessageRecord::decode(bytes).ok());
+        twins.map(|twin| twin.physical_offset).filter(|at| *at > record.physical_offset).min()
     }
 }
 
@@ -210,5 +211,35 @@ impl Broker {
     fn owner_of(&self, topic: &str) -> Option<String> {
         let dead = topic.strip_prefix(DLQ_PREFIX).map(str::to_owned);
         dead.or_else(|| topic.strip_prefix(RETRY_PREFIX).map(|rest| self.group_of_retries(rest)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broker::tests::kit::Kit;
+
+    /// Stores a message with the ID `A`, and returns its physical offset.
+    fn put(kit: &Kit, topic: &str, queue_id: i32) -> i64 {
+        kit.broker.topics.create_in_send("TBW102", topic, 1).unwrap();
+        let at = kit.broker.store.max_physical_offset().0;
+        kit.put(topic, queue_id, &["body"], "UNIQ_KEY\u{1}A\u{2}");
+        kit.broker.store.dispatch_and_wait();
+        at
+    }
+
+    fn latest(copies: &Copies<'_>, at: i64) -> Vec<i64> {
+        let bytes = copies.broker.record_at(at).unwrap();
+        let found = copies.latest(&MessageRecord::decode(&bytes).unwrap(), &[]);
+        found.iter().map(|copy| copy.physical_offset).collect()
+    }
+
+    #[tokio::test]
+    async fn copy_belongs_to_the_last_twin_before_it() {
+        let kit = Kit::start(&[]).await;
+        let at = ["T", "%DLQ%g", "%DLQ%g", "T", "T", "%DLQ%g", "T"].map(|topic| put(&kit, topic, 0));
+        let copies = Copies::new(&kit.broker, None);
+        let found = [0, 3, 4, 6].map(|twin| latest(&copies, at[twin]));
+        assert_eq!(found, [vec![at[2]], vec![], vec![at[5]], vec![]]);
     }
 }
