@@ -2,8 +2,8 @@
 
 use smallvec::{SmallVec, smallvec};
 
-use super::MessageStore;
 use super::lmq::is_lmq;
+use super::{MessageStore, PhysicalOffset};
 
 /// Where a queue begins and ends; all zeros if it never had a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -22,6 +22,24 @@ impl QueueBounds {
 }
 
 impl MessageStore {
+    /// Returns the physical offset up to which the log is dispatched, without waiting.
+    pub(crate) fn dispatched_so_far(&self) -> PhysicalOffset {
+        PhysicalOffset(self.dispatched.at())
+    }
+
+    /// Returns a physical offset that is past every message in a topic's queues. Not for LMQs.
+    pub(crate) fn topic_end(&self, topic: &str) -> PhysicalOffset {
+        let mut end = 0;
+        let visited = self.queues.for_each_of_topic(topic, |queue| {
+            end = match queue.max_physical() {
+                // The last entry is blank, so the end is unknown.
+                0 if queue.max() > 0 => i64::MAX,
+                known => end.max(known),
+            };
+        });
+        PhysicalOffset(if visited.is_ok() { end } else { i64::MAX })
+    }
+
     /// Returns the bounds of a topic's first `count` queues, with one look-up for all of them.
     pub(crate) fn topic_bounds(&self, topic: &str, count: usize) -> SmallVec<[QueueBounds; 8]> {
         let mut all = smallvec![QueueBounds::default(); count];

@@ -14,7 +14,7 @@ use crate::broker::name::{
     DLQ_PREFIX, RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, dlq_topic, normal_topic, retry_topic,
 };
 use crate::broker::topic::queue_ids;
-use crate::store::QueueOffset;
+use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::fields::shorten;
 use crate::wire::message::{MessageRecord, property_name};
 
@@ -52,6 +52,9 @@ pub(super) struct Copies<'a> {
     group: Option<String>,
     /// The retry and dead-letter topics that have messages.
     topics: Vec<GroupTopic>,
+    /// Where each of `topics` ends in the log, for as long as the log ends at `dispatched`.
+    topic_ends: Vec<PhysicalOffset>,
+    dispatched: PhysicalOffset,
     is_indexed: bool,
     /// The newest copies that the index cannot find, by [`fingerprint`].
     unindexed: OnceCell<HashMap<String, Vec<GroupRecord>>>,
@@ -64,10 +67,15 @@ impl<'a> Copies<'a> {
             (group.is_none_or(|group| group == owner) && broker.message_count(&config) > 0)
                 .then(|| (config.topic_name.clone(), Arc::from(owner)))
         });
+        let topics: Vec<GroupTopic> = topics.collect();
+        let dispatched = broker.store.dispatched_so_far();
+        let topic_ends = topics.iter().map(|(topic, _)| broker.store.topic_end(topic)).collect();
         Self {
             broker,
             group: group.map(str::to_owned),
-            topics: topics.collect(),
+            topics,
+            topic_ends,
+            dispatched,
             is_indexed: broker.keys().message_index_enable,
             unindexed: OnceCell::new(),
         }
@@ -118,9 +126,10 @@ impl<'a> Copies<'a> {
         let of_clients = readers.iter().flat_map(|group| {
             [retry_topic(group), dlq_topic(group)].map(|topic| (topic, Arc::<str>::from(*group)))
         });
-        let unlisted: Vec<GroupTopic> = of_clients.filter(|topic| !self.topics.contains(topic)).collect();
+        let listed = self.topics_after(PhysicalOffset(record.physical_offset));
+        let unlisted: Vec<GroupTopic> = of_clients.filter(|topic| !listed.contains(&topic)).collect();
         let mut found = Vec::new();
-        for (topic, group) in self.topics.iter().chain(&unlisted) {
+        for (topic, group) in listed.into_iter().chain(&unlisted) {
             let records = self.broker.records_with_id(topic, id);
             found.extend(records.into_iter().map(|bytes| (group.clone(), bytes)));
         }
@@ -132,6 +141,15 @@ impl<'a> Copies<'a> {
             }));
         }
         found
+    }
+
+    /// Returns the topics that may have a message after a physical offset. A copy always follows its original.
+    fn topics_after(&self, at: PhysicalOffset) -> Vec<&GroupTopic> {
+        let store = &self.broker.store;
+        let is_stale = store.max_physical_offset() != self.dispatched;
+        let topics = self.topics.iter().zip(&self.topic_ends);
+        let later = topics.filter(|((topic, _), end)| **end > at || is_stale && store.topic_end(topic) > at);
+        later.map(|(topic, _)| topic).collect()
     }
 
     fn read_unindexed(&self) -> HashMap<String, Vec<GroupRecord>> {
@@ -232,6 +250,20 @@ mod tests {
         let bytes = copies.broker.record_at(at).unwrap();
         let found = copies.latest(&MessageRecord::decode(&bytes).unwrap(), &[]);
         found.iter().map(|copy| copy.physical_offset).collect()
+    }
+
+    #[tokio::test]
+    async fn older_topics_are_skipped_until_they_grow() {
+        let kit = Kit::start(&[]).await;
+        let [.., original] = ["%DLQ%g", "%DLQ%h", "T"].map(|topic| put(&kit, topic, 0));
+        let copies = Copies::new(&kit.broker, None);
+        assert!(copies.topics_after(PhysicalOffset(original)).is_empty());
+        // The index also covers queues beyond the topic's configured number.
+        let copy = put(&kit, "%DLQ%g", 3);
+        for copies in [copies, Copies::new(&kit.broker, None)] {
+            assert_eq!(copies.topics_after(PhysicalOffset(original)).len(), 1);
+            assert_eq!(latest(&copies, original), [copy]);
+        }
     }
 
     #[tokio::test]
