@@ -5,7 +5,7 @@
 //! [`SubscriptionGroupTable::save`] writes the file when its caller finds the time. Mirrors
 //! `SubscriptionGroupManager`, which lets an administrator create a group of any name.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -68,6 +68,8 @@ struct State {
     unpublished: ChangedNames,
     /// The groups' names, if the store's volume ignores case.
     spellings: Option<Spellings>,
+    /// The lite groups of each parent topic; a cache that every change drops.
+    bound: Option<BTreeMap<String, BTreeSet<String>>>,
 }
 
 impl SubscriptionGroupTable {
@@ -244,6 +246,21 @@ impl SubscriptionGroupTable {
     /// Returns the names of all groups, in no order.
     pub(crate) fn names(&self) -> Vec<String> {
         self.groups.pin().keys().map(|name| String::from(&**name)).collect()
+    }
+
+    /// Returns the groups that are bound to a parent topic, sorted.
+    pub(crate) fn bound_to(&self, parent: &str) -> Vec<String> {
+        let mut state = self.state.lock();
+        let bound = state.bound.get_or_insert_with(|| {
+            let mut bound = BTreeMap::<_, BTreeSet<_>>::new();
+            for config in self.groups.pin().values() {
+                if let Some(parent) = attributes::lite_bind_topic(config) {
+                    bound.entry(parent.to_owned()).or_default().insert(config.group_name.clone());
+                }
+            }
+            bound
+        });
+        bound.get(parent).into_iter().flatten().cloned().collect()
     }
 
     /// Returns the version of the table, which every change counts up.
@@ -424,6 +441,7 @@ impl SubscriptionGroupTable {
     }
 
     fn count_change(&self, state: &mut State) {
+        state.bound = None;
         state.version = state.version.next(self.clock.now_ms());
         self.changes.fetch_add(1, Ordering::Release);
         if let Some(listener) = self.listener.get() {

@@ -204,3 +204,21 @@ async fn hostile_requests() {
     }
     assert_eq!(kit.broker.groups.snapshot(), before);
 }
+
+#[tokio::test]
+async fn bound_groups_follow_every_change() {
+    let kit = Kit::start(&[]).await;
+    let groups = &kit.broker.groups;
+    for (group, parent, expected) in [("b", "T", "b"), ("c", "U", "b"), ("a", "T", "a b")] {
+        groups.get_or_create(group, true);
+        groups.bind(group, parent);
+        assert_eq!(groups.bound_to("T").join(" "), expected);
+    }
+    let before = groups.snapshot();
+    groups.delete("a");
+    assert_eq!(groups.bound_to("T"), ["b"]);
+    groups.replace(before);
+    assert_eq!(groups.bound_to("T"), ["a", "b"]);
+    groups.forget(&|_| true);
+    assert!(groups.bound_to("T").is_empty());
+}

@@ -72,9 +72,7 @@ pub(crate) struct LiteInFlight {
 impl Broker {
     /// Returns the groups that are bound to a parent topic, sorted.
     pub(crate) fn lite_groups(&self, parent: &str) -> Vec<String> {
-        let bound =
-            self.groups.all().into_iter().filter(|it| attributes::lite_bind_topic(it) == Some(parent));
-        bound.map(|config| config.group_name.clone()).collect()
+        self.groups.bound_to(parent)
     }
 
     /// Returns the lite topics of a parent that have a queue, sorted.
@@ -133,7 +131,9 @@ impl Broker {
         parent.clone_into(&mut view.parent);
         view.exclusive = attributes::is_lite_exclusive(&config);
         view.wildcard = attributes::is_lite_wildcard(&config);
-        for queue in self.lite_queues(parent) {
+        for queue in
+            self.lmqs_of_group(group, parent, view.wildcard).iter().filter_map(|lmq| self.store.lmq(lmq))
+        {
             let offset = self.offsets.query(group, &queue.name, 0).map(|offset| offset.0);
             let is_subscribed =
                 self.view_lite_group(group, parent, |state| state.has_subscriber(&queue.name));
@@ -182,8 +182,18 @@ impl Broker {
         can_respond.then(|| self.lite_position(group, lmq).max(self.store.min_offset_in_queue(lmq, 0).0))
     }
 
-    pub(super) fn lite_queues(&self, parent: &str) -> impl Iterator<Item = LmqInfo> {
-        self.store.lmq_names(&lmq_name(parent, "")).into_iter().filter_map(|lmq| self.store.lmq(&lmq))
+    /// Returns the LMQs that a group subscribes to or has an offset in; for a wildcard group, all of its parent.
+    fn lmqs_of_group(&self, group: &str, parent: &str, is_wildcard: bool) -> Vec<Arc<str>> {
+        let prefix = lmq_name(parent, "");
+        // The group's state can lag behind a change of its configuration.
+        if is_wildcard || self.view_lite_group(group, parent, Group::is_wildcard) {
+            return self.store.lmq_names(&prefix);
+        }
+        let subscribed: Vec<_> =
+            self.view_lite_group(group, parent, |state| state.subscribed().cloned().collect());
+        let committed = self.offsets.lite_offsets(group, &prefix).into_iter().map(|(lmq, _)| lmq);
+        let distinct: foldhash::HashSet<_> = committed.chain(subscribed).collect();
+        distinct.into_iter().collect()
     }
 
     fn lite_lag(&self, queue: &LmqInfo, offset: Option<i64>) -> i64 {
@@ -210,4 +220,29 @@ impl Broker {
 
 pub(super) fn short_name(lmq: &str) -> String {
     split_lmq_name(lmq).unwrap_or_default().1.to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broker::tests::kit::Kit;
+    use crate::store::QueueOffset;
+
+    #[tokio::test]
+    async fn group_visits_each_of_its_lite_topics_once() {
+        let kit = Kit::start(&[]).await;
+        for (group, parent, name) in [("g", "T", "a"), ("g", "T", "b"), ("g", "U", "x"), ("h", "T", "y")] {
+            kit.broker.offsets.commit(group, &lmq_name(parent, name), 0, QueueOffset(0));
+        }
+        for name in ["b", "c"] {
+            let mut table = kit.broker.lite.table.lock();
+            let state = table.ensure("g", "T", false);
+            let client_id = state.enter("client", kit.clock.liveness_ms());
+            state.subscribe(&client_id, &lmq_name("T", name).into());
+        }
+        let mut names: Vec<_> =
+            kit.broker.lmqs_of_group("g", "T", false).iter().map(|lmq| short_name(lmq)).collect();
+        names.sort_unstable();
+        assert_eq!(names, ["a", "b", "c"]);
+    }
 }
