@@ -318,8 +318,8 @@ fn check(
         return Err(Refusal::new(response::INVALID_PARAMETER, remark));
     }
     if keys.reject_pull_consumer_enable && !name::is_system_group(group) {
-        let member = broker.consumers.group(group).is_some_and(|it| it.members.contains_key(&call.peer.id()));
-        if !member {
+        let member = broker.consumers.with_group(group, |it| it.members.contains_key(&call.peer.id()));
+        if member != Some(true) {
             return Err(super::refusal::pull_consumer_rejected());
         }
     }

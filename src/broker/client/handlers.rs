@@ -42,8 +42,7 @@ pub(in crate::broker) fn get_consumer_list_by_group(
     let group = &call.header.consumer_group;
     let mut ids: Vec<String> = broker
         .consumers
-        .group(group)
-        .map(|online| online.members.into_values().map(|member| member.client_id).collect())
+        .with_group(group, |online| online.members.values().map(|member| member.client_id.clone()).collect())
         .unwrap_or_default();
     if ids.is_empty() {
         return Err(Refusal::new(

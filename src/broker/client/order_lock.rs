@@ -182,7 +182,10 @@ fn may_lock(broker: &Broker, asked: &LockBatchRequestBody) -> Result<(), String>
     }
     let member = broker.consumers.member(group, &asked.client_id).is_some();
     let gathered = broker.clock.now_ms() >= broker.locks.gathering_until_ms;
-    if !member && gathered && broker.consumers.group(group).is_some_and(|online| !online.members.is_empty()) {
+    if !member
+        && gathered
+        && broker.consumers.with_group(group, |online| !online.members.is_empty()) == Some(true)
+    {
         return Err(format!(
             "client \"{}\" is not a member of consumer group \"{group}\"",
             shorten(&asked.client_id)
