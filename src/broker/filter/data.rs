@@ -6,7 +6,7 @@
 //! that it has read and registers them again at the first heartbeat. Mirrors `ConsumerFilterManager` and
 //! `ConsumerFilterData`.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
@@ -33,6 +33,9 @@ pub struct ConsumerFilters {
 #[derive(Default)]
 struct State {
     table: Table,
+    entry_count: usize,
+    /// The topics of each group's entries that have no `dead_time`.
+    live_topics: HashMap<String, HashSet<String>>,
     changes: u64,
     saved: u64,
 }
@@ -74,7 +77,8 @@ impl ConsumerFilters {
         for entry in table.entries().filter(|entry| entry.dead_time == 0) {
             entry.dead_time = now_ms.max(entry.born_time);
         }
-        Ok(Self { path, state: Mutex::new(State { table, changes: 0, saved: 0 }) })
+        let entry_count = table.entries().count();
+        Ok(Self { path, state: Mutex::new(State { table, entry_count, ..State::default() }) })
     }
 
     /// Takes over a group's subscriptions of one heartbeat; says whether the file lacks something now.
@@ -89,14 +93,13 @@ impl ConsumerFilters {
             return false;
         }
         let before = state.changes;
-        let mut room = ENTRIES_MAX.saturating_sub(state.table.entries().count());
         for data in subscriptions.iter().filter(by_sql) {
             let of_topic = state.table.filter_data_by_topic.get(&data.topic);
             if of_topic.is_none_or(|of_topic| !of_topic.group_filter_data.contains_key(group)) {
-                if room == 0 {
+                if state.entry_count >= ENTRIES_MAX {
                     continue;
                 }
-                room -= 1;
+                state.entry_count += 1;
             }
             let of_topic = state.table.filter_data_by_topic.entry(data.topic.clone()).or_default();
             of_topic.topic.clone_from(&data.topic);
@@ -114,6 +117,7 @@ impl ConsumerFilters {
                 expression_type: data.expression_type.clone(),
                 topic: data.topic.clone(),
             };
+            state.live_topics.entry(group.to_owned()).or_default().insert(data.topic.clone());
             state.changes += 1;
         }
         let still: HashSet<&str> = subscriptions.iter().filter(by_sql).map(|data| &*data.topic).collect();
@@ -141,16 +145,17 @@ impl ConsumerFilters {
             });
             !of_topic.group_filter_data.is_empty()
         });
+        state.entry_count -= gone as usize;
         state.changes += gone;
     }
 
     /// Writes the file if it lacks a change; says whether it did. Blocks.
     pub fn save(&self) -> Result<bool, PersistError> {
         let state = self.state.lock();
-        let (table, changes) = (state.table.clone(), state.changes);
-        if changes == state.saved {
+        if state.changes == state.saved {
             return Ok(false);
         }
+        let (table, changes) = (state.table.clone(), state.changes);
         drop(state);
         persist::save(&self.path, &table)?;
         self.state.lock().saved = changes;
@@ -166,11 +171,46 @@ impl Table {
 
 impl State {
     fn end(&mut self, group: &str, now_ms: i64, ends: impl Fn(&str) -> bool) {
-        let of_group = self.table.filter_data_by_topic.values_mut();
-        let of_group = of_group.filter_map(|of_topic| of_topic.group_filter_data.get_mut(group));
-        for entry in of_group.filter(|entry| entry.dead_time == 0 && ends(&entry.topic)) {
-            entry.dead_time = now_ms.max(entry.born_time);
-            self.changes += 1;
+        let Some(live) = self.live_topics.get_mut(group) else { return };
+        for topic in live.extract_if(|topic| ends(topic)) {
+            let of_topic = self.table.filter_data_by_topic.get_mut(&topic);
+            if let Some(entry) = of_topic.and_then(|of_topic| of_topic.group_filter_data.get_mut(group)) {
+                entry.dead_time = now_ms.max(entry.born_time);
+                self.changes += 1;
+            }
         }
+        if live.is_empty() {
+            self.live_topics.remove(group);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn count_and_live_topics_follow_the_table() {
+        let filters = ConsumerFilters { path: PathBuf::new(), state: Mutex::default() };
+        let both = ["T", "U"].map(|topic| SubscriptionData {
+            topic: topic.into(),
+            expression_type: "SQL92".into(),
+            sub_string: "a > 1".into(),
+            ..SubscriptionData::default()
+        });
+        let dead_times = || {
+            let mut state = filters.state.lock();
+            let times: Vec<_> = state.table.entries().map(|entry| entry.dead_time).collect();
+            assert_eq!(state.entry_count, times.len());
+            times
+        };
+        assert!(filters.heartbeat("g", &both, 1) && filters.heartbeat("h", &both, 1));
+        assert!(filters.heartbeat("g", &both[..1], 2) && !filters.heartbeat("g", &both[..1], 3));
+        assert!(filters.group_gone("h", 4) && !filters.group_gone("h", 5));
+        assert_eq!(dead_times(), [0, 4, 2, 4]);
+        assert!(filters.heartbeat("g", &both, 6) && filters.heartbeat("g", &[], 7));
+        filters.expire(KEPT_MS + 4);
+        assert_eq!(dead_times(), [7, 7]);
+        assert!(filters.state.lock().live_topics.is_empty());
     }
 }
