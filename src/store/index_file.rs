@@ -34,7 +34,7 @@ const SPACE_BYTES: usize = 16_384;
 const SINGLE_GROUPS_MAX: u32 = 32;
 /// Most bytes allocated at a time for entries.
 const ENTRY_SPACE_BYTES_MAX: usize = 4 << 20;
-/// Most entries that wait to be linked, which every look-up scans. Beyond that, each put links one.
+/// Most entries that wait to be linked. Beyond that, each put links one.
 const UNLINKED_MAX: i32 = 4_096;
 /// Digits of a file's name: local time to the millisecond.
 pub(crate) const NAME_DIGITS: usize = 17;

@@ -3,9 +3,10 @@
 //! An entry is appended at once, and *linked* into the chain of its slot later. Slots are scattered over thousands of
 //! pages, and the first write to each page after a flush is a page fault, for which no send should wait.
 //!
-//! Entries are linked in their order, and a look-up scans the unlinked ones. An entry is unlinked exactly when its slot
+//! Entries are linked in their order, and have chains in memory until then. An entry is unlinked exactly when its slot
 //! has a smaller number, so a start after a kill needs no other mark.
 
+use std::collections::VecDeque;
 use std::sync::atomic::{Ordering, compiler_fence};
 
 use super::{ENTRY_BYTES, HEADER_BYTES, Header, read_i32, read_i64, slot_at};
@@ -20,15 +21,54 @@ pub(super) struct Table {
     map: OwnedMap,
     slots: u32,
     entries: i32,
-    /// Number of the first unlinked entry.
-    linked: i32,
+    unlinked: Unlinked,
+}
+
+/// The chains of the unlinked entries. A number below `first` ends a chain.
+#[derive(Debug)]
+struct Unlinked {
+    /// Number of the first entry.
+    first: i32,
+    /// The next older entry of each.
+    older: VecDeque<i32>,
+    /// The newest entry of each chain.
+    newest: Vec<i32>,
+}
+
+impl Unlinked {
+    const CHAINS: usize = 1_024;
+
+    fn starting_at(first: i32) -> Self {
+        Self { first, older: VecDeque::new(), newest: vec![0; Self::CHAINS] }
+    }
+
+    #[inline]
+    fn push(&mut self, hash: i32) {
+        let number = self.first + self.older.len() as i32;
+        self.older.push_back(std::mem::replace(&mut self.newest[hash as usize % Self::CHAINS], number));
+    }
+
+    #[inline]
+    fn pop(&mut self) {
+        self.older.pop_front();
+        self.first += 1;
+    }
+
+    fn chain(&self, hash: i32) -> impl Iterator<Item = i32> {
+        let unlinked = |number: i32| (number >= self.first).then_some(number);
+        let newest = unlinked(self.newest[hash as usize % Self::CHAINS]);
+        std::iter::successors(newest, move |number| unlinked(self.older[(number - self.first) as usize]))
+    }
 }
 
 impl Table {
     pub(super) fn new(map: OwnedMap, slots: u32, entries: u32) -> Self {
-        let mut table = Self { map, slots, entries: entries as i32, linked: 1 };
+        let mut table = Self { map, slots, entries: entries as i32, unlinked: Unlinked::starting_at(1) };
         let last = (1..table.count()).rfind(|&number| table.newest(table.hash(number)) >= number);
-        table.linked = last.unwrap_or(0) + 1;
+        table.unlinked.first += last.unwrap_or(0);
+        for number in table.unlinked.first..table.count() {
+            table.unlinked.push(table.hash(number));
+        }
         table
     }
 
@@ -83,17 +123,23 @@ impl Table {
         // A kill must not leave an entry that is counted but not written.
         compiler_fence(Ordering::Release);
         header.write(&mut self.map);
+        self.unlinked.push(hash);
     }
 
     /// Returns the hash of the first unlinked entry, if its number is below `end`.
     #[inline]
     pub(super) fn unlinked_below(&self, end: i32) -> Option<i32> {
-        (self.linked < end).then(|| self.hash(self.linked))
+        (self.unlinked.first < end).then(|| self.hash(self.unlinked.first))
     }
 
     /// Links the first unlinked entry, which exists.
     pub(super) fn link_next(&mut self) {
-        let (number, mut header) = (self.linked, self.header());
+        self.link(self.unlinked.first);
+        self.unlinked.pop();
+    }
+
+    fn link(&mut self, number: i32) {
+        let mut header = self.header();
         if PREFETCH_AHEAD < self.count() - number {
             prefetch(&self.map[slot_at(self.slots, self.hash(number + PREFETCH_AHEAD))]);
         }
@@ -109,7 +155,6 @@ impl Table {
         map[slot_at..slot_at + 4].copy_from_slice(&number.to_be_bytes());
         header.slots_used = header.slots_used.saturating_add(i32::from(older == 0));
         header.write(map);
-        self.linked += 1;
     }
 
     /// Returns the numbers of the entries with this hash, newest first.
@@ -121,7 +166,7 @@ impl Table {
             // Chains lead to smaller numbers; any other number is damage and could make a chain endless.
             Some(read_i32(&self.map, self.entry_at(number) + 16)).filter(|older| (1..number).contains(older))
         });
-        (self.linked..self.count()).rev().chain(chain).filter(move |&number| self.hash(number) == hash)
+        self.unlinked.chain(hash).chain(chain).filter(move |&number| self.hash(number) == hash)
     }
 
     /// Says whether the message at a physical offset is entered under `hash`.
@@ -175,9 +220,9 @@ impl Table {
         (header.slots_used, header.count) = (0, count);
         header.end_physical = if count > 1 { self.physical(count - 1) } else { 0 };
         header.write(&mut self.map);
-        self.linked = 1;
-        while self.linked < count {
-            self.link_next();
+        for number in 1..count {
+            self.link(number);
         }
+        self.unlinked = Unlinked::starting_at(count);
     }
 }
