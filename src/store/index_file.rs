@@ -282,7 +282,10 @@ impl Index {
                 return Ok(deleted);
             }
             self.disk.remove(&files[0].path).map_err(Error::io("delete", &files[0].path))?;
-            files.remove(0);
+            // Closing it takes long, and puts need the list.
+            let file = files.remove(0);
+            drop(files);
+            drop(file);
             deleted += 1;
         }
     }
@@ -454,6 +457,10 @@ impl IndexFile {
                 self.has_put_linked.store(true, Ordering::Relaxed);
             }
             table.append(hash, physical, store_timestamp);
+            // After a kill, Apache trusts a file that ends in the same millisecond as the one before it.
+            if !older.is_empty() && store_timestamp <= table.header().begin_timestamp {
+                self.link_one(disk, &mut table, number + 1)?;
+            }
         }
         Ok(hashes.len())
     }

@@ -116,7 +116,6 @@ impl Table {
         entry[..4].copy_from_slice(&hash.to_be_bytes());
         entry[4..12].copy_from_slice(&physical.to_be_bytes());
         entry[12..16].copy_from_slice(&(seconds.clamp(0, i64::from(i32::MAX)) as i32).to_be_bytes());
-        entry[16..].fill(0);
         header.count += 1;
         header.end_timestamp = header.end_timestamp.max(store_timestamp);
         header.end_physical = header.end_physical.max(physical);
@@ -145,7 +144,10 @@ impl Table {
         }
         let (slot_at, older_at) = (slot_at(self.slots, self.hash(number)), self.entry_at(number) + 16);
         let map = &mut *self.map;
-        let older = Some(read_i32(map, slot_at)).filter(|older| (1..number).contains(older)).unwrap_or(0);
+        let newest = read_i32(map, slot_at);
+        // Release 3214365 links an entry before it counts it, so after its kill the chain may be complete.
+        let older = if newest == number { read_i32(map, older_at) } else { newest };
+        let older = Some(older).filter(|older| (1..number).contains(older)).unwrap_or(0);
         // A page that does not change need not be flushed again.
         if read_i32(map, older_at) != older {
             map[older_at..older_at + 4].copy_from_slice(&older.to_be_bytes());
@@ -171,15 +173,19 @@ impl Table {
 
     /// Says whether the message at a physical offset is entered under `hash`.
     pub(super) fn contains(&self, hash: i32, physical: i64) -> bool {
-        // Entries are nearly always in the order of the log, whereas a chain has every message with that key.
+        // Entries are nearly always in the order of the log.
         let (mut low, mut high) = (1, self.count());
         while low < high {
             let middle = low.midpoint(high);
             if self.physical(middle) < physical { low = middle + 1 } else { high = middle }
         }
         let is_of_message = |number: &i32| self.physical(*number) == physical;
-        (low..self.count()).take_while(is_of_message).any(|number| self.hash(number) == hash)
-            || self.with_hash(hash).any(|number| number < self.count() && is_of_message(&number))
+        let mut of_message = (low..self.count()).take_while(is_of_message);
+        // Side by side, because a key can have millions of messages, and a message thousands of keys.
+        self.with_hash(hash).any(|number| {
+            number < self.count() && is_of_message(&number)
+                || of_message.next().is_some_and(|number| self.hash(number) == hash)
+        })
     }
 
     /// Returns the physical offsets entered under `hash`, newest first, of messages stored in `begin_ms..=end_ms` give or

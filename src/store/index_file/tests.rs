@@ -110,3 +110,27 @@ fn a_repeated_key_or_an_entry_out_of_order_is_found_once() {
     assert!(index.has(7, 10));
     assert_eq!(index.query(7, 9, 0, i64::MAX), [10, 40, 30]);
 }
+
+#[test]
+fn the_first_millisecond_of_a_further_file_is_linked_at_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let index = open(dir.path());
+    put(&index, 0..5_010);
+    assert_eq!((index.files().len(), unlinked(&index)), (2, 0));
+    index.put(&[1], 5_010, STORED_MS + 1, STORED_MS).unwrap();
+    assert_eq!(unlinked(&index), 1);
+}
+
+#[test]
+fn entries_that_were_linked_but_not_counted_keep_their_chains() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut bytes = linked_at_once(11).remove(0);
+    bytes[..HEADER_BYTES].copy_from_slice(&linked_at_once(10)[0][..HEADER_BYTES]);
+    std::fs::create_dir(dir.path().join("index")).unwrap();
+    std::fs::write(open(dir.path()).path(1), bytes).unwrap();
+    let index = open(dir.path());
+    put(&index, 10..12);
+    assert_finds(&index, 12);
+    index.link().unwrap();
+    assert!(contents(&index) == linked_at_once(12));
+}
