@@ -112,6 +112,12 @@ impl MessageStore {
         }
     }
 
+    /// Completes the hash chains in the index files now, for someone who reads their bytes.
+    #[cfg(feature = "cli")]
+    pub(crate) fn link_index(&self) -> Result<(), Error> {
+        self.index.link()
+    }
+
     /// Flushes queues with at least `least_pages` pages waiting; with 0 all of them, the index and the checkpoint. A
     /// failed flush poisons the store.
     pub(crate) fn keep(&self, least_pages: u32) -> Result<(), Error> {

@@ -69,6 +69,17 @@ fn addresses(running: &Running, broker_name: &str) -> anyhow::Result<Addresses> 
     })
 }
 
+impl DemoServer {
+    /// `--explain` shows the bytes of an index slot, also after a kill.
+    fn link_indexes(&self) {
+        for broker in self.running.server.running_brokers()() {
+            if let Err(error) = broker.store().link_index() {
+                tracing::warn!(%error, "cannot link index entries");
+            }
+        }
+    }
+}
+
 impl Host for DemoServer {
     fn addresses(&self) -> &Addresses {
         &self.addresses
@@ -87,10 +98,12 @@ impl Host for DemoServer {
     }
 
     fn kill_master(&self) -> LocalBoxFuture<'_, ()> {
+        self.link_indexes();
         Box::pin(self.running.server.kill(Which::Master))
     }
 
     fn kill_member(&self, number: usize) -> LocalBoxFuture<'_, ()> {
+        self.link_indexes();
         Box::pin(self.running.server.kill(Which::Member(number)))
     }
 
@@ -103,6 +116,7 @@ impl Host for DemoServer {
     }
 
     fn index_entry(&self, store_root: &Path, key_hash: i32, physical_offset: i64) -> Option<(PathBuf, u64)> {
+        self.link_indexes();
         let path = offline::list_index(&store_root.join("index")).ok()?.0.pop()?;
         let mut position = None;
         let read = IndexReader::open(&path, (self.index_slots, 0)).ok()??.for_each(|entry| {
