@@ -25,6 +25,8 @@ from .http2 import GrpcConnection
 RECORD = Path(__file__).with_name("recorded.json")
 MARGIN = 0.10
 BATCHES, REQUESTS = 5, 100
+# A send must not get slower with the number of messages that have its key.
+EARLIER_WITH_KEY = 2_000
 # The `code` field of a Status that is OK.
 GRPC_OK = grpc.field(1, 20_000)
 
@@ -58,7 +60,10 @@ def measure(binary: Path) -> dict[str, int]:
                 raise Failure(f"a gRPC send was rejected: {response!r}")
 
         requests = {"send": lambda: connection.call(send_frame), "pull": pull, "grpc-send": grpc_send}
-        return {name: per_request(server, request) for name, request in requests.items()}
+        counts = {name: per_request(server, request) for name, request in requests.items()}
+        keyed_frame = remoting.send_frame("counted", properties="KEYS\1shared\2")
+        connection.pipeline([keyed_frame] * EARLIER_WITH_KEY)
+        return counts | {"send-with-shared-key": per_request(server, lambda: connection.call(keyed_frame))}
 
 
 def skip(reason: str) -> int:
