@@ -381,7 +381,8 @@ async fn copy(
         && answer.body.len() == TIMER_CHECKPOINT_BYTES
         && slave.copied.lock().timers != answer.body
     {
-        match replace(broker.store.disk(), &broker.config_dir.join(super::TIMERS_FILE), &answer.body, None) {
+        let file = broker.config_dir.join(super::TIMERS_FILE);
+        match blocking(|| replace(broker.store.disk(), &file, &answer.body, None)) {
             Ok(()) => slave.copied.lock().timers = answer.body.to_vec(),
             Err(cause) => tracing::error!("cannot save the master's timer checkpoint: {cause}"),
         }
