@@ -1,7 +1,7 @@
 //! The broker's own timers: one for each pop and each acknowledgement.
 //!
-//! Whoever stores one also adds it to the waiting timers, if nothing else is unread. That saves waking the timer task,
-//! often on another thread, to read what was just written.
+//! The thread that stores one also adds it to the waiting timers, if nothing else is unread. That saves waking the
+//! timer task, often on another thread, to read the record again.
 
 use std::cell::Cell;
 
