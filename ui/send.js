@@ -34,7 +34,7 @@ export function Send({topic, message, onClose}) {
       });
       const {messages} = await api.send({
         topic: form.topic.trim(), body: form.body, body_encoding: isBinary ? 'base64' : 'text', tag: form.tag || undefined,
-        keys: form.keys.split(/\s+/).filter(Boolean), delay: form.delay || undefined, sharding_key: form.sharding_key || undefined,
+        keys: form.keys.split(' ').filter(Boolean), delay: form.delay || undefined, sharding_key: form.sharding_key || undefined,
         priority: form.priority ? Number(form.priority) : undefined, lite_topic: form.lite_topic.trim() || undefined,
         transaction: /** @type {NewMessage['transaction']} */ (form.transaction || undefined), properties: Object.fromEntries(properties),
       });

@@ -124,7 +124,7 @@ async fn send(tool: &Tool) -> anyhow::Result<()> {
     let topic = tool.text('t');
     let queues = select(queues(tool, topic).await?, tool.given_text('b'), tool.given('i'))?;
     let queue = &queues[fastrand::usize(..queues.len())];
-    let keys: Vec<_> = tool.text('k').split_whitespace().collect();
+    let keys: Vec<_> = tool.text('k').split(' ').filter(|key| !key.is_empty()).collect();
     let message = json!({"topic": topic, "body": tool.text('p'), "tag": tool.given_text('c'), "keys": keys});
     let Sent { status, id, .. } = send_to(tool, queue, message).await?;
     RESULTS.head("Broker Name,QID,Send Result,MsgId")?.row(&[

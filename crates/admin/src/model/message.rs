@@ -171,9 +171,9 @@ pub fn meant_for<'a>(record: &MessageRecord<'a>) -> &'a str {
     topic
 }
 
-/// Returns the keys of a message.
+/// Returns the keys of a message. Only a space separates them, as in the index.
 pub fn keys_of<'a>(record: &MessageRecord<'a>) -> impl Iterator<Item = &'a str> + use<'a> {
-    record.property(property_name::KEYS).unwrap_or_default().split_whitespace()
+    record.property(property_name::KEYS).unwrap_or_default().split(' ').filter(|key| !key.is_empty())
 }
 
 /// The encoding of a body: plain text if it is valid UTF-8, otherwise base64.

@@ -225,7 +225,7 @@ fn value_of<'a>(record: &MessageRecord<'a>, by: &str) -> Option<&'a str> {
         Some(name) => record.property(name),
         None if by == "sharding_key" => record.property(property_name::SHARDING_KEY),
         None if by == "lite_topic" => record.property(property_name::LITE_TOPIC),
-        None => record.property(property_name::KEYS)?.split_whitespace().next(),
+        None => rmq_lite_admin::model::keys_of(record).next(),
     }
 }
 
