@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use rmq_lite_protocol::group_attributes as attributes;
 
+use super::file::GroupsFile;
 use crate::broker::name;
 use crate::broker::name::case::{self, Spellings};
 use crate::broker::name::changed::ChangedNames;
@@ -49,7 +50,7 @@ pub struct SubscriptionGroupTable {
     forbids: AtomicBool,
     /// Number of changes, and how many of them the file has.
     changes: AtomicU64,
-    saving: Mutex<u64>,
+    saving: Mutex<(u64, GroupsFile)>,
     listener: OnceLock<Box<dyn Fn() + Send + Sync>>,
     admission: OnceLock<Admission>,
 }
@@ -68,7 +69,7 @@ struct State {
     unpublished: ChangedNames,
     /// The groups' names, if the store's volume ignores case.
     spellings: Option<Spellings>,
-    /// The lite groups of each parent topic; a cache that every change drops.
+    /// The lite groups of each parent topic; a cache that changes drop.
     bound: Option<BTreeMap<String, BTreeSet<String>>>,
 }
 
@@ -86,7 +87,7 @@ impl SubscriptionGroupTable {
             state: Mutex::default(),
             forbids: AtomicBool::new(false),
             changes,
-            saving: Mutex::new(0),
+            saving: Mutex::default(),
             listener: OnceLock::new(),
             admission: OnceLock::new(),
         };
@@ -215,7 +216,10 @@ impl SubscriptionGroupTable {
         }
         let config = Arc::new(SubscriptionGroupConfig::new(group));
         self.insert(&mut state, config.clone());
+        // This group is bound to no topic.
+        let bound = state.bound.take();
         self.count_change(&mut state);
+        state.bound = bound;
         tracing::info!(group, "consumer group created");
         if name::validate_topic(&name::retry_topic(group)).is_err() {
             tracing::warn!(
@@ -430,12 +434,16 @@ impl SubscriptionGroupTable {
 
     /// Writes the file if it lacks a change; says whether it did. Blocks.
     pub fn save(&self) -> Result<bool, PersistError> {
-        let mut saved = self.saving.lock();
+        let (saved, file) = &mut *self.saving.lock();
         let changes = self.changes.load(Ordering::Acquire);
         if changes == *saved {
             return Ok(false);
         }
-        persist::save(&self.path, &self.snapshot())?;
+        let state = self.state.lock();
+        (file.data_version, file.forbidden_table) = (state.version, state.forbidden.clone());
+        let groups = self.groups.pin().values().cloned().collect();
+        drop(state);
+        file.save(&self.path, groups)?;
         *saved = changes;
         Ok(true)
     }

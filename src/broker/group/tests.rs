@@ -126,6 +126,26 @@ async fn survives_a_restart() {
     assert_eq!(third.get("h").unwrap().group_name, "h");
 }
 
+#[tokio::test]
+async fn each_save_writes_the_current_groups() {
+    let folder = tempfile::tempdir().unwrap();
+    let (table, expected) = (table(folder.path()), folder.path().join("expected.json"));
+    let changes: [&dyn Fn(); 5] = [
+        &|| assert!(table.get_or_create("m", true).is_some()),
+        &|| assert!(table.get_or_create("a", true).is_some()),
+        &|| assert!(table.bind("m", "T").is_some()),
+        &|| assert!(table.set_forbidden("m", "T", true)),
+        &|| assert!(table.delete("a").is_some()),
+    ];
+    for change in changes {
+        change();
+        assert!(table.save().unwrap());
+        crate::broker::persist::save(&expected, &table.snapshot()).unwrap();
+        let written = std::fs::read_to_string(folder.path().join("config/subscriptionGroup.json"));
+        assert_eq!(written.unwrap(), std::fs::read_to_string(&expected).unwrap());
+    }
+}
+
 /// A slave takes its master's table whole.
 #[tokio::test]
 async fn replaced_by_a_masters() {
