@@ -29,8 +29,10 @@ mod dispatch;
 mod error;
 mod flush;
 mod gaps;
+mod group_topics;
 mod index_file;
 mod keeper;
+mod key_candidates;
 pub(crate) mod lmq;
 mod mapped_file;
 mod mapped_queue;
@@ -77,6 +79,7 @@ pub use disk::{Disk, FileSystem, replace};
 pub(crate) use disk::{file_name, list_offsets};
 pub use dispatch::SCHEDULE_TOPIC;
 pub use error::{Error, PutError};
+pub(crate) use key_candidates::KeyCandidates;
 pub use options::{FlushDiskType, StoreOptions};
 pub use progress::{RecoveryLine, RecoveryListener};
 pub use put::QueueSlot;
@@ -256,6 +259,9 @@ impl MessageStore {
             max_index_num: old.max_index_num,
             ..options
         };
+        if !new.message_index_enable {
+            self.index.may_lack_before(i64::MAX);
+        }
         self.confirmed.want_slaves(new.slaves_wanted);
         self.sync_flush.store(new.flush_disk_type == FlushDiskType::Sync, Ordering::SeqCst);
         self.options.store(Arc::new(new));

@@ -7,6 +7,7 @@ use crate::store::QueueOffset;
 
 mod due;
 pub(super) mod engine;
+pub(super) mod level_counts;
 pub(crate) mod schedule;
 pub(crate) mod timer;
 

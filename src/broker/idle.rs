@@ -6,6 +6,7 @@ use rmq_lite_text::suggest::edit_distance_within;
 
 use super::outstanding::Outstanding;
 use super::{Broker, name};
+use crate::collect::CollectTree as _;
 
 /// The work that must be finished.
 pub(crate) struct IdleScope {
@@ -41,13 +42,13 @@ impl UnfinishedWork {
 impl Broker {
     /// Counts the half messages and delayed messages in a scope.
     pub(crate) fn undelivered_work(&self, scope: &IdleScope) -> UnfinishedWork {
-        let is_in_scope = |topic: &str| scope.topic.as_ref().is_none_or(|wanted| wanted == topic);
+        let topic = scope.topic.as_deref();
         UnfinishedWork {
-            half_messages: match scope.topic {
-                Some(_) => self.undecided_for(&is_in_scope),
+            half_messages: match topic {
+                Some(topic) => self.undecided_for(topic),
                 None => self.half_messages(0).total,
             },
-            delayed: if scope.includes_delayed { self.delayed_for(&is_in_scope) } else { 0 },
+            delayed: if scope.includes_delayed { self.delayed_for(topic) } else { 0 },
             ..UnfinishedWork::default()
         }
     }
@@ -59,7 +60,19 @@ impl Broker {
         let mut names = if let Some(group) = &scope.group {
             vec![group.clone()]
         } else {
-            let mut all = self.group_names();
+            let mut all = match &scope.topic {
+                Some(topic) => {
+                    let readers = self
+                        .consumers
+                        .groups_of_topic(topic)
+                        .into_iter()
+                        .chain(self.offsets.groups_of_topic(topic))
+                        .chain(self.lite_groups(topic))
+                        .chain(popped.groups().map(str::to_owned));
+                    readers.filter(|group| self.knows_group(group)).collect_tree()
+                }
+                None => self.group_names(),
+            };
             let lost = popped.groups().filter(|group| self.offsets.topics_of_group(group).is_empty());
             all.extend(lost.map(str::to_owned));
             all.into_iter().filter(|group| !name::is_system_group(group)).collect()

@@ -132,6 +132,11 @@ impl Broker {
         self.sorted_group_names().into_iter().collect_tree()
     }
 
+    /// Says whether a group is configured or online.
+    pub(crate) fn knows_group(&self, group: &str) -> bool {
+        self.groups.get(group).is_some() || self.consumers.with_group(group, |_| ()).is_some()
+    }
+
     /// Returns the configured and online groups, sorted.
     pub(super) fn sorted_group_names(&self) -> Vec<String> {
         let mut names = self.consumers.names();

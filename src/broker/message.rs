@@ -11,6 +11,7 @@ mod lite_position;
 mod log_order;
 pub(crate) mod matches;
 pub(super) mod pending;
+mod prefilter;
 pub(crate) mod preview;
 pub(super) mod query;
 pub mod search;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use foldhash::HashMap;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use smallvec::{SmallVec, smallvec};
 
 use self::lite::LiteOffsets;
@@ -73,6 +73,8 @@ pub enum Moved {
 pub struct ConsumerOffsets {
     /// Group, then topic.
     groups: Mutex<HashMap<String, HashMap<String, GroupProgress>>>,
+    /// The groups of each topic in `groups`, and used under its lock. Built when needed.
+    by_topic: Mutex<Option<HashMap<String, Vec<String>>>>,
     /// The offsets in lite topics, which have only queue 0. Never locked together with `groups`.
     lite: Mutex<LiteOffsets>,
     version: AtomicU64,
@@ -109,7 +111,17 @@ impl ConsumerOffsets {
             progress.is_taken = false;
             return change(progress);
         }
+        if let Some(by_topic) = &mut *self.by_topic.lock() {
+            by_topic.entry(topic.to_owned()).or_default().push(group.to_owned());
+        }
         change(groups.entry(group.to_owned()).or_default().entry(topic.to_owned()).or_default())
+    }
+
+    /// Locks the table for a caller that adds or removes rows without updating `by_topic`.
+    fn restructure(&self) -> MutexGuard<'_, HashMap<String, HashMap<String, GroupProgress>>> {
+        let groups = self.groups.lock();
+        *self.by_topic.lock() = None;
+        groups
     }
 
     fn look<R>(&self, group: &str, topic: &str, at: impl FnOnce(&GroupProgress) -> Option<R>) -> Option<R> {
@@ -326,12 +338,21 @@ impl ConsumerOffsets {
                 .collect();
         }
         let groups = self.groups.lock();
-        let has = |topics: &HashMap<String, GroupProgress>| {
-            topics.get(topic).is_some_and(|p| !p.committed.is_empty())
+        let mut by_topic = self.by_topic.lock();
+        let by_topic = by_topic.get_or_insert_with(|| {
+            let mut all = HashMap::<_, Vec<_>>::default();
+            for (group, topics) in &*groups {
+                for topic in topics.keys() {
+                    all.entry(topic.clone()).or_default().push(group.clone());
+                }
+            }
+            all
+        });
+        let has_committed = |group: &str| {
+            groups.get(group).and_then(|topics| topics.get(topic)).is_some_and(|it| !it.committed.is_empty())
         };
-        let readers =
-            groups.iter().filter(|(group, topics)| has(topics) && *group != super::name::COMPACTION_GROUP);
-        readers.map(|(group, _)| group.clone()).collect()
+        let readers = by_topic.get(topic).into_iter().flatten();
+        readers.filter(|group| has_committed(group) && *group != name::COMPACTION_GROUP).cloned().collect()
     }
 
     /// Returns a group's offsets in the lite topics whose full names begin with `prefix`, unsorted.
@@ -364,7 +385,18 @@ impl ConsumerOffsets {
 
     /// Forgets a group.
     pub fn remove_group(&self, group: &str) {
-        self.groups.lock().remove(group);
+        let mut groups = self.groups.lock();
+        for topic in groups.remove(group).unwrap_or_default().keys() {
+            if let Some(by_topic) = &mut *self.by_topic.lock()
+                && let Some(readers) = by_topic.get_mut(topic)
+            {
+                readers.retain(|reader| reader != group);
+                if readers.is_empty() {
+                    by_topic.remove(topic);
+                }
+            }
+        }
+        drop(groups);
         self.lite.lock().remove_group(group);
         self.removed();
     }
@@ -377,7 +409,7 @@ impl ConsumerOffsets {
             }
             return;
         }
-        if let Some(topics) = self.groups.lock().get_mut(group) {
+        if let Some(topics) = self.restructure().get_mut(group) {
             topics.remove(topic);
         }
         self.changed();
@@ -391,10 +423,15 @@ impl ConsumerOffsets {
             }
             return;
         }
-        self.groups.lock().retain(|_, topics| {
+        let mut groups = self.groups.lock();
+        groups.retain(|_, topics| {
             topics.remove(topic);
             !topics.is_empty()
         });
+        if let Some(by_topic) = &mut *self.by_topic.lock() {
+            by_topic.remove(topic);
+        }
+        drop(groups);
         self.removed();
     }
 
@@ -405,7 +442,7 @@ impl ConsumerOffsets {
         offsets: &[(&str, &str, i32, QueueOffset)],
         fill: impl FnOnce() -> Result<(), E>,
     ) -> Result<(), E> {
-        let mut groups = self.groups.lock();
+        let mut groups = self.restructure();
         fill()?;
         for &(group, topic, queue_id, offset) in offsets.iter().filter(|(_, topic, ..)| !is_lite(topic)) {
             let progress = groups.entry(group.to_owned()).or_default().entry(topic.to_owned()).or_default();
@@ -447,7 +484,7 @@ impl ConsumerOffsets {
     /// queue that they have read, which `begin` returns; the system's own groups stay where they are.
     pub(super) fn clear(&self, stays: impl Fn(&str) -> bool, begin: impl Fn(&str, i32) -> QueueOffset) {
         self.update_lite(&|name, _| stays(parent_of(name).unwrap_or(name)).then(|| begin(name, 0).0));
-        self.groups.lock().retain(|group, topics| {
+        self.restructure().retain(|group, topics| {
             topics.retain(|topic, _| stays(topic));
             if !name::is_system_group(group) {
                 for (topic, progress) in &mut *topics {
@@ -579,7 +616,7 @@ impl ConsumerOffsets {
     pub(super) fn replace(&self, offset_table: BTreeMap<String, BTreeMap<i32, i64>>) {
         let fresh = Self::default();
         fresh.take_over(offset_table);
-        std::mem::swap(&mut *self.groups.lock(), &mut *fresh.groups.lock());
+        std::mem::swap(&mut *self.restructure(), &mut *fresh.groups.lock());
         *self.lite.lock() = fresh.lite.into_inner();
         self.removed();
     }

@@ -5,31 +5,23 @@
 //! through all their places: its topics, the delay levels in which retries wait, and its retry topics. Committed
 //! offsets, queue bounds, popped messages and the queues of the delay levels go in, plain numbers come out.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fmt;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use rmq_lite_admin::backend::TopicLag;
 
 use super::Broker;
 use super::client::ConsumerGroup;
 use super::lag::InvisibleMessages;
-use super::name::{self, RETRY_PREFIX, SCHEDULE_TOPIC};
+use super::name::{self, RETRY_PREFIX};
 use super::offset::Position;
 use super::pop::order::GroupQueue;
 use super::topic::queue_ids;
-use crate::collect::CollectTree as _;
-use crate::store::{MessageStore, QueueEntry, QueueOffset};
 use crate::wire::body::heartbeat::ConsumeType;
 use crate::wire::body::topic::TopicConfig;
-use crate::wire::message::{MessageRecord, property_name};
 use rmq_lite_text::{CodedText, coded};
 
 pub(crate) mod report;
-
-/// Entries of a delay level that are read at a time.
-const BATCH: usize = 1_000;
 
 /// What one group still has to finish.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -121,16 +113,18 @@ impl Broker {
             return Vec::new();
         }
         let popped = self.popped();
-        let delayed = self.delayed_retries.waiting(self);
+        let delayed = self.level_counts.read(self, |counts| {
+            groups.iter().map(|group| counts.of(&name::retry_topic(group))).collect::<Vec<_>>()
+        });
         let timers = self.timers.by_topic_where(self, &|topic| topic.starts_with(RETRY_PREFIX));
-        let of_group = |group: &&str| {
+        let of_group = |(group, delayed): (&&str, usize)| {
             let (mut left, lags) = self.outstanding_in_topics(&popped, group);
-            left.delayed = delayed.get(*group).copied().unwrap_or(0);
+            left.delayed = delayed as i64;
             left.delayed += timers.get(&name::retry_topic(group)).map_or(0, |count| *count as i64);
             left.messages += left.delayed;
             (left, lags)
         };
-        groups.iter().map(of_group).collect()
+        groups.iter().zip(delayed).map(of_group).collect()
     }
 
     fn outstanding_in_topics(&self, popped: &InvisibleMessages, group: &str) -> (Outstanding, Vec<TopicLag>) {
@@ -196,115 +190,6 @@ fn each_retry_topic(group: &str, topics: &[String], mut visit: impl FnMut(&str))
     }
 }
 
-/// How many retries of each group wait in the delay levels.
-///
-/// The queues of the levels say when a message is due, but not for which group. So each message is read once, at the
-/// first query after it came; without queries nothing is read. Four bytes are kept for each message that waits.
-#[derive(Debug, Default)]
-pub(crate) struct DelayedRetries {
-    known: Mutex<Known>,
-}
-
-#[derive(Debug, Default)]
-struct Known {
-    levels: BTreeMap<i32, Level>,
-    /// Each group with the number of its retries that wait.
-    groups: Vec<(Arc<str>, i64)>,
-    numbers: HashMap<Arc<str>, u32>,
-}
-
-/// What waits in one level.
-#[derive(Debug, Default)]
-struct Level {
-    /// Queue offset of the first message.
-    from: i64,
-    /// The group of each message, by number; [`NOBODY`] if it is no retry.
-    owners: VecDeque<u32>,
-}
-
-/// Number that stands for no group.
-const NOBODY: u32 = u32::MAX;
-
-impl DelayedRetries {
-    fn waiting(&self, broker: &Broker) -> HashMap<Arc<str>, i64> {
-        let mut known = self.known.lock();
-        // `waiting` leaves out levels in which nothing waits; an empty range clears them here.
-        let mut ranges: BTreeMap<i32, _> =
-            known.levels.keys().map(|level| (*level, i64::MAX..i64::MAX)).collect_tree();
-        let skipped = broker.schedule.snapshot().skipped_table;
-        let waiting = broker.schedule.waiting(&broker.store).into_iter();
-        ranges.extend(waiting.map(|backlog| (backlog.level, backlog.offsets())));
-        for (level, offsets) in ranges {
-            known.follow(&broker.store, level, offsets.start, offsets.end);
-            skipped.get(&level).into_iter().flatten().for_each(|offset| known.forget(level, *offset));
-        }
-        known.groups.iter().filter(|(_, count)| *count > 0).cloned().collect()
-    }
-}
-
-impl Known {
-    /// Brings the counts up to date with the messages `from..end`, which wait in a level.
-    fn follow(&mut self, store: &MessageStore, level: i32, from: i64, end: i64) {
-        let mut state = self.levels.remove(&level).unwrap_or_default();
-        // A slave's progress can go back with its master's.
-        let gone = if from < state.from { state.owners.len() } else { (from - state.from) as usize };
-        for owner in state.owners.drain(..gone.min(state.owners.len())) {
-            if let Some((_, count)) = self.groups.get_mut(owner as usize) {
-                *count -= 1;
-            }
-        }
-        state.from = from;
-        loop {
-            let next = from + state.owners.len() as i64;
-            if next >= end {
-                break;
-            }
-            let entries = store.queue_entries(SCHEDULE_TOPIC, level - 1, QueueOffset(next), BATCH);
-            if entries.is_empty() {
-                break;
-            }
-            for entry in entries {
-                let owner = owner(store, &entry).map_or(NOBODY, |group| self.number(&group));
-                if let Some((_, count)) = self.groups.get_mut(owner as usize) {
-                    *count += 1;
-                }
-                state.owners.push_back(owner);
-            }
-        }
-        if !state.owners.is_empty() {
-            self.levels.insert(level, state);
-        }
-    }
-
-    /// Stops counting a message that was delivered early or cancelled.
-    fn forget(&mut self, level: i32, queue_offset: i64) {
-        if let Some(state) = self.levels.get_mut(&level)
-            && let Ok(at) = usize::try_from(queue_offset - state.from)
-            && let Some(owner) = state.owners.get_mut(at)
-            && let Some((_, count)) = self.groups.get_mut(std::mem::replace(owner, NOBODY) as usize)
-        {
-            *count -= 1;
-        }
-    }
-
-    fn number(&mut self, group: &str) -> u32 {
-        if let Some(number) = self.numbers.get(group) {
-            return *number;
-        }
-        let (group, number) = (Arc::<str>::from(group), self.groups.len() as u32);
-        self.groups.push((group.clone(), 0));
-        self.numbers.insert(group, number);
-        number
-    }
-}
-
-/// Returns the group to which a delayed message goes back.
-fn owner(store: &MessageStore, entry: &QueueEntry) -> Option<String> {
-    let bytes = store.read_record(entry.physical_offset).ok()??;
-    let record = MessageRecord::decode(&bytes).ok()?;
-    record.property(property_name::REAL_TOPIC)?.strip_prefix(RETRY_PREFIX).map(str::to_owned)
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
@@ -313,6 +198,7 @@ mod tests {
     use crate::broker::tests::kit::{Kit, RawClient};
     use crate::wire::code::request;
     use crate::wire::command::Command;
+    use crate::wire::message::MessageRecord;
 
     async fn fail(client: &mut RawClient, answer: &Command, level: &str) {
         for record in MessageRecord::decode_all(&answer.body) {

@@ -2,4 +2,5 @@
 
 mod caseless;
 pub(crate) mod kit;
+mod shared_server;
 mod unsaved;

@@ -222,6 +222,17 @@ pub(super) fn first_due(
     (state.table.len(), state.table.due_after(after).take(max).map(|(at, half)| (at, half.clone())).collect())
 }
 
+/// Returns where the undecided half messages are in the log that may be for a topic.
+pub(super) fn candidates_for(broker: &Broker, topic: &str) -> Vec<PhysicalOffset> {
+    broker
+        .transactions
+        .lock()
+        .table
+        .candidates_for(topic)
+        .map(|half| PhysicalOffset(half.physical_offset))
+        .collect()
+}
+
 /// Stores a half message from `sender` in the topic where it waits for its decision (`asyncPrepareMessage`).
 pub(super) fn put_half(
     broker: &Broker,

@@ -22,11 +22,6 @@ impl QueueBounds {
 }
 
 impl MessageStore {
-    /// Returns the physical offset up to which the log is dispatched, without waiting.
-    pub(crate) fn dispatched_so_far(&self) -> PhysicalOffset {
-        PhysicalOffset(self.dispatched.at())
-    }
-
     /// Returns a physical offset that is past every message in a topic's queues. Not for LMQs.
     pub(crate) fn topic_end(&self, topic: &str) -> PhysicalOffset {
         let mut end = 0;

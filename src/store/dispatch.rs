@@ -291,10 +291,13 @@ fn index_record(
         // Dispatch stops here and tries again, so that the message is indexed once there is space.
         Err(error) if error.is_passing() || error.is_failed_flush() => return Err(error),
         // The message itself is stored and in its queue: only finding it by key fails.
-        Err(error) if !LOGGED.swap(true, Ordering::Relaxed) => {
-            tracing::error!(%error, "cannot index messages");
+        Err(error) => {
+            index.may_lack_before(physical + 1);
+            if !LOGGED.swap(true, Ordering::Relaxed) {
+                tracing::error!(%error, "cannot index messages");
+            }
         }
-        Ok(None) | Err(_) => {}
+        Ok(None) => {}
     }
     Ok(())
 }
@@ -348,7 +351,7 @@ impl Dispatched {
         self.last_record.store(dispatcher.last_record, Ordering::Relaxed);
         self.messages.store(dispatcher.dispatched, Ordering::Relaxed);
         self.failures.store(dispatcher.failures, Ordering::Relaxed);
-        self.at.store(dispatcher.at, Ordering::Relaxed);
+        self.at.store(dispatcher.at, Ordering::Release);
         // Whoever waits sets this first and then looks at the progress under the lock that the caller holds.
         if self.awaited.load(Ordering::Relaxed) {
             self.awaited.store(false, Ordering::Relaxed);
@@ -359,7 +362,7 @@ impl Dispatched {
     /// Returns the offset up to which the log is dispatched.
     #[inline]
     pub(crate) fn at(&self) -> i64 {
-        self.at.load(Ordering::Relaxed)
+        self.at.load(Ordering::Acquire)
     }
 
     /// Returns where the last record that reached a queue begins; -1 when there was none.

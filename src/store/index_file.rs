@@ -15,7 +15,7 @@ mod tests;
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use self::table::Table;
@@ -81,6 +81,7 @@ pub(crate) struct Index {
     entries: u32,
     disk: Arc<dyn FileSystem>,
     files: RwLock<Vec<Arc<IndexFile>>>,
+    complete_from: AtomicI64,
 }
 
 #[derive(Debug)]
@@ -157,7 +158,8 @@ impl Index {
         entries: u32,
         disk: Arc<dyn FileSystem>,
     ) -> Result<Self, Error> {
-        let index = Self { dir, slots, entries, disk, files: RwLock::default() };
+        let index =
+            Self { dir, slots, entries, disk, files: RwLock::default(), complete_from: AtomicI64::new(0) };
         let names = names_of(&index.dir, slots, entries)?;
         for (number, &name) in names.iter().enumerate() {
             let file = index.open(name)?;
@@ -245,6 +247,8 @@ impl Index {
     /// Returns the physical offsets entered under `hash`, newest first, at most `max`, of messages stored in
     /// `begin_ms..=end_ms` give or take a second.
     pub(crate) fn query(&self, hash: i32, max: usize, begin_ms: i64, end_ms: i64) -> Vec<i64> {
+        #[cfg(test)]
+        super::tests::reads::count_one();
         // A message can have a key twice, and after a kill an entry may stand in two files.
         let (mut found, mut seen) = (Vec::new(), foldhash::HashSet::default());
         for file in self.files().iter().rev() {
@@ -264,6 +268,16 @@ impl Index {
     /// Says whether the message at a physical offset is entered under `hash`.
     pub(crate) fn has(&self, hash: i32, physical: i64) -> bool {
         self.files().iter().rev().any(|file| file.table.read().contains(hash, physical))
+    }
+
+    /// Returns the physical offset from which on every dispatched message is entered.
+    pub(crate) fn complete_from(&self) -> i64 {
+        self.complete_from.load(Ordering::SeqCst)
+    }
+
+    /// Records that messages before a physical offset may be missing.
+    pub(crate) fn may_lack_before(&self, physical: i64) {
+        self.complete_from.fetch_max(physical, Ordering::SeqCst);
     }
 
     /// Returns timestamp and physical offset of the last entered message.

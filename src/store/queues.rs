@@ -12,11 +12,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, Rw
 
 use papaya::{Equivalent, HashMap};
 
-use super::Error;
-use super::QueueEntry;
 use super::consume_queue::in_memory::QUEUES_WITH_FILES;
 use super::consume_queue::{Appended, ConsumeQueue, QueueSpace};
 use super::disk::{FileSystem, list_dirs, make_dirs, topic_dir};
+use super::group_topics::{GroupTopics, is_group_topic};
+use super::{Error, PhysicalOffset, QueueEntry};
 use crate::collect::CollectTree as _;
 use crate::descriptors;
 
@@ -37,6 +37,7 @@ pub(crate) struct Queues {
     dirty: Mutex<Vec<Arc<ConsumeQueue>>>,
     /// Where the commit log begins, for queues that are loaded later.
     log_min: AtomicI64,
+    pub(super) group_topics: GroupTopics,
 }
 
 type ByTopic = foldhash::HashMap<Arc<str>, Vec<Arc<ConsumeQueue>>>;
@@ -113,6 +114,7 @@ impl Queues {
             unloaded_len: AtomicUsize::new(0),
             dirty: Mutex::default(),
             log_min: AtomicI64::new(0),
+            group_topics: GroupTopics::new(),
         }
     }
 
@@ -163,6 +165,7 @@ impl Queues {
         }
         if queues.is_empty() {
             by_topic.remove(&queue.topic);
+            self.group_topics.remove(&queue.topic);
         }
     }
 
@@ -281,6 +284,9 @@ impl Queues {
             queue.dirty.store(true, Ordering::Relaxed);
             self.dirty.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::clone(queue));
         }
+        if is_group_topic(&queue.topic) {
+            self.group_topics.extend(&queue.topic, PhysicalOffset(entry.physical_offset.0 + 1));
+        }
         Ok(appended)
     }
 
@@ -301,6 +307,13 @@ impl Queues {
             if self.unloaded_len.load(Ordering::Acquire) == 0 { Ok(()) } else { self.load_topic(topic) };
         self.by_topic().get(topic).into_iter().flatten().for_each(visit);
         loaded
+    }
+
+    /// Returns the topics that have queues, unsorted and some perhaps twice. Does not read the disk.
+    pub(super) fn topic_names(&self) -> Vec<Arc<str>> {
+        let mut names: Vec<_> = self.unloaded().iter().cloned().collect();
+        names.extend(self.by_topic().keys().cloned());
+        names
     }
 
     /// Returns every topic that has queues, with their ids, in order; reads only names from the disk.
@@ -392,7 +405,10 @@ impl Queues {
             }
         }
         let mut by_topic = self.by_topic_mut();
-        by_topic.retain(|topic, _| !gone.contains(topic));
+        for topic in &gone {
+            by_topic.remove(topic);
+            self.group_topics.remove(topic);
+        }
         table.retain(|key, queue| {
             let goes = gone.contains(&key.topic);
             if goes {

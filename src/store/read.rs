@@ -307,6 +307,8 @@ impl MessageStore {
     /// that points back to it. So it returns no record that was planted in a message's body, and none of a transaction
     /// kind that has no entry (5.x brokers write none).
     pub fn read_record(&self, offset: PhysicalOffset) -> Result<Option<Bytes>, Error> {
+        #[cfg(test)]
+        super::tests::reads::count_one();
         let found = self.find_record(offset.0)?;
         if found.is_some() || offset.0 < self.dispatched.at() {
             return Ok(found);

@@ -203,6 +203,8 @@ pub(crate) fn open(
     if temporary.is_some() {
         queues.keep_new_ones_in_memory();
     }
+    // An earlier run may have had the index turned off.
+    index.may_lack_before(if options.message_index_enable { log.written() } else { i64::MAX });
     // The store's counters leave out what recovery did.
     (dispatcher.dispatched, dispatcher.failures) = (0, 0);
     let store = Arc::new(MessageStore {

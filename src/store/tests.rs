@@ -10,6 +10,7 @@ mod lost_queues;
 mod model;
 mod moody;
 mod power_cut;
+pub(crate) mod reads;
 mod replicas;
 mod room;
 mod safety;

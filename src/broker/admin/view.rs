@@ -150,7 +150,7 @@ impl View for BrokerView {
     }
 
     fn has_group(&self, group: &str, _: Option<&str>) -> bool {
-        self.broker.groups.get(group).is_some() || self.broker.consumers.with_group(group, |_| ()).is_some()
+        self.broker.knows_group(group)
     }
 
     fn online_group(&self, group: &str) -> Option<OnlineGroup> {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use crate::broker::Broker;
 use crate::broker::name::{
-    DLQ_PREFIX, RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, dlq_topic, normal_topic, retry_topic,
+    DLQ_PREFIX, RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, dlq_topic, normal_topic, retry_topic, retry_topics,
 };
 use crate::broker::topic::queue_ids;
 use crate::store::{PhysicalOffset, QueueOffset};
@@ -40,7 +40,7 @@ impl PartialEq for RetryCopy {
 }
 
 /// A retry or dead-letter topic, and its group.
-type GroupTopic = (String, Arc<str>);
+type GroupTopic = (Arc<str>, Arc<str>);
 
 /// A group, and a record from one of its topics.
 type GroupRecord = (Arc<str>, Bytes);
@@ -50,11 +50,8 @@ pub(super) struct Copies<'a> {
     broker: &'a Broker,
     /// The only group to consider.
     group: Option<String>,
-    /// The retry and dead-letter topics that have messages.
-    topics: Vec<GroupTopic>,
-    /// Where each of `topics` ends in the log, for as long as the log ends at `dispatched`.
-    topic_ends: Vec<PhysicalOffset>,
-    dispatched: PhysicalOffset,
+    /// The retry and dead-letter topics of `group`, or of all groups, that have messages.
+    topics: OnceCell<Vec<GroupTopic>>,
     is_indexed: bool,
     /// The newest copies that the index cannot find, by [`fingerprint`].
     unindexed: OnceCell<HashMap<String, Vec<GroupRecord>>>,
@@ -62,20 +59,10 @@ pub(super) struct Copies<'a> {
 
 impl<'a> Copies<'a> {
     pub(super) fn new(broker: &'a Broker, group: Option<&str>) -> Self {
-        let topics = broker.topics.all().into_iter().filter_map(|config| {
-            let owner = broker.owner_of(&config.topic_name)?;
-            (group.is_none_or(|group| group == owner) && broker.message_count(&config) > 0)
-                .then(|| (config.topic_name.clone(), Arc::from(owner)))
-        });
-        let topics: Vec<GroupTopic> = topics.collect();
-        let dispatched = broker.store.dispatched_so_far();
-        let topic_ends = topics.iter().map(|(topic, _)| broker.store.topic_end(topic)).collect();
         Self {
             broker,
             group: group.map(str::to_owned),
-            topics,
-            topic_ends,
-            dispatched,
+            topics: OnceCell::new(),
             is_indexed: broker.keys().message_index_enable,
             unindexed: OnceCell::new(),
         }
@@ -123,38 +110,69 @@ impl<'a> Copies<'a> {
             return unindexed.get(&fingerprint(record)).cloned().unwrap_or_default();
         };
         // Clients send only to these two themselves; the ledger knows of the copies that the broker makes for them.
-        let of_clients = readers.iter().flat_map(|group| {
-            [retry_topic(group), dlq_topic(group)].map(|topic| (topic, Arc::<str>::from(*group)))
-        });
-        let listed = self.topics_after(PhysicalOffset(record.physical_offset));
-        let unlisted: Vec<GroupTopic> = of_clients.filter(|topic| !listed.contains(&topic)).collect();
+        let of_clients = readers.iter().flat_map(|group| [retry_topic(group), dlq_topic(group)]);
+        let mut topics = self.topics_after(PhysicalOffset(record.physical_offset));
+        // Without a group, the list is always current.
+        if self.group.is_some() {
+            let unlisted: Vec<Arc<str>> =
+                of_clients.map(Arc::from).filter(|it| !topics.contains(it)).collect();
+            topics.extend(unlisted);
+        }
         let mut found = Vec::new();
-        for (topic, group) in listed.into_iter().chain(&unlisted) {
-            let records = self.broker.records_with_id(topic, id);
-            found.extend(records.into_iter().map(|bytes| (group.clone(), bytes)));
+        for topic in topics {
+            for bytes in self.broker.records_with_id(&topic, id) {
+                found.extend(self.owner(&topic).map(|group| (group, bytes)));
+            }
         }
         for topic in [SCHEDULE_TOPIC, TIMER_TOPIC] {
             found.extend(self.broker.records_with_id(topic, id).into_iter().filter_map(|bytes| {
                 let waiting = MessageRecord::decode(&bytes).ok()?;
-                let group = self.broker.owner_of(waiting.property(property_name::REAL_TOPIC)?)?;
-                self.group.as_ref().is_none_or(|only| *only == group).then(|| (Arc::from(group), bytes))
+                Some((self.owner(waiting.property(property_name::REAL_TOPIC)?)?, bytes))
             }));
         }
         found
     }
 
     /// Returns the topics that may have a message after a physical offset. A copy always follows its original.
-    fn topics_after(&self, at: PhysicalOffset) -> Vec<&GroupTopic> {
-        let store = &self.broker.store;
-        let is_stale = store.max_physical_offset() != self.dispatched;
-        let topics = self.topics.iter().zip(&self.topic_ends);
-        let later = topics.filter(|((topic, _), end)| **end > at || is_stale && store.topic_end(topic) > at);
-        later.map(|(topic, _)| topic).collect()
+    fn topics_after(&self, at: PhysicalOffset) -> Vec<Arc<str>> {
+        let Broker { store, topics, .. } = self.broker;
+        if self.group.is_none() {
+            return store
+                .group_topics_from(at)
+                .into_iter()
+                .filter(|topic| topics.get(topic).is_some())
+                .collect();
+        }
+        self.topics()
+            .iter()
+            .map(|(topic, _)| topic)
+            .filter(|topic| store.topic_end(topic) > at)
+            .cloned()
+            .collect()
+    }
+
+    fn topics(&self) -> &[GroupTopic] {
+        self.topics.get_or_init(|| {
+            let table = &self.broker.topics;
+            let (mut names, prefixes) = match &self.group {
+                Some(group) => (vec![dlq_topic(group), retry_topic(group)], retry_topics("", group)),
+                None => (Vec::new(), [DLQ_PREFIX, RETRY_PREFIX].map(str::to_owned)),
+            };
+            names.extend(prefixes.iter().flat_map(|prefix| table.names_with(prefix)));
+            names.retain(|name| table.get(name).is_some_and(|config| self.broker.message_count(&config) > 0));
+            names.iter().filter_map(|name| Some((Arc::from(&**name), self.owner(name)?))).collect()
+        })
+    }
+
+    /// Returns the group whose retries or dead letters a topic holds, if it is to be considered.
+    fn owner(&self, topic: &str) -> Option<Arc<str>> {
+        let owner = self.broker.owner_of(topic)?;
+        self.group.as_ref().is_none_or(|only| *only == owner).then(|| Arc::from(owner))
     }
 
     fn read_unindexed(&self) -> HashMap<String, Vec<GroupRecord>> {
         let broker = self.broker;
-        let entries = self.topics.iter().flat_map(|(topic, group)| {
+        let entries = self.topics().iter().flat_map(|(topic, group)| {
             let queues = broker.topics.get(topic).map_or(0..0, |config| queue_ids(&config));
             queues.flat_map(move |queue_id| {
                 let (min, max) = broker.queue_bounds(topic, queue_id);

@@ -1,6 +1,6 @@
 //! The messages of a topic that somebody waits for: found by what is in them, and followed to what became of them.
 //!
-//! A [`Search`] is looked at again and again, and reads each message of its topic once. Of those that are not wanted it
+//! A [`Search`] is looked at again and again, and reads each message of its topic at most once. Of those that are not wanted it
 //! remembers the latest with the reason, so that a failed wait can say what came instead. Apache has no counterpart.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use super::body::BODY_BYTES_MAX;
 use super::body::{Body, Extent, Unpacker};
 use super::log_order::LogOrder;
+use super::prefilter::Prefilter;
 use super::state::{Goal, MessageStates, State, StateReader};
 use super::timeline::{History, Step, meant_for};
 use crate::broker::Broker;
@@ -339,6 +340,8 @@ impl Search {
         }
         let back = self.back.take();
         let mut messages = LogOrder::new(broker, back.is_some());
+        let mut prefilter = (back.is_none() && !is_half && !topic.is_empty())
+            .then(|| Prefilter::new(broker, &self.wanted, end));
         for config in &configs {
             let name = &*config.topic_name;
             for queue_id in queue_ids(config) {
@@ -352,7 +355,18 @@ impl Search {
                 let last = back.and_then(|back| back.offset).map_or(max, by_offset);
                 let (from, until) =
                     (self.times_ms.0.map_or(min, by_time), self.times_ms.1.map_or(max, by_time));
-                messages.add(name, queue_id, next.max(from)..last.min(until));
+                let mut unread = next.max(from)..last.min(until);
+                // The last few are read in any case, to say why they do not match.
+                let first = prefilter.as_mut().map(|it| it.first_candidate(queue_id, unread.clone()));
+                let first =
+                    first.map(|first| first - OTHERS_MAX as i64).filter(|first| *first > unread.start);
+                if let Some(first) = first {
+                    let compacted = broker.store.compacted_in(name, queue_id, unread.start..first);
+                    self.others_count += (first - unread.start - compacted) as usize;
+                    self.next.insert(queue_id, first);
+                    unread.start = first;
+                }
+                messages.add(name, queue_id, unread);
             }
         }
         self.read_to = end.0;
@@ -545,7 +559,13 @@ fn topics_meant(broker: &Broker, name: &str) -> Vec<Arc<TopicConfig>> {
 }
 
 /// Returns the first offset of a queue whose message was stored from `since` on.
-fn first_from(broker: &Broker, topic: &str, queue_id: i32, offsets: Range<i64>, since: i64) -> i64 {
+pub(super) fn first_from(
+    broker: &Broker,
+    topic: &str,
+    queue_id: i32,
+    offsets: Range<i64>,
+    since: i64,
+) -> i64 {
     let (mut low, mut high) = (offsets.start, offsets.end);
     while since > 0 && low < high {
         let middle = low + (high - low) / 2;

@@ -39,6 +39,8 @@ pub const TOPICS_MAX: usize = 100_000;
 pub const QUEUES_MAX: i32 = rmq_lite_admin::Admin::QUEUES_MAX;
 /// Most provisional topics at one time.
 const PROVISIONAL_MAX: usize = 1_000;
+/// Most changes that are applied to the sorted list one by one; after more it is sorted again.
+const UNSORTED_MAX: usize = 64;
 /// How long a provisional topic waits for its first use.
 const PROVISIONAL_MS: i64 = 60_000;
 /// How long a deleted topic is not created again by a client that asks for it.
@@ -175,14 +177,20 @@ struct State {
     unpublished: ChangedNames,
     /// Set if the volume of the queues ignores case: their directory, and the topics' names.
     caseless: Option<(PathBuf, Spellings)>,
-    /// The result of [`TopicTable::all`], until the next change.
+    /// The last result of [`TopicTable::all`], and the topics that have changed since.
     sorted: Option<Vec<Arc<TopicConfig>>>,
+    unsorted: Vec<String>,
 }
 
 impl State {
     fn mark_changed(&mut self, topic: &str) {
         self.unprinted.insert(topic.to_owned());
         self.unpublished.insert(topic);
+        if self.unsorted.len() < UNSORTED_MAX {
+            self.unsorted.push(topic.to_owned());
+        } else {
+            self.sorted = None;
+        }
     }
 }
 
@@ -326,7 +334,13 @@ impl TopicTable {
         if state.sorted.is_none() {
             state.sorted = Some(self.all_locked(state));
         }
-        state.sorted.as_deref().unwrap_or_default()
+        let sorted = state.sorted.get_or_insert_default();
+        for topic in state.unsorted.drain(..) {
+            let found = sorted.binary_search_by(|config| config.topic_name.cmp(&topic));
+            let current = self.get(&topic).filter(|_| !state.provisional.contains_key(&topic));
+            sorted.splice(found.map_or_else(|at| at..at, |at| at..at + 1), current);
+        }
+        sorted
     }
 
     fn all_locked(&self, state: &State) -> Vec<Arc<TopicConfig>> {
@@ -782,7 +796,6 @@ impl TopicTable {
     }
 
     fn count_change(&self, state: &mut State) {
-        state.sorted = None;
         state.version = state.version.next(self.clock.now_ms());
         self.changes.fetch_add(1, Ordering::Release);
     }

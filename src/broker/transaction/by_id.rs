@@ -160,9 +160,9 @@ mod tests {
     fn only_the_latest_outcomes_stay_in_memory() {
         let mut outcomes = RecentOutcomes::default();
         for number in (0..OUTCOMES_MAX as u64 + 10).flat_map(|number| [number; 2]) {
-            outcomes.record(TransactionKey(number), TransactionOutcome::Committed);
+            outcomes.record(TransactionKey { topic: 0, topic_and_id: number }, TransactionOutcome::Committed);
         }
         assert_eq!((outcomes.by_key.len(), outcomes.order.len()), (OUTCOMES_MAX, OUTCOMES_MAX));
-        assert_eq!(outcomes.by_key.keys().min(), Some(&TransactionKey(10)));
+        assert_eq!(outcomes.by_key.keys().map(|key| key.topic_and_id).min(), Some(10));
     }
 }

@@ -11,14 +11,22 @@ use std::sync::{Arc, LazyLock};
 use crate::broker::delay::DuePosition;
 use crate::store::QueueOffset;
 
-/// A hash of a transaction's topic and id, which may be 32 KB long. Clients cannot predict it.
+/// Hashes of a transaction's topic and id, which may be 32 KB long. Clients cannot predict them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(super) struct TransactionKey(pub(super) u64);
+pub(super) struct TransactionKey {
+    /// 0 if other properties name the topic that the message was first sent to, as in a retry.
+    pub(super) topic: u64,
+    pub(super) topic_and_id: u64,
+}
 
 impl TransactionKey {
     pub(super) fn new(topic: Option<&str>, id: &str) -> Self {
         static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-        Self(HASHER.hash_one((topic, id)))
+        let ordinary = topic.filter(|topic| !topic.starts_with('%'));
+        Self {
+            topic: ordinary.map_or(0, |topic| HASHER.hash_one(topic)),
+            topic_and_id: HASHER.hash_one((topic, id)),
+        }
     }
 }
 
@@ -117,6 +125,16 @@ impl HalfTable {
     /// Returns the undecided half messages with this key, the latest first.
     pub(super) fn with_key(&self, key: TransactionKey) -> impl Iterator<Item = &Half> {
         let found = self.by_key.range((key, i64::MIN)..=(key, i64::MAX)).rev();
+        found.filter_map(|(_, queue_offset)| self.halves.get(queue_offset))
+    }
+
+    /// Returns the undecided half messages that may be for a topic.
+    pub(super) fn candidates_for(&self, topic: &str) -> impl Iterator<Item = &Half> {
+        let hashes = BTreeSet::from([0, TransactionKey::new(Some(topic), "").topic]);
+        let found = hashes.into_iter().flat_map(|topic| {
+            let from = self.by_key.range((TransactionKey { topic, topic_and_id: 0 }, i64::MIN)..);
+            from.take_while(move |(key, _)| key.topic == topic)
+        });
         found.filter_map(|(_, queue_offset)| self.halves.get(queue_offset))
     }
 

@@ -6,6 +6,7 @@
 //! times out learns what came instead. An assertion that could not be checked to the end fails.
 
 mod checks;
+pub(super) mod relevant;
 mod responses;
 
 use std::collections::BTreeMap;
@@ -23,6 +24,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
 use self::checks::{Checks, Order, Unique};
+use self::relevant::{concerns, next_relevant};
 pub(super) use self::responses::{Keep, Unwritten, respond};
 use self::responses::{evidence, read_limited};
 use super::extract::JsonBody;
@@ -31,7 +33,7 @@ use super::{Caller, Resource, Shared, running_broker, visible, with_evidence};
 use crate::broker::Broker;
 use crate::broker::diagnosis::Diagnosis;
 use crate::broker::doctor::{CodedFinding, Finding};
-use crate::broker::event::Subscription;
+use crate::broker::event::{Names, Subscription};
 use crate::broker::message::body::{BODY_BYTES_MAX, Unpacker};
 use crate::broker::message::matches::{FOLLOWED_MAX, Matches};
 use crate::broker::message::search::{FoundMessage, MessageState, OtherMessage, Search, Wanted};
@@ -328,6 +330,8 @@ impl Wait {
         let mut prompts = CommitPrompts::new(&deadline.clock);
         let last_slice = Deadline::after(&deadline.clock, deadline.left() + grace);
         let (topic, is_followed) = (self.matches.search.topic().to_owned(), self.matches.is_followed());
+        let group = self.matches.search.group().map(str::to_owned);
+        let is_relevant = |names: &Names| concerns(names, group.as_deref(), &|other| other == topic);
         loop {
             let mut arrival = self.broker.next_arrival(&topic, &self.waiter);
             // What came before the wait began has woken nobody.
@@ -348,7 +352,7 @@ impl Wait {
             }
             tokio::select! {
                 () = arrival.woken() => {}
-                _ = self.events.next(), if is_followed => tokio::time::sleep(PAUSES.0).await,
+                () = next_relevant(&mut self.events, &is_relevant), if is_followed => {}
                 () = prompts.next.come(), if is_followed => {
                     drop(arrival);
                     prompts.prompt(&self.broker, [&*topic]);
@@ -439,8 +443,7 @@ impl Wait {
         if let Some(group) = group.filter(|group| !broker.has_consumers(group)) {
             parts.push(format!("group \"{group}\" has no consumers online"));
         }
-        let is_meant = |other: &str| other == topic;
-        let (half, delayed) = (broker.undecided_for(&is_meant), broker.delayed_for(&is_meant));
+        let (half, delayed) = (broker.undecided_for(topic), broker.delayed_for(Some(topic)));
         for (count, why) in [(half, UNDECIDED), (delayed, DELAYED)] {
             if count > 0 {
                 parts.push(format!("topic \"{topic}\" has {} {why}", messages(count as i64)));

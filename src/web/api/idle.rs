@@ -10,12 +10,14 @@ use rmq_lite_admin::Problem;
 use rmq_lite_text::coded;
 use serde::{Deserialize, Serialize};
 
-use super::conditions::{CommitPrompts, DELAYED, Deadline, PAUSES, UNDECIDED, explain, span};
+use super::conditions::relevant::{concerns, next_relevant};
+use super::conditions::{CommitPrompts, DELAYED, Deadline, UNDECIDED, explain, span};
 use super::extract::JsonBody;
 use super::{Caller, JsonResult, Resource, Shared, running_broker, visible, with_evidence};
 use crate::broker::Broker;
 use crate::broker::diagnosis::Diagnosis;
 use crate::broker::doctor::CodedFinding;
+use crate::broker::event::Names;
 use crate::broker::idle::{IdleScope, UnfinishedWork};
 use crate::broker::outstanding::{Outstanding, messages};
 use crate::web::read;
@@ -115,7 +117,7 @@ async fn idle(
     });
     let broker = running_broker(&state)?;
     if let Some(group) = &scope.group
-        && !broker.group_names().contains(group)
+        && !broker.knows_group(group)
     {
         return Err(Problem::not_found(coded!(
             "idle-group-not-found",
@@ -141,8 +143,10 @@ async fn idle(
                 read(move || broker.diagnose(scope.topic.as_deref(), scope.group.as_deref())).await?;
             return Err(timed_out(work, timeout, visible::diagnosis(diagnosis, &caller)));
         }
+        let is_read = |topic: &str| scope.topic.is_none() || work.topics.iter().any(|read| read == topic);
+        let is_relevant = |names: &Names| concerns(names, scope.group.as_deref(), &is_read);
         tokio::select! {
-            _ = events.next() => tokio::time::sleep(PAUSES.0).await,
+            () = next_relevant(&mut events, &is_relevant) => {}
             () = prompts.next.come() => prompts.prompt(&broker, work.topics.iter().map(String::as_str)),
             () = deadline.come() => {}
         }

@@ -6,13 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::broker::delay::DuePosition;
 use crate::broker::message::timeline::meant_for;
-use crate::broker::name::{RETRY_PREFIX, SCHEDULE_TOPIC};
+use crate::broker::name::RETRY_PREFIX;
 use crate::broker::{Broker, transaction};
 use crate::store::{PhysicalOffset, QueueOffset};
-use crate::wire::message::{MessageRecord, property_name};
+use crate::wire::message::MessageRecord;
 
-/// Entries of a delay level that are read at a time.
-const ENTRIES_AT_ONCE: usize = 1_024;
 /// Sorts before every half message.
 const BEFORE_ALL: DuePosition = DuePosition { due_ms: i64::MIN, queue_offset: QueueOffset(0) };
 
@@ -40,36 +38,18 @@ pub(crate) struct Scheduled {
 }
 
 impl Broker {
-    /// Counts the undecided half messages of the topics that are meant.
-    pub(crate) fn undecided_for(&self, is_meant: &dyn Fn(&str) -> bool) -> usize {
-        // One copy of the whole table: a half message moves in it with every check.
-        let (_, halves) = transaction::first_due(self, BEFORE_ALL, usize::MAX);
-        let is_counted = |record: &MessageRecord<'_>| is_meant(meant_for(record));
-        halves
-            .iter()
-            .filter(|(_, half)| self.record_is(PhysicalOffset(half.physical_offset), is_counted))
-            .count()
+    /// Counts the undecided half messages of a topic.
+    pub(crate) fn undecided_for(&self, topic: &str) -> usize {
+        let halves = transaction::candidates_for(self, topic).into_iter();
+        halves.filter(|at| self.record_is(*at, |record| meant_for(record) == topic)).count()
     }
 
-    /// Counts the delayed messages of the topics that are meant, without retries.
-    pub(crate) fn delayed_for(&self, is_meant: &dyn Fn(&str) -> bool) -> usize {
-        let is_meant = |topic: &str| !topic.starts_with(RETRY_PREFIX) && is_meant(topic);
-        let mut count = self.timers.by_topic_where(self, &is_meant).values().sum();
+    /// Counts the delayed messages of one topic or of all, without retries.
+    pub(crate) fn delayed_for(&self, only: Option<&str>) -> usize {
         let is_counted =
-            |record: &MessageRecord<'_>| record.property(property_name::REAL_TOPIC).is_some_and(is_meant);
-        let mut skipped = self.schedule.snapshot().skipped_table;
-        for backlog in self.schedule.waiting(&self.store) {
-            let (level, end) = (backlog.level, backlog.end.0);
-            let skipped = skipped.remove(&level).unwrap_or_default();
-            for first in backlog.offsets().step_by(ENTRIES_AT_ONCE) {
-                let entries =
-                    self.store.queue_entries(SCHEDULE_TOPIC, level - 1, QueueOffset(first), ENTRIES_AT_ONCE);
-                let waiting = (first..end).zip(entries).filter(|(offset, _)| !skipped.contains(offset));
-                count +=
-                    waiting.filter(|(_, entry)| self.record_is(entry.physical_offset, is_counted)).count();
-            }
-        }
-        count
+            |topic: &str| only.is_none_or(|only| only == topic) && !topic.starts_with(RETRY_PREFIX);
+        let timers: usize = self.timers.by_topic_where(self, &is_counted).values().sum();
+        timers + self.level_counts.read(self, |counts| counts.sum_where(&is_counted))
     }
 
     fn record_is(&self, at: PhysicalOffset, test: impl Fn(&MessageRecord<'_>) -> bool) -> bool {
