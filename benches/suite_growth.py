@@ -5,10 +5,11 @@ A scenario runs several operations in order on one new server, so the memory aft
 
 import contextlib
 import functools
+import statistics
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from . import overview, remoting
+from . import overview, remoting, shared_server
 from .generator import cpu_during, topic_name
 from .lab import Lab, Load
 from .results import Figures
@@ -141,6 +142,27 @@ def timers(run: Scenario) -> None:
     run.step("Advance the clock and deliver", deliver)
 
 
+def tests(run: Scenario) -> None:
+    server = run.server
+    samples: dict[str, list[float]] = {operation: [] for operation in shared_server.OPERATIONS}
+    for number in range(run.size):
+        with remoting.Connection(server.broker) as connection:
+            shared_server.send_and_consume(connection, number)
+    with server.api() as api:
+        # Whole tests, because a new topic or group invalidates caches that a repeated request would use.
+        for number in range(run.size, run.size + run.lab.size(20)):
+            with remoting.Connection(server.broker) as connection:
+                before = cpu_us(server.pids)
+                dead = shared_server.send_and_consume(connection, number)
+                samples[shared_server.CONSUME].append(cpu_us(server.pids) - before)
+                for operation, work in shared_server.assertions(api, number, dead).items():
+                    before = cpu_us(server.pids)
+                    work()
+                    samples[operation].append(cpu_us(server.pids) - before)
+    for operation, values in samples.items():
+        run.record(operation, statistics.median(values), anonymous_kib(server.pids))
+
+
 def load(name: str, scenario: Callable[[Scenario], None], usual: int, scaled: str, units: dict[str, str]) -> Load:
     def turn(lab: Lab, start: Callable[[], RmqLite]) -> Figures:
         figures: Figures = {}
@@ -179,4 +201,5 @@ LOADS = [
     load("grpc-clients", grpc_clients, 200, "clients", {"Connect over gRPC": "client"}),
     load("connections", connections, 500, "connections", dict.fromkeys(["Connect and send", "Disconnect"], "connection")),
     load("timers", timers, 5_000, "timers", dict.fromkeys(["Schedule timers", "Advance the clock and deliver"], "timer")),
+    load("tests", tests, 100, "earlier tests", dict.fromkeys(shared_server.OPERATIONS, "test")),
 ]

@@ -1,0 +1,63 @@
+"""A user's test suite that shares one server and never resets it. Every test leaves its topic, group and messages behind."""
+
+from collections.abc import Callable
+
+from . import remoting
+from .servers import Api
+from .system import Failure
+
+SHARED_TOPIC = "shared"
+MESSAGES = 20
+CONSUME, AWAIT_KEY, AWAIT_TAG, AWAIT_STATE, AWAIT_GROUP, IDLE_GROUP, IDLE_TOPIC, LIST, TIMELINE, ADVANCE = OPERATIONS = (
+    "Send and consume in a new topic and group",
+    "Await a key in a shared topic",
+    "Await a tag in a shared topic",
+    "Await a state",
+    "Await a state for a group",
+    "Idle for a group",
+    "Idle for a topic",
+    "List a topic's messages",
+    "Show a message's timeline",
+    "Advance the clock",
+)
+
+
+def send_and_consume(connection: remoting.Connection, number: int) -> str:
+    """Consumes a new topic, with one dead letter, and leaves a delayed and a half message. Returns the dead message's ID."""
+    name, ids = f"test-{number}", iter(range(number * 100, (number + 1) * 100))
+
+    def send(topic: str, count: int, properties: str = "") -> list[remoting.Response]:
+        return connection.pipeline([remoting.send_frame(topic, next(ids), properties=properties) for _ in range(count)])
+
+    dead = send(name, MESSAGES)[0].fields["msgId"]
+    send(SHARED_TOPIC, MESSAGES, f"KEYS\1{name}\2TAGS\1{name}\2")
+    send(SHARED_TOPIC, 1, "DELAY\x0118\2")
+    send(SHARED_TOPIC, 1, "TRAN_MSG\1true\2PGROUP\1bench\2CHECK_IMMUNITY_TIME_IN_SECONDS\x013600\2")
+    remoting.subscribe(connection, {name: [name]})
+    queue = {"consumerGroup": name, "topic": name, "queueId": 0}
+    pull = {"queueOffset": 0, "maxMsgNums": MESSAGES, "sysFlag": 0, "commitOffset": 0, "suspendTimeoutMillis": 0, "subVersion": 1}
+    connection.call(remoting.frame(remoting.PULL, queue | pull))
+    connection.call(remoting.frame(remoting.SEND_BACK, {"offset": int(dead[-16:], 16), "group": name, "delayLevel": -1}))
+    connection.call(remoting.frame(remoting.UPDATE_OFFSET, queue | {"commitOffset": MESSAGES}))
+    return dead
+
+
+def assertions(api: Api, number: int, dead: str) -> dict[str, Callable[[], object]]:
+    """Returns the other operations of that test."""
+    name = f"test-{number}"
+
+    def wait(count: int, **conditions: str) -> None:
+        if (matched := api.call("POST", "await", {"count": count, **conditions})["matched"]) != count:
+            raise Failure(f"{matched} messages instead of {count} matched {conditions}")
+
+    return {
+        AWAIT_KEY: lambda: wait(MESSAGES, topic=SHARED_TOPIC, key=name),
+        AWAIT_TAG: lambda: wait(MESSAGES, topic=SHARED_TOPIC, tag=name),
+        AWAIT_STATE: lambda: wait(MESSAGES - 1, topic=name, state="consumed"),
+        AWAIT_GROUP: lambda: wait(1, topic=name, state="dead", group=name),
+        IDLE_GROUP: lambda: api.call("POST", "idle", {"group": name, "topic": name}),
+        IDLE_TOPIC: lambda: api.call("POST", "idle", {"topic": name, "delayed": "wait"}),
+        LIST: lambda: api.call("GET", f"messages?topic={name}"),
+        TIMELINE: lambda: api.call("GET", f"messages/{dead}"),
+        ADVANCE: lambda: api.call("POST", "clock", {"advance": "10ms"}),
+    }
