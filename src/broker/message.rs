@@ -14,6 +14,7 @@ pub(super) mod pending;
 mod prefilter;
 pub(crate) mod preview;
 pub(super) mod query;
+mod queue_cursor;
 pub mod search;
 pub(crate) mod state;
 pub mod timeline;

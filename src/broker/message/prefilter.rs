@@ -20,7 +20,7 @@ const ENTRIES_MAX: usize = 1 << 17;
 pub(super) struct Prefilter<'a> {
     broker: &'a Broker,
     wanted: &'a Wanted,
-    /// Messages from here on may not be in the index yet.
+    /// Messages from here on are left for the next pass; they may not be in the index yet.
     dispatched: PhysicalOffset,
     by_key: OnceCell<KeyCandidates>,
     entries_read: usize,
@@ -55,7 +55,10 @@ impl<'a> Prefilter<'a> {
         while !unread.is_empty() && self.entries_read < ENTRIES_MAX {
             let (from, count) = (QueueOffset(unread.start), BATCH.min(unread.end - unread.start) as usize);
             let entries = self.broker.store.queue_entries(&self.wanted.topic, queue_id, from, count);
-            let passed = entries.iter().take_while(|entry| differs(entry.tags_code)).count();
+            let passed = entries
+                .iter()
+                .take_while(|it| it.physical_offset < self.dispatched && differs(it.tags_code))
+                .count();
             self.entries_read += count;
             unread.start += passed as i64;
             if passed < count {

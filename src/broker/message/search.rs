@@ -14,6 +14,7 @@ pub(crate) use super::body::BODY_BYTES_MAX;
 use super::body::{Body, Extent, Unpacker};
 use super::log_order::LogOrder;
 use super::prefilter::Prefilter;
+use super::queue_cursor::QueueCursor;
 use super::state::{Goal, MessageStates, State, StateReader};
 use super::timeline::{History, Step, meant_for};
 use crate::broker::Broker;
@@ -182,7 +183,7 @@ pub struct Search {
     /// Where the log begins that was not looked at.
     read_to: i64,
     /// The next offset of each queue.
-    next: BTreeMap<i32, i64>,
+    next: BTreeMap<i32, QueueCursor>,
     /// Those that were found, the oldest first.
     found: Vec<FoundMessage>,
     found_bytes: usize,
@@ -339,6 +340,7 @@ impl Search {
             return;
         }
         let back = self.back.take();
+        let cursor = |next| QueueCursor { next, log_end: end };
         let mut messages = LogOrder::new(broker, back.is_some());
         let mut prefilter = (back.is_none() && !is_half && !topic.is_empty())
             .then(|| Prefilter::new(broker, &self.wanted, end));
@@ -349,9 +351,9 @@ impl Search {
                 let by_offset = |offset| first_from(broker, name, queue_id, min..max, offset);
                 let by_time = |time_ms| broker.offset_at(name, queue_id, time_ms).clamp(min, max);
                 let known = self.next.get(&queue_id).copied();
-                let known = known.filter(|next| !topic.is_empty() && (min..=max).contains(next));
-                let next = known.unwrap_or_else(|| by_offset(self.since));
-                self.next.insert(queue_id, next);
+                let known = known.filter(|it| !topic.is_empty() && it.is_valid(broker, name, queue_id));
+                let next = known.map_or_else(|| by_offset(self.since), |it| it.next);
+                self.next.insert(queue_id, cursor(next));
                 let last = back.and_then(|back| back.offset).map_or(max, by_offset);
                 let (from, until) =
                     (self.times_ms.0.map_or(min, by_time), self.times_ms.1.map_or(max, by_time));
@@ -363,7 +365,7 @@ impl Search {
                 if let Some(first) = first {
                     let compacted = broker.store.compacted_in(name, queue_id, unread.start..first);
                     self.others_count += (first - unread.start - compacted) as usize;
-                    self.next.insert(queue_id, first);
+                    self.next.insert(queue_id, cursor(first));
                     unread.start = first;
                 }
                 messages.add(name, queue_id, unread);
@@ -380,7 +382,7 @@ impl Search {
                 }
                 break;
             }
-            self.next.insert(message.queue_id, message.queue_offset + 1);
+            self.next.insert(message.queue_id, cursor(message.queue_offset + 1));
             if back.is_some() {
                 self.older = Some(at.0);
             }

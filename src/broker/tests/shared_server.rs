@@ -70,6 +70,18 @@ async fn continued_searches_miss_nothing() {
 }
 
 #[tokio::test]
+async fn continued_searches_read_a_recreated_topic_from_its_start() {
+    let kit = Kit::start(&[]).await;
+    let mut all = searches("k");
+    for (deletions, others) in [1, 1, 40, 40, 0].into_iter().enumerate() {
+        put_named(&kit, 0, 1, "k");
+        put_named(&kit, 0, others, "other");
+        assert_eq!([0; 2].map(|_| agreed_matches(&kit, &mut all)), [deletions + 1; 2]);
+        kit.broker.store.delete_topic("T").unwrap();
+    }
+}
+
+#[tokio::test]
 async fn keys_are_found_where_the_index_lacks_them() {
     let mut kit = Kit::start(&[]).await;
     for (run, is_indexed) in ["false", "true", "false", "true"].into_iter().enumerate() {
