@@ -3,7 +3,9 @@
 use std::cell::OnceCell;
 use std::ops::Range;
 
-use super::search::{Wanted, first_from};
+use rmq_lite_admin::filter::Wanted;
+
+use super::queue_cursor::first_from;
 use crate::broker::Broker;
 use crate::store::{KeyCandidates, PhysicalOffset, QueueOffset};
 use crate::wire::message::tags_code;

@@ -1,5 +1,7 @@
 //! A search's position in a queue. A reset or a deletion makes the queue use its offsets again, which voids the position.
 
+use std::ops::Range;
+
 use crate::broker::Broker;
 use crate::store::{PhysicalOffset, QueueOffset};
 
@@ -19,4 +21,25 @@ impl QueueCursor {
         (min + 1..=max).contains(&self.next)
             && last_read().is_none_or(|entry| entry.physical_offset < self.log_end)
     }
+}
+
+/// Returns the first offset of a queue whose message was stored from `since` on.
+pub(super) fn first_from(
+    broker: &Broker,
+    topic: &str,
+    queue_id: i32,
+    offsets: Range<i64>,
+    since: i64,
+) -> i64 {
+    let (mut low, mut high) = (offsets.start, offsets.end);
+    while since > 0 && low < high {
+        let middle = low + (high - low) / 2;
+        let entry = broker.store.queue_entries(topic, queue_id, QueueOffset(middle), 1);
+        if entry.first().is_some_and(|entry| entry.physical_offset < PhysicalOffset(since)) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    low
 }

@@ -4,7 +4,6 @@
 //! remembers the latest with the reason, so that a failed wait can say what came instead. Apache has no counterpart.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -14,14 +13,13 @@ pub(crate) use super::body::BODY_BYTES_MAX;
 use super::body::{Body, Extent, Unpacker};
 use super::log_order::LogOrder;
 use super::prefilter::Prefilter;
-use super::queue_cursor::QueueCursor;
+use super::queue_cursor::{QueueCursor, first_from};
 use super::state::{Goal, MessageStates, State, StateReader};
 use super::timeline::{History, Step, meant_for};
 use crate::broker::Broker;
 use crate::broker::filter::Filter;
 use crate::broker::name::{BENCHMARK_TOPIC, DLQ_PREFIX, RETRY_PREFIX, TRANS_HALF_TOPIC};
 use crate::broker::topic::queue_ids;
-use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::fields::shorten;
 use crate::wire::message::{MessageRecord, property_name};
@@ -558,27 +556,6 @@ fn topics_meant(broker: &Broker, name: &str) -> Vec<Arc<TopicConfig>> {
             || (broker.topics.is_system(name) && name != BENCHMARK_TOPIC)
     };
     broker.topics.all().into_iter().filter(|config| !has_copies(&config.topic_name)).collect()
-}
-
-/// Returns the first offset of a queue whose message was stored from `since` on.
-pub(super) fn first_from(
-    broker: &Broker,
-    topic: &str,
-    queue_id: i32,
-    offsets: Range<i64>,
-    since: i64,
-) -> i64 {
-    let (mut low, mut high) = (offsets.start, offsets.end);
-    while since > 0 && low < high {
-        let middle = low + (high - low) / 2;
-        let entry = broker.store.queue_entries(topic, queue_id, QueueOffset(middle), 1);
-        if entry.first().is_some_and(|entry| entry.physical_offset < PhysicalOffset(since)) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    low
 }
 
 impl FoundMessage {
