@@ -11,7 +11,7 @@ use rmq_lite_system::chaos::{Chaos, Delivery, Kind};
 use rmq_lite_text::coded;
 
 use super::Broker;
-use super::name::{DLQ_PREFIX, RETRY_PREFIX, is_system_group};
+use super::name::{RETRY_PREFIX, is_group_topic, is_system_group};
 use super::topic::queue_ids;
 use crate::remoting::{Answer, Call, CodedRefusal, Outcome, Peer, Protocol};
 use crate::store::{QueueOffset, ReadOutcome};
@@ -372,8 +372,7 @@ impl Broker {
 
     #[cold]
     fn is_of_application(&self, group: &str, topic: &str) -> bool {
-        let is_derived = topic.starts_with(RETRY_PREFIX) || topic.starts_with(DLQ_PREFIX);
-        !is_derived
+        !is_group_topic(topic)
             && !is_system_group(group)
             && !self.topics.is_system(topic)
             && self.topics.get(topic).is_some()

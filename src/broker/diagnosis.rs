@@ -4,7 +4,7 @@ use rmq_lite_text::suggest::nearest;
 
 use super::Broker;
 use super::doctor::{CodedFinding, PATIENCE, Severity};
-use super::name::{DLQ_PREFIX, RETRY_PREFIX};
+use super::name::is_group_topic;
 
 /// Most findings of one response.
 const FINDINGS_MAX: usize = 3;
@@ -53,9 +53,7 @@ fn similar_topic(broker: &Broker, topic: &str) -> Option<String> {
     let mut used = broker.topics.all();
     used.retain(|config| broker.message_count(config) > 0);
     let names = || used.iter().map(|config| &*config.topic_name);
-    let is_of_application = |name: &&str| {
-        !broker.topics.is_system(name) && !name.starts_with(RETRY_PREFIX) && !name.starts_with(DLQ_PREFIX)
-    };
+    let is_of_application = |name: &&str| !broker.topics.is_system(name) && !is_group_topic(name);
     if names().any(|name| name == topic) {
         return None;
     }

@@ -62,13 +62,7 @@ impl Broker {
         } else {
             let mut all = match &scope.topic {
                 Some(topic) => {
-                    let readers = self
-                        .consumers
-                        .groups_of_topic(topic)
-                        .into_iter()
-                        .chain(self.offsets.groups_of_topic(topic))
-                        .chain(self.lite_groups(topic))
-                        .chain(popped.groups().map(str::to_owned));
+                    let readers = self.groups_of_topic(topic).chain(popped.groups().map(str::to_owned));
                     readers.filter(|group| self.knows_group(group)).collect_tree()
                 }
                 None => self.group_names(),

@@ -137,6 +137,12 @@ impl Broker {
         self.groups.get(group).is_some() || self.consumers.with_group(group, |_| ()).is_some()
     }
 
+    /// Returns the groups that subscribe to a topic, have offsets in it or are bound to it. A group can appear repeatedly.
+    pub(super) fn groups_of_topic(&self, topic: &str) -> impl Iterator<Item = String> + use<> {
+        let online = self.consumers.groups_of_topic(topic).into_iter();
+        online.chain(self.offsets.groups_of_topic(topic)).chain(self.lite_groups(topic))
+    }
+
     /// Returns the configured and online groups, sorted.
     pub(super) fn sorted_group_names(&self) -> Vec<String> {
         let mut names = self.consumers.names();

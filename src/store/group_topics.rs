@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Once};
 
 use parking_lot::Mutex;
-use rmq_lite_protocol::name::{DLQ_PREFIX, RETRY_PREFIX};
+use rmq_lite_protocol::name::is_group_topic;
 
 use super::{MessageStore, PhysicalOffset};
 
@@ -23,11 +23,6 @@ pub(super) struct GroupTopics {
 struct Ends {
     by_topic: foldhash::HashMap<Arc<str>, PhysicalOffset>,
     sorted: BTreeSet<(PhysicalOffset, Arc<str>)>,
-}
-
-#[inline]
-pub(super) fn is_group_topic(topic: &str) -> bool {
-    topic.starts_with(RETRY_PREFIX) || topic.starts_with(DLQ_PREFIX)
 }
 
 impl GroupTopics {

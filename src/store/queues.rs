@@ -15,10 +15,11 @@ use papaya::{Equivalent, HashMap};
 use super::consume_queue::in_memory::QUEUES_WITH_FILES;
 use super::consume_queue::{Appended, ConsumeQueue, QueueSpace};
 use super::disk::{FileSystem, list_dirs, make_dirs, topic_dir};
-use super::group_topics::{GroupTopics, is_group_topic};
+use super::group_topics::GroupTopics;
 use super::{Error, PhysicalOffset, QueueEntry};
 use crate::collect::CollectTree as _;
 use crate::descriptors;
+use rmq_lite_protocol::name::is_group_topic;
 
 /// Longest topic, in bytes, that can be a directory's name.
 const TOPIC_DIR_BYTES_MAX: usize = 255;

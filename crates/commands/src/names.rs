@@ -2,14 +2,18 @@
 
 use anyhow::bail;
 use rmq_lite_protocol::name::{
-    DLQ_PREFIX, GROUP_BYTES_MAX, RETRY_PREFIX, RETRY_TOPIC_BYTES_MAX, TOPIC_BYTES_MAX, validate_group,
+    GROUP_BYTES_MAX, RETRY_TOPIC_BYTES_MAX, TOPIC_BYTES_MAX, is_group_topic, validate_group,
     validate_kept_topic, validate_topic,
 };
 
 /// Fails with the reason if no topic can have this name.
 pub(super) fn check_topic(topic: &str) -> anyhow::Result<()> {
-    let is_of_group = topic.starts_with(RETRY_PREFIX) || topic.starts_with(DLQ_PREFIX);
-    check("topic", topic, validate_topic, if is_of_group { RETRY_TOPIC_BYTES_MAX } else { TOPIC_BYTES_MAX })
+    check(
+        "topic",
+        topic,
+        validate_topic,
+        if is_group_topic(topic) { RETRY_TOPIC_BYTES_MAX } else { TOPIC_BYTES_MAX },
+    )
 }
 
 /// As [`check_topic`], but accepts the names that only a broker creates.

@@ -14,7 +14,7 @@ use super::flags::{Flag, ON_BROKER, ON_CLUSTER, flag};
 use super::tool::{Tool, save, unless_refused};
 use super::topics::traffic;
 use rmq_lite_protocol::name::{
-    DLQ_PREFIX, RETRY_PREFIX, SCHEDULE_TOPIC, TRANS_HALF_TOPIC, is_system_group, is_system_topic,
+    SCHEDULE_TOPIC, TRANS_HALF_TOPIC, is_group_topic, is_system_group, is_system_topic,
 };
 use rmq_lite_protocol::properties::{self, Properties};
 use rmq_lite_protocol::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupWrapper};
@@ -246,8 +246,7 @@ async fn user_topics(
     let own: TopicList =
         tool.cluster.read(address, request::GET_SYSTEM_TOPIC_LIST_FROM_BROKER, &NoHeader).await?;
     all.topic_config_table.retain(|topic, _| {
-        let is_special = topic.starts_with(RETRY_PREFIX) || topic.starts_with(DLQ_PREFIX);
-        !own.topic_list.contains(topic) && !is_system_topic(topic) && (with_special || !is_special)
+        !own.topic_list.contains(topic) && !is_system_topic(topic) && (with_special || !is_group_topic(topic))
     });
     Ok(all)
 }

@@ -9,7 +9,7 @@ use super::java::{self, Layout};
 use super::name_servers::{ORDER_NAMESPACE, order_conf, put_kv};
 use super::tool::{Tool, addresses, lag, unless_refused};
 use rmq_lite_client::requests::create_topic;
-use rmq_lite_protocol::name::{DLQ_PREFIX, RETRY_PREFIX};
+use rmq_lite_protocol::name::is_group_topic;
 use rmq_lite_protocol::wire::body::route::{BrokerData, QueueData};
 use rmq_lite_protocol::wire::body::stats::{BrokerStatsData, TopicStatsTable};
 use rmq_lite_protocol::wire::body::topic::perm;
@@ -211,7 +211,7 @@ async fn delete(tool: &Tool) -> anyhow::Result<()> {
 /// Returns all topics but those of retries and dead letters.
 async fn plain_topics(tool: &Tool) -> anyhow::Result<Vec<String>> {
     let mut topics = tool.cluster.topics().await?;
-    topics.retain(|topic| !topic.starts_with(RETRY_PREFIX) && !topic.starts_with(DLQ_PREFIX));
+    topics.retain(|topic| !is_group_topic(topic));
     Ok(topics)
 }
 

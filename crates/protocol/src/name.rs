@@ -151,11 +151,17 @@ pub fn validate_group(group: &str) -> Result<(), String> {
     check_group(group).map_err(String::from)
 }
 
+/// Says whether a topic holds the retries or the dead letters of a group.
+#[doc(hidden)]
+#[inline]
+pub fn is_group_topic(topic: &str) -> bool {
+    topic.starts_with(RETRY_PREFIX) || topic.starts_with(DLQ_PREFIX)
+}
+
 /// As [`validate_topic`], with a coded error.
 #[doc(hidden)]
 pub fn check_topic(topic: &str) -> Result<(), CodedText> {
-    let long = topic.starts_with(RETRY_PREFIX) || topic.starts_with(DLQ_PREFIX);
-    check(topic_noun, topic, if long { RETRY_TOPIC_BYTES_MAX } else { TOPIC_BYTES_MAX })
+    check(topic_noun, topic, if is_group_topic(topic) { RETRY_TOPIC_BYTES_MAX } else { TOPIC_BYTES_MAX })
 }
 
 /// As [`validate_kept_topic`], with a coded error.

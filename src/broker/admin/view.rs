@@ -205,13 +205,7 @@ impl View for BrokerView {
     }
 
     fn readers(&self, topic: &str) -> BTreeSet<String> {
-        self.broker
-            .offsets
-            .groups_of_topic(topic)
-            .into_iter()
-            .chain(self.broker.consumers.groups_of_topic(topic))
-            .chain(self.broker.lite_groups(topic))
-            .collect_tree()
+        self.broker.groups_of_topic(topic).collect_tree()
     }
 
     fn committed_topics(&self, group: &str) -> Vec<String> {

@@ -11,7 +11,8 @@ use bytes::Bytes;
 
 use crate::broker::Broker;
 use crate::broker::name::{
-    DLQ_PREFIX, RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, dlq_topic, normal_topic, retry_topic, retry_topics,
+    DLQ_PREFIX, RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, dlq_topic, is_group_topic, normal_topic,
+    retry_topic, retry_topics,
 };
 use crate::broker::topic::queue_ids;
 use crate::store::{PhysicalOffset, QueueOffset};
@@ -195,7 +196,7 @@ impl<'a> Copies<'a> {
 
     /// Returns the physical offset of the record that a copy was made from, if it names one that is like `record`.
     fn origin(&self, copy: &MessageRecord<'_>, record: &MessageRecord<'_>) -> Option<i64> {
-        if record.topic.starts_with(RETRY_PREFIX) || record.topic.starts_with(DLQ_PREFIX) {
+        if is_group_topic(record.topic) {
             return None;
         }
         let bytes = self.broker.record_named(copy.property(property_name::ORIGIN_MESSAGE_ID)?)?;
@@ -223,11 +224,7 @@ fn fingerprint(record: &MessageRecord<'_>) -> String {
 
 /// Returns the topic to which a record's message was first sent; `None` for a copy that does not name it.
 fn origin_topic<'r>(record: &MessageRecord<'r>, group: &str) -> Option<&'r str> {
-    let is_copy = |topic: &str| {
-        topic.starts_with(RETRY_PREFIX)
-            || topic.starts_with(DLQ_PREFIX)
-            || [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic)
-    };
+    let is_copy = |topic: &str| is_group_topic(topic) || [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic);
     let names = [Some(record.topic), record.property(property_name::RETRY_TOPIC)];
     names.into_iter().flatten().map(|topic| normal_topic(topic, group)).find(|topic| !is_copy(topic))
 }

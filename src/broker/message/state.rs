@@ -495,11 +495,7 @@ impl<'a> StateReader<'a> {
         let readers: Arc<[Arc<str>]> = if let Some(group) = &self.group {
             Arc::from([group.clone()])
         } else {
-            let online = broker.consumers.groups_of_topic(topic).into_iter();
-            let named = online
-                .chain(broker.offsets.groups_of_topic(topic))
-                .chain(broker.lite_groups(topic))
-                .map(Arc::from);
+            let named = broker.groups_of_topic(topic).map(Arc::from);
             let owner = topic.strip_prefix(DLQ_PREFIX).map(Arc::from);
             let all: BTreeSet<Arc<str>> =
                 named.chain(broker.events.readers(topic)).chain(owner).collect_tree();

@@ -17,7 +17,7 @@ use super::state::{MessageStates, StateReader};
 use crate::broker::event::{EventSnapshot, ReadOutcome, What};
 use crate::broker::name::{
     DLQ_PREFIX, RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, TRACE_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC,
-    TRANS_HALF_TOPIC, is_system_group,
+    TRANS_HALF_TOPIC, is_group_topic, is_system_group,
 };
 use crate::broker::{Broker, transaction};
 use crate::collect::CollectTree as _;
@@ -226,8 +226,7 @@ impl Broker {
     /// Lists the topics under which records of a topic's messages can be, waiting ones and retries included.
     fn places(&self, topic: Option<&str>) -> Vec<String> {
         let known = self.topics.all().into_iter().map(|config| config.topic_name.clone()).filter(|name| {
-            let of_a_group = name.starts_with(RETRY_PREFIX) || name.starts_with(DLQ_PREFIX);
-            topic.map_or_else(|| !is_of_traces(name), |topic| topic == name || of_a_group)
+            topic.map_or_else(|| !is_of_traces(name), |topic| topic == name || is_group_topic(name))
         });
         let places: BTreeSet<_> = known.chain(HIDDEN.map(str::to_owned)).collect_tree();
         places.into_iter().collect()

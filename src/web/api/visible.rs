@@ -10,7 +10,7 @@ use crate::broker::Broker;
 use crate::broker::diagnosis::Diagnosis;
 use crate::broker::message::feed::Happening;
 use crate::broker::message::timeline::{HIDDEN, Step, TimelineReport};
-use crate::broker::name::{DLQ_PREFIX, RETRY_PREFIX};
+use crate::broker::name::is_group_topic;
 use crate::collect::CollectTree as _;
 use crate::wire::message::MessageRecord;
 
@@ -35,9 +35,7 @@ pub(super) fn require_record(broker: &Broker, principal: &Principal, offset: i64
 
 /// Drops the steps of another topic's message that has the same ID.
 pub(super) fn retain_steps(steps: &mut Vec<Step>, principal: &Principal) {
-    let holds_copies = |topic: &str| {
-        HIDDEN.contains(&topic) || topic.starts_with(RETRY_PREFIX) || topic.starts_with(DLQ_PREFIX)
-    };
+    let holds_copies = |topic: &str| HIDDEN.contains(&topic) || is_group_topic(topic);
     steps.retain(|step| holds_copies(&step.topic) || principal.reads_topic(&step.topic));
 }
 

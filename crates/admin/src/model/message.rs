@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rmq_lite_protocol::message_type::{lite_topic_of, priority_of};
 use rmq_lite_protocol::name::{
-    DLQ_PREFIX, RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC,
+    SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, is_group_topic,
 };
 use rmq_lite_protocol::wire::message::{MessageRecord, properties, property_name};
 use serde::{Deserialize, Serialize};
@@ -165,7 +165,7 @@ pub const HIDDEN: [&str; 4] = [SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, TR
 pub fn meant_for<'a>(record: &MessageRecord<'a>) -> &'a str {
     let real = HIDDEN.contains(&record.topic).then(|| record.property(property_name::REAL_TOPIC)).flatten();
     let topic = real.unwrap_or(record.topic);
-    if topic.starts_with(RETRY_PREFIX) || topic.starts_with(DLQ_PREFIX) {
+    if is_group_topic(topic) {
         return record.property(property_name::RETRY_TOPIC).unwrap_or(topic);
     }
     topic
