@@ -72,9 +72,8 @@ class Lab:
     def generator(self) -> Generator:
         return Generator(self.binary, self.tools, seconds=0.3 if self.quick else 1.5)
 
-    @functools.cached_property
     def queue_files(self) -> Figures:
-        """The cost of the files of 10,000 topics × 8 queues without a broker. It is measured once, which can take minutes."""
+        """Returns the cost of the files of 10,000 topics × 8 queues without a broker. Measuring it can take minutes."""
         command: list[Word] = [self.tools / "queue_files", self.work / "queue-files", self.size(10_000)]
         return dict(json.loads(run(command, limit=600)))
 

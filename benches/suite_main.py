@@ -170,8 +170,9 @@ def many_topics(lab: Lab) -> None:
         lab.alternate(turns)
     with lab.attempt(QUEUE_FILES):
         # An estimate: a send to one topic, plus one append to one of that many files.
+        append_us = lab.queue_files()["append_us"]
         for single in lab.outcome.values(PERSISTENT, "one_topic_cpu_us"):
-            lab.record(QUEUE_FILES, {"ratio": 1 + lab.queue_files["append_us"] / single})
+            lab.record(QUEUE_FILES, {"ratio": 1 + append_us / single})
 
 
 def create_topics(lab: Lab) -> None:
@@ -184,9 +185,8 @@ def create_topics(lab: Lab) -> None:
         few, many = (create_and_remove(start, lab.size(topics)) for topics in (1_000, 10_000))
         return many | {key.replace("_ms", "_growth"): many[key] / few[key] / 10 for key in many}
 
-    lab.alternate({store: functools.partial(turn, start) for store, start in lab.stores().items()}, limit=45)
-    with lab.attempt(QUEUE_FILES):
-        lab.record(QUEUE_FILES, lab.queue_files)
+    turns: dict[str, Callable[[], Figures]] = {store: functools.partial(turn, start) for store, start in lab.stores().items()}
+    lab.alternate(turns | {QUEUE_FILES: lab.queue_files}, rounds=min(lab.rounds, 3))
     # The baseline has one kind of store, which `--ephemeral` deletes on exit.
     with lab.attempt(BASELINE):
         lab.record(BASELINE, create_and_remove(lambda: RmqLite(lab.work, lab.baseline(), ephemeral=True), lab.size(10_000)))

@@ -2,9 +2,13 @@
 //!
 //! It creates a directory and a file with one entry for each queue, flushes them, appends to them in turn, and removes
 //! them. It maps as many files as a process usually may, and opens the others for each entry. All times are elapsed
-//! times of one thread, and leave out the flush.
+//! times of one thread, and leave out the flush of the queues.
 //!
-//! `queue_files DIRECTORY TOPICS` prints `create_ms`, `append_us` and `remove_ms` as JSON. The directory must not exist.
+//! A topic must be on the disk before its first message is acknowledged, and Apache keeps all topics in one file. So
+//! `create_ms` includes one flushed rewrite of that file for as many topics as the benchmark has sends in flight.
+//!
+//! `queue_files DIRECTORY TOPICS` prints `create_ms`, `topics_file_ms` (a part of it), `append_us` and `remove_ms` as JSON.
+//! The directory must not exist.
 
 use std::error::Error;
 use std::fs::{self, File};
@@ -22,21 +26,32 @@ const ENTRY: [u8; 20] = [1; 20];
 const MAPPINGS_MAX: usize = 61_000;
 /// Entries that are appended to each queue after its first.
 const APPENDS: usize = 2;
+const SENDS_IN_FLIGHT: usize = 32;
+/// Bytes of one topic in `topics.json`.
+const TOPIC_BYTES: usize = 200;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [directory, topics] = &arguments[..] else {
         return Err("usage: queue_files DIRECTORY TOPICS".into());
     };
-    let (directory, count) = (Path::new(directory), topics.parse::<usize>()? * QUEUES);
+    let (directory, topics) = (Path::new(directory), topics.parse::<usize>()?);
+    let (count, topics_text) = (topics * QUEUES, vec![b't'; topics * TOPIC_BYTES]);
     fs::create_dir(directory)?;
 
     let began = Instant::now();
-    let create = |number: usize| {
-        let queue = directory.join(format!("topic-{}/{}", number / QUEUES, number % QUEUES));
-        Queue::create(&queue, number < MAPPINGS_MAX)
-    };
-    let mut queues = (0..count).map(create).collect::<io::Result<Vec<_>>>()?;
+    let (mut queues, mut topics_file_ms) = (Vec::with_capacity(count), 0.0);
+    // The benchmark sends to the first queue of every topic, then to the second, and so on.
+    for number in 0..count {
+        let queue = directory.join(format!("topic-{}/{}", number % topics, number / topics));
+        queues.push(Queue::create(&queue, number < MAPPINGS_MAX)?);
+        let created = queues.len();
+        if created == topics || created < topics && created.is_multiple_of(SENDS_IN_FLIGHT) {
+            let began = Instant::now();
+            replace_topics_file(directory, &topics_text[..created * TOPIC_BYTES])?;
+            topics_file_ms += began.elapsed().as_secs_f64() * 1e3;
+        }
+    }
     let create_ms = began.elapsed().as_secs_f64() * 1e3;
 
     // After a flush, the first write to a mapped page faults again, as it does in a running store.
@@ -51,8 +66,19 @@ fn main() -> Result<(), Box<dyn Error>> {
     drop(queues);
     fs::remove_dir_all(directory)?;
     let remove_ms = began.elapsed().as_secs_f64() * 1e3;
-    println!(r#"{{"create_ms":{create_ms:.1},"append_us":{append_us:.3},"remove_ms":{remove_ms:.1}}}"#);
+    println!(
+        r#"{{"create_ms":{create_ms:.1},"topics_file_ms":{topics_file_ms:.1},"append_us":{append_us:.3},"remove_ms":{remove_ms:.1}}}"#
+    );
     Ok(())
+}
+
+fn replace_topics_file(directory: &Path, text: &[u8]) -> io::Result<()> {
+    let temporary = directory.join("topics.json.tmp");
+    let mut file = File::create_new(&temporary)?;
+    file.write_all(text)?;
+    file.sync_data()?;
+    fs::rename(temporary, directory.join("topics.json"))?;
+    File::open(directory)?.sync_all()
 }
 
 fn sync(directory: &Path) -> Result<(), Box<dyn Error>> {
