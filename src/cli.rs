@@ -10,10 +10,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
-use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use clap::{FromArgMatches as _, Parser, Subcommand};
 use rmq_lite_commands::sign_in::SignIn;
 use rmq_lite_commands::{self as commands, Pending, brokers, client, group, message, offset, topic};
-use rmq_lite_terminal::access_flags::AccessFlags;
 use rmq_lite_terminal::{OutputClosed, ServerFlags, print_line, screen as terminal};
 
 use crate::config::{Settings, SettingsError};
@@ -39,6 +38,7 @@ mod instance;
 mod log;
 pub mod mqadmin;
 mod mqproxy;
+mod parser;
 mod ports;
 pub mod raft;
 pub mod read;
@@ -59,6 +59,7 @@ use args::{
 };
 use bench::BenchArgs;
 use console::ConsoleArgs;
+pub use parser::command;
 use store::StoreArgs;
 use target::Target;
 
@@ -152,53 +153,8 @@ pub enum Command {
     Man(shell::ManArgs),
 }
 
-/// Describes the whole command line. What stands below a command has those of its examples that are about it.
-pub fn command() -> clap::Command {
-    help::grouped(
-        with_common_flags(Cli::command().subcommand(acl::command()))
-            .subcommand(tls::command())
-            .subcommand(export::command())
-            .subcommand(compact::command()),
-    )
-    .mut_subcommands(|noun| {
-        let noun = if noun.get_name() == "replay" { noun.arg(record::admin_flag()) } else { noun };
-        let noun = if noun.get_name() == "doctor" { noun.args(doctor::flags()) } else { noun };
-        let noun = if noun.get_name() == "run" { noun.arg(run::chaos_flag()) } else { noun };
-        let noun = match noun.get_name() {
-            "start" | "run" | "broker" => security_flags::added(noun, false),
-            "namesrv" => security_flags::added(noun, true),
-            _ => noun,
-        };
-        let noun = examples::added(noun);
-        let examples = noun.get_after_help().map(ToString::to_string).unwrap_or_default();
-        let name = noun.get_name().to_owned();
-        noun.mut_subcommands(|verb| {
-            let start = format!("  rmq-lite {name} {} ", verb.get_name());
-            let own = examples.lines().filter(|line| format!("{line} ").starts_with(&start));
-            let own: Vec<&str> = own.collect();
-            if own.is_empty() || verb.get_after_help().is_some() {
-                return verb;
-            }
-            verb.after_help(format!("Examples:\n{}", own.join("\n")))
-        })
-    })
-}
-
-/// Adds the flags that select a server to each command that talks to a running one, and hides the values of variables.
-fn with_common_flags(command: clap::Command) -> clap::Command {
-    let has = |id: &str| command.get_arguments().any(|arg| arg.get_id() == id);
-    let selects_server = has("data_dir") && !has("ephemeral");
-    let command =
-        command.mut_args(|arg| if arg.get_env().is_some() { arg.hide_env_values(true) } else { arg });
-    // These two benchmarks take a broker's address.
-    if ["first", "catch-up"].contains(&command.get_name()) {
-        return command.arg(AccessFlags::user_flag());
-    }
-    if selects_server { ServerFlags::add_to(command) } else { command.mut_subcommands(with_common_flags) }
-}
-
-fn own(words: Vec<OsString>) -> Result<(Invocation, ServerFlags), clap::Error> {
-    let matches = command().try_get_matches_from(words)?;
+fn own(words: &[OsString]) -> Result<(Invocation, ServerFlags), clap::Error> {
+    let matches = parser::matches(words)?;
     security_flags::remember(&matches);
     Ok((Invocation::Own(Cli::from_arg_matches(&matches)?), ServerFlags::from_matches(&matches)))
 }
@@ -270,14 +226,14 @@ impl Invocation {
                 let args = mqproxy::with_proxy_files(BrokerArgs { enable_proxy: false, ..args });
                 if args.enable_proxy { Self::Mqbroker(args) } else { Self::Mqproxy(args) }
             }),
-            _ if words.get(1).is_some_and(|command| command == "broker") => return own(apache_words(words)),
+            _ if words.get(1).is_some_and(|command| command == "broker") => return own(&apache_words(words)),
             _ if words.get(1).is_some_and(|command| command == "mqadmin") => {
                 return mqadmin(words[1..].to_vec());
             }
             _ if words.len() > 2 && words[1] == "help" && words[2] == "mqadmin" => {
                 return mqadmin([&[words[2].clone(), words[1].clone()], &words[3..]].concat());
             }
-            _ => return own(words),
+            _ => return own(&words),
         };
         Ok((script?, ServerFlags::default()))
     }
@@ -373,7 +329,7 @@ fn run_added(words: &[OsString]) -> Option<ExitCode> {
         .get(1)?
         .to_str()
         .filter(|name| !is_script && [acl::NAME, export::NAME, compact::NAME, tls::NAME].contains(name))?;
-    let matches = command().try_get_matches_from(words).ok()?;
+    let matches = parser::matches(words).ok()?;
     let flags = ServerFlags::from_matches(&matches);
     Some(match name {
         acl::NAME => acl::run(matches.subcommand_matches(name)?, &Target::new(flags)),
@@ -388,7 +344,8 @@ fn run_added(words: &[OsString]) -> Option<ExitCode> {
 
 /// Returns the matches of this process's subcommand, for arguments that its exported struct has no field for.
 fn subcommand_matches() -> clap::ArgMatches {
-    command().get_matches().remove_subcommand().map(|(_, matches)| matches).unwrap_or_default()
+    let mut matches = parser::process_matches().unwrap_or_else(|error| error.exit());
+    matches.remove_subcommand().map(|(_, matches)| matches).unwrap_or_default()
 }
 
 fn type_flags() -> commands::TypeFlags {

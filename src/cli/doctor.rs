@@ -48,7 +48,7 @@ fn provision_flag() -> Arg {
 }
 
 fn is_provision_requested() -> bool {
-    let matches = super::command().try_get_matches().ok();
+    let matches = super::parser::process_matches().ok();
     matches.is_some_and(|matches| {
         matches.subcommand_matches("doctor").is_some_and(|it| it.get_flag("provision"))
     })
@@ -56,7 +56,7 @@ fn is_provision_requested() -> bool {
 
 /// Returns the kind that `--explain` names on the command line, with its explanation.
 fn requested_explanation() -> Option<(&'static str, &'static str)> {
-    let matches = super::command().try_get_matches().ok()?;
+    let matches = super::parser::process_matches().ok()?;
     let requested = matches.subcommand_matches("doctor")?.get_one::<String>("explain")?;
     explanations().find(|(kind, _)| *kind == requested.as_str())
 }

@@ -115,7 +115,7 @@ fn secrets_flag() -> clap::Arg {
 
 /// Says whether this process was called as `store export --secrets`.
 fn has_secrets_flag() -> bool {
-    super::command().try_get_matches().is_ok_and(|words| {
+    super::parser::process_matches().is_ok_and(|words| {
         let export = words.subcommand_matches("store").and_then(|store| store.subcommand_matches("export"));
         export.is_some_and(|export| export.get_flag(SECRETS))
     })

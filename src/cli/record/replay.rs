@@ -64,7 +64,7 @@ pub(in crate::cli) fn admin_flag() -> clap::Arg {
 
 /// Says whether this process was called as `replay --admin`.
 pub(in crate::cli) fn has_admin_flag() -> bool {
-    let words = crate::cli::command().try_get_matches();
+    let words = crate::cli::parser::process_matches();
     words.is_ok_and(|words| words.subcommand_matches("replay").is_some_and(|replay| replay.get_flag(ADMIN)))
 }
 

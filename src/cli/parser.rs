@@ -1,0 +1,135 @@
+//! Assembles the clap parser from the commands' own flags and the shared ones.
+//!
+//! The parser of all commands takes a quarter of a server's start to build. So a command line first goes to a parser that
+//! has only its command, and the whole one is built only for help and errors.
+
+use std::ffi::OsString;
+
+use clap::{ArgMatches, Args as _, Command, CommandFactory as _};
+use rmq_lite_terminal::ServerFlags;
+use rmq_lite_terminal::access_flags::AccessFlags;
+
+use super::args::{RunArgs, StartArgs};
+use super::{Cli, acl, compact, doctor, examples, export, help, record, run, security_flags, tls};
+
+/// Describes the whole command line. What stands below a command has those of its examples that are about it.
+pub fn command() -> Command {
+    let program = Cli::command().subcommand(acl::command()).mut_subcommands(with_common_flags).subcommands([
+        tls::command(),
+        export::command(),
+        compact::command(),
+    ]);
+    help::grouped(program).mut_subcommands(|noun| with_examples(with_added_flags(noun)))
+}
+
+/// Parses a command line whose first word is the program's name, with the same result as [`command`].
+pub(super) fn matches(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
+    let noun = words.get(1).and_then(|name| single_command(name.to_str()?));
+    let parsed =
+        noun.and_then(|noun| Command::new("rmq-lite").subcommand(noun).try_get_matches_from(words).ok());
+    parsed.map_or_else(|| command().try_get_matches_from(words), Ok)
+}
+
+/// Parses this process's command line.
+pub(super) fn process_matches() -> Result<ArgMatches, clap::Error> {
+    matches(&std::env::args_os().collect::<Vec<_>>())
+}
+
+/// Returns one of the subcommands of [`Cli`] with all its flags, but without help.
+fn single_command(name: &str) -> Option<Command> {
+    let noun = match name {
+        // Tests wait for these two, so they skip even the other commands' own flags.
+        "start" => StartArgs::augment_args(Command::new("start")),
+        "run" => RunArgs::augment_args(Command::new("run")),
+        _ => std::mem::take(Cli::command().find_subcommand_mut(name)?),
+    };
+    Some(with_added_flags(with_common_flags(noun)))
+}
+
+/// Adds the flags that select a server to each command that talks to a running one, and hides the values of variables.
+fn with_common_flags(command: Command) -> Command {
+    let has = |id: &str| command.get_arguments().any(|arg| arg.get_id() == id);
+    let selects_server = has("data_dir") && !has("ephemeral");
+    let command =
+        command.mut_args(|arg| if arg.get_env().is_some() { arg.hide_env_values(true) } else { arg });
+    // These two benchmarks take a broker's address.
+    if ["first", "catch-up"].contains(&command.get_name()) {
+        return command.arg(AccessFlags::user_flag());
+    }
+    if selects_server { ServerFlags::add_to(command) } else { command.mut_subcommands(with_common_flags) }
+}
+
+/// Adds the flags that a command's exported struct has no field for.
+fn with_added_flags(noun: Command) -> Command {
+    match noun.get_name() {
+        "replay" => noun.arg(record::admin_flag()),
+        "doctor" => noun.args(doctor::flags()),
+        "run" => security_flags::added(noun.arg(run::chaos_flag()), false),
+        "start" | "broker" => security_flags::added(noun, false),
+        "namesrv" => security_flags::added(noun, true),
+        _ => noun,
+    }
+}
+
+/// Ends the help of a command, and of each of its subcommands, with the examples that are about it.
+fn with_examples(noun: Command) -> Command {
+    let noun = examples::added(noun);
+    let examples = noun.get_after_help().map(ToString::to_string).unwrap_or_default();
+    let name = noun.get_name().to_owned();
+    noun.mut_subcommands(|verb| {
+        let start = format!("  rmq-lite {name} {} ", verb.get_name());
+        let own: Vec<&str> = examples.lines().filter(|line| format!("{line} ").starts_with(&start)).collect();
+        if own.is_empty() || verb.get_after_help().is_some() {
+            return verb;
+        }
+        verb.after_help(format!("Examples:\n{}", own.join("\n")))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Describes a command's flags, rules and subcommands, without the help that only the whole parser has.
+    fn grammar(command: &Command) -> String {
+        fn without_help(command: Command) -> Command {
+            let command = command.about(None).long_about(None).after_help(None).display_order(0);
+            command.mut_subcommands(without_help)
+        }
+        format!("{:#?}", without_help(command.clone()))
+    }
+
+    #[test]
+    fn a_single_command_has_the_grammar_that_it_has_in_the_whole_parser() {
+        let whole = command();
+        for name in Cli::command().get_subcommands().map(Command::get_name) {
+            let (single, expected) = (single_command(name).unwrap(), whole.find_subcommand(name).unwrap());
+            let (single, expected) = (grammar(&single), grammar(expected));
+            assert_eq!(single.lines().zip(expected.lines()).find(|(a, b)| a != b), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn results_errors_and_help_are_those_of_the_whole_parser() {
+        for line in [
+            "rmq-lite start --ephemeral --strict=5.3 --set a=b",
+            "rmq-lite run --chaos -- make test",
+            "rmq-lite topic list -n localhost:9876",
+            "rmq-lite tls ca",
+            "rmq-lite start --help",
+            "rmq-lite start --ephemerl",
+            "rmq-lite topic help create",
+            "rmq-lite topic",
+            "rmq-lite strat",
+            "rmq-lite --version",
+            "rmq-lite",
+        ] {
+            let words: Vec<OsString> = line.split(' ').map(Into::into).collect();
+            let results = [matches(&words), command().try_get_matches_from(&words)];
+            let [actual, expected] = results.map(|result| {
+                result.map(|mut all| all.remove_subcommand()).map_err(|error| error.to_string())
+            });
+            assert_eq!(actual, expected, "{line}");
+        }
+    }
+}
