@@ -13,6 +13,7 @@
 use std::error::Error;
 use std::fs::{self, File};
 use std::io::{self, Seek as _, SeekFrom, Write as _};
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
@@ -35,7 +36,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let [directory, topics] = &arguments[..] else {
         return Err("usage: queue_files DIRECTORY TOPICS".into());
     };
-    let (directory, topics) = (Path::new(directory), topics.parse::<usize>()?);
+    let (directory, topics) = (Path::new(directory), topics.parse::<NonZeroUsize>()?.get());
     let (count, topics_text) = (topics * QUEUES, vec![b't'; topics * TOPIC_BYTES]);
     fs::create_dir(directory)?;
 
