@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use tokio::sync::watch;
 
 use crate::broker::Broker;
 use crate::broker::refusal::not_saved;
+use crate::clock::Clock;
 use crate::raft::Member;
 use crate::remoting::{CodedOutcome, Outcome};
 use crate::wire::command::Reply;
@@ -22,6 +24,8 @@ use rmq_lite_text::{CodedText, coded};
 
 /// Longest time that a change stays unwritten if no request waits for it.
 const SOON: Duration = Duration::from_millis(500);
+/// Longest time that a write waits for further requests.
+const GATHERING_MAX: Duration = Duration::from_millis(20);
 
 /// Files that lack a change because they could not be written, with the reason.
 pub type Unsaved = BTreeMap<&'static str, String>;
@@ -61,6 +65,28 @@ struct State {
     /// Number of the latest request that waits for a write.
     asked: u64,
     stopped: bool,
+}
+
+/// Holds a write back for the next requests of the clients that the last write served. Otherwise they just miss it, and
+/// busy clients split into two groups that wait for each other's writes.
+#[derive(Default)]
+struct Gathering {
+    /// Number of the last request that is expected.
+    expected: u64,
+    until: Duration,
+}
+
+impl Gathering {
+    /// Follows a write that `served` this many requests, and at whose end `asked` was the latest request. The next write
+    /// waits no longer than this one took.
+    fn after(write: Range<Duration>, served: u64, asked: u64) -> Self {
+        Self { expected: asked + served, until: write.end + (write.end - write.start).min(GATHERING_MAX) }
+    }
+
+    /// Returns how long a write may still wait, if `asked` is the latest request.
+    fn left(&self, asked: u64, now: Duration) -> Duration {
+        if asked < self.expected { self.until.saturating_sub(now) } else { Duration::ZERO }
+    }
 }
 
 impl Saving {
@@ -137,7 +163,8 @@ impl Saving {
     /// Calls `save` whenever a write is asked for, and every half a second while something is unsaved, until stopped;
     /// its argument is true for the last call. Blocks; for a thread of its own.
     pub fn run(&self, save: impl Fn(bool) -> Unsaved) {
-        let mut done = 0;
+        let (mut done, mut gathering, clock) = (0, Gathering::default(), Clock::new());
+        let now = || Duration::from_nanos(clock.elapsed_ns());
         loop {
             let mut state = self.shared.state.lock();
             while !state.soon && state.asked == done && !state.stopped {
@@ -147,10 +174,17 @@ impl Saving {
                 let urgent = |state: &mut State| state.asked == done && !state.stopped;
                 self.shared.wake.wait_while_for(&mut state, urgent, SOON);
             }
+            let left = gathering.left(state.asked, now());
+            if !left.is_zero() {
+                let is_incomplete = |state: &mut State| state.asked < gathering.expected && !state.stopped;
+                self.shared.wake.wait_while_for(&mut state, is_incomplete, left);
+            }
             let (asked, stopped) = (state.asked, state.stopped);
             state.soon = false;
             drop(state);
+            let began = now();
             let unsaved = save(stopped);
+            gathering = Gathering::after(began..now(), asked - done, self.shared.state.lock().asked);
             done = asked;
             report(&self.shared.last.borrow().unsaved, &unsaved, stopped);
             if !unsaved.is_empty() {
@@ -209,6 +243,19 @@ mod tests {
         let (writer, table) = (saving.clone(), broken.clone());
         let thread = std::thread::spawn(move || writer.run(|_| table.lock().clone()));
         (saving, broken, thread)
+    }
+
+    #[test]
+    fn a_write_waits_only_for_the_clients_of_the_last_one() {
+        let ms = Duration::from_millis;
+        let alone = Gathering::after(ms(0)..ms(8), 1, 1);
+        assert_eq!(alone.left(2, ms(9)), ms(0), "a single client never waits");
+        // Three requests were served, and two more came meanwhile.
+        let busy = Gathering::after(ms(0)..ms(8), 3, 5);
+        assert_eq!([5, 7, 8].map(|asked| busy.left(asked, ms(9))), [ms(7), ms(7), ms(0)]);
+        assert_eq!(busy.left(5, ms(17)), ms(0), "clients that do not return");
+        let slow_disk = Gathering::after(ms(0)..ms(5_000), 3, 5);
+        assert_eq!(slow_disk.left(5, ms(5_000)), GATHERING_MAX);
     }
 
     /// A request that waits is served at once, and the last change is written even if the stop follows right after it.
