@@ -41,6 +41,8 @@ pub(crate) const MESSAGES_MAX: usize = 10_000_000;
 pub(crate) const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
 /// How often a snapshot is taken while messages are deleted under it; the last attempt leaves those out.
 const ATTEMPTS: usize = 3;
+/// How many records before its decoding a record is prefetched. A large snapshot does not fit the processor's cache.
+const PREFETCH_AHEAD: usize = 8;
 
 /// What a broker held.
 #[derive(Clone)]
@@ -92,8 +94,21 @@ impl Snapshot {
 
     /// Returns its messages in the order of the log.
     pub(crate) fn decoded(&self) -> impl Iterator<Item = MessageRecord<'_>> {
-        self.records.iter().filter_map(|bytes| MessageRecord::decode(bytes).ok())
+        self.records.iter().enumerate().filter_map(|(at, bytes)| {
+            if let Some(later) = self.records.get(at + PREFETCH_AHEAD) {
+                prefetch_fields(later);
+            }
+            MessageRecord::decode(bytes).ok()
+        })
     }
+}
+
+/// Prefetches what decoding a record reads: the fields before its body, and the topic and usual properties after it.
+fn prefetch_fields(record: &[u8]) {
+    const HEAD_BYTES: usize = 88;
+    const TAIL_BYTES: usize = 192;
+    crate::os::prefetch(&record[..record.len().min(HEAD_BYTES)]);
+    crate::os::prefetch(&record[record.len().saturating_sub(TAIL_BYTES)..]);
 }
 
 /// A reset, restore or seed.
