@@ -228,8 +228,14 @@ impl Broker {
         let known = self.topics.all().into_iter().map(|config| config.topic_name.clone()).filter(|name| {
             topic.map_or_else(|| !is_of_traces(name), |topic| topic == name || is_group_topic(name))
         });
-        let places: BTreeSet<_> = known.chain(HIDDEN.map(str::to_owned)).collect_tree();
-        places.into_iter().collect()
+        // The table returns the topics in the order of their names.
+        let mut places: Vec<String> = known.collect();
+        for hidden in HIDDEN {
+            if let Err(at) = places.binary_search_by(|place| place.as_str().cmp(hidden)) {
+                places.insert(at, hidden.to_owned());
+            }
+        }
+        places
     }
 
     pub(crate) fn record_at(&self, at: i64) -> Option<Bytes> {
