@@ -1,9 +1,9 @@
-//! Decides when the configuration files are written: soon after a change, at once if a request waits for it, and again
+//! Decides when the configuration files are written: soon after a change, promptly if a request waits for it, and again
 //! while it fails.
 //!
-//! Each [`Saving`] has one thread that writes; changes that come while it writes are written together next. What could
-//! not be written stays in memory and is tried again; every request that needs the file gets the reason meanwhile.
-//! Nothing here knows what the files hold.
+//! Each [`Saving`] has one thread that writes; changes that come while it writes are written together next, after a
+//! short wait if several clients are busy. What could not be written stays in memory and is tried again; every
+//! request that needs the file gets the reason meanwhile. Nothing here knows what the files hold.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -26,6 +26,8 @@ use rmq_lite_text::{CodedText, coded};
 const SOON: Duration = Duration::from_millis(500);
 /// Longest time that a write waits for further requests.
 const GATHERING_MAX: Duration = Duration::from_millis(20);
+/// Longest time that it waits for the next one, so that clients who pause between requests delay nobody much.
+const GAP_MAX: Duration = Duration::from_millis(1);
 
 /// Files that lack a change because they could not be written, with the reason.
 pub type Unsaved = BTreeMap<&'static str, String>;
@@ -77,15 +79,15 @@ struct Gathering {
 }
 
 impl Gathering {
-    /// Follows a write that `served` this many requests, and at whose end `asked` was the latest request. The next write
-    /// waits no longer than this one took.
-    fn after(write: Range<Duration>, served: u64, asked: u64) -> Self {
-        Self { expected: asked + served, until: write.end + (write.end - write.start).min(GATHERING_MAX) }
+    /// Expects one more request for each that the last write `served`, for no longer than that write took. `latest` is the
+    /// number of the latest request at its end.
+    fn after(write: Range<Duration>, served: u64, latest: u64) -> Self {
+        Self { expected: latest + served, until: write.end + (write.end - write.start).min(GATHERING_MAX) }
     }
 
-    /// Returns how long a write may still wait, if `asked` is the latest request.
-    fn left(&self, asked: u64, now: Duration) -> Duration {
-        if asked < self.expected { self.until.saturating_sub(now) } else { Duration::ZERO }
+    /// Returns how long to wait for the request after `latest`; `None` if the write should begin.
+    fn timeout(&self, latest: u64, now: Duration) -> Option<Duration> {
+        (latest < self.expected && now < self.until).then(|| (self.until - now).min(GAP_MAX))
     }
 }
 
@@ -115,7 +117,7 @@ impl Saving {
         self.shared.last.borrow().check(files)
     }
 
-    /// Asks for a write at once. The returned future resolves after the attempt, and fails with the reason if one of
+    /// Asks for a prompt write. The returned future resolves after the attempt, and fails with the reason if one of
     /// these files could not be written. After [`Saving::run`] has returned it does not resolve. In a Raft group a change
     /// counts as saved only when a majority has it, too.
     pub fn now(
@@ -174,10 +176,13 @@ impl Saving {
                 let urgent = |state: &mut State| state.asked == done && !state.stopped;
                 self.shared.wake.wait_while_for(&mut state, urgent, SOON);
             }
-            let left = gathering.left(state.asked, now());
-            if !left.is_zero() {
-                let is_incomplete = |state: &mut State| state.asked < gathering.expected && !state.stopped;
-                self.shared.wake.wait_while_for(&mut state, is_incomplete, left);
+            while let Some(timeout) = gathering.timeout(state.asked, now()) {
+                let latest = state.asked;
+                let is_unchanged = |state: &mut State| state.asked == latest && !state.stopped;
+                self.shared.wake.wait_while_for(&mut state, is_unchanged, timeout);
+                if state.asked == latest {
+                    break;
+                }
             }
             let (asked, stopped) = (state.asked, state.stopped);
             state.soon = false;
@@ -249,16 +254,16 @@ mod tests {
     fn a_write_waits_only_for_the_clients_of_the_last_one() {
         let ms = Duration::from_millis;
         let alone = Gathering::after(ms(0)..ms(8), 1, 1);
-        assert_eq!(alone.left(2, ms(9)), ms(0), "a single client never waits");
+        assert_eq!(alone.timeout(2, ms(9)), None, "a single client has returned");
         // Three requests were served, and two more came meanwhile.
         let busy = Gathering::after(ms(0)..ms(8), 3, 5);
-        assert_eq!([5, 7, 8].map(|asked| busy.left(asked, ms(9))), [ms(7), ms(7), ms(0)]);
-        assert_eq!(busy.left(5, ms(17)), ms(0), "clients that do not return");
+        assert_eq!([5, 7, 8].map(|latest| busy.timeout(latest, ms(9))), [Some(GAP_MAX), Some(GAP_MAX), None]);
+        assert_eq!(busy.timeout(7, ms(16)), None, "the last write took no longer");
         let slow_disk = Gathering::after(ms(0)..ms(5_000), 3, 5);
-        assert_eq!(slow_disk.left(5, ms(5_000)), GATHERING_MAX);
+        assert_eq!(slow_disk.timeout(7, ms(5_000) + GATHERING_MAX), None);
     }
 
-    /// A request that waits is served at once, and the last change is written even if the stop follows right after it.
+    /// A request that waits is served, and the last change is written even if the stop follows right after it.
     #[tokio::test]
     async fn writes_when_asked_and_at_the_end() {
         let (saving, broken, thread) = start();
