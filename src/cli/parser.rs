@@ -1,7 +1,7 @@
 //! Assembles the clap parser from the commands' own flags and the shared ones.
 //!
 //! The parser of all commands takes a quarter of a server's start to build. So a command line first goes to a parser that
-//! has only its command, and the whole one is built only for help and errors.
+//! has only its command. The whole one is the fallback: for help, errors and commands that are not in [`Cli`].
 
 use std::ffi::OsString;
 
@@ -38,7 +38,7 @@ pub(super) fn process_matches() -> Result<ArgMatches, clap::Error> {
 /// Returns one of the subcommands of [`Cli`] with all its flags, but without help.
 fn single_command(name: &str) -> Option<Command> {
     let noun = match name {
-        // Tests wait for these two, so they skip even the other commands' own flags.
+        // The time to start matters most for these two, so they avoid `Cli::command()`, too.
         "start" => StartArgs::augment_args(Command::new("start")),
         "run" => RunArgs::augment_args(Command::new("run")),
         _ => std::mem::take(Cli::command().find_subcommand_mut(name)?),
@@ -106,6 +106,7 @@ mod tests {
             let (single, expected) = (single_command(name).unwrap(), whole.find_subcommand(name).unwrap());
             let (single, expected) = (grammar(&single), grammar(expected));
             assert_eq!(single.lines().zip(expected.lines()).find(|(a, b)| a != b), None, "{name}");
+            assert_eq!(single.len(), expected.len(), "{name}");
         }
     }
 
