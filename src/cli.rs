@@ -306,9 +306,11 @@ pub fn main() -> ExitCode {
             Command::Consume(args) => against(target, commands::consume(args, type_flags(), target)),
             Command::Dlq(args) => against(target, commands::dlq(args, target)),
             Command::Clock(args) => against(target, clock::clock(args, target)),
-            Command::Doctor(args) => against(target, doctor::doctor(args, target)),
+            Command::Doctor(args) => against(target, doctor::doctor(args, &subcommand_matches(), target)),
             Command::Record(args) => against(target, record::record(args, target)),
-            Command::Replay(args) => against(target, record::replay(args, target, record::has_admin_flag())),
+            Command::Replay(args) => {
+                against(target, record::replay(args, target, record::has_admin_flag(&subcommand_matches())))
+            }
             Command::Store(args) => store::run(&args),
             Command::Demo(_) => demo::run(&subcommand_matches()),
             Command::Replication(args) => against(target, replication::replication(args, target)),

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::builder::PossibleValuesParser;
-use clap::{Arg, ArgAction};
+use clap::{Arg, ArgAction, ArgMatches};
 use rmq_lite_client::http;
 
 use super::args::InstanceArgs;
@@ -47,28 +47,24 @@ fn provision_flag() -> Arg {
         )
 }
 
-fn is_provision_requested() -> bool {
-    let matches = super::parser::process_matches().ok();
-    matches.is_some_and(|matches| {
-        matches.subcommand_matches("doctor").is_some_and(|it| it.get_flag("provision"))
-    })
-}
-
 /// Returns the kind that `--explain` names on the command line, with its explanation.
-fn requested_explanation() -> Option<(&'static str, &'static str)> {
-    let matches = super::parser::process_matches().ok()?;
-    let requested = matches.subcommand_matches("doctor")?.get_one::<String>("explain")?;
+fn requested_explanation(matches: &ArgMatches) -> Option<(&'static str, &'static str)> {
+    let requested = matches.get_one::<String>("explain")?;
     explanations().find(|(kind, _)| *kind == requested.as_str())
 }
 
 /// `rmq-lite doctor`: 0 when there is no error; warnings and notes do not count.
-pub(super) async fn doctor(args: InstanceArgs, target: &Target) -> anyhow::Result<ExitCode> {
-    if let Some((kind, explanation)) = requested_explanation() {
+pub(super) async fn doctor(
+    args: InstanceArgs,
+    matches: &ArgMatches,
+    target: &Target,
+) -> anyhow::Result<ExitCode> {
+    if let Some((kind, explanation)) = requested_explanation(matches) {
         print_line(format!("{kind}: {explanation}"))?;
         return Ok(ExitCode::SUCCESS);
     }
     let web = target.web().await?;
-    if is_provision_requested() {
+    if matches.get_flag("provision") {
         let response: Findings = http::get(&web, "/api/v1/doctor?provision=true").await?;
         let script = response.provision.context("the master broker is stopped, so its records are gone")?;
         print_line(script.trim_end())?;

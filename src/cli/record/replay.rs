@@ -62,10 +62,9 @@ pub(in crate::cli) fn admin_flag() -> clap::Arg {
     clap::Arg::new(ADMIN).long(ADMIN).action(clap::ArgAction::SetTrue).help(help)
 }
 
-/// Says whether this process was called as `replay --admin`.
-pub(in crate::cli) fn has_admin_flag() -> bool {
-    let words = crate::cli::parser::process_matches();
-    words.is_ok_and(|words| words.subcommand_matches("replay").is_some_and(|replay| replay.get_flag(ADMIN)))
+/// Says whether the matches of `replay` have `--admin`.
+pub(in crate::cli) fn has_admin_flag(matches: &clap::ArgMatches) -> bool {
+    matches.get_flag(ADMIN)
 }
 
 /// `rmq-lite replay FILE`: 0 when every request that was sent got a response. Reports responses that differ from the recorded ones.
