@@ -82,12 +82,15 @@ impl Gathering {
     /// Expects one more request for each that the last write `served`, for no longer than that write took. `latest` is the
     /// number of the latest request at its end.
     fn after(write: Range<Duration>, served: u64, latest: u64) -> Self {
-        Self { expected: latest + served, until: write.end + (write.end - write.start).min(GATHERING_MAX) }
+        Self {
+            expected: latest + served,
+            until: write.end + write.end.saturating_sub(write.start).min(GATHERING_MAX),
+        }
     }
 
     /// Returns how long to wait for the request after `latest`; `None` if the write should begin.
     fn timeout(&self, latest: u64, now: Duration) -> Option<Duration> {
-        (latest < self.expected && now < self.until).then(|| (self.until - now).min(GAP_MAX))
+        (latest < self.expected && now < self.until).then(|| self.until.saturating_sub(now).min(GAP_MAX))
     }
 }
 
