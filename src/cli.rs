@@ -331,7 +331,7 @@ fn run_added(words: &[OsString]) -> Option<ExitCode> {
         .get(1)?
         .to_str()
         .filter(|name| !is_script && [acl::NAME, export::NAME, compact::NAME, tls::NAME].contains(name))?;
-    let matches = parser::matches(words).ok()?;
+    let matches = command().try_get_matches_from(words).ok()?;
     let flags = ServerFlags::from_matches(&matches);
     Some(match name {
         acl::NAME => acl::run(matches.subcommand_matches(name)?, &Target::new(flags)),

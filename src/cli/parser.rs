@@ -1,6 +1,6 @@
 //! Assembles the clap parser from the commands' own flags and the shared ones.
 //!
-//! The parser of all commands takes a quarter of a server's start to build. So a command line first goes to a parser that
+//! The parser of all commands takes milliseconds to build. So a command line first goes to a parser that
 //! has only its command. The whole one is the fallback: for help, errors and commands that are not in [`Cli`].
 
 use std::ffi::OsString;
