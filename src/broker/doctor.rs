@@ -40,6 +40,7 @@ mod message_types;
 mod progress;
 mod settings;
 mod standstill;
+mod stuck;
 mod subject;
 #[cfg(test)]
 mod tests;
@@ -87,9 +88,9 @@ static KINDS: &[Kind] = &[
     warning("settings-rejected", settings::rejected),
     warning("misspelt-topic", topics::misspelt_topic),
     warning("misspelt-filter", filters::misspelt_filter),
-    warning("queue-without-consumer", standstill::queue_without_consumer).in_memory(),
-    warning("ordered-queue-blocked", standstill::ordered_queue_blocked).in_memory(),
-    warning("consumer-stands-still", standstill::consumer_stands_still).in_memory(),
+    warning("queue-without-consumer", stuck::queue_without_consumer).in_memory(),
+    warning("ordered-queue-blocked", stuck::ordered_queue_blocked).in_memory(),
+    warning("consumer-stands-still", stuck::consumer_stands_still).in_memory(),
     warning("lite-topic-blocked", lite_topics::lite_topic_blocked),
     warning("offset-outside-queue", progress::offset_outside_queue),
     warning("retries-fail", progress::retries_fail),

@@ -2,6 +2,7 @@
 
 use smallvec::{SmallVec, smallvec};
 
+use super::consume_queue::ConsumeQueue;
 use super::lmq::is_lmq;
 use super::{MessageStore, PhysicalOffset};
 
@@ -15,6 +16,13 @@ pub(crate) struct QueueBounds {
 }
 
 impl QueueBounds {
+    fn of(queue: &ConsumeQueue) -> Self {
+        let max = queue.max();
+        let min = queue.min().clamp(0, max);
+        let gaps = queue.gaps.get().filter(|_| min < max);
+        Self { min, max, compacted: gaps.map_or(0, |gaps| gaps.count(&(min..max))) }
+    }
+
     /// Returns how many messages can be read.
     pub(crate) fn messages(self) -> i64 {
         self.max - self.min - self.compacted
@@ -35,15 +43,24 @@ impl MessageStore {
         PhysicalOffset(if visited.is_ok() { end } else { i64::MAX })
     }
 
+    /// Returns the bounds of one queue.
+    pub(crate) fn queue_bounds(&self, topic: &str, queue_id: i32) -> QueueBounds {
+        if queue_id == 0 && is_lmq(topic) {
+            return self.topic_bounds(topic, 1)[0];
+        }
+        let queue = self.queues.get(topic, queue_id).unwrap_or_else(|error| {
+            tracing::error!(%error, topic, queue_id, "cannot read a consume queue");
+            None
+        });
+        queue.as_deref().map(QueueBounds::of).unwrap_or_default()
+    }
+
     /// Returns the bounds of a topic's first `count` queues, with one look-up for all of them.
     pub(crate) fn topic_bounds(&self, topic: &str, count: usize) -> SmallVec<[QueueBounds; 8]> {
         let mut all = smallvec![QueueBounds::default(); count];
         let visited = self.queues.for_each_of_topic(topic, |queue| {
             if let Some(bounds) = all.get_mut(queue.queue_id as usize) {
-                let max = queue.max();
-                let min = queue.min().clamp(0, max);
-                let gaps = queue.gaps.get().filter(|_| min < max);
-                *bounds = QueueBounds { min, max, compacted: gaps.map_or(0, |gaps| gaps.count(&(min..max))) };
+                *bounds = QueueBounds::of(queue);
             }
         });
         if let Err(error) = visited {

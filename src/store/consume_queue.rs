@@ -72,24 +72,16 @@ pub(crate) struct QueueSpace {
     pub(crate) queues_with_files: Option<AtomicUsize>,
 }
 
-/// One consume queue.
+/// One consume queue. The fields for its bounds come first and together, because lists read those of every queue.
 #[derive(Debug)]
+#[repr(C)]
 pub(crate) struct ConsumeQueue {
-    /// The topic.
-    pub(crate) topic: Arc<str>,
-    /// The queue's number.
-    pub(crate) queue_id: i32,
-    /// The next queue offset to assign; changed under the put lock, and by the dispatcher for records that no put of
-    /// this process made.
-    pub(crate) next: AtomicI64,
     /// One past the last entry that may be read.
     max: AtomicI64,
     /// The first entry whose message is still in the log.
     min: AtomicI64,
-    /// Where the queue ended when the store was cleared last, by this process.
-    cleared: AtomicI64,
-    /// One past the last entry that is on the disk.
-    flushed: AtomicI64,
+    /// The queue's number.
+    pub(crate) queue_id: i32,
     /// Whether it waits for a flush.
     pub(crate) dirty: AtomicBool,
     /// Whether an entry was appended since the last search for idle queues.
@@ -98,6 +90,15 @@ pub(crate) struct ConsumeQueue {
     dead: AtomicBool,
     /// The offsets that compaction has removed.
     pub(super) gaps: GapSlot,
+    /// The topic.
+    pub(crate) topic: Arc<str>,
+    /// The next queue offset to assign; changed under the put lock, and by the dispatcher for records that no put of
+    /// this process made.
+    pub(crate) next: AtomicI64,
+    /// Where the queue ended when the store was cleared last, by this process.
+    cleared: AtomicI64,
+    /// One past the last entry that is on the disk.
+    flushed: AtomicI64,
     files: Mutex<Files>,
     /// Where the next entry is probably written.
     next_unit: PrefetchHint,

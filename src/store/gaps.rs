@@ -57,6 +57,7 @@ impl Gaps {
 
 /// Holds a queue's gaps. Reading it costs one load if there are none.
 #[derive(Debug, Default)]
+#[repr(C)] // the flag first, next to the queue's bounds
 pub(super) struct GapSlot {
     is_set: AtomicBool,
     gaps: Mutex<Option<Arc<Gaps>>>,

@@ -11,10 +11,10 @@ impl Broker {
         if self.is_slave() {
             return vec![None; groups.len()];
         }
-        let stalled = self.stalled_groups();
+        let worst_condition = self.worst_conditions();
         let condition = |group: &&str| match self.consumers.with_group(group, is_inconsistent) {
             Some(true) => GroupCondition::Inconsistent,
-            Some(false) => stalled.get(*group).copied().unwrap_or(GroupCondition::Working),
+            Some(false) => worst_condition(group),
             None => GroupCondition::Working,
         };
         groups.iter().map(condition).map(Some).collect()

@@ -336,6 +336,34 @@ async fn a_group_without_progress_is_stalled_then_blocked() {
     assert_eq!(condition(), GroupCondition::Working, "without waiting for the next sample");
 }
 
+/// Each queue keeps its own time while others join the sample, move or leave it.
+#[tokio::test]
+async fn the_worst_queue_decides_the_condition() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    kit.topic("T", 3, &[], "");
+    client.join("c", "g", "T").await;
+    let commit = |queue_id, offset| kit.broker.offsets.commit("g", "T", queue_id, QueueOffset(offset));
+    let condition = || kit.broker.group_conditions(&["g"])[0].unwrap();
+    tokio::time::pause();
+    for (queue_id, seconds) in [(1, 45), (2, 10), (0, 10)] {
+        kit.put("T", queue_id, &["first", "second"], "");
+        commit(queue_id, 0);
+        kit.broker.store.dispatch_and_wait();
+        kit.broker.note_standstill();
+        tokio::time::advance(Duration::from_secs(seconds)).await;
+    }
+    assert_eq!(condition(), GroupCondition::Blocked);
+    assert_eq!(kit.broker.standstill_version(), (1, 1));
+    commit(1, 1);
+    assert_eq!(condition(), GroupCondition::Stalled);
+    commit(2, 2);
+    assert_eq!(condition(), GroupCondition::Working);
+    tokio::time::advance(Duration::from_secs(10)).await;
+    assert_eq!(condition(), GroupCondition::Stalled, "queue 0");
+    assert_eq!(kit.broker.standstill_version(), (1, 0));
+}
+
 /// A consumer that polls, as gRPC's simple consumer does, blocks a FIFO queue too.
 #[tokio::test]
 async fn an_orderly_pop_blocks_its_queue() {
