@@ -265,6 +265,18 @@ impl Index {
         found
     }
 
+    /// Says for each hash whether any message is entered under it. Puts wait meanwhile.
+    pub(crate) fn has_any(&self, hashes: &[i32]) -> Vec<bool> {
+        let mut found = vec![false; hashes.len()];
+        for file in self.files().iter() {
+            let table = file.table.read();
+            for (hash, found) in hashes.iter().zip(&mut found) {
+                *found = *found || table.with_hash(*hash).next().is_some();
+            }
+        }
+        found
+    }
+
     /// Says whether the message at a physical offset is entered under `hash`.
     pub(crate) fn has(&self, hash: i32, physical: i64) -> bool {
         self.files().iter().rev().any(|file| file.table.read().contains(hash, physical))

@@ -22,7 +22,20 @@ impl KeyCandidates {
     }
 }
 
+/// Topics that are looked up in the index at a time.
+const TOPICS_AT_ONCE: usize = 64;
+
 impl MessageStore {
+    /// Returns those of these topics in which [`MessageStore::query_message`] may find a key. Reads no record.
+    pub(crate) fn topics_with_key<'a>(&self, topics: &[&'a str], key: &str) -> Vec<&'a str> {
+        let of_chunk = |topics: &[&'a str]| {
+            let hashes: Vec<i32> = topics.iter().map(|topic| TopicHash::new(topic).key(key)).collect();
+            let found = topics.iter().zip(self.index.has_any(&hashes));
+            found.filter_map(|(topic, is_found)| is_found.then_some(*topic)).collect::<Vec<_>>()
+        };
+        topics.chunks(TOPICS_AT_ONCE).flat_map(of_chunk).collect()
+    }
+
     /// Reads at most `max` index entries of a key, and no record.
     pub(crate) fn key_candidates(&self, topic: &str, key: &str, max: usize) -> KeyCandidates {
         let mut offsets = self.index.query(TopicHash::new(topic).key(key), max, i64::MIN, i64::MAX);

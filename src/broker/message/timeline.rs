@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use bytes::Bytes;
 pub(crate) use rmq_lite_admin::model::{HIDDEN, meant_for};
@@ -22,6 +23,7 @@ use crate::broker::name::{
 use crate::broker::{Broker, transaction};
 use crate::collect::CollectTree as _;
 use crate::store::{PhysicalOffset, QueueOffset};
+use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::{self, MessageRecord, property_name};
 
 /// Prefix of the topics that take the traces of one region.
@@ -143,10 +145,11 @@ impl Broker {
 
     /// Does the same, with the states of each message.
     pub(crate) fn timeline_reports(&self, topic: Option<&str>, key: &str) -> Vec<TimelineReport> {
-        let (places, named) = self.places_and_id(topic, key);
-        let mut ids: BTreeSet<String> = named.into_iter().collect_tree();
+        let (topics, named) = (self.topics.all(), self.topic_and_id(key));
+        let places = places(&topics, topic, named.as_ref().map(|(topic, _)| &**topic));
+        let mut ids: BTreeSet<String> = named.iter().map(|(_, id)| id.clone()).collect_tree();
         let mut truncated = false;
-        for place in &places {
+        for place in self.store.topics_with_key(&places, key) {
             let records = self.store.query_message(place, key, RECORDS_MAX, 0, i64::MAX).records;
             truncated |= records.len() >= RECORDS_MAX;
             for record in records.iter().rev().filter_map(|bytes| MessageRecord::decode(bytes).ok()) {
@@ -172,26 +175,21 @@ impl Broker {
 
     /// Returns the report about the message with an id or an offset message id.
     pub(crate) fn report_of(&self, id: &str) -> Option<TimelineReport> {
-        let (places, named) = self.places_and_id(None, id);
-        let id = named.unwrap_or_else(|| id.to_owned());
+        let (topics, named) = (self.topics.all(), self.topic_and_id(id));
+        let places = places(&topics, None, named.as_ref().map(|(topic, _)| &**topic));
+        let id = named.as_ref().map_or(id, |(_, id)| id).to_owned();
         self.report(&places, &self.events.snapshot(), &mut StateReader::new(self, None), id)
     }
 
-    /// Returns the topics to search, and the id of the message that `key` names if it is an offset message id.
-    fn places_and_id(&self, topic: Option<&str>, key: &str) -> (Vec<String>, Option<String>) {
-        let (mut places, bytes) = (self.places(topic), self.record_named(key));
-        let record = bytes.as_ref().and_then(|bytes| MessageRecord::decode(bytes).ok());
-        if let Some(record) =
-            record.as_ref().filter(|record| !places.iter().any(|place| place == record.topic))
-        {
-            places.push(record.topic.to_owned());
-        }
-        (places, record.map(|record| record.message_id()))
+    /// Returns the topic and the id of the message that `key` names if it is an offset message id.
+    fn topic_and_id(&self, key: &str) -> Option<(String, String)> {
+        let bytes = self.record_named(key)?;
+        MessageRecord::decode(&bytes).ok().map(|record| (record.topic.to_owned(), record.message_id()))
     }
 
     fn report(
         &self,
-        places: &[String],
+        places: &[&str],
         events: &EventSnapshot,
         reader: &mut StateReader<'_>,
         id: String,
@@ -206,36 +204,22 @@ impl Broker {
 
     /// Returns what happened to each of these messages, named by topic and id, in their order; nothing for one that is gone.
     pub(crate) fn steps<'a>(&self, messages: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<Vec<Step>> {
-        let (mut places, events) = (self.places(Some("")), self.events.snapshot());
+        let topics = self.topics.all();
+        let (mut places, events) = (places(&topics, Some(""), None), self.events.snapshot());
         // Each place costs a look into the index for each message, and most groups never had a retry.
         places.retain(|place| {
-            HIDDEN.contains(&&**place) || self.topics.get(place).is_some_and(|it| self.message_count(&it) > 0)
+            HIDDEN.contains(place) || self.topics.get(place).is_some_and(|it| self.message_count(&it) > 0)
         });
         let shared = places.len();
-        let of = |(topic, id): (&str, &str)| {
+        let of = |(topic, id): (&'a str, &str)| {
             places.truncate(shared);
-            if !places.iter().any(|place| place == topic) {
-                places.push(topic.to_owned());
+            if !places.contains(&topic) {
+                places.push(topic);
             }
             self.timeline_of(&places, &events, id.to_owned())
                 .map_or_else(Vec::new, |(timeline, ..)| timeline.steps)
         };
         messages.map(of).collect()
-    }
-
-    /// Lists the topics under which records of a topic's messages can be, waiting ones and retries included.
-    fn places(&self, topic: Option<&str>) -> Vec<String> {
-        let known = self.topics.all().into_iter().map(|config| config.topic_name.clone()).filter(|name| {
-            topic.map_or_else(|| !is_of_traces(name), |topic| topic == name || is_group_topic(name))
-        });
-        // The table returns the topics in the order of their names.
-        let mut places: Vec<String> = known.collect();
-        for hidden in HIDDEN {
-            if let Err(at) = places.binary_search_by(|place| place.as_str().cmp(hidden)) {
-                places.insert(at, hidden.to_owned());
-            }
-        }
-        places
     }
 
     pub(crate) fn record_at(&self, at: i64) -> Option<Bytes> {
@@ -252,10 +236,11 @@ impl Broker {
     /// that is resent has two.
     fn timeline_of(
         &self,
-        places: &[String],
+        places: &[&str],
         events: &EventSnapshot,
         id: String,
     ) -> Option<(Timeline, History, Bytes)> {
+        let places = self.store.topics_with_key(places, &id);
         let mut found: Vec<Bytes> =
             places.iter().flat_map(|place| self.records_with_id(place, &id)).collect();
         if found.is_empty() {
@@ -477,6 +462,21 @@ fn decisions(
 /// Says whether clients send message traces to this topic.
 pub(super) fn is_of_traces(topic: &str) -> bool {
     topic == TRACE_TOPIC || topic.starts_with(TRACE_DATA_PREFIX)
+}
+
+/// Lists the topics under which records of a topic's messages can be, waiting ones and retries included, and `also`.
+fn places<'a>(all: &'a [Arc<TopicConfig>], topic: Option<&str>, also: Option<&'a str>) -> Vec<&'a str> {
+    let known = all.iter().map(|config| &*config.topic_name).filter(|name| {
+        topic.map_or_else(|| !is_of_traces(name), |topic| topic == *name || is_group_topic(name))
+    });
+    // The table returns the topics in the order of their names.
+    let mut places: Vec<&str> = known.collect();
+    for other in HIDDEN.into_iter().chain(also) {
+        if let Err(at) = places.binary_search(&other) {
+            places.insert(at, other);
+        }
+    }
+    places
 }
 
 /// Returns the text that bytes begin with, which may end amid a character; `None` when they are no text.

@@ -188,3 +188,23 @@ async fn sorted_topics_follow_every_change() {
         assert!(topics.all().iter().map(|config| &**config).eq(expected.values()));
     }
 }
+
+#[tokio::test]
+async fn a_timeline_queries_only_topics_with_its_id() {
+    let kit = Kit::start(&[]).await;
+    for topic in ["T", "%DLQ%g"] {
+        put(&kit, topic, 0, 1, &[("UNIQ_KEY", "wanted"), ("KEYS", "order")]);
+    }
+    let timelines = || {
+        kit.broker.store.dispatch_and_wait();
+        let by_id = count_reads(|| kit.broker.message("wanted").unwrap().1.len());
+        (by_id, count_reads(|| kit.broker.timeline(None, "order")[0].steps.len()))
+    };
+    let alone = timelines();
+    assert_eq!((alone.0.0, alone.1.0), (3, 3), "sent, stored and dead");
+    // They sort between the two topics, and are more than one look-up in the index takes.
+    for test in 0..150 {
+        put(&kit, &format!("A{test}"), 0, 1, &[("UNIQ_KEY", &test.to_string())]);
+    }
+    assert_eq!(timelines(), alone);
+}

@@ -160,7 +160,7 @@ impl Table {
     }
 
     /// Returns the numbers of the entries with this hash, newest first.
-    fn with_hash(&self, hash: i32) -> impl Iterator<Item = i32> {
+    pub(super) fn with_hash(&self, hash: i32) -> impl Iterator<Item = i32> {
         // A killed broker of another version may have linked an entry that it had not counted yet.
         let end = self.entries.min(self.count().saturating_add(1));
         let newest = Some(self.newest(hash)).filter(|number| (1..end).contains(number));
