@@ -5,7 +5,7 @@
 //! acknowledged count as not consumed; [`InvisibleMessages`] says what is not known of them. Mirrors `ConsumerLagCalculator`, but
 //! counts offline groups and retries too. A lite group has no lag in the queues of its parent topic, only in its lite topics.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -98,13 +98,13 @@ pub fn queue_lag(
     }
 }
 
-/// Returns the filter of each topic that a group's consumers subscribe to.
-pub(super) fn filters_of(group: &ConsumerGroup) -> BTreeMap<String, String> {
-    group
-        .subscriptions
-        .iter()
-        .map(|(topic, subscription)| (topic.clone(), subscription.data.sub_string.clone()))
-        .collect_tree()
+/// Returns each topic that a group's consumers subscribe to with its filter, sorted.
+pub(super) fn filters_of(group: &ConsumerGroup) -> Vec<(String, String)> {
+    let subscriptions = group.subscriptions.iter();
+    let mut filters: Vec<_> =
+        subscriptions.map(|(topic, it)| (topic.clone(), it.data.sub_string.clone())).collect();
+    filters.sort_unstable();
+    filters
 }
 
 impl Broker {
@@ -145,10 +145,12 @@ impl Broker {
 
     /// Returns the configured and online groups, sorted.
     pub(super) fn sorted_group_names(&self) -> Vec<String> {
-        let mut names = self.consumers.names();
-        names.extend(self.groups.names());
+        let mut names = self.groups.names();
+        let mut configured = foldhash::HashSet::default();
+        configured.extend(names.iter().map(String::as_str));
+        let others = self.consumers.names_where(|name| !configured.contains(name));
+        names.extend(others);
         names.sort_unstable();
-        names.dedup();
         names
     }
 
@@ -158,7 +160,7 @@ impl Broker {
     /// Topics that an online group no longer subscribes to are left out: no member will consume their messages.
     pub fn topics_read_by(&self, group: &str) -> Vec<ReadTopic> {
         let filters = self.consumers.with_group(group, filters_of).unwrap_or_default();
-        let topics = read_topics(group, filters, self.committed_topics(group));
+        let topics = read_topics(group, filters, |visit| self.each_committed_topic(group, visit));
         let known = |(topic, subscription): (String, _)| {
             Some(ReadTopic { config: self.topics.get(&topic)?, subscription })
         };
@@ -167,12 +169,12 @@ impl Broker {
 
     /// Returns the parent topic of a lite group.
     pub(crate) fn parent_topic_of(&self, group: &str) -> Option<String> {
-        lite_bind_topic(&*self.groups.get(group)?).map(str::to_owned)
+        self.groups.with(group, |config| lite_bind_topic(config).map(str::to_owned))?
     }
 
     /// Says whether a group reads the lite topics of a topic, and not its queues.
     pub(crate) fn is_bound_to(&self, group: &str, topic: &str) -> bool {
-        self.groups.get(group).is_some_and(|config| lite_bind_topic(&config) == Some(topic))
+        self.groups.with(group, |config| lite_bind_topic(config) == Some(topic)) == Some(true)
     }
 
     /// Returns the topics in which a group has committed offsets. The parent of a lite group stands for its lite topics.
@@ -181,6 +183,12 @@ impl Broker {
         let parent = self.parent_topic_of(group).filter(|parent| !topics.contains(parent));
         topics.extend(parent);
         topics
+    }
+
+    /// Visits the same, the parent perhaps twice. `visit` must take no lock.
+    pub(super) fn each_committed_topic(&self, group: &str, visit: &mut dyn FnMut(&str)) {
+        self.offsets.each_topic_of_group(group, visit);
+        self.parent_topic_of(group).as_deref().into_iter().for_each(visit);
     }
 
     /// Says whether a group's offsets are kept here; clients that consume by broadcasting keep their own.

@@ -9,9 +9,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use rmq_lite_admin::backend::TopicLag;
+use smallvec::SmallVec;
 
 use super::Broker;
-use super::client::ConsumerGroup;
 use super::lag::InvisibleMessages;
 use super::name::{self, RETRY_PREFIX};
 use super::offset::Position;
@@ -113,32 +113,50 @@ impl Broker {
             return Vec::new();
         }
         let popped = self.popped();
-        let delayed = self.level_counts.read(self, |counts| {
-            groups.iter().map(|group| counts.of(&name::retry_topic(group))).collect::<Vec<_>>()
-        });
+        let retry_topics: Vec<String> = groups.iter().map(|group| name::retry_topic(group)).collect();
+        let delayed = self
+            .level_counts
+            .read(self, |counts| retry_topics.iter().map(|topic| counts.of(topic)).collect::<Vec<_>>());
         let timers = self.timers.by_topic_where(self, &|topic| topic.starts_with(RETRY_PREFIX));
-        let of_group = |(group, delayed): (&&str, usize)| {
+        let of_group = |((group, retry_topic), delayed): ((&&str, &String), usize)| {
             let (mut left, lags) = self.outstanding_in_topics(&popped, group);
             left.delayed = delayed as i64;
-            left.delayed += timers.get(&name::retry_topic(group)).map_or(0, |count| *count as i64);
+            left.delayed += timers.get(retry_topic).map_or(0, |count| *count as i64);
             left.messages += left.delayed;
             (left, lags)
         };
-        groups.iter().zip(delayed).map(of_group).collect()
+        groups.iter().zip(&retry_topics).zip(delayed).map(of_group).collect()
+    }
+
+    /// Returns the topics that a group reads and their retry topics, sorted.
+    fn topics_with_retries(
+        &self,
+        popped: &InvisibleMessages,
+        group: &str,
+    ) -> SmallVec<[Arc<TopicConfig>; 8]> {
+        let mut configs = SmallVec::<[Arc<TopicConfig>; 8]>::new();
+        // Reading the table of topics takes no lock.
+        let mut add = |topic: &str| configs.extend(self.topics.get(topic));
+        let is_subscribed = self.consumers.with_group(group, |online| {
+            each_with_retries(group, online.subscriptions.keys().map(String::as_str), &mut add);
+            !online.subscriptions.is_empty()
+        });
+        if is_subscribed != Some(true) {
+            // A kill can lose the group's first offsets, but not its check points.
+            let read = self.offsets.read_by(group);
+            each_with_retries(
+                group,
+                read.iter().map(String::as_str).chain(popped.topics_of(group)),
+                &mut add,
+            );
+        }
+        configs.sort_unstable_by(|one, other| one.topic_name.cmp(&other.topic_name));
+        configs.dedup_by(|one, other| one.topic_name == other.topic_name);
+        configs
     }
 
     fn outstanding_in_topics(&self, popped: &InvisibleMessages, group: &str) -> (Outstanding, Vec<TopicLag>) {
-        let subscribed = |online: &ConsumerGroup| online.subscriptions.keys().cloned().collect::<Vec<_>>();
-        let mut topics = self.consumers.with_group(group, subscribed).unwrap_or_default();
-        if topics.is_empty() {
-            // A kill can lose the group's first offsets, but not its check points.
-            topics = self.offsets.read_by(group);
-            topics.extend(popped.topics_of(group).map(str::to_owned));
-        }
-        let mut configs: Vec<_> = topics.iter().filter_map(|topic| self.topics.get(topic)).collect();
-        each_retry_topic(group, &topics, |topic| configs.extend(self.topics.get(topic)));
-        configs.sort_unstable_by(|one, other| one.topic_name.cmp(&other.topic_name));
-        configs.dedup_by(|one, other| one.topic_name == other.topic_name);
+        let mut configs = self.topics_with_retries(popped, group);
         let mut left = Outstanding::default();
         if let Some(lite) = self.lite_group(group) {
             configs.retain(|config| config.topic_name != lite.parent);
@@ -150,7 +168,7 @@ impl Broker {
         let positions = |config: &Arc<TopicConfig>| {
             self.offsets.positions(group, &config.topic_name, queue_ids(config).len())
         };
-        let positions: Vec<_> = configs.iter().map(positions).collect();
+        let positions: SmallVec<[_; 8]> = configs.iter().map(positions).collect();
         let mut lags = Vec::with_capacity(configs.len());
         for (config, positions) in configs.into_iter().zip(positions) {
             let topic = &*config.topic_name;
@@ -176,12 +194,16 @@ impl Broker {
     }
 }
 
-/// Visits a group's retry topic and its [`name::retry_topics`] for each of these topics, with one buffer for all names.
-fn each_retry_topic(group: &str, topics: &[String], mut visit: impl FnMut(&str)) {
-    let mut name = name::retry_topic(group);
+/// Visits a group's retry topic, and each of these topics with its [`name::retry_topics`], with one buffer for all names.
+fn each_with_retries<'a>(group: &str, topics: impl Iterator<Item = &'a str>, mut visit: impl FnMut(&str)) {
+    /// Room for most names.
+    const NAME_BYTES: usize = 128;
+    let mut name = String::with_capacity(NAME_BYTES);
+    name.extend([RETRY_PREFIX, group]);
     visit(&name);
     let stem = name.len();
     for topic in topics {
+        visit(topic);
         for separator in ["_", "+"] {
             name.truncate(stem);
             name.extend([separator, topic]);
@@ -216,8 +238,10 @@ mod tests {
     #[test]
     fn every_retry_topic_is_visited() {
         let mut visited = Vec::new();
-        each_retry_topic("g", &["long".into(), "T".into()], |topic| visited.push(topic.to_owned()));
-        let of_pops = ["long", "T"].map(|topic| name::retry_topics(topic, "g")).concat();
+        each_with_retries("g", ["long", "T"].into_iter(), |topic| visited.push(topic.to_owned()));
+        let of_pops = ["long", "T"]
+            .map(|topic| [&[topic.to_owned()][..], &name::retry_topics(topic, "g")].concat())
+            .concat();
         assert_eq!(visited, [vec![name::retry_topic("g")], of_pops].concat());
     }
 

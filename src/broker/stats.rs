@@ -423,6 +423,18 @@ impl Stats {
         self.find_topic(topic)?.find_group(group)
     }
 
+    /// Returns how many messages were stored in a topic.
+    pub(crate) fn stored_in(&self, topic: &str) -> u64 {
+        self.topics.pin().get(topic).map_or(0, |stats| stats.stored().0)
+    }
+
+    /// Returns how many messages of these topics were delivered to a group.
+    pub(crate) fn delivered_to(&self, group: &str, topics: &[&str]) -> u64 {
+        let all = self.topics.pin();
+        let delivered = |topic: &&str| Some(all.get(*topic)?.groups.read().get(group)?.handed_out().0);
+        topics.iter().filter_map(delivered).sum()
+    }
+
     /// Forgets a deleted topic; its counts stay in the totals.
     pub fn forget_topic(&self, topic: &str) {
         // Locked so that no sum is computed between the two steps.

@@ -10,7 +10,7 @@ use rmq_lite_client::message::{NEW_TOPIC_QUEUES, NewMessage};
 use rmq_lite_protocol::extension::progress::GroupCondition;
 use rmq_lite_protocol::group_attributes::{LITE_BIND_TOPIC, LITE_SUB_MODEL, LITE_SUB_WILDCARD, as_changes};
 use rmq_lite_protocol::message_type::{CLEANUP_POLICY, COMPACTION, LITE_EXPIRATION, MESSAGE_TYPE};
-use rmq_lite_protocol::name::AUTO_CREATE_TOPIC;
+use rmq_lite_protocol::name::{AUTO_CREATE_TOPIC, is_system_group};
 use rmq_lite_protocol::wire::body::group::SubscriptionGroupConfig;
 use rmq_lite_protocol::wire::body::heartbeat::{ConsumeType, MessageModel};
 use rmq_lite_protocol::wire::body::running::{ConsumeMessageDirectlyResult, ConsumerRunningInfo};
@@ -154,13 +154,29 @@ pub trait View: Send + Sync {
     fn readers(&self, topic: &str) -> BTreeSet<String>;
     /// Returns the topics in which a group has committed offsets; of a lite group its parent topic, and no lite topic.
     fn committed_topics(&self, group: &str) -> Vec<String>;
-    /// Visits the topics that a group subscribes to and its [`View::committed_topics`], some perhaps twice, each with
-    /// whether brokers keep the group's offsets. `visit` must not use the view.
-    fn each_topic_of(&self, group: &str, visit: &mut dyn FnMut(&str, bool)) {
-        let online = self.online_group(group);
-        let has_offsets = keeps_offsets(online.as_ref());
-        let subscribed = online.into_iter().flat_map(|online| online.subscriptions.into_keys());
-        subscribed.chain(self.committed_topics(group)).for_each(|topic| visit(&topic, has_offsets));
+    /// Visits the same, some perhaps twice. `visit` must not use the view.
+    fn each_committed_topic(&self, group: &str, visit: &mut dyn FnMut(&str)) {
+        self.committed_topics(group).iter().for_each(|topic| visit(topic));
+    }
+    /// Returns for each topic those of [`View::group_names`] that read it and are not the system's, sorted, each with whether
+    /// brokers keep its offsets.
+    fn own_readers(&self, topics: &[&str]) -> Vec<Vec<(String, bool)>> {
+        // One pass over the groups, instead of one for each topic.
+        let index_by_name: foldhash::HashMap<&str, usize> = topics.iter().copied().zip(0..).collect();
+        let mut readers = vec![Vec::new(); topics.len()];
+        for group in self.group_names().into_iter().filter(|group| !is_system_group(group)) {
+            let online = self.online_group(&group);
+            let reader = (group, keeps_offsets(online.as_ref()));
+            let subscribed =
+                online.into_iter().flat_map(|online| online.subscriptions).map(|(topic, _)| topic);
+            for topic in subscribed.chain(self.committed_topics(&reader.0)) {
+                let known = index_by_name.get(&*topic).map(|at| &mut readers[*at]);
+                if let Some(known) = known.filter(|known| known.last() != Some(&reader)) {
+                    known.push(reader.clone());
+                }
+            }
+        }
+        readers
     }
     /// Returns a group's committed offset; `None` before its first commit.
     fn committed(&self, group: &str, topic: &str, queue: &QueueState) -> Option<i64>;
@@ -260,8 +276,8 @@ pub struct OnlineGroup {
     pub consume_type: ConsumeType,
     /// Clustering or broadcasting.
     pub message_model: MessageModel,
-    /// The filter for each topic.
-    pub subscriptions: BTreeMap<String, String>,
+    /// Each topic with its filter, sorted.
+    pub subscriptions: Vec<(String, String)>,
 }
 
 /// A group's lag in one queue.

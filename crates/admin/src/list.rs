@@ -235,8 +235,12 @@ impl ListQuery {
         let mut listed: Vec<&R> = all.iter().collect();
         listed.retain(|row| (!self.own || row.is_own()) && row.is_listed_for(principal));
         let total = listed.len();
-        let mut rows: Vec<(i64, &R)> =
-            listed.into_iter().filter(|row| self.matches(*row)).map(|row| (figure(row), row)).collect();
+        let part = self.contains.to_lowercase();
+        let mut rows: Vec<(i64, &R)> = listed
+            .into_iter()
+            .filter(|row| self.matches(*row, &part))
+            .map(|row| (figure(row), row))
+            .collect();
         rows.sort_unstable_by(|one, other| self.order((one.0, one.1.name()), (other.0, other.1.name())));
         let matching = rows.len();
         let passed = after.map_or(0, |after| {
@@ -269,9 +273,9 @@ impl ListQuery {
         cursor.map(Some).ok_or_else(|| invalid_cursor("after"))
     }
 
-    fn matches(&self, row: &impl Row) -> bool {
-        let part = self.contains.to_lowercase();
-        let has = |name: &str| part.is_empty() || name.to_lowercase().contains(&part);
+    /// `part` is `contains` in lower case.
+    fn matches(&self, row: &impl Row, part: &str) -> bool {
+        let has = |name: &str| part.is_empty() || name.to_lowercase().contains(part);
         self.name.as_deref().is_none_or(|name| name == row.name())
             && (has(row.name()) || row.related().any(has))
     }

@@ -1,8 +1,7 @@
 //! Derives the figures of topics, groups and dead-letter queues from a [`View`]. Every function may block.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
 
-use foldhash::HashMap;
 use rmq_lite_protocol::message_type::{LITE_EXPIRATION, is_compacted, type_of};
 use rmq_lite_protocol::name::{self, DLQ_PREFIX, RETRY_PREFIX, TOOLS_CONSUMER_GROUP};
 use rmq_lite_protocol::wire::body::heartbeat::MessageModel;
@@ -31,23 +30,29 @@ impl TopicKind {
     }
 }
 
-/// Returns the topics that a group reads, each with its filter: those that its consumers subscribe to, or without
-/// subscriptions those in which it has committed offsets.
+/// Returns the topics that a group reads, sorted, each with its filter: those that its consumers subscribe to, or without
+/// subscriptions those in which it has committed offsets, which `each_committed` visits.
 pub fn read_topics(
     group: &str,
-    subscriptions: BTreeMap<String, String>,
-    committed: Vec<String>,
-) -> BTreeMap<String, Option<String>> {
-    if subscriptions.is_empty() {
-        return committed.into_iter().map(|topic| (topic, None)).collect();
-    }
-    let mut topics: BTreeMap<_, _> =
-        subscriptions.into_iter().map(|(topic, filter)| (topic, Some(filter))).collect();
-    // Groups do not subscribe to the retry topics of popped messages, but every pop reads them.
-    for retries in committed {
-        if topics.contains_key(name::normal_topic(&retries, group)) {
-            topics.entry(retries).or_insert_with(|| Some("*".to_owned()));
+    subscriptions: Vec<(String, String)>,
+    each_committed: impl FnOnce(&mut dyn FnMut(&str)),
+) -> Vec<(String, Option<String>)> {
+    let mut topics: Vec<_> = subscriptions.into_iter().map(|(topic, filter)| (topic, Some(filter))).collect();
+    let subscribed = topics.len();
+    each_committed(&mut |topic| {
+        let own = name::normal_topic(topic, group);
+        if subscribed == 0 {
+            topics.push((topic.to_owned(), None));
+        } else if own.len() < topic.len()
+            && topics[..subscribed].binary_search_by(|(it, _)| it.as_str().cmp(own)).is_ok()
+        {
+            // Groups do not subscribe to the retry topics of popped messages, but every pop reads them.
+            topics.push((topic.to_owned(), Some("*".to_owned())));
         }
+    });
+    if topics.len() > subscribed {
+        topics.sort_by(|one, other| one.0.cmp(&other.0));
+        topics.dedup_by(|one, other| one.0 == other.0);
     }
     topics
 }
@@ -79,7 +84,10 @@ fn topic(view: &dyn View, name: String, state: &TopicState, queues: &[QueueState
     let expiration = state.configs[0].attributes.get(LITE_EXPIRATION);
     Topic {
         kind: TopicKind::of(&name, state.is_system),
-        message_type: type_of(&state.configs[0]).to_owned(),
+        message_type: match type_of(&state.configs[0]) {
+            "NORMAL" => Cow::Borrowed("NORMAL"),
+            other => Cow::Owned(other.to_owned()),
+        },
         compacted: is_compacted(&state.configs[0]).then_some(true),
         lite_expiration_minutes: expiration
             .and_then(|minutes| minutes.parse().ok())
@@ -102,19 +110,7 @@ fn topic(view: &dyn View, name: String, state: &TopicState, queues: &[QueueState
 /// Adds the groups, lag and last store time of topics. These read messages and offsets, so lists add them only where needed.
 pub(crate) fn add_usage(view: &dyn View, topics: &mut dyn Iterator<Item = &mut Topic>) {
     let mut topics: Vec<&mut Topic> = topics.collect();
-    // One pass over the groups, instead of one for each topic.
-    let groups = view.group_names();
-    let index_by_name: HashMap<&str, usize> = topics.iter().map(|topic| &*topic.name).zip(0..).collect();
-    let mut readers: Vec<Vec<(&str, bool)>> = vec![Vec::new(); topics.len()];
-    for group in groups.iter().filter(|group| !name::is_system_group(group)) {
-        view.each_topic_of(group, &mut |topic, has_offsets| {
-            let (known, reader) =
-                (index_by_name.get(topic).map(|at| &mut readers[*at]), (&**group, has_offsets));
-            if let Some(known) = known.filter(|known| known.last() != Some(&reader)) {
-                known.push(reader);
-            }
-        });
-    }
+    let readers = view.own_readers(&topics.iter().map(|topic| &*topic.name).collect::<Vec<_>>());
     for (topic, readers) in topics.iter_mut().zip(readers) {
         let (name, queues) = (&topic.name, view.queues(&topic.name));
         let lags = readers.iter().filter(|(_, has_offsets)| *has_offsets);
@@ -122,7 +118,7 @@ pub(crate) fn add_usage(view: &dyn View, topics: &mut dyn Iterator<Item = &mut T
         let filled = queues.iter().filter(|queue| queue.messages() != Some(0));
         let times: Option<Vec<i64>> = filled.map(|queue| view.last_stored_ms(name, queue)).collect();
         topic.group_count = readers.len();
-        topic.first_groups = readers.iter().take(3).map(|(group, _)| (*group).to_owned()).collect();
+        topic.first_groups = readers.iter().take(3).map(|(group, _)| group.clone()).collect();
         topic.lag = lags.and_then(|lags| lags.into_iter().max());
         topic.last_stored_ms = times.and_then(|times| times.into_iter().max());
     }
@@ -204,8 +200,10 @@ fn group(view: &dyn View, name: &str, GroupCounts { pending, lags }: GroupCounts
         };
         Some(GroupTopic { kind: TopicKind::of(&topic, is_system), topic, subscription, lag })
     };
-    let read = read_topics(name, subscriptions.unwrap_or_default(), view.committed_topics(name));
-    let topics: Vec<GroupTopic> = read.into_iter().filter_map(describe).collect();
+    let read =
+        read_topics(name, subscriptions.unwrap_or_default(), |visit| view.each_committed_topic(name, visit));
+    let mut topics = Vec::with_capacity(read.len());
+    topics.extend(read.into_iter().filter_map(describe));
     let topic_names: Vec<&str> = topics.iter().map(|read| &*read.topic).collect();
     let total_lag = topics.iter().map(|read| read.lag).sum::<Option<i64>>().filter(|_| has_offsets);
     let condition = pending.and_then(|pending| pending.condition);
@@ -292,4 +290,29 @@ pub(crate) fn open_dead_letters(view: &dyn View, topic: &str) -> Option<i64> {
         Some((after_mark - view.resent_dead_letters(topic, queue)).max(0))
     };
     view.queues(topic).iter().map(open).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(subscribed: &[&str], committed: &[&str]) -> Vec<String> {
+        let subscriptions = subscribed.iter().map(|topic| ((*topic).to_owned(), "paid".to_owned())).collect();
+        let topics = read_topics("g", subscriptions, |visit| committed.iter().for_each(|topic| visit(topic)));
+        topics
+            .into_iter()
+            .map(|(topic, filter)| format!("{topic} {}", filter.as_deref().unwrap_or("-")))
+            .collect()
+    }
+
+    #[test]
+    fn an_offline_group_reads_its_committed_topics() {
+        assert_eq!(read(&[], &["U", "%RETRY%g_T", "T", "U"]), ["%RETRY%g_T -", "T -", "U -"]);
+    }
+
+    #[test]
+    fn an_online_group_reads_its_subscriptions_and_their_retries() {
+        let committed = ["left", "%RETRY%g_left", "T", "%RETRY%g_T", "%RETRY%g+T", "%RETRY%other_T"];
+        assert_eq!(read(&["%RETRY%g+T", "T"], &committed), ["%RETRY%g+T paid", "%RETRY%g_T *", "T paid"]);
+    }
 }

@@ -128,7 +128,7 @@ async fn run(session: &Session, command: TopicCommand) -> anyhow::Result<()> {
                     topics,
                     &[
                         ("topic", |row| row.name.as_str().into()),
-                        ("type", |row| row.message_type.as_str().into()),
+                        ("type", |row| (*row.message_type).into()),
                         ("compacted", |row| row.compacted.into()),
                         ("queues", |row| row.write_queues.into()),
                         ("messages", |row| row.messages.into()),
@@ -199,7 +199,7 @@ fn text(detail: &TopicDetail) -> String {
         &detail.topic,
         &[
             ("topic", |row| row.name.as_str().into()),
-            ("type", |row| row.message_type.as_str().into()),
+            ("type", |row| (*row.message_type).into()),
             ("compacted", |row| row.compacted.into()),
             ("lite expiration", |row| {
                 row.lite_expiration_minutes.map(|it| counted(it, "minute")).as_ref().into()

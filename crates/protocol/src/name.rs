@@ -86,7 +86,7 @@ pub const PREDEFINED_GROUPS: [&str; 8] = [
 
 /// Returns the topic of a group's retries.
 pub fn retry_topic(group: &str) -> String {
-    format!("{RETRY_PREFIX}{group}")
+    [RETRY_PREFIX, group].concat()
 }
 
 /// Returns the topics in which retries of a group's popped messages can be. Apache writes the second form under
@@ -103,7 +103,7 @@ pub fn normal_topic<'a>(topic: &'a str, group: &str) -> &'a str {
 
 /// Returns the topic of a group's dead letters.
 pub fn dlq_topic(group: &str) -> String {
-    format!("{DLQ_PREFIX}{group}")
+    [DLQ_PREFIX, group].concat()
 }
 
 /// Says whether the system owns this topic on every broker; [`own_topics`] returns those that are named after one

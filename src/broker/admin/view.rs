@@ -15,14 +15,13 @@ use rmq_lite_client::message::NEW_TOPIC_QUEUES;
 use crate::broker::Broker;
 use crate::broker::client::Member;
 use crate::broker::lag::{InvisibleMessages, filters_of};
-use crate::broker::name::INNER_PRODUCERS;
+use crate::broker::name::{INNER_PRODUCERS, is_system_group};
 use crate::broker::offset::Position;
 use crate::broker::outstanding::Outstanding;
 use crate::broker::pop::order::GroupQueue;
 use crate::collect::CollectTree as _;
 use crate::remoting::Protocol;
 use crate::store::{QueueBounds, QueueOffset};
-use crate::wire::body::heartbeat::MessageModel;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::version_name;
 use crate::wire::message::MessageRecord;
@@ -48,16 +47,24 @@ impl Broker {
 }
 
 impl BrokerView {
-    fn queues_of(&self, config: &TopicConfig) -> impl Iterator<Item = QueueState> {
-        let queue = |(queue_id, QueueBounds { min, max, compacted })| QueueState {
-            broker: self.name.clone(),
+    fn empty_queue(&self, queue_id: i32) -> QueueState {
+        let broker = self.name.clone();
+        QueueState {
+            broker,
             has_other_brokers: false,
             queue_id,
-            is_read_queue: queue_id < config.read_queue_nums,
-            bounds: Some(Bounds { min, max }),
-            compacted_away: compacted,
-        };
-        (0..).zip(self.broker.topic_bounds(config)).map(queue)
+            is_read_queue: false,
+            bounds: None,
+            compacted_away: 0,
+        }
+    }
+
+    fn queues_of(&self, config: &TopicConfig) -> impl Iterator<Item = QueueState> {
+        (0..).zip(self.broker.topic_bounds(config)).map(|(queue_id, bounds)| {
+            let mut queue = self.empty_queue(queue_id);
+            fill(&mut queue, config, bounds);
+            queue
+        })
     }
 
     fn popped(&self) -> &InvisibleMessages {
@@ -82,6 +89,11 @@ impl BrokerView {
     }
 }
 
+fn fill(queue: &mut QueueState, config: &TopicConfig, QueueBounds { min, max, compacted }: QueueBounds) {
+    queue.is_read_queue = queue.queue_id < config.read_queue_nums;
+    (queue.bounds, queue.compacted_away) = (Some(Bounds { min, max }), compacted);
+}
+
 impl View for BrokerView {
     fn topic_names(&self) -> Vec<String> {
         self.broker.topics.all().iter().map(|config| config.topic_name.clone()).collect()
@@ -102,14 +114,16 @@ impl View for BrokerView {
 
     fn each_topic(&self, visit: &mut dyn FnMut(&str, &TopicState, &[QueueState])) {
         let mut state = TopicState { configs: Vec::new(), is_system: false, is_provisional: false };
-        let mut queues = Vec::new();
+        // Reused from topic to topic, because each state counts a reference to the broker's name.
+        let mut queues: Vec<QueueState> = Vec::new();
         for config in self.broker.topics.all() {
-            queues.extend(self.queues_of(&config));
+            let bounds = self.broker.topic_bounds(&config);
+            queues.extend((queues.len()..bounds.len()).map(|queue_id| self.empty_queue(queue_id as i32)));
+            queues.iter_mut().zip(&bounds).for_each(|(queue, bounds)| fill(queue, &config, *bounds));
             state.is_system = self.broker.topics.is_system(&config.topic_name);
             state.configs.push(config);
-            visit(&state.configs[0].topic_name, &state, &queues);
+            visit(&state.configs[0].topic_name, &state, &queues[..bounds.len()]);
             state.configs.clear();
-            queues.clear();
         }
     }
 
@@ -129,7 +143,7 @@ impl View for BrokerView {
     }
 
     fn stored_in(&self, topic: &str) -> Option<u64> {
-        Some(self.broker.stats.find_topic(topic).map_or(0, |stats| stats.stored().0))
+        Some(self.broker.stats.stored_in(topic))
     }
 
     fn delivered_from(&self, topic: &str) -> Option<u64> {
@@ -163,7 +177,7 @@ impl View for BrokerView {
     }
 
     fn lite_binding(&self, group: &str) -> Option<LiteBinding> {
-        LiteBinding::of(&*self.broker.groups.get(group)?)
+        self.broker.groups.with(group, LiteBinding::of)?
     }
 
     fn lite_lag(&self, group: &str) -> Option<i64> {
@@ -212,15 +226,33 @@ impl View for BrokerView {
         self.broker.committed_topics(group)
     }
 
-    fn each_topic_of(&self, group: &str, visit: &mut dyn FnMut(&str, bool)) {
-        let has_offsets = self.broker.consumers.with_group(group, |online| {
-            let has_offsets = online.message_model == MessageModel::Clustering;
-            online.subscriptions.keys().for_each(|topic| visit(topic, has_offsets));
-            has_offsets
+    fn each_committed_topic(&self, group: &str, visit: &mut dyn FnMut(&str)) {
+        self.broker.each_committed_topic(group, visit);
+    }
+
+    fn own_readers(&self, topics: &[&str]) -> Vec<Vec<(String, bool)>> {
+        let broker = &self.broker;
+        let index_by_name: foldhash::HashMap<&str, usize> = topics.iter().copied().zip(0..).collect();
+        let mut subscribers = vec![Vec::new(); topics.len()];
+        broker.consumers.each_subscription(|group, topic| {
+            index_by_name.get(topic).into_iter().for_each(|at| subscribers[*at].push(group.to_owned()));
         });
-        let mut visit = |topic: &str| visit(topic, has_offsets.unwrap_or(true));
-        self.broker.offsets.each_topic_of_group(group, &mut visit);
-        self.broker.parent_topic_of(group).as_deref().into_iter().for_each(visit);
+        let is_listed = |group: &String| {
+            broker.groups.with(group, |_| ()).or_else(|| broker.consumers.with_group(group, |_| ())).is_some()
+        };
+        let readers = |(topic, mut groups): (&&str, Vec<String>)| {
+            groups.extend(broker.offsets.groups_of_topic(topic).into_iter().filter(is_listed));
+            groups.extend(broker.lite_groups(topic));
+            groups.retain(|group| !is_system_group(group));
+            groups.sort_unstable();
+            groups.dedup();
+            let with_offsets = |group: String| {
+                let has_offsets = broker.keeps_offsets_of(&group);
+                (group, has_offsets)
+            };
+            groups.into_iter().map(with_offsets).collect()
+        };
+        topics.iter().zip(subscribers).map(readers).collect()
     }
 
     fn committed(&self, group: &str, topic: &str, queue: &QueueState) -> Option<i64> {
@@ -264,7 +296,47 @@ impl View for BrokerView {
     }
 
     fn delivered_to(&self, group: &str, topics: &[&str]) -> Option<u64> {
-        let stats = topics.iter().filter_map(|topic| self.broker.stats.known_group(group, topic));
-        Some(stats.map(|stats| stats.handed_out().0).sum())
+        Some(self.broker.stats.delivered_to(group, topics))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broker::tests::kit::Kit;
+
+    #[tokio::test]
+    async fn own_readers_subscribe_or_have_offsets() {
+        let kit = Kit::start(&[]).await;
+        let mut client = kit.client().await;
+        for (group, topic) in [("both", "T"), ("moved", "U"), ("online", "T"), ("CID_RMQ_SYS_own", "T")] {
+            client.join("c", group, topic).await;
+        }
+        for group in ["both", "moved", "deleted"] {
+            kit.broker.offsets.commit(group, "T", 0, QueueOffset(1));
+        }
+        let readers = kit.broker.clone().admin_view().own_readers(&["T", "unread", "U"]);
+        let with_offsets =
+            |groups: &[&str]| groups.iter().map(|it| ((*it).to_owned(), true)).collect::<Vec<_>>();
+        assert_eq!(readers, [with_offsets(&["both", "moved", "online"]), vec![], with_offsets(&["moved"])]);
+    }
+
+    #[tokio::test]
+    async fn each_topic_has_only_its_own_queues() {
+        let kit = Kit::start(&[]).await;
+        for (topic, queues, readable) in [("A", 4, 2), ("B", 1, 1), ("C", 4, 4)] {
+            kit.update_topic(TopicConfig { read_queue_nums: readable, ..TopicConfig::new(topic, queues, 6) });
+        }
+        kit.put("A", 3, &["1", "2"], "");
+        kit.put("B", 0, &["1"], "");
+        kit.broker.all_dispatched().await;
+        let (view, mut messages) = (kit.broker.clone().admin_view(), Vec::new());
+        view.each_topic(&mut |topic, _, queues| {
+            assert_eq!(format!("{queues:?}"), format!("{:?}", view.queues(topic)), "{topic}");
+            if topic.len() == 1 && topic != kit.broker.name() {
+                messages.push(queues.iter().map(|queue| queue.bounds.unwrap().max).collect::<Vec<_>>());
+            }
+        });
+        assert_eq!(messages, [vec![0, 0, 0, 2], vec![1], vec![0; 4]]);
     }
 }

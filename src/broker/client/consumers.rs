@@ -164,7 +164,19 @@ impl Consumers {
 
     /// Returns the names of the online groups.
     pub fn names(&self) -> Vec<String> {
-        self.groups.read().by_name.keys().cloned().collect()
+        self.names_where(|_| true)
+    }
+
+    /// Returns those for which `is_wanted` is true, which is called under a lock and must take no other.
+    pub(crate) fn names_where(&self, is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
+        self.groups.read().by_name.keys().filter(|name| is_wanted(name)).cloned().collect()
+    }
+
+    /// Visits each online group with each topic that it subscribes to. `visit` is called under a lock and must take no other.
+    pub(crate) fn each_subscription(&self, mut visit: impl FnMut(&str, &str)) {
+        for (name, group) in &self.groups.read().by_name {
+            group.subscriptions.keys().for_each(|topic| visit(name, topic));
+        }
     }
 
     /// Returns the names of the online groups of push consumers in clustering mode.

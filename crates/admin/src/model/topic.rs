@@ -1,5 +1,7 @@
 //! Topics and their queues.
 
+use std::borrow::Cow;
+
 use serde::{Deserialize, Serialize};
 
 use super::health::GroupHealth;
@@ -22,7 +24,7 @@ pub struct Topic {
     pub name: String,
     pub kind: TopicKind,
     /// `NORMAL`, `FIFO`, `DELAY`, `TRANSACTION`, `PRIORITY`, `LITE` or `MIXED`.
-    pub message_type: String,
+    pub message_type: Cow<'static, str>,
     /// Present and true if compaction keeps only the newest message of each key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compacted: Option<bool>,
