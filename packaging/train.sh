@@ -75,6 +75,21 @@ other_loads() {
     api POST restore '{"name":"training"}'
 }
 
+# What the console's Overview asks for, while groups are online.
+console_load() {
+    local producer page='page=true&own=true&max=50' rounds='#[1-10]'
+    bench producer "$few" --topic spread --topics $((few / 10)) --queues 4
+    bench producer "$few" --topic spread --topics $((few / 10)) --queues 4 --groups $((few / 10)) --rate 500 &
+    producer=$!
+    while kill -0 "$producer" 2> /dev/null; do
+        api GET "overview?lists=false$rounds"
+        api GET "topics?$page$rounds"
+        api GET "groups?$page&sort=outstanding$rounds"
+        api GET doctor
+    done
+    wait "$producer"
+}
+
 # Results are of no interest, and errors go to stderr.
 exec > /dev/null
 for store in --ephemeral "--data-dir=$work/data"; do
@@ -97,6 +112,10 @@ for replication in --slave --raft=3; do
     remoting_loads
     stop
 done
+
+start --ephemeral
+console_load
+stop
 
 start --ephemeral --user training:training-secret
 remoting_loads --user training:training-secret
