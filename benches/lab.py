@@ -34,6 +34,8 @@ S = TypeVar("S", bound=Server)
 Starter = Callable[[], contextlib.AbstractContextManager[S]]
 
 QUICK_DIVISOR = 50
+# How often rmq-lite and the floors repeat their rounds without Apache.
+FLOOR_REPEATS = 3
 # The program in tools/bench and the arguments of each floor.
 FLOOR_COMMANDS = {
     FLOOR: ["floor"],
@@ -142,6 +144,23 @@ class Lab:
                     await_quiet(server.pids, limit=15)
                     turns[name] = functools.partial(turn, server)
             self.alternate(turns)
+
+    def compare_with_floors(
+        self,
+        floors: Sequence[str],
+        turn: Callable[[Server], Figures],
+        prepare: Callable[[Server], object] = lambda _: None,
+        warm_up: bool = True,
+    ) -> None:
+        """Compares both stores with Apache and with floors, and then several times with the floors alone, in new processes.
+
+        rmq-lite differs from a floor by little more than one turn or one process does from the next.
+        """
+        self.compare({**self.stores(), **self.apaches(), **self.floors(*floors)}, turn, prepare, warm_up)
+        for _ in range(0 if self.quick else FLOOR_REPEATS):
+            # After a failure, the samples of one round would no longer have the same index.
+            if not self.outcome.failures:
+                self.compare({**self.stores(), **self.floors(*floors)}, turn, prepare, warm_up)
 
     def compare_fresh(self, starters: Mapping[str, Starter[S]], turn: Callable[[S], Figures], limit: float = 600) -> None:
         """Alternates between the servers, with a newly started one for each turn."""

@@ -16,6 +16,9 @@ QUEUE_FILES, FRESH_COPY, FLUSHED_COPIES = "queue files alone", "copy into fresh 
 FLUSHES = "flushes alone"
 BASELINE, BASELINE_PERSISTENT = "baseline", "persistent baseline"
 
+# From this many rounds on, the range says more about disturbances than about a ratio.
+QUARTILES_FROM = 12
+
 
 def apache_name(version: str) -> str:
     return f"Apache {version}"
@@ -71,3 +74,11 @@ def summary(values: list[float]) -> str:
         return "–"
     median, low, high = number(statistics.median(values)), number(min(values)), number(max(values))
     return median if low == high else f"{median} ({low}–{high})"
+
+
+def middle_half(values: list[float]) -> str:
+    """Formats the median and, in brackets, the quartiles; for few values, the range."""
+    if len(values) < QUARTILES_FROM:
+        return summary(values)
+    low, median, high = map(number, statistics.quantiles(values, method="inclusive"))
+    return f"{median} [{low}–{high}]"

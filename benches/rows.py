@@ -34,6 +34,9 @@ class Row:
         if not self.compared:
             return []
         ours, theirs = outcome.values(store, self.figure), outcome.values(apache, self.figure)
+        if self.references:
+            # The later rounds ran without Apache.
+            ours = ours[: len(theirs)]
         return ratios(ours, theirs) if self.higher_is_better else ratios(theirs, ours)
 
     def reference_ratios(self, outcome: Outcome, store: str, reference: str) -> list[float]:

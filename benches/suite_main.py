@@ -55,7 +55,7 @@ def compare_sends(lab: Lab, messages: int, *flags: Word, prepare: Callable[[Serv
             occupy()
             return lab.generator.turn(server, "producer", lab.size(messages), *flags)
 
-        lab.compare({**lab.stores(), **lab.apaches(), **lab.floors(*FLOORS)}, turn, prepare)
+        lab.compare_with_floors(FLOORS, turn, prepare)
 
 
 def sends(messages: int, *flags: Word) -> Callable[[Lab], None]:
@@ -76,8 +76,8 @@ def pull(lab: Lab) -> None:
             lab.generator.create_topics(server, "backlog", 4, 8)
             lab.generator.fill(server, lab.size(200_000), *flags)
 
-    lab.compare(
-        {**lab.stores(), **lab.apaches(), **lab.floors(*PULL_FLOORS)},
+    lab.compare_with_floors(
+        PULL_FLOORS,
         lambda server: lab.generator.turn(server, "consumer", lab.size(2_000_000), *flags, "--rewind"),
         prepare,
     )
@@ -91,14 +91,14 @@ def latency(lab: Lab) -> None:
     def turn(server: Server) -> Figures:
         return lab.generator.bench(server, "latency", "--topic", "waiting", "--rate", 1_000, "--duration", lab.generator.seconds)
 
-    lab.compare({**lab.stores(), **lab.apaches(), **lab.floors(*RELAYS)}, turn, prepare, warm_up=False)
+    lab.compare_with_floors(RELAYS, turn, prepare, warm_up=False)
 
 
 def compare_grpc(lab: Lab, turn: Callable[[Server], Figures], jvm_warm_up: Callable[[Server], object] = lambda _: None) -> None:
     def prepare(server: Server) -> None:
         (jvm_warm_up if server.is_jvm else lab.generator.create_grpc_topics)(server)
 
-    lab.compare({**lab.stores(), **lab.apaches(), **lab.floors(*GRPC_FLOORS)}, turn, prepare)
+    lab.compare_with_floors(GRPC_FLOORS, turn, prepare)
 
 
 def grpc_send(lab: Lab) -> None:
@@ -274,7 +274,8 @@ def idle_connections(lab: Lab) -> None:
 def overview_page(lab: Lab) -> None:
     groups = lab.size(500)
     topics = groups * overview.TOPICS_PER_GROUP
-    closed_seconds, open_seconds = (1, 1) if lab.quick else (3, 10)
+    # Equal spans hold the same number of the server's periodic tasks.
+    seconds = 1 if lab.quick else 10
 
     def percent_of_a_core(server: RmqLite, work: Callable[[], object]) -> float:
         before = cpu_us(server.pids)
@@ -300,9 +301,9 @@ def overview_page(lab: Lab) -> None:
             producer = subprocess.Popen(words(command), env=ENVIRONMENT, stdout=subprocess.DEVNULL)
             stack.callback(kill, producer)
             time.sleep(0.5)
-            closed = percent_of_a_core(server, lambda: time.sleep(closed_seconds))
+            closed = percent_of_a_core(server, lambda: time.sleep(seconds))
             interval = overview.announced_interval_ms(stack.enter_context(server.api()))
-            opened = percent_of_a_core(server, lambda: overview.replay(server, open_seconds))
+            opened = percent_of_a_core(server, lambda: overview.replay(server, seconds))
             if producer.poll() is not None:
                 raise Failure("the producer ended before the measurement")
         return {"percent": opened - closed, "closed_percent": closed, "interval_ms": interval}

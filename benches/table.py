@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from .results import STORES, Outcome, Results, ratios, summary
+from .results import STORES, Outcome, Results, middle_half, ratios, summary
 from .rows import GrowthRow, Row
 from .suite_growth import FACTORS, figure
 from .suites import ALL
@@ -23,7 +23,7 @@ def markdown(results: Results) -> str:
     head = ["Load", "Store", "rmq-lite", *results.apache, "Advantage", "Reference", "rmq-lite ÷ reference", "Goal", "Result"]
     growth_head = ["Operation", "Sizes", "Store", "CPU µs per", "Usual", "Tenfold", "CPU ratio"]
     growth_head += ["Memory KiB, usual", "Tenfold", "Memory ratio"]
-    legend = "Cells show the median and the range. Ratios are taken within each round."
+    legend = "Cells show the median and the range, or in brackets the quartiles. Ratios are taken within each round."
     if comparisons and results.apache:
         legend += f" The advantage is the factor by which rmq-lite is better than {' / '.join(results.apache)}."
     parts = [results.description, table(head, comparisons), table(growth_head, growth), legend, "\n".join(notes)]
@@ -54,7 +54,7 @@ def comparison_lines(row: Row, outcome: Outcome, apaches: list[str]) -> Iterator
             *(summary(outcome.values(name, row.figure)) for name in apaches),
             joined(summary(row.advantages(outcome, store, name)) for name in apaches),
             joined(f"{name} {summary(outcome.values(name, row.figure))}" for name in references),
-            joined(summary(row.reference_ratios(outcome, store, name)) for name in references),
+            joined(middle_half(row.reference_ratios(outcome, store, name)) for name in references),
             row.goal(store),
             "failed" if has_failed else "incomplete" if is_partial else row.verdict(outcome, store, apaches),
         ]

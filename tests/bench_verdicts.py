@@ -28,3 +28,10 @@ class Verdicts(unittest.TestCase):
     def test_a_failed_server_leaves_no_verdict(self):
         self.assertEqual(verdict({"A": 60}, failures=["B: did not start"]), "incomplete")
         self.assertEqual(verdict({"A": 60, "B": 60}, failures=["B: ended in round 2"]), "incomplete")
+
+    def test_rounds_without_apache_count_only_against_the_floor(self):
+        costs = {PERSISTENT: [10, *range(20, 32)], FLOOR: [10] * 13, "A": [60]}
+        samples = {name: [{"cpu_us": cost} for cost in values] for name, values in costs.items()}
+        [line] = comparison_lines(ROW, Outcome(samples), ["A"])
+        advantage, _, to_floor = line[4:7]
+        self.assertEqual((advantage, to_floor), ("6.00", "2.50 [2.20–2.80]"))
