@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use super::standstill::Stand;
+use super::standstill::{Sample, Stand};
 use super::{Look, Symptom, queues_of, subject};
 use crate::broker::event::What;
 use crate::escape::shell_word;
@@ -35,14 +35,25 @@ struct Stuck {
     client: Option<String>,
 }
 
+/// Returns the queues without progress since `latest_ms`. The groups take turns, so that one with many queues hides no other.
+fn looked_at(sample: &Sample, latest_ms: i64) -> Vec<(&String, &Stand)> {
+    let mut old = Vec::new();
+    for (group, stands) in &sample.stands {
+        let stands = stands.iter().filter(|stand| stand.since_ms <= latest_ms).take(LOOKED_AT_MAX);
+        old.extend(stands.enumerate().map(|(turn, stand)| (turn, group, stand)));
+    }
+    if old.len() > LOOKED_AT_MAX {
+        old.select_nth_unstable_by_key(LOOKED_AT_MAX, |(turn, group, _)| (*turn, *group));
+    }
+    old.into_iter().take(LOOKED_AT_MAX).map(|(_, group, stand)| (group, stand)).collect()
+}
+
 /// Returns the queues that this holds up.
 fn stuck(look: &Look<'_>, wanted: Cause) -> Vec<Stuck> {
     let broker = look.broker;
     let latest_ms = broker.clock.liveness_ms() - look.patience.as_millis() as i64;
     let sample = broker.doctor.standstill.latest();
-    let stands =
-        sample.stands.iter().flat_map(|(group, stands)| stands.iter().map(move |stand| (group, stand)));
-    let old: Vec<_> = stands.filter(|(_, stand)| stand.since_ms <= latest_ms).take(LOOKED_AT_MAX).collect();
+    let old = looked_at(&sample, latest_ms);
     if old.is_empty() {
         return Vec::new();
     }

@@ -364,6 +364,23 @@ async fn the_worst_queue_decides_the_condition() {
     assert_eq!(kit.broker.standstill_version(), (1, 0));
 }
 
+#[tokio::test]
+async fn groups_with_many_stuck_queues_hide_no_other() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    kit.topic("T", 70, &[], "");
+    (0..70).for_each(|queue_id| kit.put("T", queue_id, &["unread"], ""));
+    for group in ["a", "b", "c", "d", "e"] {
+        client.join("c", group, "T").await;
+    }
+    kit.broker.all_dispatched().await;
+    kit.broker.note_standstill();
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(65)).await;
+    let told = kit.told("queue-without-consumer");
+    assert_eq!(told.len(), 5, "{told:?}");
+}
+
 /// A consumer that polls, as gRPC's simple consumer does, blocks a FIFO queue too.
 #[tokio::test]
 async fn an_orderly_pop_blocks_its_queue() {
