@@ -6,7 +6,7 @@ import time
 from . import remoting
 from .generator import topic_name
 from .servers import Api, RmqLite
-from .system import Failure
+from .system import Failure, cpu_us
 
 TOPICS_PER_GROUP = QUEUES = 4
 PREFIX = "load"
@@ -43,13 +43,16 @@ def announced_interval_ms(events: Api) -> float:
     raise Failure("the event stream ended before its first event")
 
 
-def replay(server: RmqLite, seconds: int) -> None:
-    """Refreshes once a second, whatever interval the server announces."""
-    began = time.monotonic()
+def replay(server: RmqLite, seconds: int) -> float:
+    """Refreshes once a second, whatever interval the server announces. Returns the server's CPU µs during the refreshes."""
+    began, total_us = time.monotonic(), 0.0
     with server.api() as api:
         # As the page does. It affects only the lists of topics and groups.
         api.headers["Cache-Control"] = "max-age=1"
         for second in range(seconds):
+            before = cpu_us(server.pids)
             for path in (*REFRESH, *(path for path, period in PERIODS.items() if second % period == 0)):
                 api.call("GET", path)
+            total_us += cpu_us(server.pids) - before
             time.sleep(max(0, began + second + 1 - time.monotonic()))
+    return total_us

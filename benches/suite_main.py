@@ -303,10 +303,12 @@ def overview_page(lab: Lab) -> None:
             time.sleep(0.5)
             closed = percent_of_a_core(server, lambda: time.sleep(seconds))
             interval = overview.announced_interval_ms(stack.enter_context(server.api()))
-            opened = percent_of_a_core(server, lambda: overview.replay(server, seconds))
+            refreshes_us: list[float] = []
+            opened = percent_of_a_core(server, lambda: refreshes_us.append(overview.replay(server, seconds)))
             if producer.poll() is not None:
                 raise Failure("the producer ended before the measurement")
-        return {"percent": opened - closed, "closed_percent": closed, "interval_ms": interval}
+        in_refreshes = refreshes_us[0] / seconds / 10_000
+        return {"percent": opened - closed, "refreshes_percent": in_refreshes, "closed_percent": closed, "interval_ms": interval}
 
     lab.compare(
         lab.stores(),
@@ -353,7 +355,10 @@ LOADS = [
     Load(
         "latency",
         latency,
-        [Row("Send to waiting pull, p50 µs", "p50_us", 10, references=RELAYS), Row("Send to waiting pull, p99 µs", "p99_us")],
+        [
+            Row("Send to waiting pull, p50 µs", "p50_us", 10, references=RELAYS),
+            Row("Send to waiting pull, p99 µs", "p99_us", references=RELAYS),
+        ],
         BROKER,
     ),
     Load("send-topics", send_topics, [cpu_row("Send to 2,000 topics × 8 queues", 10)], BROKER),
@@ -414,6 +419,7 @@ LOADS = [
         overview_page,
         [
             Row("Overview each second at 2,000 topics × 500 groups, % of a core", "percent", at_most=2),
+            Row("CPU during those refreshes alone, % of a core", "refreshes_percent", at_most=2),
             Row("Refresh interval of that page, ms", "interval_ms", at_most=1_000),
         ],
     ),
