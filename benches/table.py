@@ -40,8 +40,10 @@ def joined(cells: Iterable[str]) -> str:
 
 
 def comparison_lines(row: Row, outcome: Outcome, apaches: list[str]) -> Iterator[list[str]]:
+    # Figures that stand next to Apache's come from the same rounds. The further ones count only for ratios to a floor.
+    rounds = max((len(outcome.values(name, row.figure)) for name in apaches if row.references), default=0) or None
     for store in [row.only] if row.only else STORES:
-        values = outcome.values(store, row.figure)
+        values = outcome.values(store, row.figure)[:rounds]
         has_failed = any(failure.startswith((f"{store}:", "the load:")) for failure in outcome.failures)
         if not values and not has_failed:
             continue
@@ -53,7 +55,7 @@ def comparison_lines(row: Row, outcome: Outcome, apaches: list[str]) -> Iterator
             summary(values),
             *(summary(outcome.values(name, row.figure)) for name in apaches),
             joined(summary(row.advantages(outcome, store, name)) for name in apaches),
-            joined(f"{name} {summary(outcome.values(name, row.figure))}" for name in references),
+            joined(f"{name} {summary(outcome.values(name, row.figure)[:rounds])}" for name in references),
             joined(middle_half(row.reference_ratios(outcome, store, name)) for name in references),
             row.goal(store),
             "failed" if has_failed else "incomplete" if is_partial else row.verdict(outcome, store, apaches),

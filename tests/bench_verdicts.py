@@ -33,5 +33,4 @@ class Verdicts(unittest.TestCase):
         costs = {PERSISTENT: [10, *range(20, 32)], FLOOR: [10] * 13, "A": [60]}
         samples = {name: [{"cpu_us": cost} for cost in values] for name, values in costs.items()}
         [line] = comparison_lines(ROW, Outcome(samples), ["A"])
-        advantage, _, to_floor = line[4:7]
-        self.assertEqual((advantage, to_floor), ("6.00", "2.50 [2.20–2.80]"))
+        self.assertEqual(line[2:7], ["10.0", "60.0", "6.00", "floor 10.0", "2.50 [2.20–2.80]"])
