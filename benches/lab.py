@@ -28,7 +28,7 @@ from .results import (
 )
 from .rows import GrowthRow, Row
 from .servers import Floor, RmqLite, Server
-from .system import FAILURES, Word, await_quiet, log, run
+from .system import FAILURES, Failure, Word, await_quiet, compiler_cpu_us, cpu_us, log, run
 
 S = TypeVar("S", bound=Server)
 Starter = Callable[[], contextlib.AbstractContextManager[S]]
@@ -36,6 +36,9 @@ Starter = Callable[[], contextlib.AbstractContextManager[S]]
 QUICK_DIVISOR = 50
 # How often rmq-lite and the floors repeat their rounds without Apache.
 FLOOR_REPEATS = 3
+# A JVM is warm when its compilers take at most this share of its CPU time in two turns in a row.
+COMPILING_SHARE_MAX = 0.05
+WARM_UP_TURNS_MAX = 30
 # The program in tools/bench and the arguments of each floor.
 FLOOR_COMMANDS = {
     FLOOR: ["floor"],
@@ -132,35 +135,47 @@ class Lab:
         prepare: Callable[[S], object] = lambda _: None,
         warm_up: bool = True,
     ) -> None:
-        """Starts and prepares all servers, discards one turn of each (two of a JVM), and then alternates between them."""
+        """Starts and prepares all servers, discards one turn of each (more of a JVM), and then alternates between them."""
         with contextlib.ExitStack() as stack:
             turns = {}
             for name, start in starters.items():
                 with self.attempt(name):
                     server = stack.enter_context(start())
                     prepare(server)
-                    for _ in range((1 + server.is_jvm) * warm_up):
+                    if warm_up and server.is_jvm and not self.quick:
+                        self.warm_up_jvm(name, server, turn)
+                    elif warm_up:
                         turn(server)
                     await_quiet(server.pids, limit=15)
                     turns[name] = functools.partial(turn, server)
             self.alternate(turns)
+
+    def warm_up_jvm(self, name: str, server: S, turn: Callable[[S], Figures]) -> None:
+        """Repeats a turn until the JVM has compiled its code. Before that, a turn can cost three times as much."""
+        shares: list[float] = []
+        while len(shares) < 2 or max(shares[-2:]) > COMPILING_SHARE_MAX:
+            if len(shares) == WARM_UP_TURNS_MAX:
+                raise Failure(f"the JVM was still compiling after {WARM_UP_TURNS_MAX} turns")
+            compiling, total = compiler_cpu_us(server.pids), cpu_us(server.pids)
+            turn(server)
+            shares.append((compiler_cpu_us(server.pids) - compiling) / (cpu_us(server.pids) - total))
+        log(f"  {name} compiled for " + ", ".join(f"{share:.0%}" for share in shares) + " of its discarded turns")
 
     def compare_with_floors(
         self,
         floors: Sequence[str],
         turn: Callable[[Server], Figures],
         prepare: Callable[[Server], object] = lambda _: None,
-        warm_up: bool = True,
     ) -> None:
         """Compares both stores with Apache and with floors, and then several times with the floors alone, in new processes.
 
         rmq-lite differs from a floor by little more than one turn or one process does from the next.
         """
-        self.compare({**self.stores(), **self.apaches(), **self.floors(*floors)}, turn, prepare, warm_up)
+        self.compare({**self.stores(), **self.apaches(), **self.floors(*floors)}, turn, prepare)
         for _ in range(0 if self.quick else FLOOR_REPEATS):
             # After a failure, the samples of one round would no longer have the same index.
             if not self.outcome.failures:
-                self.compare({**self.stores(), **self.floors(*floors)}, turn, prepare, warm_up)
+                self.compare({**self.stores(), **self.floors(*floors)}, turn, prepare)
 
     def compare_fresh(self, starters: Mapping[str, Starter[S]], turn: Callable[[S], Figures], limit: float = 600) -> None:
         """Alternates between the servers, with a newly started one for each turn."""

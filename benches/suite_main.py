@@ -91,7 +91,7 @@ def latency(lab: Lab) -> None:
     def turn(server: Server) -> Figures:
         return lab.generator.bench(server, "latency", "--topic", "waiting", "--rate", 1_000, "--duration", lab.generator.seconds)
 
-    lab.compare_with_floors(RELAYS, turn, prepare, warm_up=False)
+    lab.compare_with_floors(RELAYS, turn, prepare)
 
 
 def compare_grpc(lab: Lab, turn: Callable[[Server], Figures], jvm_warm_up: Callable[[Server], object] = lambda _: None) -> None:

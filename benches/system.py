@@ -71,6 +71,17 @@ def cpu_us(pids: Iterable[int]) -> float:
     return sum(time.clock_gettime_ns(~pid << 3 | 2) for pid in pids) / 1_000
 
 
+def compiler_cpu_us(pids: Iterable[int]) -> float:
+    """Returns the CPU time of the JVM's just-in-time compiler threads in these processes."""
+    total_ns = 0
+    for task in (task for pid in pids for task in Path(f"/proc/{pid}/task").iterdir()):
+        # A thread may end meanwhile.
+        with contextlib.suppress(OSError):
+            if "CompilerThre" in (task / "comm").read_text():
+                total_ns += int((task / "schedstat").read_text().split()[0])
+    return total_ns / 1_000
+
+
 def anonymous_kib(pids: Iterable[int]) -> int:
     return sum(int(Path(f"/proc/{pid}/status").read_text().split("RssAnon:")[1].split()[0]) for pid in pids)
 

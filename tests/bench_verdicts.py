@@ -1,9 +1,14 @@
 """The benchmark calls a goal met or missed only if it has measured what the goal needs."""
 
+import itertools
 import unittest
+from pathlib import Path
+from unittest import mock
 
+from benches.lab import WARM_UP_TURNS_MAX, Lab
 from benches.results import FLOOR, PERSISTENT, Outcome
 from benches.rows import Row
+from benches.system import Failure
 from benches.table import comparison_lines
 
 ROW = Row("Send", "cpu_us", advantage=6, references=(FLOOR,), within=1.1, only=PERSISTENT)
@@ -34,3 +39,20 @@ class Verdicts(unittest.TestCase):
         samples = {name: [{"cpu_us": cost} for cost in values] for name, values in costs.items()}
         [line] = comparison_lines(ROW, Outcome(samples), ["A"])
         self.assertEqual(line[2:7], ["10.0", "60.0", "6.00", "floor 10.0", "2.50 [2.20–2.80]"])
+
+
+class WarmUp(unittest.TestCase):
+    def turns_until_warm(self, compiling_percents):
+        percents, spent = iter(compiling_percents), []
+        lab = Lab(Path(), Path(), Path(), Path, [], rounds=1, quick=False)
+        clocks = {"compiler_cpu_us": lambda _: sum(spent), "cpu_us": lambda _: 100 * len(spent), "log": lambda _: None}
+        with mock.patch.multiple("benches.lab", **clocks):
+            lab.warm_up_jvm("A", mock.Mock(), lambda _: spent.append(next(percents)))
+        return len(spent)
+
+    def test_a_jvm_is_warm_after_two_quiet_turns_in_a_row(self):
+        self.assertEqual(self.turns_until_warm([40, 4, 7, 5, 2, 1]), 5)
+
+    def test_a_jvm_that_keeps_compiling_is_not_measured(self):
+        with self.assertRaisesRegex(Failure, f"still compiling after {WARM_UP_TURNS_MAX} turns"):
+            self.turns_until_warm(itertools.repeat(6))
