@@ -36,6 +36,8 @@ def bars(results: Results) -> Iterator[tuple[str, list[Bar]]]:
         for row in load.rows:
             if outcome is None or not isinstance(row, Row):
                 continue
+            if outcome.failures and row.advantage:
+                raise Failure(f"the load {load.name!r} failed on {outcome.failures[0]}; repeat it with `run --update`")
             found = []
             for store in STORES:
                 medians = [

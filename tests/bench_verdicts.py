@@ -5,8 +5,9 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
+from benches import chart
 from benches.lab import WARM_UP_TURNS_MAX, Lab
-from benches.results import FLOOR, PERSISTENT, Outcome
+from benches.results import FLOOR, PERSISTENT, Outcome, Results
 from benches.rows import Row
 from benches.system import Failure
 from benches.table import comparison_lines
@@ -33,6 +34,15 @@ class Verdicts(unittest.TestCase):
     def test_a_failed_server_leaves_no_verdict(self):
         self.assertEqual(verdict({"A": 60}, failures=["B: did not start"]), "incomplete")
         self.assertEqual(verdict({"A": 60, "B": 60}, failures=["B: ended in round 2"]), "incomplete")
+
+    def test_a_failed_server_leaves_no_chart(self):
+        outcome = Outcome({name: [{"cpu_us": cost}] for name, cost in {PERSISTENT: 10, "A": 70, "B": 60}.items()})
+        results = Results("", ["A", "B"], {"send": outcome})
+        self.assertIn(">6.0×<", chart.svg(results))
+        del outcome.samples["B"]
+        outcome.failures.append("B: did not start")
+        with self.assertRaisesRegex(Failure, "'send' failed on B: did not start"):
+            chart.svg(results)
 
     def test_rounds_without_apache_count_only_against_the_floor(self):
         costs = {PERSISTENT: [10, *range(20, 32)], FLOOR: [10] * 13, "A": [60]}
