@@ -19,7 +19,6 @@ mod any_queue;
 mod bounds;
 mod checkpoint;
 mod clear;
-mod combining_lock;
 mod commit_log;
 mod compaction;
 mod consume_queue;
@@ -52,14 +51,14 @@ mod receipt;
 mod recover;
 mod replica;
 mod retention;
+mod sleeper;
 pub(crate) mod temporary;
 pub mod timer;
 mod types;
 
-/// The locks and atomics that `combining_lock` uses; `tests/model.rs` compiles it with loom's instead.
+/// The atomics that `sleeper` uses; `tests/model.rs` compiles it with loom's instead.
 mod sync {
     pub(super) use std::sync::atomic::{AtomicBool, Ordering, fence};
-    pub(super) use std::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
 }
 
 #[cfg(test)]
@@ -108,7 +107,7 @@ pub struct MessageStore {
     lmqs: lmq::LmqIndex,
     index: index_file::Index,
     checkpoint: checkpoint::Checkpoint,
-    dispatcher: combining_lock::CombiningLock<dispatch::Dispatcher>,
+    dispatcher: Mutex<dispatch::Dispatcher>,
     deleted: Mutex<deleted::DeletedTopics>,
     dispatched: dispatch::Dispatched,
     /// Where the log ended when the store was cleared last: what is before is hidden.
@@ -266,6 +265,8 @@ impl MessageStore {
         self.sync_flush.store(new.flush_disk_type == FlushDiskType::Sync, Ordering::SeqCst);
         self.options.store(Arc::new(new));
         self.threads.wake();
+        // After a change to ASYNC_FLUSH, a concurrent put sees the change or this thread sees its message.
+        sync::fence(Ordering::SeqCst);
         self.dispatch();
     }
 
@@ -304,7 +305,7 @@ impl MessageStore {
         (self.log.written() - self.dispatched.at()).max(0)
     }
 
-    /// Says whether every message that is acknowledged by now is in its queue. Another thread may still be entering one.
+    /// Says whether every message that consumers may see by now is in its queue. Another thread may still be entering one.
     pub fn has_dispatched(&self) -> bool {
         self.dispatched.at() >= self.confirmed()
     }
@@ -332,7 +333,7 @@ impl MessageStore {
         if self.quorum.is_some() {
             return self.ask_for_deletion(topic, DeletionKind::Topic);
         }
-        self.dispatch_and_wait();
+        self.dispatch();
         let mut dispatcher = self.hold_dispatch();
         // No put may assign offsets in a queue that is being removed. The lock fails only after a put has panicked;
         // then no more follow.

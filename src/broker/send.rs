@@ -118,8 +118,11 @@ pub(crate) async fn send(
     })?;
     let queue_offset = receipt.queue_offset.0;
     // The waits are boxed, or every send would copy their state.
-    let status =
-        if receipt.is_durable() { PutStatus::Ok } else { Box::pin(durable(broker, topic, receipt)).await };
+    let status = if try_finish(broker, &receipt) {
+        PutStatus::Ok
+    } else {
+        Box::pin(durable(broker, topic, receipt)).await
+    };
     if status == PutStatus::InSyncReplicasNotEnough {
         return Err(super::refusal::no_majority());
     }
@@ -501,7 +504,7 @@ pub(super) fn lose(broker: &Arc<Broker>, command: &Command, peer: &Arc<Peer>) ->
 
 /// Answers once the message is as durable as was asked for; `topic` is the one in whose statistics the put was counted.
 fn answer_when_durable(broker: &Arc<Broker>, topic: Option<&str>, receipt: Receipt, reply: Reply) -> Outcome {
-    if receipt.is_durable() {
+    if try_finish(broker, &receipt) {
         return Outcome::Now(Ok(reply));
     }
     let (broker, topic) = (broker.clone(), topic.map(|topic| broker.stats.topic(topic)));
@@ -518,10 +521,22 @@ fn answer_when_durable(broker: &Arc<Broker>, topic: Option<&str>, receipt: Recei
     })
 }
 
-/// Waits until a message is as durable as was asked for, and counts the time.
+/// Does what [`durable`] does if that needs no wait for the disk or for replicas; says whether it did.
+#[inline]
+fn try_finish(broker: &Broker, receipt: &Receipt) -> bool {
+    let is_durable = receipt.is_durable();
+    if is_durable {
+        broker.store.dispatch_until(receipt.end());
+    }
+    is_durable
+}
+
+/// Waits until a message is as durable as was asked for and can be read, and counts the time.
 async fn durable(broker: &Broker, topic: Option<Arc<TopicStats>>, receipt: Receipt) -> PutStatus {
-    let (took_ms, began_ns) = (receipt.took_ms, broker.clock.elapsed_ns());
+    let (end, took_ms, began_ns) = (receipt.end(), receipt.took_ms, broker.clock.elapsed_ns());
     let status = receipt.durable().await;
+    // A flush wakes its senders before their messages are dispatched.
+    broker.store.dispatch_until(end);
     let waited_ms = (broker.clock.elapsed_ns() - began_ns) / 1_000_000;
     broker.stats.put_waited(topic.as_deref(), took_ms, waited_ms);
     status

@@ -2,20 +2,19 @@
 //! `ReputMessageService` and the `CommitLogDispatcher`s.
 //!
 //! It has no thread of its own: the thread that moved the confirmed end of the log (with a put, or with a flush under
-//! SYNC_FLUSH) dispatches up to there, unless another thread is doing so (see `combining_lock`). Recovery uses the same
-//! [`Dispatcher::step`].
+//! SYNC_FLUSH) takes the dispatcher's lock and dispatches up to there, so an acknowledged message can be read at once.
+//! Recovery uses the same [`Dispatcher::step`].
 //!
 //! A record that cannot be used is counted and skipped. Dispatch stops only when a queue or the index cannot be
 //! written; the store then refuses puts, and the keeper thread tries again.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, MutexGuard, PoisonError};
 
 use smallvec::SmallVec;
 use tokio::sync::Notify;
 
 use super::checkpoint::Checkpoint;
-use super::combining_lock::{Held, Runner};
 use super::commit_log::{CommitLog, Found, inspect};
 use super::consume_queue::{Appended, ConsumeQueue};
 use super::deleted::DeletedTopics;
@@ -34,8 +33,6 @@ pub use rmq_lite_protocol::name::SCHEDULE_TOPIC;
 const UNKNOWN_LEVEL_DELAY_MS: i64 = 1_000;
 /// Most arrivals that are announced together.
 const ARRIVALS_MAX: usize = 64;
-/// Bytes of undispatched log above which a put waits for the dispatcher's lock and helps.
-const BEHIND_BYTES_MAX: i64 = 256 * 1024;
 
 /// The progress of dispatch along the log.
 #[derive(Debug, Default)]
@@ -390,41 +387,45 @@ impl MessageStore {
         }
     }
 
-    /// Dispatches up to the confirmed end of the log, unless another thread is doing so.
+    /// Waits for the dispatcher's lock and dispatches up to the confirmed end of the log.
     pub(crate) fn dispatch(&self) {
-        self.dispatch_put(None);
+        self.dispatch_held(&mut self.hold_dispatch(), None);
+    }
+
+    /// Returns once the messages before `end` are in their queues. Returns at once if `end` is not confirmed yet.
+    #[inline]
+    pub(crate) fn dispatch_until(&self, end: PhysicalOffset) {
+        self.dispatch_put(end, None);
     }
 
     /// Does the same after a put to the queue `likely`.
     #[inline]
-    pub(crate) fn dispatch_put(&self, likely: Option<&Arc<ConsumeQueue>>) {
-        self.dispatcher.run(&Dispatch { store: self, likely });
-    }
-
-    /// Waits for the dispatcher's lock and dispatches up to the confirmed end of the log.
-    pub(crate) fn dispatch_and_wait(&self) {
-        let mut held = self.hold_dispatch();
-        Dispatch { store: self, likely: None }.run(&mut held);
+    pub(super) fn dispatch_put(
+        &self,
+        PhysicalOffset(end): PhysicalOffset,
+        likely: Option<&Arc<ConsumeQueue>>,
+    ) {
+        if self.dispatched.at() < end && end <= self.confirmed() {
+            let mut dispatcher = self.hold_dispatch();
+            if dispatcher.at < end {
+                self.dispatch_held(&mut dispatcher, likely);
+            }
+        }
     }
 
     /// Returns once every message that was put before is in its queue; under SYNC_FLUSH that takes a flush. Not for a
     /// member of a Raft group, which dispatches only committed messages.
     pub(crate) fn dispatch_all(&self) -> Result<(), Error> {
         let flushed = if self.flush_disk_type() == FlushDiskType::Sync { self.flush_all() } else { Ok(()) };
-        self.dispatch_and_wait();
+        self.dispatch();
         flushed
-    }
-
-    /// Dispatches up to the confirmed end of the log for a thread that has stopped dispatch.
-    pub(crate) fn dispatch_held(&self, dispatcher: &mut Dispatcher) {
-        Dispatch { store: self, likely: None }.run(dispatcher);
     }
 
     /// Returns where the messages end that are in their queues, with every one that was announced. May wait for another
     /// thread that enters some.
     pub fn dispatched_end(&self) -> PhysicalOffset {
         if !self.has_dispatched() {
-            self.dispatch_and_wait();
+            self.dispatch();
         }
         PhysicalOffset(self.dispatched.at())
     }
@@ -436,7 +437,7 @@ impl MessageStore {
             tokio::pin!(moved);
             moved.as_mut().enable();
             self.dispatched.awaited.store(true, Ordering::Relaxed);
-            self.dispatch_and_wait();
+            self.dispatch();
             if self.dispatched.at() != end.0 {
                 return;
             }
@@ -444,66 +445,46 @@ impl MessageStore {
         }
     }
 
-    /// Stops dispatch for as long as the guard lives.
-    pub(crate) fn hold_dispatch(&self) -> Held<'_, Dispatcher, Dispatch<'_>> {
-        self.dispatcher.hold(Dispatch { store: self, likely: None })
-    }
-}
-
-/// Dispatches a store's log.
-#[derive(Clone, Copy)]
-pub(crate) struct Dispatch<'a> {
-    store: &'a MessageStore,
-    /// The queue that was put to.
-    likely: Option<&'a Arc<ConsumeQueue>>,
-}
-
-impl Runner<Dispatcher> for Dispatch<'_> {
-    #[inline]
-    fn is_behind(&self) -> bool {
-        self.store.dispatched.at() < self.store.confirmed()
+    /// Stops dispatch for as long as the guard lives. Puts wait meanwhile, so the caller must not put.
+    pub(crate) fn hold_dispatch(&self) -> MutexGuard<'_, Dispatcher> {
+        // A thread that panicked left the dispatcher at the step that it did not finish; the next thread repeats that step.
+        self.dispatcher.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The thread that dispatches does so for all puts. Above a bound the other threads must wait and help; otherwise
-    /// it might never get to answer its own client.
-    fn must_wait(&self) -> bool {
-        self.store.confirmed() - self.store.dispatched.at() > BEHIND_BYTES_MAX
-    }
-
-    fn run(&self, dispatcher: &mut Dispatcher) -> bool {
-        let store = self.store;
-        let options = store.options.load();
-        let listener = store.listener.load();
+    /// Dispatches up to the confirmed end of the log. The next record probably belongs to the queue `likely`.
+    pub(super) fn dispatch_held(&self, dispatcher: &mut Dispatcher, likely: Option<&Arc<ConsumeQueue>>) {
+        let options = self.options.load();
+        let listener = self.listener.load();
         let index_filled =
-            |end_timestamp| store.checkpoint.set(super::checkpoint::Field::Index, end_timestamp);
+            |end_timestamp| self.checkpoint.set(super::checkpoint::Field::Index, end_timestamp);
         // No topic is deleted meanwhile, because that takes the dispatcher's lock, too.
         let deleted = (dispatcher.at < dispatcher.deleted_until)
-            .then(|| store.deleted.lock().unwrap_or_else(PoisonError::into_inner));
+            .then(|| self.deleted.lock().unwrap_or_else(PoisonError::into_inner));
         let targets = Targets {
-            log: &store.log,
-            queues: Some(&store.queues),
-            lmqs: &store.lmqs,
-            checkpoint: &store.checkpoint,
-            index: options.message_index_enable.then_some(&store.index),
-            likely: self.likely,
+            log: &self.log,
+            queues: Some(&self.queues),
+            lmqs: &self.lmqs,
+            checkpoint: &self.checkpoint,
+            index: options.message_index_enable.then_some(&self.index),
+            likely,
             delay_level_ms: &options.message_delay_level_ms,
-            now_ms: store.log.last_timestamp(),
+            now_ms: self.log.last_timestamp(),
             announce: listener.is_some(),
             deleted: deleted.as_deref(),
             index_filled: &index_filled,
         };
         let mut stuck = false;
         loop {
-            let until = store.confirmed();
+            let until = self.confirmed();
             if dispatcher.at >= until {
                 break;
             }
             while dispatcher.at < until && dispatcher.arrivals.len() < ARRIVALS_MAX && !stuck {
                 if let Err(error) = dispatcher.step(&targets, until) {
                     if error.is_failed_flush() {
-                        store.poison(&error);
+                        self.poison(&error);
                     }
-                    store.refuse(RunningFlag::QueueError, || {
+                    self.refuse(RunningFlag::QueueError, || {
                         coded!(
                             "queue-write-failed",
                             "cannot write a consume queue or the index: {cause}",
@@ -519,12 +500,11 @@ impl Runner<Dispatcher> for Dispatch<'_> {
                 listener(&dispatcher.arrivals);
             }
             dispatcher.arrivals.clear();
-            store.dispatched.publish(dispatcher);
+            self.dispatched.publish(dispatcher);
             if stuck {
-                return false;
+                return;
             }
         }
-        store.accept(RunningFlag::QueueError);
-        true
+        self.accept(RunningFlag::QueueError);
     }
 }

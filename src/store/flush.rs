@@ -3,7 +3,7 @@
 //!
 //! The flush thread flushes the commit log: at intervals under ASYNC_FLUSH, as soon as something is written under
 //! SYNC_FLUSH, where one flush serves every put before it. It sleeps while nothing is written; a put wakes it, and it
-//! wakes the keeper thread (see `keeper`). No wake-up of the flush thread is lost (see `combining_lock`).
+//! wakes the keeper thread (see `keeper`). No wake-up of the flush thread is lost (see `sleeper`).
 //!
 //! The room thread makes room ahead of the log's end (see `preallocate`). If it misses a wake-up, the next put only
 //! takes longer, and wakes it again.
@@ -22,7 +22,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::checkpoint::Field;
-use super::combining_lock::Sleeper;
+use super::sleeper::Sleeper;
 use super::{Error, FlushDiskType, MessageStore, RunningFlag};
 use crate::faults::{Event, FaultPoint};
 use crate::lifecycle::Lifecycle;
@@ -267,7 +267,7 @@ pub(crate) fn stop_within(store: &MessageStore, flush_ns: u64) {
 fn finish(store: &MessageStore, flush_ns: u64) -> Result<usize, Error> {
     store.check_poison()?;
     store.flush_commit_log(0)?;
-    store.dispatch_and_wait();
+    store.dispatch();
     store.close_lmqs()?;
     store.index.link()?;
     if store.is_temporary() {

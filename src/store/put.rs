@@ -2,7 +2,7 @@
 //! `CommitLog.asyncPutMessage`.
 
 use std::borrow::Cow;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{Ordering, fence};
 use std::sync::{Arc, OnceLock};
 
 use smallvec::SmallVec;
@@ -98,11 +98,11 @@ impl MessageStore {
             count += 1;
             if self.log.written() - announced >= COPIES_BATCH_BYTES {
                 announced = self.log.written();
-                self.announce(None);
+                self.announce(self.max_physical_offset(), None);
             }
             Ok(())
         });
-        self.announce(None);
+        self.announce(self.max_physical_offset(), None);
         copied.map_err(|error| (count, error))
     }
 
@@ -155,15 +155,17 @@ impl MessageStore {
             .check(messages)
             .and_then(|checked| self.append_checked(messages, &checked, slot, stored_ms, listing));
         let (mut receipt, queue) = appended.inspect_err(|error| self.note_failure(error))?;
-        self.announce(Some(&queue));
+        self.announce(receipt.end(), Some(&queue));
         receipt.took_ms = self.clock.tick_ms().saturating_sub(began_ms);
         Ok(receipt)
     }
 
-    /// Dispatches what was appended, probably to the queue `likely`, and wakes the threads and slaves that wait for it.
+    /// Dispatches the log up to `end`, probably to the queue `likely`, and wakes the threads and slaves that wait for it.
     #[inline]
-    fn announce(&self, likely: Option<&Arc<ConsumeQueue>>) {
-        self.dispatch_put(likely);
+    pub(super) fn announce(&self, end: PhysicalOffset, likely: Option<&Arc<ConsumeQueue>>) {
+        // A waiter sets its flag and then reads the log's end, so it sees the new end or this thread sees the flag.
+        fence(Ordering::SeqCst);
+        self.dispatch_put(end, likely);
         self.written.wake();
         self.threads.wake_if_asleep();
         if self.log.wants_room() {

@@ -160,7 +160,7 @@ impl MessageStore {
     /// Moves the committed end of the log to `end`, never back, and dispatches up to there.
     pub fn commit_until(&self, end: i64) {
         if self.quorum().committed.fetch_max(end, Ordering::SeqCst) < end {
-            self.dispatch_and_wait();
+            self.dispatch();
         }
     }
 

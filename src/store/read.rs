@@ -314,7 +314,7 @@ impl MessageStore {
             return Ok(found);
         }
         // Another thread may just have put it and not dispatched it yet.
-        self.dispatch_and_wait();
+        self.dispatch();
         self.find_record(offset.0)
     }
 

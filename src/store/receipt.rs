@@ -37,6 +37,12 @@ pub struct Receipt {
 }
 
 impl Receipt {
+    /// Returns where the last record ends.
+    #[inline]
+    pub(crate) fn end(&self) -> PhysicalOffset {
+        PhysicalOffset(self.physical_offset.0 + self.size as i64)
+    }
+
     /// Says whether the message is flushed and copied as required, so that [`Receipt::durable`] returns at once.
     pub fn is_durable(&self) -> bool {
         self.flush.is_over() && self.confirmation.is_over()

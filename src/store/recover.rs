@@ -38,7 +38,6 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 
 use super::abort_file::LastExit;
 use super::checkpoint::{Checkpoint, Field};
-use super::combining_lock::CombiningLock;
 use super::commit_log::{CommitLog, Found, inspect, looks_torn};
 use super::deleted::DeletedTopics;
 use super::disk::{
@@ -225,7 +224,7 @@ pub(crate) fn open(
         dispatched: Dispatched::new(&dispatcher),
         cleared: AtomicI64::new(deleted.cleared()),
         deleted: Mutex::new(deleted),
-        dispatcher: CombiningLock::new(dispatcher),
+        dispatcher: Mutex::new(dispatcher),
         listener: ArcSwapOption::empty(),
         flushed: Flushed::new(flushed, last_exit != LastExit::Clean),
         threads: Threads::default(),

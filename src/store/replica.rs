@@ -16,7 +16,7 @@ use super::checkpoint::Field;
 use super::commit_log::{BLANK_BYTES, Found, inspect, looks_torn};
 use super::disk::{FileSystem, list_dirs};
 use super::mapped_queue::MappedQueue;
-use super::{Error, MessageStore, PutError, RunningFlag};
+use super::{Error, MessageStore, PhysicalOffset, PutError, RunningFlag};
 use crate::wire::message::MAGIC_BLANK;
 
 /// Longest record that a slave accepts from its master.
@@ -133,12 +133,7 @@ impl MessageStore {
             }
         })?;
         if taken > 0 {
-            self.dispatch();
-            self.written.wake();
-            self.threads.wake_if_asleep();
-            if self.log.wants_room() {
-                self.threads.make_room();
-            }
+            self.announce(PhysicalOffset(at + taken as i64), None);
         }
         Ok(taken)
     }

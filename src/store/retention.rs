@@ -139,7 +139,7 @@ impl MessageStore {
                 && !self.keeps_first_file()
         };
         if is_due(scope) {
-            self.dispatch_and_wait();
+            self.dispatch();
             // The queues are flushed first, because entries of messages that are deleted now could not be built again.
             match self.keep(0) {
                 Err(error) if scope == Scope::Oldest => {

@@ -355,7 +355,7 @@ fn arrivals_are_told_in_order() {
     assert_eq!(*told.lock().unwrap(), expected.map(|(topic, queue, end)| (topic.to_owned(), queue, end)));
 }
 
-/// Threads that put at once lose nothing: offsets are dense, and everything is dispatched when the last put returns.
+/// Threads that put at once lose nothing: offsets are dense, and each message is in its queue when its put returns.
 #[test]
 fn concurrent_puts_are_all_dispatched() {
     let (_dir, store) = fresh();
@@ -369,7 +369,8 @@ fn concurrent_puts_are_all_dispatched() {
             let store = &store;
             scope.spawn(move || {
                 for number in 0..300 {
-                    put(store, "T", number % 2, &format!("{thread}/{number}"));
+                    let receipt = put(store, "T", number % 2, &format!("{thread}/{number}"));
+                    assert!(store.max_offset_in_queue("T", number % 2) > receipt.queue_offset);
                 }
             });
         }
