@@ -144,7 +144,7 @@ impl Threads {
     #[inline]
     pub(crate) fn wake_if_asleep(&self) {
         if self.sleeper.must_be_woken() {
-            self.wake();
+            self.wake_flush();
         }
     }
 
