@@ -284,6 +284,7 @@ struct Look<'a> {
     online: OnceCell<BTreeMap<String, ConsumerGroup>>,
     topics: OnceCell<Vec<topics::Use>>,
     unmatched: OnceCell<Vec<filters::Unmatched>>,
+    stuck: OnceCell<Vec<stuck::Stuck>>,
     access: OnceCell<Vec<rmq_lite_acl::findings::Finding>>,
     /// The kinds of things of which only a part was checked.
     skipped: RefCell<BTreeSet<Skipped>>,
@@ -351,6 +352,7 @@ impl Broker {
             online: OnceCell::new(),
             topics: OnceCell::new(),
             unmatched: OnceCell::new(),
+            stuck: OnceCell::new(),
             access: OnceCell::new(),
             skipped: RefCell::default(),
         };

@@ -28,7 +28,8 @@ enum Cause {
 }
 
 /// A queue that is held up.
-struct Stuck {
+pub(super) struct Stuck {
+    cause: Cause,
     group: String,
     stand: Stand,
     /// The client that has the queue or the message, if it is known.
@@ -48,8 +49,8 @@ fn looked_at(sample: &Sample, latest_ms: i64) -> Vec<(&String, &Stand)> {
     old.into_iter().take(LOOKED_AT_MAX).map(|(_, group, stand)| (group, stand)).collect()
 }
 
-/// Returns the queues that this holds up.
-fn stuck(look: &Look<'_>, wanted: Cause) -> Vec<Stuck> {
+/// Returns the queues that are held up.
+fn stuck(look: &Look<'_>) -> Vec<Stuck> {
     let broker = look.broker;
     let latest_ms = broker.clock.liveness_ms() - look.patience.as_millis() as i64;
     let sample = broker.doctor.standstill.latest();
@@ -92,7 +93,7 @@ fn stuck(look: &Look<'_>, wanted: Cause) -> Vec<Stuck> {
             Some(Some(client)) => (Cause::Locked, Some(client.clone())),
             None => (Cause::Held, receiver),
         };
-        (cause == wanted).then(|| Stuck { group: group.clone(), stand: stand.clone(), client })
+        Some(Stuck { cause, group: group.clone(), stand: stand.clone(), client })
     };
     old.into_iter().filter_map(judge).collect()
 }
@@ -104,11 +105,11 @@ fn found(
     say: impl Fn(&Stuck, &CodedText, i64) -> (CodedText, CodedText),
 ) -> Vec<Symptom> {
     let now_ms = look.broker.clock.liveness_ms();
-    let mut by_topic: BTreeMap<(String, String), Vec<Stuck>> = BTreeMap::new();
-    for stuck in stuck(look, wanted) {
+    let mut by_topic: BTreeMap<(String, String), Vec<&Stuck>> = BTreeMap::new();
+    for stuck in look.stuck.get_or_init(|| stuck(look)).iter().filter(|stuck| stuck.cause == wanted) {
         by_topic.entry((stuck.group.clone(), stuck.stand.topic.to_string())).or_default().push(stuck);
     }
-    let of_topic = |((group, topic), mut stuck): ((String, String), Vec<Stuck>)| {
+    let of_topic = |((group, topic), mut stuck): ((String, String), Vec<&Stuck>)| {
         stuck.sort_by_key(|stuck| stuck.stand.queue_id);
         let oldest = stuck.iter().min_by_key(|stuck| stuck.stand.since_ms)?;
         let seconds = (now_ms - oldest.stand.since_ms) / 1_000;
