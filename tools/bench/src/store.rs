@@ -2,7 +2,8 @@
 //! queue's file, and an entry in the index for its unique key.
 //!
 //! It checks nothing, flushes nothing, reserves no disk space and cannot be opened again. Records have Apache's size,
-//! but their queue offset, hosts and flags stay zero. Each file is one mapping, and a put fails when that is full.
+//! but their queue offset, hosts and flags stay zero. Each file is one mapping, and a put fails when the log or the
+//! index is full.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -16,6 +17,7 @@ use memmap2::MmapMut;
 const LOG_BYTES: usize = 8 << 30;
 /// Bytes of the log that get their pages in one system call.
 const POPULATED_BYTES: usize = 128 << 10;
+/// Bytes by which a queue's file grows.
 const QUEUE_BYTES: usize = 6_000_000;
 const INDEX_SLOTS: usize = 5_000_000;
 const INDEX_ENTRIES: usize = 20_000_000;
@@ -158,14 +160,14 @@ impl Files {
             queues.resize_with(queue_id + 1, || None);
         }
         let queue = match &mut queues[queue_id] {
-            Some(queue) => queue,
-            missing => {
-                let queue =
-                    Appended::create(&self.directory.join(format!("{topic}.{queue_id}")), QUEUE_BYTES)?;
+            Some(queue) if queue.end < queue.map.len() => queue,
+            missing_or_full => {
+                let end = missing_or_full.take().map_or(0, |full| full.end);
+                let map = map(&self.directory.join(format!("{topic}.{queue_id}")), end + QUEUE_BYTES)?;
                 // Without this advice, the first entry would cost a hundred pages of zeros.
                 #[cfg(unix)]
-                queue.map.advise(memmap2::Advice::Random)?;
-                missing.insert(queue)
+                map.advise(memmap2::Advice::Random)?;
+                missing_or_full.insert(Appended { map, end })
             }
         };
         let offset = queue.end / ENTRY_BYTES;
@@ -199,7 +201,7 @@ impl Appended {
 }
 
 fn map(path: &Path, bytes: usize) -> io::Result<MmapMut> {
-    let file = File::create_new(path)?;
+    let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
     file.set_len(bytes as u64)?;
     #[allow(unsafe_code)]
     // SAFETY: nobody else has the file.
@@ -220,6 +222,18 @@ fn number_at(bytes: &[u8], at: usize) -> Option<u32> {
 #[cfg(all(test, unix))]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_full_queue_grows() {
+        let parent = tempfile::tempdir().unwrap();
+        let store = Store::create(&parent.path().join("store")).unwrap();
+        let put = |body| store.put(Message { topic: "a", body, ..Message::default() }).unwrap();
+        put(b"first");
+        store.files().topics.get_mut("a").unwrap()[0].as_mut().unwrap().end = QUEUE_BYTES;
+        assert_eq!(put(b"last"), 300_000);
+        let read = |offset| store.read("a", offset, |record| record.body.to_vec()).unwrap();
+        assert_eq!([read(0), read(300_000)], [&b"first"[..], b"last"]);
+    }
 
     #[test]
     fn a_put_reaches_the_log_its_queue_and_the_index() {
