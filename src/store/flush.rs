@@ -158,7 +158,7 @@ impl Threads {
     }
 
     /// Wakes the keeper thread if it has had nothing to do.
-    fn wake_idle_keeper(&self) {
+    pub(super) fn wake_idle_keeper(&self) {
         if self.keeper_idle.load(Ordering::Relaxed)
             && self.keeper_idle.swap(false, Ordering::SeqCst)
             && let Some(thread) = self.keeper.get()
@@ -375,6 +375,10 @@ impl MessageStore {
             }
             let poisoned = self.is_refused(RunningFlag::Poisoned);
             if poisoned || self.flushed.get() >= self.log.written() {
+                if self.has_to_keep() {
+                    // Another thread may have flushed the log first.
+                    self.threads.wake_idle_keeper();
+                }
                 self.sleep_until_written(poisoned);
                 continue;
             }

@@ -3,7 +3,7 @@
 //! `DefaultMessageStore`.
 //!
 //! While queues wait for the disk it runs every `flushIntervalConsumeQueue`, otherwise every `cleanResourceInterval`,
-//! unless the flush thread wakes it earlier. The checkpoint guarantees only what was flushed without a failure: a
+//! unless a flush or a Raft commit wakes it. The checkpoint guarantees only what was flushed without a failure: a
 //! failed flush poisons the store (see `flush`). A queue that cannot be opened waits for the next round.
 
 use std::sync::Arc;
@@ -75,7 +75,7 @@ impl MessageStore {
         }
     }
 
-    fn has_to_keep(&self) -> bool {
+    pub(super) fn has_to_keep(&self) -> bool {
         let waiting = self.queues.is_dirty() || self.is_refused(RunningFlag::QueueError);
         waiting && !self.is_refused(RunningFlag::Poisoned)
     }
