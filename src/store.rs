@@ -121,6 +121,8 @@ pub struct MessageStore {
     quorum: Option<quorum::Quorum>,
     /// `flush_disk_type` of the options, for the hot path.
     sync_flush: AtomicBool,
+    /// Where the log ended at the last change to SYNC_FLUSH. Earlier messages were acknowledged without a flush.
+    sync_flush_from: AtomicI64,
     running_flags: RunningFlags,
     gate: put_gate::PutGate,
     log_hold: Mutex<retention::LogHold>,
@@ -262,17 +264,21 @@ impl MessageStore {
             self.index.may_lack_before(i64::MAX);
         }
         self.confirmed.want_slaves(new.slaves_wanted);
+        // With the put lock, each put is wholly before or after the change.
+        let tail = self.log.lock().ok();
+        if self.flush_disk_type() == FlushDiskType::Async {
+            self.sync_flush_from.store(self.log.written(), Ordering::Relaxed);
+        }
         self.sync_flush.store(new.flush_disk_type == FlushDiskType::Sync, Ordering::SeqCst);
+        drop(tail);
         self.options.store(Arc::new(new));
         self.threads.wake();
-        // After a change to ASYNC_FLUSH, a concurrent put sees the change or this thread sees its message.
-        sync::fence(Ordering::SeqCst);
         self.dispatch();
     }
 
     #[inline]
     fn flush_disk_type(&self) -> FlushDiskType {
-        if self.sync_flush.load(Ordering::Relaxed) { FlushDiskType::Sync } else { FlushDiskType::Async }
+        if self.sync_flush.load(Ordering::Acquire) { FlushDiskType::Sync } else { FlushDiskType::Async }
     }
 
     /// Sets the listener that is called for arrivals; it replaces a former one.

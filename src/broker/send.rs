@@ -531,7 +531,7 @@ fn try_finish(broker: &Broker, receipt: &Receipt) -> bool {
     is_durable
 }
 
-/// Waits until a message is as durable as was asked for and can be read, and counts the time.
+/// Waits until a message is as durable as was asked for, dispatches it, and counts the time.
 async fn durable(broker: &Broker, topic: Option<Arc<TopicStats>>, receipt: Receipt) -> PutStatus {
     let (end, took_ms, began_ns) = (receipt.end(), receipt.took_ms, broker.clock.elapsed_ns());
     let status = receipt.durable().await;

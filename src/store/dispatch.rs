@@ -383,7 +383,9 @@ impl MessageStore {
         }
         match self.flush_disk_type() {
             FlushDiskType::Async => self.log.written(),
-            FlushDiskType::Sync => self.flushed.get().min(self.log.written()),
+            FlushDiskType::Sync => {
+                self.flushed.get().max(self.sync_flush_from.load(Ordering::Relaxed)).min(self.log.written())
+            }
         }
     }
 
@@ -392,7 +394,7 @@ impl MessageStore {
         self.dispatch_held(&mut self.hold_dispatch(), None);
     }
 
-    /// Returns once the messages before `end` are in their queues. Returns at once if `end` is not confirmed yet.
+    /// Returns once the messages before `end` are in their queues, unless `end` is not confirmed yet or dispatch fails.
     #[inline]
     pub(crate) fn dispatch_until(&self, end: PhysicalOffset) {
         self.dispatch_put(end, None);

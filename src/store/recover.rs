@@ -211,6 +211,7 @@ pub(crate) fn open(
         confirmed: Confirmed::new(options.slaves_wanted),
         quorum: bounds.map(|_| Quorum::new(until)),
         sync_flush: AtomicBool::new(options.flush_disk_type == FlushDiskType::Sync),
+        sync_flush_from: AtomicI64::new(0),
         options: ArcSwap::from_pointee(options),
         clock,
         faults,

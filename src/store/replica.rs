@@ -197,6 +197,7 @@ impl MessageStore {
         tail.begin_at(&self.log, 0);
         self.log.forget_room();
         self.flushed.begin_at(0);
+        self.sync_flush_from.store(0, Ordering::Relaxed);
         if let Some(quorum) = &self.quorum {
             quorum.forget();
         }

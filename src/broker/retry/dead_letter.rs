@@ -175,7 +175,7 @@ impl Broker {
             }
             if at > mark {
                 // Flush first: after a power cut the mark must not be past dead letters whose resent copies are lost.
-                if let Err(cause) = self.store.flush_all() {
+                if let Err(cause) = self.flush_resent() {
                     let remark = coded!(
                         "resend-not-flushed-still-open",
                         "the dead letters were resent but not flushed to disk, so they may still count as open: {cause}",
@@ -191,6 +191,13 @@ impl Broker {
         tracing::info!(group, count = resent.count, open = resent.open, "resent dead letters");
         self.saving.soon();
         Ok(Some(resent))
+    }
+
+    /// Returns once the resent messages are on the disk and, outside a Raft group, in their queues.
+    fn flush_resent(&self) -> Result<(), crate::store::Error> {
+        self.store.flush_all()?;
+        self.store.dispatch();
+        Ok(())
     }
 
     /// Resends single dead letters of a group, as [`Broker::resend_dead_letters`] does with all. Those that were resent before
@@ -223,7 +230,7 @@ impl Broker {
             self.note_resent(&record);
             resent.count += 1;
         }
-        if let Err(cause) = self.store.flush_all() {
+        if let Err(cause) = self.flush_resent() {
             let remark = coded!(
                 "resend-not-flushed",
                 "the dead letters were resent but not flushed to disk: {cause}",

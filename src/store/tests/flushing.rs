@@ -110,6 +110,29 @@ fn doubtful_messages_are_vouched_for() {
     assert_eq!(store.checkpoint.whole(), Some(store.max_physical_offset().0));
 }
 
+/// A put that began under ASYNC_FLUSH is acknowledged without a flush, so it must be readable without one.
+#[test]
+fn a_change_to_sync_flush_hides_only_later_messages() {
+    let (_dir, store) = fresh();
+    let sync = || {
+        store.set_options(StoreOptions { flush_disk_type: FlushDiskType::Sync, ..(*store.options()).clone() })
+    };
+    std::thread::scope(|scope| {
+        let _dispatcher = store.hold_dispatch();
+        scope.spawn(|| put(&store, "T", 0, "before"));
+        while store.has_dispatched() {
+            std::thread::yield_now();
+        }
+        scope.spawn(sync);
+        while store.flush_disk_type() == FlushDiskType::Async {
+            std::thread::yield_now();
+        }
+    });
+    put(&store, "T", 0, "after");
+    sync();
+    assert_eq!(queue_bodies(&store, "T", 0), ["before"]);
+}
+
 /// The threads use the present options: an interval of hours ends when it is made short.
 #[tokio::test(flavor = "multi_thread")]
 async fn intervals_change_while_running() {
