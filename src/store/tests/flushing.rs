@@ -115,7 +115,8 @@ fn doubtful_messages_are_vouched_for() {
 fn a_change_to_sync_flush_hides_only_later_messages() {
     let (_dir, store) = fresh();
     let sync = || {
-        store.set_options(StoreOptions { flush_disk_type: FlushDiskType::Sync, ..(*store.options()).clone() })
+        store
+            .set_options(StoreOptions { flush_disk_type: FlushDiskType::Sync, ..(*store.options()).clone() });
     };
     std::thread::scope(|scope| {
         let _dispatcher = store.hold_dispatch();
