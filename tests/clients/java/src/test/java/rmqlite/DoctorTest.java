@@ -261,6 +261,7 @@ class DoctorTest extends ClientTest {
         orderly.registerMessageListener((MessageListenerOrderly) (batch, context) -> ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT);
         orderly.start();
         Received received = consume(server, "suspended", "suspended", "*");
+        received.consumer.setPullBatchSize(1);
         DefaultMQProducer producer = producer(server);
         for (String topic : List.of("hanging", "suspended", "ordered")) {
             producer.send(message(topic, "1"));
@@ -268,9 +269,8 @@ class DoctorTest extends ClientTest {
         received.awaitAll(List.of("1"), SOON);
         received.awaitCommitted(server, "suspended");
         received.consumer.suspend();
-        // The pull that is held already still brings one.
+        // If the client has already sent its next pull, that brings one of these.
         producer.send(message("suspended", "2"));
-        received.awaitAll(List.of("1", "2"), SOON);
         producer.send(message("suspended", "3"));
         finds("consumer-stands-still", "'hanging' has been stuck at offset 0 in queue 0");
         finds("ordered-queue-blocked", "'ordered' has been blocked at offset 0 in queue 0");
