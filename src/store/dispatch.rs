@@ -503,6 +503,7 @@ impl MessageStore {
             }
             dispatcher.arrivals.clear();
             self.dispatched.publish(dispatcher);
+            self.wake_idle_keeper();
             if stuck {
                 return;
             }

@@ -134,8 +134,8 @@ pub(crate) struct Threads {
     /// Whether the room thread was woken and has not looked yet.
     room_called: AtomicBool,
     sleeper: Sleeper,
-    /// Whether the keeper thread sleeps until its next search for old files, because no queue waits for the disk.
-    pub(crate) keeper_idle: AtomicBool,
+    /// Set while the keeper thread sleeps until its next search for old files, because no queue waits for the disk.
+    pub(super) keeper_idle: AtomicBool,
     stopping: AtomicBool,
 }
 
@@ -157,12 +157,8 @@ impl Threads {
         }
     }
 
-    /// Wakes the keeper thread if it has had nothing to do.
-    pub(super) fn wake_idle_keeper(&self) {
-        if self.keeper_idle.load(Ordering::Relaxed)
-            && self.keeper_idle.swap(false, Ordering::SeqCst)
-            && let Some(thread) = self.keeper.get()
-        {
+    pub(super) fn wake_keeper(&self) {
+        if let Some(thread) = self.keeper.get() {
             thread.unpark();
         }
     }
@@ -375,10 +371,6 @@ impl MessageStore {
             }
             let poisoned = self.is_refused(RunningFlag::Poisoned);
             if poisoned || self.flushed.get() >= self.log.written() {
-                if self.has_to_keep() {
-                    // Another thread may have flushed the log first.
-                    self.threads.wake_idle_keeper();
-                }
                 self.sleep_until_written(poisoned);
                 continue;
             }
@@ -393,7 +385,6 @@ impl MessageStore {
                 std::thread::park_timeout(Duration::from_millis(pause_ms));
                 self.flush_at_interval(&mut flush_interval);
             }
-            self.threads.wake_idle_keeper();
         }
     }
 

@@ -56,13 +56,12 @@ impl MessageStore {
         }
         while !self.threads.is_stopping() {
             let options = self.options.load_full();
-            let busy = self.has_to_keep();
+            let busy = !self.mark_keeper_idle();
             let pause_ms = if busy {
                 options.flush_interval_consume_queue_ms
             } else {
                 options.clean_resource_interval_ms
             };
-            self.threads.keeper_idle.store(!busy, Ordering::SeqCst);
             std::thread::park_timeout(Duration::from_millis(pause_ms.max(10)));
             let woken = !busy && !self.threads.keeper_idle.swap(false, Ordering::SeqCst);
             if woken && self.has_to_keep() {
@@ -75,7 +74,25 @@ impl MessageStore {
         }
     }
 
-    pub(super) fn has_to_keep(&self) -> bool {
+    /// Marks the keeper thread as idle unless it has work, and says whether it did.
+    pub(super) fn mark_keeper_idle(&self) -> bool {
+        // Under this lock, a dispatch either has left its work or will see the mark.
+        let _dispatcher = self.hold_dispatch();
+        let is_idle = !self.has_to_keep();
+        self.threads.keeper_idle.store(is_idle, Ordering::SeqCst);
+        is_idle
+    }
+
+    /// Wakes the keeper thread if it is idle and has work now. The caller holds the dispatcher's lock.
+    #[inline]
+    pub(super) fn wake_idle_keeper(&self) {
+        if self.threads.keeper_idle.load(Ordering::Relaxed) && self.has_to_keep() {
+            self.threads.keeper_idle.store(false, Ordering::SeqCst);
+            self.threads.wake_keeper();
+        }
+    }
+
+    fn has_to_keep(&self) -> bool {
         let waiting = self.queues.is_dirty() || self.is_refused(RunningFlag::QueueError);
         waiting && !self.is_refused(RunningFlag::Poisoned)
     }

@@ -161,7 +161,6 @@ impl MessageStore {
     pub fn commit_until(&self, end: i64) {
         if self.quorum().committed.fetch_max(end, Ordering::SeqCst) < end {
             self.dispatch();
-            self.threads.wake_idle_keeper();
         }
     }
 

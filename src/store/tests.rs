@@ -5,6 +5,7 @@ mod basics;
 mod crash;
 mod flushing;
 pub(crate) mod fragile;
+mod keeper;
 mod lmq;
 mod lost_queues;
 mod model;
