@@ -339,8 +339,8 @@ impl MessageStore {
         if self.quorum.is_some() {
             return self.ask_for_deletion(topic, DeletionKind::Topic);
         }
-        self.dispatch();
         let mut dispatcher = self.hold_dispatch();
+        self.dispatch_held(&mut dispatcher, None);
         // No put may assign offsets in a queue that is being removed. The lock fails only after a put has panicked;
         // then no more follow.
         let _tail = self.log.lock().ok();

@@ -349,7 +349,6 @@ async fn the_worst_queue_decides_the_condition() {
     for (queue_id, seconds) in [(1, 45), (2, 10), (0, 10)] {
         kit.put("T", queue_id, &["first", "second"], "");
         commit(queue_id, 0);
-        kit.broker.store.dispatch();
         kit.broker.note_standstill();
         tokio::time::advance(Duration::from_secs(seconds)).await;
     }

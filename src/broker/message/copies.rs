@@ -257,7 +257,6 @@ mod tests {
         kit.broker.topics.create_in_send("TBW102", topic, 1).unwrap();
         let at = kit.broker.store.max_physical_offset().0;
         kit.put(topic, queue_id, &["body"], "UNIQ_KEY\u{1}A\u{2}");
-        kit.broker.store.dispatch();
         at
     }
 

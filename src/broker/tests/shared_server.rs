@@ -196,7 +196,6 @@ async fn a_timeline_queries_only_topics_with_its_id() {
         put(&kit, topic, 0, 1, &[("UNIQ_KEY", "wanted"), ("KEYS", "order")]);
     }
     let timelines = || {
-        kit.broker.store.dispatch();
         let by_id = count_reads(|| kit.broker.message("wanted").unwrap().1.len());
         (by_id, count_reads(|| kit.broker.timeline(None, "order")[0].steps.len()))
     };
