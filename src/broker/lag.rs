@@ -110,11 +110,8 @@ pub(super) fn filters_of(group: &ConsumerGroup) -> Vec<(String, String)> {
 impl Broker {
     /// Returns the first message of a queue and one past its last; both 0 when it never had one.
     pub fn queue_bounds(&self, topic: &str, queue_id: i32) -> (i64, i64) {
-        let max = self.store.max_offset_in_queue(topic, queue_id).0;
-        if max <= 0 {
-            return (0, 0);
-        }
-        (self.store.min_offset_in_queue(topic, queue_id).0.clamp(0, max), max)
+        let QueueBounds { min, max, .. } = self.store.queue_bounds(topic, queue_id);
+        (min, max)
     }
 
     /// Returns how many messages of a topic can be read.
@@ -134,7 +131,7 @@ impl Broker {
 
     /// Says whether a group is configured or online.
     pub(crate) fn knows_group(&self, group: &str) -> bool {
-        self.groups.get(group).is_some() || self.consumers.with_group(group, |_| ()).is_some()
+        self.groups.with(group, |_| ()).is_some() || self.consumers.with_group(group, |_| ()).is_some()
     }
 
     /// Returns the groups that subscribe to a topic, have offsets in it or are bound to it. A group can appear repeatedly.

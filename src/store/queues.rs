@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use papaya::{Equivalent, HashMap};
+use smallvec::SmallVec;
 
 use super::consume_queue::in_memory::QUEUES_WITH_FILES;
 use super::consume_queue::{Appended, ConsumeQueue, QueueSpace};
@@ -41,7 +42,8 @@ pub(crate) struct Queues {
     pub(super) group_topics: GroupTopics,
 }
 
-type ByTopic = foldhash::HashMap<Arc<str>, Vec<Arc<ConsumeQueue>>>;
+/// The four queues that a send creates are inline, which saves lists of all topics a cache miss for each.
+type ByTopic = foldhash::HashMap<Arc<str>, SmallVec<[Arc<ConsumeQueue>; 4]>>;
 
 #[derive(Debug)]
 struct Key {

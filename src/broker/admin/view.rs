@@ -237,11 +237,10 @@ impl View for BrokerView {
         broker.consumers.each_subscription(|group, topic| {
             index_by_name.get(topic).into_iter().for_each(|at| subscribers[*at].push(group.to_owned()));
         });
-        let is_listed = |group: &String| {
-            broker.groups.with(group, |_| ()).or_else(|| broker.consumers.with_group(group, |_| ())).is_some()
-        };
         let readers = |(topic, mut groups): (&&str, Vec<String>)| {
-            groups.extend(broker.offsets.groups_of_topic(topic).into_iter().filter(is_listed));
+            groups.extend(
+                broker.offsets.groups_of_topic(topic).into_iter().filter(|group| broker.knows_group(group)),
+            );
             groups.extend(broker.lite_groups(topic));
             groups.retain(|group| !is_system_group(group));
             groups.sort_unstable();

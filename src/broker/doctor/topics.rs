@@ -7,7 +7,6 @@ use serde_json::json;
 use super::limits::{Skipped, WorkBudget};
 use super::{Look, Symptom, meant, subject};
 use crate::broker::outstanding::messages;
-use crate::broker::topic::queue_ids;
 use crate::collect::CollectTree as _;
 use crate::wire::message::MessageRecord;
 use rmq_lite_text::coded;
@@ -53,11 +52,11 @@ impl Look<'_> {
             let of_topic = |(topic, readers): (String, BTreeSet<&String>)| {
                 let (config, stats) = (broker.topics.get(&topic), broker.stats.find_topic(&topic));
                 let stored = stats.as_ref().map_or(0, |stats| stats.stored().0 as i64);
-                let has_any = |queue_id| broker.store.max_offset_in_queue(&topic, queue_id).0 > 0;
+                let bounds = config.map(|config| broker.topic_bounds(&config)).unwrap_or_default();
                 let mut getters = stats.iter().flat_map(|stats| stats.groups().into_values());
                 Use {
-                    new: config.as_ref().map_or(0, |config| broker.message_count(config)).min(stored),
-                    is_empty: config.is_none_or(|config| !queue_ids(&config).any(has_any)),
+                    new: bounds.iter().map(|queue| queue.messages()).sum::<i64>().min(stored),
+                    is_empty: bounds.iter().all(|queue| queue.max == 0),
                     readers: readers.into_iter().cloned().collect(),
                     was_read: getters.any(|group| group.handed_out().0 > 0),
                     topic,
