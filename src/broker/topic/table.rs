@@ -1,9 +1,8 @@
 //! The topics of one broker: `config/topics.json` in memory.
 //!
 //! Reading a topic is one lookup without a lock. Changes go through one lock, increment the table's version and are
-//! passed to a listener; [`TopicTable::save`] writes the file when it is called. A topic that a client only asked for
-//! is *provisional*: it can be read like any other but is in no list and no file, and expires after a minute unless it
-//! is used. Mirrors `TopicConfigManager`, without static topics.
+//! passed to a listener; [`TopicTable::save`] writes the file when it is called.
+//! Mirrors `TopicConfigManager`, without static topics.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::PathBuf;
@@ -15,6 +14,7 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 use tokio::sync::watch;
 
+use self::provisional::PROVISIONAL_MAX;
 use super::attributes;
 use crate::broker::name;
 use crate::broker::name::case::{self, Spellings};
@@ -32,19 +32,14 @@ use rmq_lite_text::{CodedText, coded};
 
 mod caseless;
 pub(super) mod marks;
+mod provisional;
 
 /// Most topics of one broker; beyond it none is created.
 pub const TOPICS_MAX: usize = 100_000;
 /// Most queues of one topic.
 pub const QUEUES_MAX: i32 = rmq_lite_admin::Admin::QUEUES_MAX;
-/// Most provisional topics at one time.
-const PROVISIONAL_MAX: usize = 1_000;
 /// Most changes that are applied to the sorted list one by one; after more it is sorted again.
 const UNSORTED_MAX: usize = 64;
-/// How long a provisional topic waits for its first use.
-const PROVISIONAL_MS: i64 = 60_000;
-/// How long a deleted topic is not created again by a client that asks for it.
-const DELETED_MS: i64 = 300_000;
 
 /// What a broker's settings say about topics.
 #[derive(Clone, Debug)]
@@ -624,94 +619,6 @@ impl TopicTable {
         self.provisional.store(state.provisional.len(), Ordering::Release);
         self.count_change(&mut state);
         gone.iter().map(|config| config.topic_name.clone()).collect()
-    }
-
-    /// Creates a provisional topic for a client that asks for it, with as many queues as a send would give it.
-    ///
-    /// Returns the existing topic if there is one. Refuses names that a send would not create, illegal names, system
-    /// topics, and names deleted in the last minutes. A dead-letter queue is created as its first dead letter would create it.
-    pub fn provisional(&self, topic: &str, queue_nums: i32) -> Option<Arc<TopicConfig>> {
-        if let Some(known) = self.get(topic) {
-            return Some(known);
-        }
-        let config = match topic.strip_prefix(name::DLQ_PREFIX) {
-            Some(group) => {
-                name::validate_group(group).and_then(|()| name::validate_kept_topic(topic)).ok()?;
-                TopicConfig::new(topic, 1, perm::READ | perm::WRITE)
-            }
-            None if name::validate_topic(topic).is_err() || self.is_system(topic) => return None,
-            None => self.inherited(name::AUTO_CREATE_TOPIC, topic, queue_nums)?,
-        };
-        let now_ms = self.clock.now_ms();
-        let mut state = self.state.lock();
-        if let Some(known) = self.get(topic) {
-            return Some(known);
-        }
-        let deleted = state.deleted.get(topic).is_some_and(|deleted_ms| now_ms - deleted_ms < DELETED_MS);
-        if deleted || state.provisional.len() >= PROVISIONAL_MAX || self.topics.len() >= TOPICS_MAX {
-            return None;
-        }
-        self.check_case_locked(&state, topic).ok()?;
-        self.record_spelling(&mut state, topic);
-        let config = Arc::new(config);
-        state.provisional.insert(topic.to_owned(), now_ms);
-        self.provisional.store(state.provisional.len(), Ordering::Release);
-        self.topics.pin().insert(topic.into(), Topic::on_first_use(config.clone()));
-        Some(config)
-    }
-
-    /// Says whether a topic has only been asked for so far.
-    pub fn is_provisional(&self, topic: &str) -> bool {
-        self.provisional.load(Ordering::Acquire) != 0 && self.state.lock().provisional.contains_key(topic)
-    }
-
-    /// Makes a provisional topic a real one, because it is used now. Costs one load when there are none.
-    #[inline]
-    pub fn confirm(&self, topic: &str) {
-        if self.provisional.load(Ordering::Acquire) != 0 {
-            self.confirm_provisional(topic);
-        }
-    }
-
-    fn confirm_provisional(&self, topic: &str) {
-        let mut state = self.state.lock();
-        if state.provisional.remove(topic).is_none() {
-            return;
-        }
-        self.provisional.store(state.provisional.len(), Ordering::Release);
-        let Some(config) = self.get(topic) else { return };
-        state.created.insert(topic.to_owned(), self.clock.now_ms());
-        state.deleted.remove(topic);
-        state.mark_changed(topic);
-        self.count_change(&mut state);
-        drop(state);
-        tracing::info!(topic, queues = config.write_queue_nums, "topic created");
-        self.tell_first_use(&config);
-        self.tell(&Change::Put(config));
-    }
-
-    /// Removes the provisional topics that nobody used within a minute; returns their names.
-    pub fn expire_provisional(&self) -> Vec<String> {
-        let now_ms = self.clock.now_ms();
-        let mut state = self.state.lock();
-        state.created.retain(|_, created_ms| now_ms - *created_ms < DELETED_MS);
-        state.deleted.retain(|_, deleted_ms| now_ms - *deleted_ms < DELETED_MS);
-        let topics = self.topics.pin();
-        let old = |topic: &str, since_ms: i64| {
-            // A caller that holds a reference is about to use the topic.
-            let held = topics.get(topic).is_some_and(|topic| Arc::strong_count(&topic.config) > 1);
-            now_ms - since_ms >= PROVISIONAL_MS && !held
-        };
-        let gone: Vec<String> = state
-            .provisional
-            .extract_if(|topic, since_ms| old(topic, *since_ms))
-            .map(|(topic, _)| topic)
-            .collect();
-        for topic in &gone {
-            topics.remove(&**topic);
-        }
-        self.provisional.store(state.provisional.len(), Ordering::Release);
-        gone
     }
 
     /// Writes the file if it lacks a change; says whether it did. Blocks.
