@@ -2,8 +2,8 @@
 //! `GroupCommitService`.
 //!
 //! The flush thread flushes the commit log: at intervals under ASYNC_FLUSH, as soon as something is written under
-//! SYNC_FLUSH, where one flush serves every put before it. It sleeps while nothing is written; a put wakes it, and it
-//! wakes the keeper thread (see `keeper`). No wake-up of the flush thread is lost (see `sleeper`).
+//! SYNC_FLUSH, where one flush serves every put before it. It sleeps while nothing is written; a put wakes it, and no
+//! wake-up is lost (see `sleeper`).
 //!
 //! The room thread makes room ahead of the log's end (see `preallocate`). If it misses a wake-up, the next put only
 //! takes longer, and wakes it again.

@@ -3,8 +3,8 @@
 //! `DefaultMessageStore`.
 //!
 //! While queues wait for the disk it runs every `flushIntervalConsumeQueue`, otherwise every `cleanResourceInterval`,
-//! unless a flush or a Raft commit wakes it. The checkpoint guarantees only what was flushed without a failure: a
-//! failed flush poisons the store (see `flush`). A queue that cannot be opened waits for the next round.
+//! unless dispatch wakes it. The checkpoint guarantees only what was flushed without a failure: a failed flush
+//! poisons the store (see `flush`). A queue that cannot be opened waits for the next round.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
