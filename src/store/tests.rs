@@ -48,6 +48,16 @@ fn open_on(disk: Arc<dyn FileSystem>, options: StoreOptions, clock: Clock) -> Ar
     MessageStore::open_on(disk, options, clock, Faults::default()).unwrap()
 }
 
+/// Opens the store of a Raft member that accepts puts.
+fn open_as_leader(options: StoreOptions, clock: Clock) -> Arc<MessageStore> {
+    let bounds = |end| LogBounds { committed: end, end };
+    let store =
+        MessageStore::open_for_member(Arc::new(Disk), options, clock, Faults::default(), &|_| {}, &bounds)
+            .unwrap();
+    store.begin_term();
+    store
+}
+
 /// Replaces the system's path separator with `/`.
 fn with_slashes(text: &str) -> String {
     text.replace(std::path::MAIN_SEPARATOR, "/")

@@ -1,4 +1,4 @@
-//! An idle keeper thread is woken as soon as a queue waits for the disk, whoever dispatched to it.
+//! Dispatch wakes an idle keeper thread as soon as a queue waits for the disk.
 
 use super::*;
 
@@ -38,11 +38,6 @@ fn a_sync_flush_by_any_thread_wakes_it() {
 #[test]
 fn a_raft_commit_wakes_it() {
     let dir = tempfile::tempdir().unwrap();
-    let bounds = |end| LogBounds { committed: end, end };
-    let (clock, faults) = (Clock::new(), Faults::default());
-    let store =
-        MessageStore::open_for_member(Arc::new(Disk), options(dir.path()), clock, faults, &|_| {}, &bounds)
-            .unwrap();
-    store.begin_term();
+    let store = open_as_leader(options(dir.path()), Clock::new());
     assert_woken_by(&store, || store.commit_until(store.max_physical_offset().0));
 }

@@ -299,12 +299,7 @@ fn a_slave_follows_deletions_and_forgets_a_replaced_log() {
 #[test]
 fn a_cut_log_frees_its_offsets_and_undoes_its_deletions() {
     let dir = tempfile::tempdir().unwrap();
-    let bounds = |end| LogBounds { committed: end, end };
-    let (clock, faults) = (Clock::starting_at(LATE_MS), Faults::default());
-    let store =
-        MessageStore::open_for_member(Arc::new(Disk), options(dir.path()), clock, faults, &|_| {}, &bounds)
-            .unwrap();
-    store.begin_term();
+    let store = open_as_leader(options(dir.path()), Clock::starting_at(LATE_MS));
     put_lite(&store, "P", "x", "committed");
     let end = store.max_physical_offset().0;
     store.commit_until(end);
