@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
@@ -10,17 +9,16 @@ use rmq_lite_admin::remote::sender::{SendResult, Sender};
 use rmq_lite_client::Cluster;
 use rmq_lite_client::message::{Decision, NewMessage, parse_time_ms};
 use rmq_lite_protocol::name::is_system_topic;
-use rmq_lite_system::clock::{Clock, parse_span};
+use rmq_lite_system::clock::parse_span;
 use rmq_lite_terminal::NameServerOf;
 use rmq_lite_terminal::print_line;
 use rmq_lite_text::suggest::did_you_mean;
 
+use self::rate::RateLimit;
 use super::{Target, TypeFlags, key_value};
 
 mod input;
-
-/// Longest pause between two messages, seconds.
-const PAUSE_MAX_SECONDS: f64 = 86_400.0;
+mod rate;
 
 /// Flags of `send`.
 #[derive(Clone, Debug, Args)]
@@ -108,9 +106,10 @@ pub(super) async fn send(args: SendArgs, types: TypeFlags, target: &dyn Target) 
         cluster.running_masters().await?;
         bail!("topic \"{topic}\" does not exist (create it with `rmq-lite topic create {operand}`){near}");
     };
+    let mut limit = RateLimit::new(args.rate);
     if let Some(file) = &args.file {
         let body = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
-        send_copies(&args, &mut sender, &with_body(&body)).await?;
+        send_copies(&args, &mut sender, &mut limit, &with_body(&body)).await?;
     } else if args.json_lines || args.body.as_deref() == Some("-") {
         if args.body.as_ref().is_some_and(|body| body != "-") {
             bail!("--json-lines reads messages from standard input; remove the BODY argument");
@@ -119,7 +118,7 @@ pub(super) async fn send(args: SendArgs, types: TypeFlags, target: &dyn Target) 
             let mut input = input::Messages::default();
             while let Some(messages) = input.next(&defaults).await? {
                 for message in &messages {
-                    send_copies(&args, &mut sender, message)
+                    send_copies(&args, &mut sender, &mut limit, message)
                         .await
                         .with_context(|| format!("line {}", message.line))?;
                 }
@@ -128,13 +127,18 @@ pub(super) async fn send(args: SendArgs, types: TypeFlags, target: &dyn Target) 
             while let Some(line) = input::next_line().await? {
                 let line = line.trim_ascii_end();
                 if !line.is_empty() {
-                    send_copies(&args, &mut sender, &with_body(line)).await?;
+                    send_copies(&args, &mut sender, &mut limit, &with_body(line)).await?;
                 }
             }
         }
     } else {
-        send_copies(&args, &mut sender, &with_body(args.body.as_deref().unwrap_or_default().as_bytes()))
-            .await?;
+        send_copies(
+            &args,
+            &mut sender,
+            &mut limit,
+            &with_body(args.body.as_deref().unwrap_or_default().as_bytes()),
+        )
+        .await?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -166,8 +170,14 @@ impl SendArgs {
 }
 
 /// Sends a message `--count` times, and prints each result.
-async fn send_copies(args: &SendArgs, sender: &mut Sender<'_>, message: &NewMessage) -> anyhow::Result<()> {
+async fn send_copies(
+    args: &SendArgs,
+    sender: &mut Sender<'_>,
+    limit: &mut RateLimit,
+    message: &NewMessage,
+) -> anyhow::Result<()> {
     for _ in 0..args.count {
+        limit.wait().await;
         let result = sender.send(message).await?;
         let SendResult { id, topic, queue_id, queue_offset, .. } = &result;
         print_line(match (message.is_transactional(), message.decision(), queue_offset) {
@@ -188,9 +198,6 @@ async fn send_copies(args: &SendArgs, sender: &mut Sender<'_>, message: &NewMess
             }
             (.., None) => format!("sent {id} to topic \"{topic}\""),
         })?;
-        if let Some(rate) = args.rate {
-            Clock::new().sleep(Duration::from_secs_f64((1.0 / rate).min(PAUSE_MAX_SECONDS))).await;
-        }
     }
     Ok(())
 }
