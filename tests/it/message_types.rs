@@ -346,6 +346,8 @@ async fn compaction_keeps_the_newest_message_of_each_key() {
     assert_eq!(topic["groups"].as_array().unwrap().len(), 1, "{topic}");
     assert_eq!(topic["messages"], 3);
     assert_eq!(topic["groups"][0]["lag"], 2);
+    let shown: serde_json::Value = serde_json::from_str(&run(&server, "topic show C --json").await).unwrap();
+    assert_eq!((&shown["groups"], &shown["messages"]), (&topic["groups"], &topic["messages"]));
     assert_eq!(bodies(&cluster.pop("g", "C", 2).await), ["b1", "a3"]);
     assert_eq!(bodies(&cluster.pop("g", "C", 2).await), ["c2"]);
 

@@ -1,4 +1,7 @@
-//! Fields that rmq-lite adds to Apache's requests. Apache brokers ignore them.
+//! Fields and names that rmq-lite adds to Apache's protocol. Apache brokers ignore them.
 
 pub mod commit;
 pub mod progress;
+
+/// The group whose offsets say how far each queue of a compacted topic is compacted. It is in no table of groups.
+pub const COMPACTION_GROUP: &str = "CID_RMQ_SYS_COMPACTION";

@@ -13,6 +13,7 @@ use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt as _};
 use rmq_lite_client::denial::{is_denial, unless_failed};
 use rmq_lite_client::{Cluster, Queue, error_text};
+use rmq_lite_protocol::extension::COMPACTION_GROUP;
 use rmq_lite_protocol::extension::progress::{ALL_GROUPS, ProgressReport, RuntimeInfoRequestHeader};
 use rmq_lite_protocol::group_attributes::lite_bind_topic;
 use rmq_lite_protocol::name::INNER_PRODUCERS;
@@ -203,7 +204,8 @@ impl BrokerSnapshot {
         )?;
         let mut offsets: BTreeMap<String, BTreeMap<_, _>> = BTreeMap::new();
         for (key, queues) in committed.offset_table {
-            if let Some((topic, group)) = key.split_once('@') {
+            if let Some((topic, group)) = key.split_once('@').filter(|(_, group)| *group != COMPACTION_GROUP)
+            {
                 offsets.entry(group.to_owned()).or_default().insert(topic.to_owned(), queues);
             }
         }
