@@ -14,8 +14,10 @@ use crate::wire::message::tags_code;
 const UNREAD_MIN: i64 = 16;
 /// Most index entries that are read for a key, the newest first.
 const SAME_KEY_MAX: usize = 1_024;
-/// Queue entries that are compared with a tag at a time, and in one pass over a topic.
-const BATCH: i64 = 256;
+/// Queue entries that are compared with a tag at a time. Batches grow while nothing matches, because each may open a file.
+const BATCH_MIN: i64 = 256;
+const BATCH_MAX: i64 = 4_096;
+/// Queue entries after which one pass over a topic stops comparing.
 const ENTRIES_MAX: usize = 1 << 17;
 
 /// One pass over the queues of a topic.
@@ -54,8 +56,9 @@ impl<'a> Prefilter<'a> {
         let code = tags_code(self.wanted.tag.as_deref()?);
         // A wider value is no hash, but a delivery time or an address in Apache's extension file.
         let differs = |other: i64| other != code && i32::try_from(other).is_ok();
+        let mut batch = BATCH_MIN;
         while !unread.is_empty() && self.entries_read < ENTRIES_MAX {
-            let (from, count) = (QueueOffset(unread.start), BATCH.min(unread.end - unread.start) as usize);
+            let (from, count) = (QueueOffset(unread.start), batch.min(unread.end - unread.start) as usize);
             let entries = self.broker.store.queue_entries(&self.wanted.topic, queue_id, from, count);
             let passed = entries
                 .iter()
@@ -66,6 +69,7 @@ impl<'a> Prefilter<'a> {
             if passed < count {
                 break;
             }
+            batch = BATCH_MAX.min(batch * 4);
         }
         Some(unread.start)
     }
