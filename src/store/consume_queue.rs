@@ -463,18 +463,26 @@ impl ConsumeQueue {
             let written = kept.file.write_all_at(unit, in_file);
             return written.map_err(|error| Error::io("write", &self.path(space, byte))(error));
         }
-        if files.window.is_none() {
-            self.map_end(space, files, byte)?;
-        }
-        if byte + UNIT_BYTES as i64 > files.space && files.window.is_some() {
-            let file = self.open(space, byte)?;
-            files.space = self.take_space(space, &file, byte)?;
-        }
-        let Some(window) = &mut files.window else {
-            let file = self.file_for_writing(space, files, byte)?;
-            file.write_all_at(unit, in_file).map_err(Error::io("write", &self.path(space, byte)))?;
-            files.kept = KeptFile::new(byte - in_file as i64, file, space.file_limit);
-            return Ok(());
+        let window = match &mut files.window {
+            Some(window) => {
+                if byte + UNIT_BYTES as i64 > files.space {
+                    files.space = self.take_space(space, &self.open(space, byte)?, byte)?;
+                }
+                window
+            }
+            None => {
+                let file = self.file_for_writing(space, files, byte)?;
+                let Some(window) = self.map(space, &file, byte, byte)? else {
+                    space.windows_wanted.store(true, Ordering::Relaxed);
+                    // Unlike a mapping, a write reports a full volume, so it needs no space in advance.
+                    let written = file.write_all_at(unit, in_file);
+                    written.map_err(|error| Error::io("write", &self.path(space, byte))(error))?;
+                    files.kept = KeptFile::new(byte - in_file as i64, file, space.file_limit);
+                    return Ok(());
+                };
+                files.space = self.take_space(space, &file, byte)?;
+                files.window.insert(window)
+            }
         };
         let window_end = window.file().offset() + window.file().published() as i64;
         assert_eq!(window_end, byte, "an entry is written where the queue ends");
@@ -486,18 +494,6 @@ impl ConsumeQueue {
         window.publish(UNIT_BYTES);
         if full {
             files.window = None;
-        }
-        Ok(())
-    }
-
-    /// Maps the window in which the entry at `byte` will be written, unless there are too many windows.
-    fn map_end(&self, space: &QueueSpace, files: &mut Files, byte: i64) -> Result<(), Error> {
-        let file = self.file_for_writing(space, files, byte)?;
-        let space_end = self.take_space(space, &file, byte)?;
-        files.window = self.map(space, &file, byte, byte)?;
-        files.space = space_end;
-        if files.window.is_none() {
-            space.windows_wanted.store(true, Ordering::Relaxed);
         }
         Ok(())
     }
@@ -517,7 +513,7 @@ impl ConsumeQueue {
             }
             taken => taken.map(|()| to),
         };
-        let to = taken.map_err(Error::io("allocate space in", &self.path(space, byte)))?;
+        let to = taken.map_err(|error| Error::io("allocate space in", &self.path(space, byte))(error))?;
         Ok(byte - in_file as i64 + to as i64)
     }
 
@@ -529,7 +525,7 @@ impl ConsumeQueue {
         let offset = byte - (in_file - window_at) as i64;
         let published = (end - offset).min(len as i64) as usize;
         MappedFile::map_window(file, window_at, len as usize, offset, published, space.window_limit)
-            .map_err(Error::io("map", &self.path(space, byte)))
+            .map_err(|error| Error::io("map", &self.path(space, byte))(error))
     }
 
     fn file_for_writing(&self, space: &QueueSpace, files: &mut Files, byte: i64) -> Result<File, Error> {

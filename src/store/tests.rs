@@ -16,6 +16,7 @@ mod replicas;
 mod room;
 mod safety;
 mod temporary;
+mod unmapped_queues;
 
 use std::fs::File;
 use std::io::Write as _;
