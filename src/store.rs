@@ -9,9 +9,9 @@
 //! Calls are synchronous. A put does not wait for its flush; [`Receipt::durable`] does. The store does not know brokers
 //! or clients: it announces arrivals to a listener.
 //!
-//! Locks, in the order in which they may be taken: `deleting`, the dispatcher, the flush (`flushed.lock`), the put lock (the log's
+//! Locks, in the order in which they may be taken: `deleting`, `keeping`, the dispatcher, the flush (`flushed.lock`), the put lock (the log's
 //! tail), `making` of the room ahead of it, the deleted topics, the table of topics that are not loaded yet, the queues
-//! by topic, the files of one queue or the LMQs. Of these only the flush lock is held while waiting for the disk, except while files are made or
+//! by topic, the files of one queue or the LMQs. Of these only the first two and the flush lock are held while waiting for the disk, except while files are made or
 //! deleted.
 
 mod abort_file;
@@ -128,6 +128,8 @@ pub struct MessageStore {
     log_hold: Mutex<retention::LogHold>,
     /// Held while old files are deleted.
     deleting: Mutex<()>,
+    /// Held by [`Self::keep`]. A second call would find no waiting queues, and write the checkpoint too early.
+    keeping: Mutex<()>,
     put_failures: AtomicU64,
     reads: ReadCounters,
     memory_bytes: u64,

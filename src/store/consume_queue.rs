@@ -678,6 +678,12 @@ impl ConsumeQueue {
         (files.end > files.named).then(|| (self.dir(space), files.end))
     }
 
+    /// Says whether all its entries and the names of its files are flushed.
+    pub(super) fn is_on_disk(&self) -> bool {
+        let files = self.files();
+        self.max() <= self.flushed.load(Ordering::Relaxed) && files.end <= files.named
+    }
+
     /// Notes that the names of all files before `files_end` are on the disk.
     pub(crate) fn set_named(&self, files_end: i64) {
         let mut files = self.files();

@@ -274,7 +274,10 @@ fn finish(store: &MessageStore, flush_ns: u64) -> Result<usize, Error> {
         // Only a flush of the whole volume would help, which can take long.
         return Ok(1);
     }
-    let waiting = store.take_waiting_queues().queues;
+    drop(store.note_dispatched());
+    // The list of waiting queues lacks those that another thread is flushing now, and that thread relies on the list.
+    let mut waiting = Vec::new();
+    store.queues.for_each(|queue| waiting.extend((!queue.is_on_disk()).then(|| queue.clone())));
     let timestamp = store.log.last_timestamp();
     let began_ns = store.clock.elapsed_ns();
     for (done, queue) in waiting.iter().enumerate() {

@@ -6,12 +6,13 @@
 //! unless dispatch wakes it. The checkpoint guarantees only what was flushed without a failure: a failed flush
 //! poisons the store (see `flush`). A queue that cannot be opened waits for the next round.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::checkpoint::Field;
 use super::consume_queue::ConsumeQueue;
+use super::dispatch::Dispatcher;
 use super::flush::FlushInterval;
 use super::{Error, MessageStore, RunningFlag};
 
@@ -138,14 +139,16 @@ impl MessageStore {
     /// Flushes queues with at least `least_pages` pages waiting; with 0 all of them, the index and the checkpoint. A
     /// failed flush poisons the store.
     pub(crate) fn keep(&self, least_pages: u32) -> Result<(), Error> {
+        let _alone = self.keeping.lock().unwrap_or_else(PoisonError::into_inner);
         self.check_poison()?;
-        let kept = self.keep_unpoisoned(least_pages);
-        if let Err(error) = &kept
-            && error.is_failed_flush()
-        {
-            self.poison(error);
-        }
-        kept
+        self.keep_unpoisoned(least_pages).inspect_err(|error| {
+            if error.is_failed_flush() {
+                self.poison(error);
+            }
+            // The queues wait again, and the keeper thread may have become idle while they were taken.
+            let _dispatcher = self.hold_dispatch();
+            self.wake_idle_keeper();
+        })
     }
 
     fn keep_unpoisoned(&self, least_pages: u32) -> Result<(), Error> {
@@ -182,12 +185,18 @@ impl MessageStore {
         Ok(())
     }
 
-    /// Takes the queues that wait for a flush, and notes in the checkpoint how far dispatch is.
-    pub(crate) fn take_waiting_queues(&self) -> DirtyQueues {
+    /// Notes in the checkpoint how far dispatch is, and holds it there.
+    pub(super) fn note_dispatched(&self) -> MutexGuard<'_, Dispatcher> {
         let dispatcher = self.hold_dispatch();
         if dispatcher.last_record >= 0 {
             self.checkpoint.set(Field::Confirm, dispatcher.last_record);
         }
+        dispatcher
+    }
+
+    /// Takes the queues that wait for a flush, and notes in the checkpoint how far dispatch is.
+    pub(crate) fn take_waiting_queues(&self) -> DirtyQueues {
+        let dispatcher = self.note_dispatched();
         DirtyQueues {
             queues: self.queues.take_dirty(),
             timestamp: dispatcher.timestamp,

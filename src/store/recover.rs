@@ -233,6 +233,7 @@ pub(crate) fn open(
         gate: PutGate::default(),
         log_hold: Mutex::default(),
         deleting: Mutex::default(),
+        keeping: Mutex::default(),
         put_failures: AtomicU64::new(0),
         reads: ReadCounters::default(),
         memory_bytes: memory_bytes(),

@@ -1,5 +1,6 @@
-//! Dispatch wakes an idle keeper thread as soon as a queue waits for the disk.
+//! An idle keeper thread wakes as soon as a queue waits for the disk, and concurrent flushes miss no queue.
 
+use super::moody::{Call, EMFILE, moody};
 use super::*;
 
 fn is_keeper_idle(store: &MessageStore) -> bool {
@@ -40,4 +41,47 @@ fn a_raft_commit_wakes_it() {
     let dir = tempfile::tempdir().unwrap();
     let store = open_as_leader(options(dir.path()), Clock::new());
     assert_woken_by(&store, || store.commit_until(store.max_physical_offset().0));
+}
+
+#[test]
+fn a_failed_flush_by_another_thread_wakes_it() {
+    let (_dir, disk, store, ..) = moody(|_| {});
+    put(&store, "T", 0, "body");
+    disk.order(Call::OpenDir, "consumequeue", EMFILE);
+    assert!(disk.during_queue_flush(|| assert!(store.keep(0).is_err()), || store.mark_keeper_idle()));
+    assert!(!is_keeper_idle(&store));
+}
+
+#[test]
+fn a_flush_of_queues_excludes_others() {
+    let (_dir, disk, store, ..) = moody(|_| {});
+    put(&store, "T", 0, "body");
+    assert!(disk.during_queue_flush(|| store.keep(0).unwrap(), || store.keeping.try_lock().is_err()));
+}
+
+/// Returns a store whose only queue has an entry that is not flushed, and a check of whether it is by now.
+fn with_waiting_entry() -> (TempDir, Arc<MessageStore>, impl Fn() -> bool) {
+    let (dir, disk, store, ..) = moody(|_| {});
+    store.keep(0).unwrap();
+    put(&store, "T", 0, "body");
+    let is_flushed =
+        move || disk.flushed.lock().unwrap().iter().any(|it| it.ends_with("T/0/00000000000000000000"));
+    (dir, store, is_flushed)
+}
+
+#[test]
+fn a_stop_flushes_queues_that_the_keeper_has_taken() {
+    let (_dir, store, is_flushed) = with_waiting_entry();
+    assert_eq!(store.take_waiting_queues().queues.len(), 1);
+    flush::stop_within(&store, u64::MAX);
+    assert!(is_flushed());
+}
+
+#[test]
+fn a_late_round_flushes_queues_that_a_stop_has_left() {
+    let (_dir, store, is_flushed) = with_waiting_entry();
+    flush::stop_within(&store, 0);
+    assert!(!is_flushed());
+    store.keep(0).unwrap();
+    assert!(is_flushed());
 }

@@ -3,6 +3,7 @@
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::Barrier;
 
 use super::*;
 
@@ -45,6 +46,8 @@ pub(super) struct Moody {
     pub(super) rewritten: Mutex<Vec<(PathBuf, u64, usize)>>,
     /// Paths that were flushed, in order.
     pub(super) flushed: Mutex<Vec<PathBuf>>,
+    /// Waited for twice by the next flush of a queue.
+    pause: Mutex<Option<Arc<Barrier>>>,
 }
 
 impl Default for Moody {
@@ -56,6 +59,7 @@ impl Default for Moody {
             space_end: AtomicU64::new(0),
             rewritten: Mutex::default(),
             flushed: Mutex::default(),
+            pause: Mutex::default(),
         }
     }
 }
@@ -75,6 +79,22 @@ impl Moody {
         self.orders.lock().unwrap().clear();
     }
 
+    /// Runs `flush` on another thread, and `observe` while that flushes its first queue.
+    pub(super) fn during_queue_flush<T>(
+        &self,
+        flush: impl FnOnce() + Send,
+        observe: impl FnOnce() -> T,
+    ) -> T {
+        let pause = self.pause.lock().unwrap().insert(Arc::new(Barrier::new(2))).clone();
+        std::thread::scope(|scope| {
+            scope.spawn(flush);
+            pause.wait();
+            let observed = observe();
+            pause.wait();
+            observed
+        })
+    }
+
     fn check(&self, call: Call, path: &Path) -> io::Result<()> {
         let text = with_slashes(&path.to_string_lossy());
         let orders = self.orders.lock().unwrap();
@@ -90,6 +110,11 @@ impl Moody {
     }
 
     fn flush(&self, path: &Path) -> io::Result<()> {
+        let pause = self.pause.lock().unwrap().take_if(|_| path.to_string_lossy().contains("consumequeue"));
+        if let Some(pause) = pause {
+            pause.wait();
+            pause.wait();
+        }
         self.check(Call::Flush, path)?;
         self.flushed.lock().unwrap().push(path.to_owned());
         Ok(())
