@@ -78,6 +78,7 @@ pub use disk::{Disk, FileSystem, replace};
 pub(crate) use disk::{file_name, list_offsets};
 pub use dispatch::SCHEDULE_TOPIC;
 pub use error::{Error, PutError};
+pub(crate) use index_file::TopicHash;
 pub(crate) use key_candidates::KeyCandidates;
 pub use options::{FlushDiskType, StoreOptions};
 pub use progress::{RecoveryLine, RecoveryListener};

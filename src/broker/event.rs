@@ -131,8 +131,8 @@ struct State {
     cleared: u64,
     /// Whether a subscriber waits for the next event.
     awaited: bool,
-    /// Names, to which events refer by index.
-    names: Vec<Arc<Names>>,
+    /// Names, to which events refer by index; shared with snapshots.
+    names: Arc<Vec<Arc<Names>>>,
     numbers: HashMap<Arc<Names>, u32>,
     /// Cache of recently used indexes into `names`, each at the place that [`place_of`] returns.
     near: Vec<u32>,
@@ -164,7 +164,7 @@ impl State {
         let next = self.names.len() as u32;
         let number = *self.numbers.entry(names.clone()).or_insert(next);
         if number == next {
-            self.names.push(names);
+            Arc::make_mut(&mut self.names).push(names);
         }
         self.near.resize(NAMES_NEAR, u32::MAX);
         self.near[place] = number;
@@ -181,7 +181,7 @@ impl State {
             let next = self.names.len() as u32;
             event.names = *self.numbers.entry(names.clone()).or_insert(next);
             if event.names == next {
-                self.names.push(names.clone());
+                Arc::make_mut(&mut self.names).push(names.clone());
             }
         }
     }
@@ -240,7 +240,7 @@ fn place_of(group: &str, topic: &str, client: SocketAddr) -> usize {
 pub(crate) struct EventSnapshot {
     events: Vec<Event>,
     details: Vec<i64>,
-    names: Vec<Arc<Names>>,
+    names: Arc<Vec<Arc<Names>>>,
     /// Whether the ring has dropped events since it was last cleared.
     has_evicted: bool,
 }

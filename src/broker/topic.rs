@@ -40,6 +40,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use self::table::sorted::{ListedTopic, SortedTopics};
 pub use super::name::{is_sending_forbidden, validate_topic};
 pub use crate::wire::body::topic::perm;
 pub use attributes::{Attributes, parse_changes};

@@ -68,9 +68,21 @@ impl TopicHash {
 
     /// Returns the hash of `topic#key`, never negative.
     pub(crate) fn key(self, key: &str) -> i32 {
-        // i32::MIN has no absolute value; the reference uses 0.
-        java_string_hash_from(self.0, key).checked_abs().unwrap_or(0)
+        non_negative(java_string_hash_from(self.0, key))
     }
+
+    /// Returns a function that equals [`TopicHash::key`] for this key, without reading the key for each topic.
+    pub(super) fn for_key(key: &str) -> impl Fn(Self) -> i32 {
+        // Java's hash is linear in the value from which it continues.
+        let summand = java_string_hash(key);
+        let factor = java_string_hash_from(1, key).wrapping_sub(summand);
+        move |topic| non_negative(topic.0.wrapping_mul(factor).wrapping_add(summand))
+    }
+}
+
+/// `i32::MIN` has no absolute value; Apache uses 0.
+fn non_negative(hash: i32) -> i32 {
+    hash.checked_abs().unwrap_or(0)
 }
 
 /// All index files of a store.
@@ -270,6 +282,9 @@ impl Index {
         let mut found = vec![false; hashes.len()];
         for file in self.files().iter() {
             let table = file.table.read();
+            for hash in hashes {
+                table.prefetch_slot(*hash);
+            }
             for (hash, found) in hashes.iter().zip(&mut found) {
                 *found = *found || table.with_hash(*hash).next().is_some();
             }

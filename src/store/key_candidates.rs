@@ -27,13 +27,19 @@ const TOPICS_AT_ONCE: usize = 64;
 
 impl MessageStore {
     /// Returns those of these topics in which [`MessageStore::query_message`] may find a key. Reads no record.
-    pub(crate) fn topics_with_key<'a>(&self, topics: &[&'a str], key: &str) -> Vec<&'a str> {
-        let of_chunk = |topics: &[&'a str]| {
-            let hashes: Vec<i32> = topics.iter().map(|topic| TopicHash::new(topic).key(key)).collect();
-            let found = topics.iter().zip(self.index.has_any(&hashes));
-            found.filter_map(|(topic, is_found)| is_found.then_some(*topic)).collect::<Vec<_>>()
-        };
-        topics.chunks(TOPICS_AT_ONCE).flat_map(of_chunk).collect()
+    pub(crate) fn topics_with_key<T: Copy>(
+        &self,
+        topics: &[T],
+        hash_of: impl Fn(T) -> TopicHash,
+        key: &str,
+    ) -> Vec<T> {
+        let (with_key, mut found) = (TopicHash::for_key(key), Vec::new());
+        for topics in topics.chunks(TOPICS_AT_ONCE) {
+            let hashes: Vec<i32> = topics.iter().map(|topic| with_key(hash_of(*topic))).collect();
+            let results = topics.iter().zip(self.index.has_any(&hashes));
+            found.extend(results.filter_map(|(topic, is_found)| is_found.then_some(*topic)));
+        }
+        found
     }
 
     /// Reads at most `max` index entries of a key, and no record.

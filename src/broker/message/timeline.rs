@@ -8,23 +8,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use bytes::Bytes;
 pub(crate) use rmq_lite_admin::model::{HIDDEN, meant_for};
 use serde::Serialize;
 
+use self::scope::{Scope, group_topics};
 use super::state::{MessageStates, StateReader};
 use crate::broker::event::{EventSnapshot, ReadOutcome, What};
 use crate::broker::name::{
     DLQ_PREFIX, RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, TRACE_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC,
-    TRANS_HALF_TOPIC, is_group_topic, is_system_group,
+    TRANS_HALF_TOPIC, is_system_group,
 };
 use crate::broker::{Broker, transaction};
 use crate::collect::CollectTree as _;
 use crate::store::{PhysicalOffset, QueueOffset};
-use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::{self, MessageRecord, property_name};
+
+mod scope;
 
 /// Prefix of the topics that take the traces of one region.
 const TRACE_DATA_PREFIX: &str = "rmq_sys_TRACE_DATA_";
@@ -145,11 +146,11 @@ impl Broker {
 
     /// Does the same, with the states of each message.
     pub(crate) fn timeline_reports(&self, topic: Option<&str>, key: &str) -> Vec<TimelineReport> {
-        let (topics, named) = (self.topics.all(), self.topic_and_id(key));
-        let places = places(&topics, topic, named.as_ref().map(|(topic, _)| &**topic));
+        let (topics, named) = (self.topics.sorted(), self.topic_and_id(key));
+        let scope = Scope::new(&topics, topic, named.as_ref().map(|(topic, _)| &**topic));
         let mut ids: BTreeSet<String> = named.iter().map(|(_, id)| id.clone()).collect_tree();
         let mut truncated = false;
-        for place in self.store.topics_with_key(&places, key) {
+        for place in scope.topics_with_key(&self.store, key) {
             let records = self.store.query_message(place, key, RECORDS_MAX, 0, i64::MAX).records;
             truncated |= records.len() >= RECORDS_MAX;
             for record in records.iter().rev().filter_map(|bytes| MessageRecord::decode(bytes).ok()) {
@@ -169,16 +170,16 @@ impl Broker {
             }
         }
         let (events, mut reader) = (self.events.snapshot(), StateReader::new(self, None));
-        let reports = ids.into_iter().filter_map(|id| self.report(&places, &events, &mut reader, id));
+        let reports = ids.into_iter().filter_map(|id| self.report(&scope, &events, &mut reader, id));
         reports.map(|report| TimelineReport { truncated, ..report }).collect()
     }
 
     /// Returns the report about the message with an id or an offset message id.
     pub(crate) fn report_of(&self, id: &str) -> Option<TimelineReport> {
-        let (topics, named) = (self.topics.all(), self.topic_and_id(id));
-        let places = places(&topics, None, named.as_ref().map(|(topic, _)| &**topic));
+        let (topics, named) = (self.topics.sorted(), self.topic_and_id(id));
+        let scope = Scope::new(&topics, None, named.as_ref().map(|(topic, _)| &**topic));
         let id = named.as_ref().map_or(id, |(_, id)| id).to_owned();
-        self.report(&places, &self.events.snapshot(), &mut StateReader::new(self, None), id)
+        self.report(&scope, &self.events.snapshot(), &mut StateReader::new(self, None), id)
     }
 
     /// Returns the topic and the id of the message that `key` names if it is an offset message id.
@@ -189,12 +190,12 @@ impl Broker {
 
     fn report(
         &self,
-        places: &[&str],
+        scope: &Scope<'_>,
         events: &EventSnapshot,
         reader: &mut StateReader<'_>,
         id: String,
     ) -> Option<TimelineReport> {
-        let (timeline, history, latest) = self.timeline_of(places, events, id)?;
+        let (timeline, history, latest) = self.timeline_of(scope, events, id)?;
         let states = reader.group_states(&MessageRecord::decode(&latest).ok()?).shortened();
         // For example a message that the former leader of a Raft group delivered.
         let is_unrecorded = history == History::Complete && states.lacks_history();
@@ -204,19 +205,13 @@ impl Broker {
 
     /// Returns what happened to each of these messages, named by topic and id, in their order; nothing for one that is gone.
     pub(crate) fn steps<'a>(&self, messages: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<Vec<Step>> {
-        let topics = self.topics.all();
-        let (mut places, events) = (places(&topics, Some(""), None), self.events.snapshot());
-        // Each place costs a look into the index for each message, and most groups never had a retry.
-        places.retain(|place| {
-            HIDDEN.contains(place) || self.topics.get(place).is_some_and(|it| self.message_count(&it) > 0)
-        });
-        let shared = places.len();
+        let (topics, events) = (self.topics.sorted(), self.events.snapshot());
+        // Each topic costs a look into the index for each message, and most groups never had a retry.
+        let listed = group_topics(&topics).filter(|topic| self.message_count(&topic.config) > 0).collect();
+        let mut scope = Scope { listed, named: Vec::new() };
         let of = |(topic, id): (&'a str, &str)| {
-            places.truncate(shared);
-            if !places.contains(&topic) {
-                places.push(topic);
-            }
-            self.timeline_of(&places, &events, id.to_owned())
+            scope.named = vec![topic];
+            self.timeline_of(&scope, &events, id.to_owned())
                 .map_or_else(Vec::new, |(timeline, ..)| timeline.steps)
         };
         messages.map(of).collect()
@@ -236,11 +231,11 @@ impl Broker {
     /// that is resent has two.
     fn timeline_of(
         &self,
-        places: &[&str],
+        scope: &Scope<'_>,
         events: &EventSnapshot,
         id: String,
     ) -> Option<(Timeline, History, Bytes)> {
-        let places = self.store.topics_with_key(places, &id);
+        let places = scope.topics_with_key(&self.store, &id);
         let mut found: Vec<Bytes> =
             places.iter().flat_map(|place| self.records_with_id(place, &id)).collect();
         if found.is_empty() {
@@ -322,7 +317,11 @@ impl Broker {
             }
         };
         for (position, (event, names, detail)) in events.with_details().enumerate() {
-            if event.queue_id != record.queue_id || *names.topic != *record.topic {
+            // Most events are older than the record, and need no comparison of names.
+            if event.log_end <= record.physical_offset
+                || event.queue_id != record.queue_id
+                || *names.topic != *record.topic
+            {
                 continue;
             }
             let group = &*names.group;
@@ -462,21 +461,6 @@ fn decisions(
 /// Says whether clients send message traces to this topic.
 pub(super) fn is_of_traces(topic: &str) -> bool {
     topic == TRACE_TOPIC || topic.starts_with(TRACE_DATA_PREFIX)
-}
-
-/// Lists the topics under which records of a topic's messages can be, waiting ones and retries included, and `also`.
-fn places<'a>(all: &'a [Arc<TopicConfig>], topic: Option<&str>, also: Option<&'a str>) -> Vec<&'a str> {
-    let known = all.iter().map(|config| &*config.topic_name).filter(|name| {
-        topic.map_or_else(|| !is_of_traces(name), |topic| topic == *name || is_group_topic(name))
-    });
-    // The table returns the topics in the order of their names.
-    let mut places: Vec<&str> = known.collect();
-    for other in HIDDEN.into_iter().chain(also) {
-        if let Err(at) = places.binary_search(&other) {
-            places.insert(at, other);
-        }
-    }
-    places
 }
 
 /// Returns the text that bytes begin with, which may end amid a character; `None` when they are no text.

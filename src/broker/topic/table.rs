@@ -33,13 +33,12 @@ use rmq_lite_text::{CodedText, coded};
 mod caseless;
 pub(super) mod marks;
 mod provisional;
+pub(super) mod sorted;
 
 /// Most topics of one broker; beyond it none is created.
 pub const TOPICS_MAX: usize = 100_000;
 /// Most queues of one topic.
 pub const QUEUES_MAX: i32 = rmq_lite_admin::Admin::QUEUES_MAX;
-/// Most changes that are applied to the sorted list one by one; after more it is sorted again.
-const UNSORTED_MAX: usize = 64;
 
 /// What a broker's settings say about topics.
 #[derive(Clone, Debug)]
@@ -172,20 +171,14 @@ struct State {
     unpublished: ChangedNames,
     /// Set if the volume of the queues ignores case: their directory, and the topics' names.
     caseless: Option<(PathBuf, Spellings)>,
-    /// The last result of [`TopicTable::all`], and the topics that have changed since.
-    sorted: Option<Vec<Arc<TopicConfig>>>,
-    unsorted: Vec<String>,
+    sorted: sorted::Cache,
 }
 
 impl State {
     fn mark_changed(&mut self, topic: &str) {
         self.unprinted.insert(topic.to_owned());
         self.unpublished.insert(topic);
-        if self.unsorted.len() < UNSORTED_MAX {
-            self.unsorted.push(topic.to_owned());
-        } else {
-            self.sorted = None;
-        }
+        self.sorted.mark_changed(topic);
     }
 }
 
@@ -310,32 +303,6 @@ impl TopicTable {
             return None;
         }
         self.topics.get(topic, guard)
-    }
-
-    /// Returns every topic in the order of names, without the provisional ones.
-    pub fn all(&self) -> Vec<Arc<TopicConfig>> {
-        self.sorted(&mut self.state.lock()).to_vec()
-    }
-
-    /// Returns the names of those that begin with `prefix`.
-    pub(crate) fn names_with(&self, prefix: &str) -> Vec<String> {
-        let mut state = self.state.lock();
-        let all = self.sorted(&mut state);
-        let names = all[all.partition_point(|config| *config.topic_name < *prefix)..].iter();
-        names.map(|config| &config.topic_name).take_while(|name| name.starts_with(prefix)).cloned().collect()
-    }
-
-    fn sorted<'a>(&self, state: &'a mut State) -> &'a [Arc<TopicConfig>] {
-        if state.sorted.is_none() {
-            state.sorted = Some(self.all_locked(state));
-        }
-        let sorted = state.sorted.get_or_insert_default();
-        for topic in state.unsorted.drain(..) {
-            let found = sorted.binary_search_by(|config| config.topic_name.cmp(&topic));
-            let current = self.get(&topic).filter(|_| !state.provisional.contains_key(&topic));
-            sorted.splice(found.map_or_else(|at| at..at, |at| at..at + 1), current);
-        }
-        sorted
     }
 
     fn all_locked(&self, state: &State) -> Vec<Arc<TopicConfig>> {

@@ -101,6 +101,11 @@ impl Table {
         read_i32(&self.map, slot_at(self.slots, hash))
     }
 
+    #[inline]
+    pub(super) fn prefetch_slot(&self, hash: i32) {
+        prefetch(&self.map[slot_at(self.slots, hash)]);
+    }
+
     /// Appends an unlinked entry. The table is not full.
     #[inline]
     pub(super) fn append(&mut self, hash: i32, physical: i64, store_timestamp: i64) {
@@ -140,7 +145,7 @@ impl Table {
     fn link(&mut self, number: i32) {
         let mut header = self.header();
         if PREFETCH_AHEAD < self.count() - number {
-            prefetch(&self.map[slot_at(self.slots, self.hash(number + PREFETCH_AHEAD))]);
+            self.prefetch_slot(self.hash(number + PREFETCH_AHEAD));
         }
         let (slot_at, older_at) = (slot_at(self.slots, self.hash(number)), self.entry_at(number) + 16);
         let map = &mut *self.map;

@@ -134,3 +134,12 @@ fn entries_that_were_linked_but_not_counted_keep_their_chains() {
     index.link().unwrap();
     assert!(contents(&index) == linked_at_once(12));
 }
+
+#[test]
+fn a_key_has_the_same_hash_in_a_search_of_many_topics() {
+    for key in ["", "k", "7F00000100002A9F0000000000000000", "订单😀"] {
+        for topic in ["", "T", "%RETRY%group"].map(TopicHash::new).into_iter().chain([TopicHash(i32::MIN)]) {
+            assert_eq!(TopicHash::for_key(key)(topic), topic.key(key), "{topic:?} {key}");
+        }
+    }
+}

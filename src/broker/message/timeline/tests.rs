@@ -170,3 +170,26 @@ async fn nothing_to_tell() {
         assert!(kit.broker.timeline(Some("T"), key).is_empty(), "{}", key.len());
     }
 }
+
+#[tokio::test]
+async fn a_search_covers_each_topic_once_and_traces_only_by_name() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    let ids =
+        |topic, key: &str| kit.broker.timeline(topic, key).into_iter().map(|it| it.id).collect::<Vec<_>>();
+    let traces = "rmq_sys_TRACE_DATA_region";
+    kit.broker.topics.create_internal(traces, 1, 6, false).unwrap();
+    client.send_message(traces, 0, "m", "KEYS\u{1}K1\u{2}UNIQ_KEY\u{1}trace\u{2}").await;
+    let earlier = kit.broker.topics.sorted();
+    for number in 0..70 {
+        let (topic, id) = (format!("T{number}"), format!("K{number}"));
+        client.send_message(&topic, 0, "m", &format!("UNIQ_KEY\u{1}{id}\u{2}")).await;
+        assert_eq!(ids(None, &id), [id]);
+    }
+    assert!(earlier.get("T0").is_none());
+    assert_eq!(ids(Some(traces), "K1"), ["trace"]);
+    assert!(ids(Some("T1"), "K10").is_empty() && ids(Some("T"), "K0").is_empty());
+    let pulled = kit.records("T1", 0, 1).await;
+    let offset_id = MessageRecord::decode(&pulled[0]).unwrap().offset_message_id();
+    assert_eq!(told(&kit.broker.timeline(None, &offset_id)[0]), ["sent", "stored"]);
+}
