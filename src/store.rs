@@ -9,10 +9,10 @@
 //! Calls are synchronous. A put does not wait for its flush; [`Receipt::durable`] does. The store does not know brokers
 //! or clients: it announces arrivals to a listener.
 //!
-//! Locks, in the order in which they may be taken: `deleting`, `keeping`, the dispatcher, the flush (`flushed.lock`), the put lock (the log's
-//! tail), `making` of the room ahead of it, the deleted topics, the table of topics that are not loaded yet, the queues
-//! by topic, the files of one queue or the LMQs. Of these only the first two and the flush lock are held while waiting for the disk, except while files are made or
-//! deleted.
+//! Locks, in the order in which they may be taken: `deleting`, `keeping`, `checkpointing`, the dispatcher, the flush
+//! (`flushed.lock`), the put lock (the log's tail), `making` of the room ahead of it, the deleted topics, the table of topics
+//! that are not loaded yet, the queues by topic, the files of one queue or the LMQs. Only the flush lock and those before the
+//! dispatcher are held while waiting for the disk, except while files are made or deleted.
 
 mod abort_file;
 mod any_queue;
@@ -129,8 +129,10 @@ pub struct MessageStore {
     log_hold: Mutex<retention::LogHold>,
     /// Held while old files are deleted.
     deleting: Mutex<()>,
-    /// Held by [`Self::keep`]. A second call would find no waiting queues, and write the checkpoint too early.
+    /// Held by [`Self::keep`]. A concurrent call would find no waiting queues, and write the checkpoint too early.
     keeping: Mutex<()>,
+    /// Held while such a call updates the checkpoint. A stop waits only for this part.
+    checkpointing: Mutex<()>,
     put_failures: AtomicU64,
     reads: ReadCounters,
     memory_bytes: u64,

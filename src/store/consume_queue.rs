@@ -463,26 +463,23 @@ impl ConsumeQueue {
             let written = kept.file.write_all_at(unit, in_file);
             return written.map_err(|error| Error::io("write", &self.path(space, byte))(error));
         }
-        let window = match &mut files.window {
-            Some(window) => {
-                if byte + UNIT_BYTES as i64 > files.space {
-                    files.space = self.take_space(space, &self.open(space, byte)?, byte)?;
-                }
-                window
+        let window = if let Some(window) = &mut files.window {
+            if byte + UNIT_BYTES as i64 > files.space {
+                files.space = self.take_space(space, &self.open(space, byte)?, byte)?;
             }
-            None => {
-                let file = self.file_for_writing(space, files, byte)?;
-                let Some(window) = self.map(space, &file, byte, byte)? else {
-                    space.windows_wanted.store(true, Ordering::Relaxed);
-                    // Unlike a mapping, a write reports a full volume, so it needs no space in advance.
-                    let written = file.write_all_at(unit, in_file);
-                    written.map_err(|error| Error::io("write", &self.path(space, byte))(error))?;
-                    files.kept = KeptFile::new(byte - in_file as i64, file, space.file_limit);
-                    return Ok(());
-                };
-                files.space = self.take_space(space, &file, byte)?;
-                files.window.insert(window)
-            }
+            window
+        } else {
+            let file = self.file_for_writing(space, files, byte)?;
+            let Some(window) = self.map(space, &file, byte, byte)? else {
+                space.windows_wanted.store(true, Ordering::Relaxed);
+                // Unlike a mapping, a write reports a full volume, so it needs no space in advance.
+                let written = file.write_all_at(unit, in_file);
+                written.map_err(|error| Error::io("write", &self.path(space, byte))(error))?;
+                files.kept = KeptFile::new(byte - in_file as i64, file, space.file_limit);
+                return Ok(());
+            };
+            files.space = self.take_space(space, &file, byte)?;
+            files.window.insert(window)
         };
         let window_end = window.file().offset() + window.file().published() as i64;
         assert_eq!(window_end, byte, "an entry is written where the queue ends");

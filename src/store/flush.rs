@@ -261,6 +261,8 @@ pub(crate) fn stop_within(store: &MessageStore, flush_ns: u64) {
 /// These are in the page cache, and the mark of a store in use names the present boot of the system: a start in the
 /// same boot trusts them, a start after another boot checks them.
 fn finish(store: &MessageStore, flush_ns: u64) -> Result<usize, Error> {
+    // Later updates of the checkpoint see the stop.
+    drop(store.checkpointing.lock());
     store.check_poison()?;
     store.flush_commit_log(0)?;
     store.dispatch();
@@ -275,7 +277,7 @@ fn finish(store: &MessageStore, flush_ns: u64) -> Result<usize, Error> {
         return Ok(1);
     }
     drop(store.note_dispatched());
-    // The list of waiting queues lacks those that another thread is flushing now, and that thread relies on the list.
+    // A concurrent `keep` may have taken queues from the list of waiting ones without having flushed them yet.
     let mut waiting = Vec::new();
     store.queues.for_each(|queue| waiting.extend((!queue.is_on_disk()).then(|| queue.clone())));
     let timestamp = store.log.last_timestamp();

@@ -153,20 +153,30 @@ impl MessageStore {
 
     fn keep_unpoisoned(&self, least_pages: u32) -> Result<(), Error> {
         let DirtyQueues { queues, timestamp, dispatched } = self.take_waiting_queues();
+        if !self.is_temporary() {
+            self.queues.flush(queues, least_pages, QUEUES_KEPT_SINGLY_MAX)?;
+            if least_pages == 0 {
+                self.index.flush()?;
+                self.sync_earlier_writes()?;
+            }
+        }
+        if least_pages == 0 { self.update_checkpoint(timestamp, dispatched) } else { Ok(()) }
+    }
+
+    /// Saves the LMQs and notes how far the queues are flushed, unless a stop has begun, which writes newer values.
+    fn update_checkpoint(&self, timestamp: i64, dispatched: i64) -> Result<(), Error> {
+        let _alone = self.checkpointing.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.threads.is_stopping() {
+            return Ok(());
+        }
+        self.save_lmqs()?;
         if self.is_temporary() {
             // The checkpoint must not vouch for queues that are only in memory.
-            return if least_pages == 0 { self.save_lmqs() } else { Ok(()) };
+            return Ok(());
         }
-        self.queues.flush(queues, least_pages, QUEUES_KEPT_SINGLY_MAX)?;
-        if least_pages == 0 {
-            self.index.flush()?;
-            self.save_lmqs()?;
-            self.sync_earlier_writes()?;
-            self.checkpoint.set(Field::Logics, timestamp);
-            self.checkpoint.set_safe(dispatched.min(self.flushed.get()));
-            self.checkpoint.flush(&*self.disk)?;
-        }
-        Ok(())
+        self.checkpoint.set(Field::Logics, timestamp);
+        self.checkpoint.set_safe(dispatched.min(self.flushed.get()));
+        self.checkpoint.flush(&*self.disk)
     }
 
     /// Flushes, once, what was written before this process began and what recovery changed.
@@ -185,7 +195,7 @@ impl MessageStore {
         Ok(())
     }
 
-    /// Notes in the checkpoint how far dispatch is, and holds it there.
+    /// Notes in the checkpoint how far dispatch is, and returns the dispatcher's lock.
     pub(super) fn note_dispatched(&self) -> MutexGuard<'_, Dispatcher> {
         let dispatcher = self.hold_dispatch();
         if dispatcher.last_record >= 0 {

@@ -234,6 +234,7 @@ pub(crate) fn open(
         log_hold: Mutex::default(),
         deleting: Mutex::default(),
         keeping: Mutex::default(),
+        checkpointing: Mutex::default(),
         put_failures: AtomicU64::new(0),
         reads: ReadCounters::default(),
         memory_bytes: memory_bytes(),

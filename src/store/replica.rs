@@ -181,6 +181,8 @@ impl MessageStore {
     /// Moves the commit log to another directory, which it returns, and begins an empty one; for a slave whose log is
     /// not its master's. Readers of old messages can continue.
     pub fn begin_again(&self) -> Result<PathBuf, Error> {
+        // A flush of the old queues must not update the checkpoint of the new log.
+        let _no_keeping = self.keeping.lock().unwrap_or_else(PoisonError::into_inner);
         let mut dispatcher = self.hold_dispatch();
         let _no_flush = self.flushed.hold();
         let mut tail = match self.log.lock() {

@@ -136,6 +136,7 @@ impl MessageStore {
             let second = files.files().get(1).map(|file| file.offset());
             second.is_some_and(|second| second <= self.dispatched.at())
                 && (scope == Scope::Oldest || now_ms - modified_ms(&path) >= reserved_ms)
+                && !self.threads.is_stopping()
                 && !self.keeps_first_file()
         };
         if is_due(scope) {

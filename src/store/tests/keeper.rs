@@ -85,3 +85,27 @@ fn a_late_round_flushes_queues_that_a_stop_has_left() {
     store.keep(0).unwrap();
     assert!(is_flushed());
 }
+
+#[test]
+fn a_late_round_leaves_the_checkpoint_of_a_stop() {
+    let (_dir, disk, store, _faults, clock) = moody(|_| {});
+    store.keep(0).unwrap();
+    put(&store, "T", 0, "body");
+    let put_and_stop = || {
+        clock.travel(std::time::Duration::from_secs(1));
+        put(&store, "T", 0, "later");
+        flush::stop_within(&store, u64::MAX);
+    };
+    disk.during_queue_flush(|| store.keep(0).unwrap(), put_and_stop);
+    assert_eq!(store.checkpoint.safe(), Some(store.max_physical_offset().0));
+    assert!(queue_inventory::is_current(&store.options(), &store.checkpoint));
+}
+
+#[test]
+fn a_new_log_excludes_flushes_of_the_old_queues() {
+    let (_dir, disk, store, ..) = moody(|_| {});
+    put(&store, "T", 0, "body");
+    assert!(
+        disk.during_queue_flush(|| drop(store.begin_again().unwrap()), || store.keeping.try_lock().is_err())
+    );
+}
