@@ -1,4 +1,4 @@
-//! Fields and names that rmq-lite adds to Apache's protocol. Apache brokers ignore them.
+//! Fields and names that rmq-lite adds to Apache's protocol. Apache brokers ignore the fields.
 
 pub mod commit;
 pub mod progress;

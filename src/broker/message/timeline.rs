@@ -317,11 +317,10 @@ impl Broker {
             }
         };
         for (position, (event, names, detail)) in events.with_details().enumerate() {
-            // Most events are older than the record, and need no comparison of names.
-            if event.log_end <= record.physical_offset
-                || event.queue_id != record.queue_id
-                || *names.topic != *record.topic
-            {
+            // Numbers rule out most events faster than names. Only a commit can pass a message that is not stored yet.
+            let is_too_early =
+                event.log_end <= record.physical_offset && !matches!(event.what, What::Committed);
+            if is_too_early || event.queue_id != record.queue_id || *names.topic != *record.topic {
                 continue;
             }
             let group = &*names.group;

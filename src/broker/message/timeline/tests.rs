@@ -193,3 +193,15 @@ async fn a_search_covers_each_topic_once_and_traces_only_by_name() {
     let offset_id = MessageRecord::decode(&pulled[0]).unwrap().offset_message_id();
     assert_eq!(told(&kit.broker.timeline(None, &offset_id)[0]), ["sent", "stored"]);
 }
+
+#[tokio::test]
+async fn a_commit_beyond_the_end_passes_later_messages() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    client.join("c", "g", "T").await;
+    client.send_message("T", 0, "m", "").await;
+    client.pull("T", 0, 0).await;
+    commit(&mut client, "T", "5").await;
+    client.send_message("T", 0, "m", "UNIQ_KEY\u{1}K\u{2}").await;
+    assert_eq!(told(&kit.broker.timeline(None, "K")[0]), ["sent", "offset passed", "stored"]);
+}

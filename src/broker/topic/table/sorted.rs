@@ -68,7 +68,7 @@ impl TopicTable {
         self.sorted().all().iter().map(|topic| topic.config.clone()).collect()
     }
 
-    /// Returns the names of those that begin with `prefix`.
+    /// Returns the names of the topics that begin with `prefix`.
     pub(crate) fn names_with(&self, prefix: &str) -> Vec<String> {
         self.sorted().with_prefix(prefix).iter().map(|topic| topic.name().to_owned()).collect()
     }
