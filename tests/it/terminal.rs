@@ -239,6 +239,24 @@ async fn messages_are_found_by_topic_argument_and_by_key() {
 }
 
 #[tokio::test]
+async fn messages_are_found_outside_their_topic() {
+    let rig = rig().await;
+    for (key, flags, last_step) in [
+        ("k1", "--delay 1h", "delayed"),
+        ("k2", "--transaction pending", "half"),
+        ("k3", "--transaction rollback", "rolled back"),
+    ] {
+        let sent = json(&rig, &format!("send orders m --key {key} {flags}")).await;
+        for name in [key, sent["id"].as_str().unwrap()] {
+            let shown = json(&rig, &format!("message show {name}")).await;
+            assert_eq!(shown["id"], sent["id"]);
+            assert_eq!(shown["timeline"].as_array().unwrap().last().unwrap()["what"], last_step);
+        }
+    }
+    rig.server.stop().await;
+}
+
+#[tokio::test]
 async fn illegal_names_say_why() {
     let rig = rig().await;
     let long = "a".repeat(128);
