@@ -333,6 +333,16 @@ impl ConsumeQueue {
         path
     }
 
+    /// As [`Error::io`] for the file that holds `byte`, but builds its path only after a failure.
+    fn io_error(
+        &self,
+        action: &'static str,
+        space: &QueueSpace,
+        byte: i64,
+    ) -> impl FnOnce(std::io::Error) -> Error {
+        move |error| Error::io(action, &self.path(space, byte))(error)
+    }
+
     fn open(&self, space: &QueueSpace, byte: i64) -> Result<File, Error> {
         let path = self.path(space, byte);
         space.disk.open(&path).map_err(Error::io("open", &path))
@@ -435,7 +445,7 @@ impl ConsumeQueue {
             let count = in_file.min(to - at).min(4_096);
             let file = self.file_for_writing(space, files, byte)?;
             file.write_all_at(&piece[..count as usize * UNIT_BYTES], byte as u64 % space.file_bytes)
-                .map_err(Error::io("write", &self.path(space, byte)))?;
+                .map_err(self.io_error("write", space, byte))?;
             at += count;
         }
         files.window = None;
@@ -460,8 +470,7 @@ impl ConsumeQueue {
         let byte = index * UNIT_BYTES as i64;
         let in_file = byte as u64 % space.file_bytes;
         if let Some(kept) = files.kept.as_ref().filter(|kept| kept.start == byte - in_file as i64) {
-            let written = kept.file.write_all_at(unit, in_file);
-            return written.map_err(|error| Error::io("write", &self.path(space, byte))(error));
+            return kept.file.write_all_at(unit, in_file).map_err(self.io_error("write", space, byte));
         }
         let window = if let Some(window) = &mut files.window {
             if byte + UNIT_BYTES as i64 > files.space {
@@ -473,8 +482,7 @@ impl ConsumeQueue {
             let Some(window) = self.map(space, &file, byte, byte)? else {
                 space.windows_wanted.store(true, Ordering::Relaxed);
                 // Unlike a mapping, a write reports a full volume, so it needs no space in advance.
-                let written = file.write_all_at(unit, in_file);
-                written.map_err(|error| Error::io("write", &self.path(space, byte))(error))?;
+                file.write_all_at(unit, in_file).map_err(self.io_error("write", space, byte))?;
                 files.kept = KeptFile::new(byte - in_file as i64, file, space.file_limit);
                 return Ok(());
             };
@@ -510,7 +518,7 @@ impl ConsumeQueue {
             }
             taken => taken.map(|()| to),
         };
-        let to = taken.map_err(|error| Error::io("allocate space in", &self.path(space, byte))(error))?;
+        let to = taken.map_err(self.io_error("allocate space in", space, byte))?;
         Ok(byte - in_file as i64 + to as i64)
     }
 
@@ -522,7 +530,7 @@ impl ConsumeQueue {
         let offset = byte - (in_file - window_at) as i64;
         let published = (end - offset).min(len as i64) as usize;
         MappedFile::map_window(file, window_at, len as usize, offset, published, space.window_limit)
-            .map_err(|error| Error::io("map", &self.path(space, byte))(error))
+            .map_err(self.io_error("map", space, byte))
     }
 
     fn file_for_writing(&self, space: &QueueSpace, files: &mut Files, byte: i64) -> Result<File, Error> {
@@ -572,7 +580,7 @@ impl ConsumeQueue {
         let in_file = byte as u64 % space.file_bytes;
         let copy = |file: &File| {
             let mut copied = vec![0; bytes.min((space.file_bytes - in_file) as usize)];
-            file.read_exact_at(&mut copied, in_file).map_err(Error::io("read", &self.path(space, byte)))?;
+            file.read_exact_at(&mut copied, in_file).map_err(self.io_error("read", space, byte))?;
             Ok(Some(Units::Copied(copied)))
         };
         if !sequential
