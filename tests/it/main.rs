@@ -59,6 +59,7 @@ mod race;
 mod readers;
 mod registration;
 mod releases;
+mod remote_lookup;
 mod requests;
 mod run;
 #[cfg(unix)]

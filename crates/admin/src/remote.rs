@@ -24,6 +24,8 @@ pub mod dead_letters;
 mod groups;
 mod index;
 mod lite_topics;
+mod lookup;
+mod message_states;
 mod messages;
 pub mod reader;
 mod retry_topic;
@@ -47,7 +49,7 @@ pub struct RemoteBackend {
     /// `host:port` separated by `;`.
     name_servers: String,
     snapshots: SnapshotCache,
-    message_topics: messages::MessageTopics,
+    message_topics: lookup::MessageTopics,
 }
 
 impl RemoteBackend {
@@ -72,7 +74,7 @@ impl RemoteBackend {
             cluster: Cluster::behind(name_servers),
             name_servers: name_servers.to_owned(),
             snapshots: SnapshotCache::new(limits),
-            message_topics: messages::MessageTopics::default(),
+            message_topics: lookup::MessageTopics::default(),
         }
     }
 

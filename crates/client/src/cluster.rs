@@ -228,7 +228,11 @@ impl Cluster {
         let header = GetConsumerConnectionListRequestHeader { consumer_group: group.into() };
         let response =
             self.call(address, Request::new(request::GET_CONSUMER_CONNECTION_LIST, &header)).await?;
-        Ok((response.code == response::SUCCESS).then(|| fastjson::from_slice(&response.body)).transpose()?)
+        match response.code {
+            response::SUCCESS => Ok(Some(fastjson::from_slice(&response.body)?)),
+            response::CONSUMER_NOT_ONLINE => Ok(None),
+            _ => Err(refused(address, &response)),
+        }
     }
 
     /// Returns the names of all topics.

@@ -9,7 +9,6 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use flate2::read::GzDecoder;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use rmq_lite_admin::Problem;
 use rmq_lite_admin::model::{BodyEncoding, History, Message, MessageWithTimeline, Messages, MessagesQuery};
 use rmq_lite_client::http;
 use rmq_lite_text::escape;
@@ -145,40 +144,24 @@ async fn list(session: &Session, web: Option<&str>, flags: ListArgs) -> anyhow::
 }
 
 async fn show(session: &Session, web: Option<&str>, id: &str) -> anyhow::Result<()> {
-    let found = match find(session, web, id).await {
-        Err(problem) if is_not_found(&problem) => {
-            find(session, web, &newest_with_key(session, web, id).await?).await
+    let (id, found) = match session.remote.message(id).await {
+        Err(problem) if problem.text().code() == "message-not-found" => {
+            let id = newest_with_key(session, id).await?;
+            let found = session.remote.message(&id).await?;
+            (id, found)
         }
-        found => found,
-    };
-    session.print(&found?, text)
-}
-
-fn is_not_found(problem: &Problem) -> bool {
-    problem.text().code() == "message-not-found"
-}
-
-/// Finds a message by its ID. Only the HTTP API finds delayed and half messages, which are not in their topic.
-async fn find(session: &Session, web: Option<&str>, id: &str) -> Result<MessageWithTimeline, Problem> {
-    let found = match session.remote.message(id).await {
-        Err(problem) if is_not_found(&problem) => return from_server(web, id).await.ok_or(problem),
-        found => found?,
+        found => (id.to_owned(), found?),
     };
     let is_same = |known: &MessageWithTimeline| {
         known.message.id == found.message.id && known.message.born_ms == found.message.born_ms
     };
-    Ok(from_server(web, id).await.filter(is_same).unwrap_or(found))
+    let known = from_server(web, &id).await.filter(is_same);
+    session.print(&known.unwrap_or(found), text)
 }
 
 /// Returns the ID of the newest message with a key, and warns if there are others.
-async fn newest_with_key(session: &Session, web: Option<&str>, key: &str) -> anyhow::Result<String> {
+async fn newest_with_key(session: &Session, key: &str) -> anyhow::Result<String> {
     let mut found = session.remote.timelines(None, key).await?;
-    if let Some(web) = web.filter(|_| found.is_empty()) {
-        let path = format!("/api/v1/timeline?key={}", utf8_percent_encode(key, NON_ALPHANUMERIC));
-        found = http::get(web, &path).await.unwrap_or_default();
-        // The first step has the client's time, and the second the broker's.
-        found.sort_by_key(|message| message.steps.get(1).map(|step| step.at_ms));
-    }
     // A retry or a dead letter is a later copy with the same ID.
     let mut seen = std::collections::HashSet::new();
     found.retain(|message| seen.insert(message.id.clone()));

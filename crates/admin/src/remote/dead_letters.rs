@@ -16,7 +16,6 @@ use rmq_lite_protocol::dead_letter::{properties_of_copy, resent_from, resent_mar
 use rmq_lite_protocol::name::{self, AUTO_CREATE_TOPIC, DLQ_PREFIX, RETRY_PREFIX};
 use rmq_lite_protocol::wire::code::request;
 use rmq_lite_protocol::wire::command::Request;
-use rmq_lite_protocol::wire::header::pull::ViewMessageRequestHeader;
 use rmq_lite_protocol::wire::header::send::SendMessageRequestHeader;
 use rmq_lite_protocol::wire::message::{
     MessageRecord, append_property, parse_offset_message_id, property_name, sys_flag,
@@ -293,10 +292,8 @@ impl<'a> DeadLetterQueue<'a> {
         let Ok((_, offset)) = parse_offset_message_id(id) else { return Ok(None) };
         // The address in an ID need not be the one under which its broker is registered.
         for (index, Partition { queue, .. }) in self.partitions.iter().enumerate() {
-            let header = ViewMessageRequestHeader { topic: None, offset };
-            let request = Request::new(request::VIEW_MESSAGE_BY_ID, &header);
-            let response = self.cluster.call(&queue.address, request).await?;
-            if let Ok(record) = MessageRecord::decode(&response.body)
+            let bytes = index::record_at(self.cluster, &queue.address, offset).await?;
+            if let Ok(record) = MessageRecord::decode(&bytes)
                 && (record.topic, record.queue_id) == (&*queue.topic, queue.queue_id)
                 && record.offset_message_id().eq_ignore_ascii_case(id)
             {

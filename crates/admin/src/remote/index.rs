@@ -1,10 +1,10 @@
-//! Queries one broker's index of keys and IDs.
+//! Asks one broker for records by key, ID or physical offset.
 
 use bytes::Bytes;
-use rmq_lite_client::Cluster;
+use rmq_lite_client::{Cluster, Refused};
 use rmq_lite_protocol::wire::code::{request, response};
-use rmq_lite_protocol::wire::command::Request;
-use rmq_lite_protocol::wire::header::pull::QueryMessageRequestHeader;
+use rmq_lite_protocol::wire::command::{Command, Request};
+use rmq_lite_protocol::wire::header::pull::{QueryMessageRequestHeader, ViewMessageRequestHeader};
 use rmq_lite_protocol::wire::message::MessageRecord;
 
 /// The most records with one key that a broker returns.
@@ -25,10 +25,24 @@ pub(super) async fn query(
         end_timestamp: i64::MAX,
         unique_key_query: false,
     };
-    let response = cluster.call(address, Request::new(request::QUERY_MESSAGE, &header)).await?;
-    if response.code != response::SUCCESS {
-        return Ok(Vec::new());
+    let result = cluster.ask(address, Request::new(request::QUERY_MESSAGE, &header)).await;
+    let body = body_of(result, |it| it.refusal.code == response::QUERY_NOT_FOUND)?;
+    let found = MessageRecord::decode_with_bytes(&body).filter(|(_, record)| record.is_ok());
+    Ok(found.map(|(bytes, _)| body.slice_ref(bytes)).collect())
+}
+
+/// Returns the record at a physical offset; empty if there is none.
+pub(super) async fn record_at(cluster: &Cluster, address: &str, offset: i64) -> anyhow::Result<Bytes> {
+    let header = ViewMessageRequestHeader { topic: None, offset };
+    let result = cluster.ask(address, Request::new(request::VIEW_MESSAGE_BY_ID, &header)).await;
+    // The code is SYSTEM_ERROR, as for a failure.
+    body_of(result, |it| it.refusal.remark.starts_with("can not find message"))
+}
+
+/// Returns an empty body if the broker has no such record. Any other rejection leaves that open, so it is an error.
+fn body_of(result: anyhow::Result<Command>, is_not_found: fn(&Refused) -> bool) -> anyhow::Result<Bytes> {
+    match result {
+        Err(cause) if cause.downcast_ref().is_some_and(is_not_found) => Ok(Bytes::new()),
+        result => Ok(result?.body),
     }
-    let found = MessageRecord::decode_with_bytes(&response.body).filter(|(_, record)| record.is_ok());
-    Ok(found.map(|(bytes, _)| response.body.slice_ref(bytes)).collect())
 }

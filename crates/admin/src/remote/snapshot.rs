@@ -333,7 +333,7 @@ async fn renew_details(
         .buffer_unordered(CONCURRENT_MAX)
         .take_until(tokio::time::sleep(limit));
     let mut responses = std::pin::pin!(responses);
-    while let Some((DetailRequest { broker_index, name, .. }, requested_ns, response)) =
+    while let Some((DetailRequest { urgency, broker_index, is_topic, name }, requested_ns, response)) =
         responses.next().await
     {
         let broker = &mut brokers[broker_index];
@@ -346,6 +346,12 @@ async fn renew_details(
                 broker.consumers.insert(name, Cached { requested_ns, value: Arc::new(consumers) });
             }
             Err(cause) if is_denial(&cause) => return Err(cause),
+            // The requested group would look offline.
+            Err(cause)
+                if urgency == Urgency::Watched && !is_topic && !broker.consumers.contains_key(&name) =>
+            {
+                return Err(cause);
+            }
             Err(cause) => {
                 tracing::debug!(target: "rmq_lite::cli", "cannot refresh the details of \"{name}\": {cause:#}");
             }

@@ -1,0 +1,211 @@
+//! Finds the messages of a cluster by key or ID.
+//!
+//! A server reads its own store and its record of deliveries instead, so these operations are not part of the `Backend`.
+
+use std::collections::{HashMap, HashSet};
+
+use bytes::Bytes;
+use futures_util::stream::{self, StreamExt as _};
+use parking_lot::Mutex;
+use rmq_lite_client::denial::is_denial;
+use rmq_lite_protocol::name::{
+    SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, is_system_topic,
+};
+use rmq_lite_protocol::wire::message::{MessageRecord, parse_offset_message_id};
+
+use super::RemoteBackend;
+use super::index::{self, SAME_KEY_MAX};
+use super::message_states::add_states;
+use super::snapshot::{BrokerSnapshot, CONCURRENT_MAX, ClusterSnapshot};
+use crate::backend::{Access, View as _};
+use crate::errors::message_not_found;
+use crate::filter::MessageFilter;
+use crate::model::{BodyEncoding, HIDDEN, History, Message, MessageWithTimeline, Step, Timeline};
+use crate::problem::Problem;
+
+/// The topics of messages that were seen, by ID: brokers find an ID only together with its topic.
+#[derive(Default)]
+pub(super) struct MessageTopics(Mutex<HashMap<String, String>>);
+
+impl MessageTopics {
+    const MAX: usize = 100_000;
+
+    pub(super) fn remember(&self, id: &str, topic: &str) {
+        let mut topics = self.0.lock();
+        if topics.len() >= Self::MAX {
+            topics.clear();
+        }
+        topics.insert(id.to_owned(), topic.to_owned());
+    }
+}
+
+impl ClusterSnapshot {
+    /// Returns the broker whose address is in an offset message ID.
+    pub(super) fn broker_storing(&self, offset_id: &str) -> Option<&BrokerSnapshot> {
+        let address = parse_offset_message_id(offset_id).ok()?.0.to_string();
+        self.brokers.iter().find(|broker| broker.address == address)
+    }
+}
+
+/// A message and the topic that has its record. That is not its own while it waits, is retried or is dead.
+struct Found {
+    message: Message,
+    stored_in: String,
+}
+
+impl Found {
+    fn matching(filter: &MessageFilter, record: &[u8]) -> Option<Self> {
+        Some(Self {
+            message: filter.apply(record)?,
+            stored_in: MessageRecord::decode(record).ok()?.topic.to_owned(),
+        })
+    }
+
+    fn has_id(&self, id: &str) -> bool {
+        self.message.id == id || self.message.offset_id.eq_ignore_ascii_case(id)
+    }
+
+    fn order(&self) -> (i64, i64) {
+        (self.message.stored_ms, self.message.physical_offset)
+    }
+}
+
+impl RemoteBackend {
+    /// Returns the message with an ID or an offset message ID.
+    pub async fn message(&self, id: &str) -> Result<MessageWithTimeline, Problem> {
+        let snapshot = self.snapshot(Access::Cached).await?;
+        let mut found = self.find_visible_id(&snapshot, id).await?;
+        if found.is_none() {
+            found = self.find_hidden(&snapshot, id).await?.into_iter().find(|it| it.has_id(id));
+        }
+        let Found { mut message, stored_in } = found.ok_or_else(|| message_not_found(id))?;
+        self.message_topics.remember(&message.id, &message.topic);
+        let dead_in = self.groups_with_open_dead_letter(&snapshot, &message, &stored_in).await?;
+        add_states(&snapshot, &mut message, &stored_in, &dead_in);
+        Ok(MessageWithTimeline {
+            timeline: steps(&message, &stored_in),
+            message,
+            history: History::NotRecorded,
+        })
+    }
+
+    /// Returns the timelines of the messages with a key or an ID, in one topic or in all.
+    pub async fn timelines(&self, topic: Option<&str>, key: &str) -> Result<Vec<Timeline>, Problem> {
+        let (snapshot, key) = (self.snapshot(Access::Cached).await?, key.trim());
+        let mut found = self.find_visible(&snapshot, key).await?;
+        let hidden = self.find_hidden(&snapshot, key).await?;
+        let truncated = found.len().max(hidden.len()) >= SAME_KEY_MAX;
+        // A hidden record stays after its delivery, and each transaction check adds one.
+        let mut ids: HashSet<String> = found.iter().map(|it| it.message.id.clone()).collect();
+        found.extend(hidden.into_iter().filter(|it| ids.insert(it.message.id.clone())));
+        found.retain(|it| topic.is_none_or(|topic| topic == it.message.topic));
+        found.sort_by_key(Found::order);
+        let timeline = |Found { mut message, stored_in }| {
+            self.message_topics.remember(&message.id, &message.topic);
+            add_states(&snapshot, &mut message, &stored_in, &[]);
+            Timeline {
+                steps: steps(&message, &stored_in),
+                id: message.id,
+                topic: message.topic,
+                tag: message.tag,
+                keys: (!message.keys.is_empty()).then(|| message.keys.join(" ")),
+                body_bytes: message.body.len(),
+                body: (message.body_encoding == BodyEncoding::Text).then_some(message.body),
+                state: message.state,
+                groups: message.groups,
+                history: History::NotRecorded,
+                truncated,
+            }
+        };
+        Ok(found.into_iter().map(timeline).collect())
+    }
+
+    /// Finds a message that consumers can receive, or any record by its offset message ID.
+    pub(super) async fn find_by_id(&self, snapshot: &ClusterSnapshot, id: &str) -> Result<Message, Problem> {
+        Ok(self.find_visible_id(snapshot, id).await?.ok_or_else(|| message_not_found(id))?.message)
+    }
+
+    async fn find_visible_id(&self, snapshot: &ClusterSnapshot, id: &str) -> anyhow::Result<Option<Found>> {
+        let with_id = |all: Vec<Found>| all.into_iter().find(|it| it.has_id(id));
+        let seen_in = self.message_topics.0.lock().get(id).cloned();
+        if let Some(found) = with_id(self.find_in(snapshot, seen_in.into_iter().collect(), id).await?) {
+            return Ok(Some(found));
+        }
+        Ok(with_id(self.find_visible(snapshot, id).await?))
+    }
+
+    /// Finds messages by a key or an ID in the topics of users and groups, or by an offset message ID anywhere.
+    async fn find_visible(&self, snapshot: &ClusterSnapshot, key: &str) -> anyhow::Result<Vec<Found>> {
+        if let Ok((_, offset)) = parse_offset_message_id(key)
+            && let Some(broker) = snapshot.broker_storing(key)
+        {
+            let record = index::record_at(&self.cluster, &broker.address, offset).await?;
+            let found = Found::matching(&MessageFilter::default(), &record);
+            return Ok(found.into_iter().filter(|it| it.has_id(key)).collect());
+        }
+        let mut topics = snapshot.topic_names();
+        topics.retain(|topic| !is_system_topic(topic));
+        self.find_in(snapshot, topics, key).await
+    }
+
+    /// Finds the records of delayed and half messages. For a user who may not read their topics, there are none.
+    async fn find_hidden(&self, snapshot: &ClusterSnapshot, key: &str) -> anyhow::Result<Vec<Found>> {
+        match self.find_in(snapshot, HIDDEN.map(str::to_owned).into(), key).await {
+            Err(cause) if is_denial(&cause) => Ok(Vec::new()),
+            found => found,
+        }
+    }
+
+    async fn find_in(
+        &self,
+        snapshot: &ClusterSnapshot,
+        topics: Vec<String>,
+        key: &str,
+    ) -> anyhow::Result<Vec<Found>> {
+        let query = async |topic: String| self.query_index(snapshot, &topic, key).await;
+        let responses: Vec<_> =
+            stream::iter(topics).map(query).buffer_unordered(CONCURRENT_MAX).collect().await;
+        let (filter, mut found) = (MessageFilter::by_key(key), Vec::new());
+        for records in responses {
+            found.extend(records?.iter().filter_map(|record| Found::matching(&filter, record)));
+        }
+        found.sort_by_key(Found::order);
+        Ok(found)
+    }
+
+    /// Returns the records that the brokers' indexes have for a key or an ID in a topic.
+    pub(super) async fn query_index(
+        &self,
+        snapshot: &ClusterSnapshot,
+        topic: &str,
+        key: &str,
+    ) -> anyhow::Result<Vec<Bytes>> {
+        let mut records = Vec::new();
+        // Not every release lists the topics in which messages wait.
+        let may_have =
+            |broker: &&BrokerSnapshot| broker.topics.contains_key(topic) || HIDDEN.contains(&topic);
+        for broker in snapshot.brokers.iter().filter(may_have) {
+            records.extend(index::query(&self.cluster, &broker.address, topic, key).await?);
+        }
+        Ok(records)
+    }
+}
+
+/// Returns the steps that a record itself proves.
+fn steps(message: &Message, stored_in: &str) -> Vec<Step> {
+    let step = |what: &str, topic: &str, at_ms| Step {
+        at_ms,
+        what: what.to_owned(),
+        topic: topic.to_owned(),
+        queue_id: message.queue_id,
+        queue_offset: message.queue_offset,
+        ..Step::default()
+    };
+    let stored = match stored_in {
+        SCHEDULE_TOPIC | TIMER_TOPIC => "delayed",
+        TRANS_HALF_TOPIC => "half",
+        TRANS_CHECK_MAX_TIME_TOPIC => "given up",
+        _ => "stored",
+    };
+    vec![step("sent", &message.topic, message.born_ms), step(stored, stored_in, message.stored_ms)]
+}

@@ -1,0 +1,89 @@
+//! Finds messages over the remoting protocol alone, as `rmq-lite console` does with any cluster.
+
+use serde_json::{Value, json};
+
+use crate::dlq::make_letters;
+use crate::figures::{console, http};
+use crate::kit::Rig;
+use crate::terminal::shell;
+use crate::verdicts::post_ok;
+use crate::web;
+
+async fn get(console: &str, path: &str) -> Value {
+    let (status, response) = http(console, "GET", path, &Value::Null).await;
+    assert_eq!(status, 200, "{path}: {response}");
+    response
+}
+
+/// Sends a message with the key `k`, and returns its ID.
+async fn send(rig: &Rig, flags: &str) -> String {
+    let output = shell(&rig.server, &format!("rmq-lite send T m --key k --json {flags}")).await;
+    serde_json::from_slice::<Value>(&output.stdout).unwrap()["id"].as_str().unwrap().to_owned()
+}
+
+#[tokio::test]
+async fn delayed_and_half_messages_are_found_once() {
+    let rig = web::rig().await;
+    let mut expected = Vec::new();
+    for (flags, step, state) in [
+        ("--transaction commit", "stored", "stored"),
+        ("--delay 1h", "delayed", "unknown"),
+        ("--transaction pending", "half", "unknown"),
+        ("--transaction rollback", "half", "unknown"),
+    ] {
+        expected.push(json!([send(&rig, flags).await, step, state]));
+        post_ok(&rig, "await", json!({"topic": "T", "timeout": "20s"})).await;
+    }
+    assert!(shell(&rig.server, "rmq-lite group create g").await.status.success());
+    web::commit(&rig, "g", "T", 0, 0).await;
+    let (_process, console) = console(&rig).await;
+    for message in &expected {
+        let found = get(&console, &format!("messages/{}", message[0].as_str().unwrap())).await;
+        assert_eq!(json!([found["id"], found["timeline"][1]["what"], found["state"]]), *message);
+    }
+    let by_key = get(&console, "timeline?topic=T&key=k").await;
+    let found =
+        by_key.as_array().unwrap().iter().map(|it| json!([it["id"], it["steps"][1]["what"], it["state"]]));
+    assert_eq!(found.collect::<Vec<_>>(), expected);
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn dead_letters_are_dead_until_resent() {
+    let rig = web::rig().await;
+    make_letters(&rig, "T", "g", &["one", "two"]).await;
+    web::commit(&rig, "g", "T", 0, 2).await;
+    let (_process, console) = console(&rig).await;
+    let list = async || get(&console, "topics/%25DLQ%25g/messages?newest=true").await["messages"].take();
+    let second = list().await[1]["offset_id"].take();
+    post_ok(&rig, "dead-letters/g/resend", json!({"offset_ids": [second]})).await;
+    post_ok(&rig, "await", json!({"topic": "T", "count": 3, "timeout": "20s"})).await;
+    let letters = list().await;
+    for (letter, state) in [(&letters[0], "dead"), (&letters[1], "unknown")] {
+        assert_eq!(letter["groups"], json!([{"group": "g", "state": state}]));
+        let found = get(&console, &format!("messages/{}", letter["id"].as_str().unwrap())).await;
+        assert_eq!(found["state"], state);
+    }
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn a_failed_query_is_not_an_empty_result() {
+    let rig = web::rig().await;
+    make_letters(&rig, "T", "g", &["one"]).await;
+    let (_process, console) = console(&rig).await;
+    let offset_id = get(&console, "messages/IDone").await["offset_id"].as_str().unwrap().to_owned();
+    for (request, command) in [
+        ("VIEW_MESSAGE_BY_ID", format!("message show {offset_id}")),
+        ("QUERY_MESSAGE", "message show IDone".to_owned()),
+        ("QUERY_MESSAGE", "message list T --key k".to_owned()),
+        ("GET_CONSUMER_CONNECTION_LIST", "group show g".to_owned()),
+    ] {
+        let fault = json!({"name": "busy", "at": {"request": request}, "then": {"code": "SYSTEM_BUSY"}});
+        post_ok(&rig, "faults", fault).await;
+        let output = shell(&rig.server, &format!("rmq-lite {command}")).await;
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert!(!output.status.success() && error.contains("busy"), "{command}: {error}");
+    }
+    rig.server.stop().await;
+}
