@@ -25,8 +25,8 @@ const FILE_BYTES: u64 = 6_000_000;
 const ENTRY: [u8; 20] = [1; 20];
 /// Linux allows 65,530 by default.
 const MAPPINGS_MAX: usize = 61_000;
-/// Entries that are appended to each queue after its first.
-const APPENDS: usize = 2;
+/// Passes that append an entry to each queue.
+const PASSES: usize = 9;
 const SENDS_IN_FLIGHT: usize = 32;
 /// Bytes of one topic in `topics.json`.
 const TOPIC_BYTES: usize = 200;
@@ -55,13 +55,16 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     let create_ms = began.elapsed().as_secs_f64() * 1e3;
 
-    // After a flush, the first write to a mapped page faults again, as it does in a running store.
     sync(directory)?;
-    let began = Instant::now();
-    for index in 1..=APPENDS {
+    let mut passes = Vec::with_capacity(PASSES);
+    for index in 1..=PASSES {
+        let began = Instant::now();
         queues.iter_mut().try_for_each(|queue| queue.write(index))?;
+        passes.push(began.elapsed());
     }
-    let append_us = began.elapsed().as_secs_f64() * 1e6 / (APPENDS * count) as f64;
+    // The median leaves out the first pass, which faults on every flushed page. The server's first turn is discarded too.
+    passes.sort();
+    let append_us = passes[PASSES / 2].as_secs_f64() * 1e6 / count as f64;
 
     let began = Instant::now();
     drop(queues);
