@@ -163,7 +163,7 @@ class Lab:
 
     def compare_with_floors(
         self,
-        floors: Sequence[str],
+        floors: Mapping[str, Starter[Server]],
         turn: Callable[[Server], Figures],
         prepare: Callable[[Server], object] = lambda _: None,
     ) -> None:
@@ -171,11 +171,11 @@ class Lab:
 
         rmq-lite differs from a floor by little more than one turn or one process does from the next.
         """
-        self.compare({**self.stores(), **self.apaches(), **self.floors(*floors)}, turn, prepare)
+        self.compare({**self.stores(), **self.apaches(), **floors}, turn, prepare)
         for _ in range(0 if self.quick else FLOOR_REPEATS):
             # After a failure, the samples of one round would no longer have the same index.
             if not self.outcome.failures:
-                self.compare({**self.stores(), **self.floors(*floors)}, turn, prepare)
+                self.compare({**self.stores(), **floors}, turn, prepare)
 
     def compare_fresh(self, starters: Mapping[str, Starter[S]], turn: Callable[[S], Figures], limit: float = 600) -> None:
         """Alternates between the servers, with a newly started one for each turn."""

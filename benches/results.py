@@ -11,6 +11,7 @@ Figures = dict[str, float]
 PERSISTENT, EPHEMERAL = STORES = ("persistent", "ephemeral")
 FLOOR, LOG_FLOOR, GRPC_FLOOR, COPY = "floor", "floor with a log", "gRPC floor", "file copy"
 STORE_FLOOR, GRPC_STORE_FLOOR = "floor with a store", "gRPC floor with a store"
+SAME_LOG_FLOOR = "floor with rmq-lite's log"
 RELAY, STORE_RELAY = "relay", "relay with a store"
 QUEUE_FILES, FRESH_COPY, FLUSHED_COPIES = "queue files alone", "copy into fresh pages", "two flushed copies"
 FLUSHES = "flushes alone"

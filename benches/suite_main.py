@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from . import fresh_pages, overview, remoting
@@ -30,17 +30,18 @@ from .results import (
     PERSISTENT,
     QUEUE_FILES,
     RELAY,
+    SAME_LOG_FLOOR,
     STORE_FLOOR,
     STORE_RELAY,
     Figures,
     apache_name,
 )
 from .rows import Row
-from .servers import RmqLite, Server
+from .servers import Floor, RmqLite, Server
 from .system import ENVIRONMENT, Failure, Word, await_quiet, cpu_us, elapsed_ms, kill, words
 
 BROKER, PROXY = Setup("broker"), Setup("proxy", proxy=True)
-FLOORS, PULL_FLOORS = (FLOOR, STORE_FLOOR), (LOG_FLOOR, FLOOR)
+FLOORS, PULL_FLOORS = (FLOOR, STORE_FLOOR), (LOG_FLOOR, SAME_LOG_FLOOR, FLOOR)
 RELAYS, GRPC_FLOORS = (RELAY, STORE_RELAY), (GRPC_FLOOR, GRPC_STORE_FLOOR)
 START = "Start to first acknowledged message, ms"
 ONE_AT_A_TIME = ("--connections", 1, "--in-flight", 1)
@@ -55,7 +56,7 @@ def compare_sends(lab: Lab, messages: int, *flags: Word, prepare: Callable[[Serv
             occupy()
             return lab.generator.turn(server, "producer", lab.size(messages), *flags)
 
-        lab.compare_with_floors(FLOORS, turn, prepare)
+        lab.compare_with_floors(lab.floors(*FLOORS), turn, prepare)
 
 
 def sends(messages: int, *flags: Word) -> Callable[[Lab], None]:
@@ -76,8 +77,18 @@ def pull(lab: Lab) -> None:
             lab.generator.create_topics(server, "backlog", 4, 8)
             lab.generator.fill(server, lab.size(200_000), *flags)
 
+    @contextlib.contextmanager
+    def same_log_floor() -> Iterator[Server]:
+        with RmqLite(lab.work, lab.binary, ephemeral=False) as writer:
+            prepare(writer)
+            writer.stop()
+            # The backlog fits into the first file.
+            log = min(writer.home.rglob("commitlog/0*"))
+            with Floor(lab.work, lab.tools / "floor", "--backlog", log) as floor:
+                yield floor
+
     lab.compare_with_floors(
-        PULL_FLOORS,
+        {**lab.floors(LOG_FLOOR, FLOOR), SAME_LOG_FLOOR: same_log_floor},
         lambda server: lab.generator.turn(server, "consumer", lab.size(2_000_000), *flags, "--rewind"),
         prepare,
     )
@@ -91,14 +102,14 @@ def latency(lab: Lab) -> None:
     def turn(server: Server) -> Figures:
         return lab.generator.bench(server, "latency", "--topic", "waiting", "--rate", 1_000, "--duration", lab.generator.seconds)
 
-    lab.compare_with_floors(RELAYS, turn, prepare)
+    lab.compare_with_floors(lab.floors(*RELAYS), turn, prepare)
 
 
 def compare_grpc(lab: Lab, turn: Callable[[Server], Figures], jvm_warm_up: Callable[[Server], object] = lambda _: None) -> None:
     def prepare(server: Server) -> None:
         (jvm_warm_up if server.is_jvm else lab.generator.create_grpc_topics)(server)
 
-    lab.compare_with_floors(GRPC_FLOORS, turn, prepare)
+    lab.compare_with_floors(lab.floors(*GRPC_FLOORS), turn, prepare)
 
 
 def grpc_send(lab: Lab) -> None:

@@ -15,7 +15,9 @@
 //!
 //! With `--store` it puts each message into a minimal [`Store`] in a new DIRECTORY.
 //!
-//! `floor [--relay] [--store DIRECTORY] [PORT [BODY_BYTES [FILE]]]` prints `floor listens on 127.0.0.1:PORT`.
+//! With `--backlog` it serves each pull the records of its queue from a broker's commit log file LOG.
+//!
+//! `floor [--relay] [--store DIRECTORY] [--backlog LOG] [PORT [BODY_BYTES [FILE]]]` prints `floor listens on 127.0.0.1:PORT`.
 
 use std::collections::VecDeque;
 use std::error::Error;
@@ -27,6 +29,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use memchr::memmem;
 use memmap2::Mmap;
+use rmq_lite_bench_tools::backlog::Backlog;
 use rmq_lite_bench_tools::store::{Message, Store};
 
 /// A read buffer at first, and the size up to which it grows when a read fills it.
@@ -36,6 +39,7 @@ const FRAME_BYTES_MAX: usize = 16 * 1024 * 1024;
 const PREPARED_BYTES: usize = 256 * 1024 * 1024;
 const PULL_MESSAGE: u64 = 11;
 const GET_MAX_OFFSET: u64 = 30;
+const PULL_NOT_FOUND: u64 = 19;
 const PULL_BATCH: usize = 32;
 /// Queues whose messages take turns in a log: as many as `make bench` pulls.
 const QUEUES: usize = 32;
@@ -47,6 +51,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     if arguments.next_if_eq("--store").is_some() {
         let store = Store::create(arguments.next().ok_or("--store needs a directory")?.as_ref())?;
         STORE.get_or_init(|| store);
+    }
+    if arguments.next_if_eq("--backlog").is_some() {
+        let backlog = Backlog::open(arguments.next().ok_or("--backlog needs a file")?.as_ref())?;
+        BACKLOG.get_or_init(|| backlog);
     }
     let port = arguments.next().map_or(Ok(0), |text| text.parse())?;
     let body_bytes = arguments.next().map_or(Ok(1_024), |text| text.parse())?;
@@ -124,6 +132,7 @@ struct Waiting {
 
 static WAITING: Mutex<Waiting> = Mutex::new(Waiting { pulls: VecDeque::new(), records: Vec::new() });
 static IS_RELAY: AtomicBool = AtomicBool::new(false);
+static BACKLOG: OnceLock<Backlog<'static>> = OnceLock::new();
 static STORE: OnceLock<Store> = OnceLock::new();
 
 impl Waiting {
@@ -157,8 +166,15 @@ struct Connection {
     /// Counts the connections, so that each pulls from elsewhere.
     number: u64,
     answers: Vec<u8>,
-    /// Where in `answers` a prepared batch belongs, of which queue and which one.
-    batches: Vec<(usize, (usize, usize))>,
+    /// Each with its position in `answers`.
+    batches: Vec<(usize, Batch)>,
+}
+
+/// The body of a pull's response.
+enum Batch {
+    /// The number of a queue, and of the batch in it.
+    Prepared((usize, usize)),
+    Records(&'static [&'static [u8]]),
 }
 
 impl Connection {
@@ -213,6 +229,8 @@ impl Connection {
             let mut waiting = Waiting::lock();
             waiting.pulls.push_back((self.number, self.stream.clone(), opaque));
             waiting.deliver();
+        } else if let Some(backlog) = BACKLOG.get() {
+            self.pull_from(backlog, header, opaque)?;
         } else {
             let queue_offset = number(header, b"\"queueOffset\":\"")?;
             let next = queue_offset + PULL_BATCH as u64;
@@ -222,8 +240,23 @@ impl Connection {
             // The opaque stands for the queue, of which each connection has its own.
             let queue = opaque % 1_024 + self.number * 8;
             let batch = queue_offset as usize / PULL_BATCH;
-            self.batches.push((self.answers.len(), (queue as usize, batch)));
+            self.batches.push((self.answers.len(), Batch::Prepared((queue as usize, batch))));
         }
+        Some(())
+    }
+
+    fn pull_from(&mut self, backlog: &'static Backlog<'_>, header: &[u8], opaque: u64) -> Option<()> {
+        let rest = after(header, b"\"topic\":\"")?;
+        let (topic, rest) = rest.split_at(memchr::memchr(b'"', rest)?);
+        let (queue_id, offset) = (number(rest, b"\"queueId\":\"")?, number(rest, b"\"queueOffset\":\"")?);
+        let records = backlog.read(topic, queue_id as u32, offset as usize, PULL_BATCH);
+        push_response(&mut self.answers, records.iter().map(|record| record.len()).sum(), |out| {
+            if records.is_empty() {
+                return write!(out, "{{\"code\":{PULL_NOT_FOUND},\"flag\":1,\"opaque\":{opaque}}}");
+            }
+            pull_header(out, opaque, offset + records.len() as u64)
+        });
+        self.batches.push((self.answers.len(), Batch::Records(records)));
         Some(())
     }
 
@@ -235,7 +268,10 @@ impl Connection {
             let mut from = 0;
             for (at, batch) in self.batches.drain(..) {
                 pieces.push(IoSlice::new(&self.answers[from..at]));
-                self.prepared.push(batch, &mut pieces);
+                match batch {
+                    Batch::Prepared(batch) => self.prepared.push(batch, &mut pieces),
+                    Batch::Records(records) => pieces.extend(records.iter().copied().map(IoSlice::new)),
+                }
                 from = at;
             }
             let mut rest = &mut pieces[..];
@@ -299,9 +335,12 @@ fn frame(input: &[u8]) -> Result<Option<Frame<'_>>, Box<dyn Error>> {
     Ok(input.get(8..4 + total).map(|rest| rest.split_at(header_bytes)))
 }
 
+fn after<'a>(header: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
+    Some(&header[memmem::find(header, name)? + name.len()..])
+}
+
 fn number(header: &[u8], name: &[u8]) -> Option<u64> {
-    let at = memmem::find(header, name)? + name.len();
-    let digits = header[at..].iter().take_while(|byte| byte.is_ascii_digit()).take(18);
+    let digits = after(header, name)?.iter().take_while(|byte| byte.is_ascii_digit()).take(18);
     Some(digits.fold(0, |value, digit| value * 10 + u64::from(digit - b'0')))
 }
 

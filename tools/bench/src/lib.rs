@@ -2,6 +2,7 @@
 //!
 //! This package does not depend on the server, so building it never recompiles the server.
 
+pub mod backlog;
 pub mod store;
 
 use bytes::Bytes;
