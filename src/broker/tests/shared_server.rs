@@ -56,6 +56,18 @@ async fn key_and_tag_skip_earlier_messages() {
 }
 
 #[tokio::test]
+async fn tags_are_found_at_the_edges_of_growing_batches() {
+    let kit = Kit::start(&[]).await;
+    let names = ["a", "b", "c", "d", "e", "f"];
+    // Batches end before the queue offsets 256, 1,280 and 5,376.
+    for (others, name) in [255, 0, 1_022, 0, 4_094, 0].into_iter().zip(names) {
+        put_named(&kit, 0, others, "other");
+        put_named(&kit, 0, 1, name);
+    }
+    assert_eq!(names.map(|name| agreed_matches(&kit, &mut searches(name))), [1; 6]);
+}
+
+#[tokio::test]
 async fn continued_searches_miss_nothing() {
     let kit = Kit::start(&[]).await;
     // "Aa" and "BB" have the same hash, and only a space separates keys.
