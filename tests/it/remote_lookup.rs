@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::cli::Home;
 use crate::dlq::make_letters;
 use crate::figures::{console, http};
 use crate::kit::Rig;
@@ -63,6 +64,8 @@ async fn dead_letters_are_dead_until_resent() {
         assert_eq!(letter["groups"], json!([{"group": "g", "state": state}]));
         let found = get(&console, &format!("messages/{}", letter["id"].as_str().unwrap())).await;
         assert_eq!(found["state"], state);
+        let timelines = get(&console, &format!("timeline?key={}", letter["id"].as_str().unwrap())).await;
+        assert_eq!(timelines[0]["state"], state);
     }
     rig.server.stop().await;
 }
@@ -86,4 +89,44 @@ async fn a_failed_query_is_not_an_empty_result() {
         assert!(!output.status.success() && error.contains("busy"), "{command}: {error}");
     }
     rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn apaches_exception_for_an_offset_inside_a_record_means_not_found() {
+    let rig = web::rig().await;
+    let sent = rig.send("T", 0, "m", "").await;
+    let then = json!({"code": "SYSTEM_ERROR", "remark": "java.lang.IllegalArgumentException: newLimit < 0"});
+    post_ok(&rig, "faults", json!({"name": "f", "at": {"request": "VIEW_MESSAGE_BY_ID"}, "then": then}))
+        .await;
+    let (_process, console) = console(&rig).await;
+    let path = format!("messages/{}{:016X}", &sent.fields.get("msgId").unwrap()[..16], 4);
+    assert_eq!(http(&console, "GET", &path, &Value::Null).await.0, 404);
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn a_discarded_transaction_replaces_its_half_message() {
+    let rig = web::rig().await;
+    let id = send(&rig, "--transaction pending").await;
+    // Without a producer to check it, it is discarded after `fileReservedTime`.
+    post_ok(&rig, "clock", json!({"advance": "100h"})).await;
+    let (_process, console) = console(&rig).await;
+    assert_eq!(get(&console, &format!("messages/{id}")).await["timeline"][1]["what"], "given up");
+    assert_eq!(get(&console, "timeline?key=k").await[0]["steps"][1]["what"], "given up");
+    rig.server.stop().await;
+}
+
+#[test]
+fn a_denied_system_topic_hides_only_its_own_messages() {
+    let home = Home::new();
+    let acl = "users:
+      - name: u
+        password: u-secret
+        policies:
+          - {resources: ['*'], actions: [All]}
+          - {resources: ['Topic:TRANS_CHECK_MAX_TIME_TOPIC'], actions: [All], decision: Deny}";
+    std::fs::write(home.path("acl.yml"), acl).unwrap();
+    let _server = home.start(&["--user", "root:root-secret", "--acl", "acl.yml"]);
+    home.says("rmq-lite send T tomorrow --key k --delay 1h");
+    assert!(home.says("rmq-lite message show k --user u:u-secret").contains("tomorrow"));
 }

@@ -173,7 +173,7 @@ async fn newest_with_key(session: &Session, key: &str) -> anyhow::Result<String>
     };
     if !found.is_empty() {
         warn(&format!(
-            "{}{} messages have the key \"{}\"; showing the newest. To list those in its topic: rmq-lite message list {} {}",
+            "{}{} messages have the key \"{}\"; showing the newest. To list those that reached its topic: rmq-lite message list {} {}",
             if newest.truncated { "at least " } else { "" },
             found.len() + 1,
             escape::line(key),

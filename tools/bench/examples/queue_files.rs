@@ -62,7 +62,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         queues.iter_mut().try_for_each(|queue| queue.write(index))?;
         passes.push(began.elapsed());
     }
-    // The median leaves out the first pass, which faults on every flushed page. The server's first turn is discarded too.
+    // The median leaves out the first pass, which faults on every flushed page. A server pays that after each flush.
     passes.sort();
     let append_us = passes[PASSES / 2].as_secs_f64() * 1e6 / count as f64;
 

@@ -1,4 +1,4 @@
-//! The records of a broker's commit log file by queue, so that a floor can serve the same bytes from the same places.
+//! The records of a broker's commit log file by queue, so that a floor can serve them in the broker's layout.
 
 use std::fs::File;
 use std::io;

@@ -35,8 +35,12 @@ pub(super) async fn query(
 pub(super) async fn record_at(cluster: &Cluster, address: &str, offset: i64) -> anyhow::Result<Bytes> {
     let header = ViewMessageRequestHeader { topic: None, offset };
     let result = cluster.ask(address, Request::new(request::VIEW_MESSAGE_BY_ID, &header)).await;
-    // The code is SYSTEM_ERROR, as for a failure.
-    body_of(result, |it| it.refusal.remark.starts_with("can not find message"))
+    // The code is SYSTEM_ERROR, as for a failure. Apache throws if the bytes at the offset read as a negative size.
+    body_of(result, |it| {
+        ["can not find message", "java.lang.IllegalArgumentException"]
+            .iter()
+            .any(|start| it.refusal.remark.starts_with(start))
+    })
 }
 
 /// Returns an empty body if the broker has no such record. Any other rejection leaves that open, so it is an error.

@@ -9,7 +9,7 @@ use futures_util::stream::{self, StreamExt as _};
 use parking_lot::Mutex;
 use rmq_lite_client::denial::is_denial;
 use rmq_lite_protocol::name::{
-    SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, is_system_topic,
+    DLQ_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, is_system_topic,
 };
 use rmq_lite_protocol::wire::message::{MessageRecord, parse_offset_message_id};
 
@@ -20,7 +20,9 @@ use super::snapshot::{BrokerSnapshot, CONCURRENT_MAX, ClusterSnapshot};
 use crate::backend::{Access, View as _};
 use crate::errors::message_not_found;
 use crate::filter::MessageFilter;
-use crate::model::{BodyEncoding, HIDDEN, History, Message, MessageWithTimeline, Step, Timeline};
+use crate::model::{
+    BodyEncoding, DeadLetterStatus, HIDDEN, History, Message, MessageWithTimeline, Step, Timeline,
+};
 use crate::problem::Problem;
 
 /// The topics of messages that were seen, by ID: brokers find an ID only together with its topic.
@@ -100,9 +102,19 @@ impl RemoteBackend {
         found.extend(hidden.into_iter().filter(|it| ids.insert(it.message.id.clone())));
         found.retain(|it| topic.is_none_or(|topic| topic == it.message.topic));
         found.sort_by_key(Found::order);
+        let mut dead_in: HashMap<String, Vec<String>> = HashMap::new();
+        for Found { message, stored_in } in &found {
+            if let Some(group) = stored_in.strip_prefix(DLQ_PREFIX)
+                && self.dead_letter_state(&snapshot, stored_in, message).await?.status
+                    == DeadLetterStatus::Open
+            {
+                dead_in.entry(message.id.clone()).or_default().push(group.to_owned());
+            }
+        }
         let timeline = |Found { mut message, stored_in }| {
             self.message_topics.remember(&message.id, &message.topic);
-            add_states(&snapshot, &mut message, &stored_in, &[]);
+            let dead_in = dead_in.get(&message.id).map_or(&[][..], Vec::as_slice);
+            add_states(&snapshot, &mut message, &stored_in, dead_in);
             Timeline {
                 steps: steps(&message, &stored_in),
                 id: message.id,
@@ -148,12 +160,18 @@ impl RemoteBackend {
         self.find_in(snapshot, topics, key).await
     }
 
-    /// Finds the records of delayed and half messages. For a user who may not read their topics, there are none.
+    /// Finds the records of delayed and half messages in the topics that the user may read. Discarded transactions come first,
+    /// so that they take the place of their half messages.
     async fn find_hidden(&self, snapshot: &ClusterSnapshot, key: &str) -> anyhow::Result<Vec<Found>> {
-        match self.find_in(snapshot, HIDDEN.map(str::to_owned).into(), key).await {
-            Err(cause) if is_denial(&cause) => Ok(Vec::new()),
-            found => found,
+        let mut found = Vec::new();
+        for topic in HIDDEN {
+            match self.find_in(snapshot, vec![topic.to_owned()], key).await {
+                Err(cause) if is_denial(&cause) => {}
+                records => found.extend(records?),
+            }
         }
+        found.sort_by_key(|it| it.stored_in != TRANS_CHECK_MAX_TIME_TOPIC);
+        Ok(found)
     }
 
     async fn find_in(
