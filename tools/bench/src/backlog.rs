@@ -7,11 +7,12 @@ use std::path::Path;
 use foldhash::HashMap;
 use memmap2::Mmap;
 
-const MESSAGE_MAGIC: u32 = 0xDAA3_20A7;
+use crate::store::{HEAD_BYTES, MAGIC, number_at};
+
 /// Positions in a record whose hosts have IPv4 addresses.
 const MAGIC_AT: usize = 4;
 const QUEUE_ID_AT: usize = 12;
-const BODY_LENGTH_AT: usize = 84;
+const BODY_LENGTH_AT: usize = HEAD_BYTES - 4;
 
 /// The records of each topic and queue ID, in their order.
 pub struct Backlog<'a>(HashMap<&'a [u8], Queues<'a>>);
@@ -31,12 +32,12 @@ impl Backlog<'static> {
 impl<'a> Backlog<'a> {
     fn parse(mut log: &'a [u8]) -> Option<Self> {
         let mut topics = HashMap::<_, Queues<'_>>::default();
-        while number(log, MAGIC_AT) == Some(MESSAGE_MAGIC) {
-            let record = log.split_off(..number(log, 0)? as usize)?;
-            let body_end = BODY_LENGTH_AT + 4 + number(record, BODY_LENGTH_AT)? as usize;
+        while number_at(log, MAGIC_AT) == Some(MAGIC) {
+            let record = log.split_off(..number_at(log, 0)? as usize)?;
+            let body_end = HEAD_BYTES + number_at(record, BODY_LENGTH_AT)? as usize;
             let (&topic_bytes, rest) = record.get(body_end..)?.split_first()?;
             let queues = topics.entry(rest.get(..topic_bytes.into())?).or_default();
-            queues.entry(number(record, QUEUE_ID_AT)?).or_default().push(record);
+            queues.entry(number_at(record, QUEUE_ID_AT)?).or_default().push(record);
         }
         (!topics.is_empty()).then_some(Self(topics))
     }
@@ -49,10 +50,6 @@ impl<'a> Backlog<'a> {
     }
 }
 
-fn number(bytes: &[u8], at: usize) -> Option<u32> {
-    bytes.get(at..)?.first_chunk().copied().map(u32::from_be_bytes)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -60,7 +57,7 @@ mod tests {
     fn record(topic: u8, queue_id: u8, body: u8) -> Vec<u8> {
         let mut record = [&[0; 87][..], &[1, body, 1, topic, 0, 0]].concat();
         (record[3], record[15]) = (93, queue_id);
-        record[4..8].copy_from_slice(&MESSAGE_MAGIC.to_be_bytes());
+        record[4..8].copy_from_slice(&MAGIC.to_be_bytes());
         record
     }
 

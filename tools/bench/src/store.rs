@@ -24,8 +24,8 @@ const INDEX_ENTRIES: usize = 20_000_000;
 /// Bytes of an entry in a queue or in the index.
 const ENTRY_BYTES: usize = 20;
 /// Bytes of a record before its body.
-const HEAD_BYTES: usize = 88;
-const MAGIC: u32 = 0xDAA3_20A7;
+pub(crate) const HEAD_BYTES: usize = 88;
+pub(crate) const MAGIC: u32 = 0xDAA3_20A7;
 
 /// A message to store.
 #[derive(Clone, Copy, Debug, Default)]
@@ -215,7 +215,7 @@ fn java_hash(hash: i32, byte: u8) -> i32 {
     hash.wrapping_mul(31).wrapping_add(byte.into())
 }
 
-fn number_at(bytes: &[u8], at: usize) -> Option<u32> {
+pub(crate) fn number_at(bytes: &[u8], at: usize) -> Option<u32> {
     Some(u32::from_be_bytes(*bytes.get(at..)?.first_chunk()?))
 }
 
