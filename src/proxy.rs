@@ -5,7 +5,7 @@
 //! file serves each family of calls. Failures are in the answer's `status`, hardly ever in gRPC's own ([`status`]). Mirrors
 //! Apache's `proxy` module in local mode.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use futures_util::stream::BoxStream;
 use tokio::sync::Notify;
@@ -91,7 +91,7 @@ pub struct Proxy {
     lite_adds: lite::AddRate,
     /// Notified when a topic gets its first message group.
     order_began: Notify,
-    schema: Schema,
+    schema: LazyLock<Schema>,
     inflater: Inflater,
     /// What requests take beyond their size on the wire, while they are served.
     expanded_requests: MemoryBudget,
@@ -118,7 +118,7 @@ impl Proxy {
             renewals: renewal::Renewals::default(),
             lite_adds: lite::AddRate::default(),
             order_began: Notify::new(),
-            schema: Schema::of_service(),
+            schema: LazyLock::new(Schema::of_service),
             inflater: Inflater::default(),
             expanded_requests: MemoryBudget::new("decompressed gRPC requests"),
             large_settings: MemoryBudget::new("the settings of gRPC clients"),

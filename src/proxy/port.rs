@@ -73,17 +73,24 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 struct Services {
     proxy: Arc<Proxy>,
     messaging: MessagingServiceServer<Arc<Proxy>>,
-    /// Those that tools use: the description of the services, for grpcurl and its like, and their health.
-    others: Routes,
+    /// Those that tools use: the description of the services, for grpcurl and its like, and their health. Built by
+    /// their first call, because that would take a tenth of the server's start.
+    others: Arc<OnceLock<Routes>>,
 }
 
 impl Services {
-    fn new(proxy: Arc<Proxy>) -> Result<Self, tonic_reflection::server::Error> {
+    fn new(proxy: Arc<Proxy>) -> Self {
         let messaging = MessagingServiceServer::new(proxy.clone())
             .max_decoding_message_size(SEND_BYTES_MAX)
             .max_encoding_message_size(usize::MAX)
             .accept_compressed(CompressionEncoding::Gzip);
-        Ok(Self { others: others(proxy.clone())?.prepare(), proxy, messaging })
+        Self { others: Arc::default(), proxy, messaging }
+    }
+
+    fn others(&self) -> &Routes {
+        self.others.get_or_init(|| {
+            others(self.proxy.clone()).expect("the build has written the descriptor").prepare()
+        })
     }
 }
 
@@ -180,7 +187,7 @@ impl Connection {
         let response = if is_messaging {
             self.services.messaging.clone().call(request)
         } else {
-            self.services.others.clone().call(request).boxed()
+            self.services.others().clone().call(request).boxed()
         };
         response
             .map(|Ok(response)| {
@@ -208,13 +215,7 @@ pub fn serve(socket: TcpListener, proxy: Arc<Proxy>) {
 
 /// Like [`serve`], with a server's certificate and TLS mode.
 pub(crate) fn serve_with(socket: TcpListener, proxy: Arc<Proxy>, tls: Option<Arc<ServerTls>>) {
-    let services = match Services::new(proxy.clone()) {
-        Ok(services) => services,
-        Err(problem) => {
-            tracing::error!(%problem, "cannot serve the gRPC endpoint");
-            return;
-        }
-    };
+    let services = Services::new(proxy.clone());
     let life = proxy.life.clone();
     life.spawn_until_cancelled("accept gRPC", async move {
         loop {
