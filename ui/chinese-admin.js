@@ -67,6 +67,8 @@ export const admin = {
   'remote-transaction': '`rmq-lite console` 不能发送事务消息',
   'broker-gone': 'Broker“{broker}”已不可用',
   'broker-timeout': '{address} 没有响应',
+  'consumers-not-reported': '{address} 尚未报告消费者组“{group}”的消费者',
+  'consumers-unreadable': '无法读取消费者组“{group}”的消费者：{cause}',
   'brokers-unreachable': '没有 Broker 响应：{cause}',
   'two-causes': '{first}；{second}',
   'topic-without-broker': '没有已注册的 Broker 拥有主题“{topic}”',

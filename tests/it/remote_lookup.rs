@@ -92,6 +92,35 @@ async fn a_failed_query_is_not_an_empty_result() {
 }
 
 #[tokio::test]
+async fn a_group_whose_consumers_are_unknown_is_not_taken_for_offline() {
+    let rig = web::rig().await;
+    make_letters(&rig, "T", "g", &["one"]).await;
+    let (_process, console) = console(&rig).await;
+    let at = json!({"request": "GET_CONSUMER_CONNECTION_LIST"});
+    for (then, code) in [
+        (json!({"delay": "30s"}), "consumers-not-reported"),
+        (json!({"code": "SYSTEM_BUSY"}), "consumers-unreadable"),
+    ] {
+        let elsewhere = json!({"name": "f", "at": {"request": "QUERY_MESSAGE"}, "then": then});
+        post_ok(&rig, "faults", elsewhere).await;
+        assert_eq!(get(&console, "groups/g").await["health"], "dead_letters");
+        post_ok(&rig, "faults", json!({"name": "f", "at": at, "then": then})).await;
+        // The console has seen the group offline, but a consumer may have started since.
+        let (status, problem) = http(&console, "DELETE", "groups/g", &Value::Null).await;
+        assert_eq!((status, &problem["code"]), (503, &json!(code)));
+        assert_eq!(get(&console, "groups?name=g").await[0]["health"], "unknown");
+    }
+    let (status, created) = http(&console, "PUT", "groups/new", &json!({})).await;
+    assert_eq!((status, &created["health"]), (200, &json!("unknown")));
+
+    let output = shell(&rig.server, "rmq-lite group list --json").await;
+    let warning = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.success() && warning.contains("may wrongly appear offline"), "{warning}");
+    assert!(String::from_utf8(output.stdout).unwrap().contains("\"unknown\""));
+    rig.server.stop().await;
+}
+
+#[tokio::test]
 async fn apaches_exception_for_an_offset_inside_a_record_means_not_found() {
     let rig = web::rig().await;
     let sent = rig.send("T", 0, "m", "").await;

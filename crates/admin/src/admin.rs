@@ -261,14 +261,16 @@ impl Admin {
         self.read(Access::Cached, move |view| query.select(&rows(view), &rates, &principal)).await
     }
 
-    /// Reads one topic or group. A name that a cached view lacks may be new, so it is looked up once more.
+    /// Reads one topic or group. A cached view may lack a new name or a group's consumers, so these are looked up once more.
     async fn find<T: Send + 'static>(
         &self,
         name: &str,
         read: fn(&dyn View, &str) -> Result<T, Problem>,
     ) -> Result<T, Problem> {
         match self.read_named(Access::Cached, name, read).await {
-            Err(problem) if problem.status() == StatusCode::NOT_FOUND => {
+            Err(problem)
+                if matches!(problem.status(), StatusCode::NOT_FOUND | StatusCode::SERVICE_UNAVAILABLE) =>
+            {
                 self.read_named(Access::Fresh, name, read).await
             }
             result => result,

@@ -140,8 +140,13 @@ pub trait View: Send + Sync {
     fn group_names(&self) -> Vec<String>;
     /// Says whether a group is configured or online: anywhere, or on one broker.
     fn has_group(&self, group: &str, broker: Option<&str>) -> bool;
-    /// Returns what the consumers of a group have registered; `None` if it is offline.
+    /// Returns what the consumers of a group have registered; `None` if it is offline, or if they are unknown.
     fn online_group(&self, group: &str) -> Option<OnlineGroup>;
+    /// Returns why it is unknown whether a group is online; `None` if that is known.
+    #[doc(hidden)]
+    fn why_consumers_unknown(&self, _group: &str) -> Option<CodedText> {
+        None
+    }
     /// Returns the settings of a lite group; `None` for any other group.
     fn lite_binding(&self, group: &str) -> Option<LiteBinding>;
     /// Returns a lite group's lag in all of its lite topics.

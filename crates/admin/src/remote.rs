@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rmq_lite_client::Cluster;
 use rmq_lite_client::message::NewMessage;
+use rmq_lite_protocol::name::is_system_group;
 use rmq_lite_protocol::wire::body::running::{ConsumeMessageDirectlyResult, ConsumerRunningInfo};
 use rmq_lite_text::coded;
 
@@ -87,6 +88,19 @@ impl RemoteBackend {
     pub async fn unreachable_brokers(&self) -> Vec<String> {
         let latest = self.snapshots.latest().await;
         latest.iter().flat_map(|snapshot| &snapshot.unreachable).map(ToString::to_string).collect()
+    }
+
+    /// Returns a reason for each user's group of which the latest snapshot does not say whether it is online.
+    #[doc(hidden)]
+    pub async fn unknown_consumers(&self) -> Vec<String> {
+        let Some(latest) = self.snapshots.latest().await else { return Vec::new() };
+        latest
+            .group_names()
+            .iter()
+            .filter(|it| !is_system_group(it))
+            .filter_map(|it| latest.why_consumers_unknown(it))
+            .map(Into::into)
+            .collect()
     }
 
     async fn snapshot(&self, access: Access) -> anyhow::Result<Arc<ClusterSnapshot>> {

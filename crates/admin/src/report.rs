@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use axum::http::StatusCode;
 use rmq_lite_protocol::message_type::{LITE_EXPIRATION, is_compacted, type_of};
 use rmq_lite_protocol::name::{self, DLQ_PREFIX, RETRY_PREFIX, TOOLS_CONSUMER_GROUP};
 use rmq_lite_protocol::wire::body::heartbeat::MessageModel;
@@ -66,6 +67,12 @@ pub(crate) fn require_topic(view: &dyn View, topic: &str) -> Result<TopicState, 
 
 pub(crate) fn require_group(view: &dyn View, group: &str) -> Result<(), Problem> {
     if view.has_group(group, None) { Ok(()) } else { Err(group_not_found(group, &view.group_names())) }
+}
+
+/// Fails with a 503 if it is unknown whether a group is online.
+pub(crate) fn require_consumers(view: &dyn View, group: &str) -> Result<(), Problem> {
+    view.why_consumers_unknown(group)
+        .map_or(Ok(()), |text| Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, text)))
 }
 
 /// Returns all topics, without the figures of [`add_usage`].
@@ -227,7 +234,7 @@ fn group(view: &dyn View, name: &str, GroupCounts { pending, lags }: GroupCounts
     });
     Group {
         name: name.to_owned(),
-        health,
+        health: view.why_consumers_unknown(name).map_or(health, |_| GroupHealth::Unknown),
         system: name::is_system_group(name),
         online: online.is_some(),
         members: online.as_ref().map_or(0, |online| online.members),
@@ -246,6 +253,12 @@ fn group(view: &dyn View, name: &str, GroupCounts { pending, lags }: GroupCounts
 }
 
 pub(crate) fn group_detail(view: &dyn View, name: &str) -> Result<GroupDetail, Problem> {
+    require_consumers(view, name)?;
+    changed_group(view, name)
+}
+
+/// As [`group_detail`], for the response to a change, which has succeeded even if the group's consumers are unknown.
+pub(crate) fn changed_group(view: &dyn View, name: &str) -> Result<GroupDetail, Problem> {
     require_group(view, name)?;
     let group = group(view, name, view.counts(&[name]).remove(0));
     let has_offsets = group.message_model != Some(MessageModel::Broadcasting);

@@ -59,6 +59,10 @@ impl AdminArgs {
         for reason in session.remote.unreachable_brokers().await {
             warn(&format!("the results omit an unreachable broker: {reason}"));
         }
+        let unknown = session.remote.unknown_consumers().await;
+        if let Some(reason) = unknown.first() {
+            warn(&format!("some groups ({}) may wrongly appear offline: {reason}", unknown.len()));
+        }
         Ok(ExitCode::SUCCESS)
     }
 }

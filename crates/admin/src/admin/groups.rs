@@ -54,7 +54,7 @@ impl Admin {
             )));
         }
         self.backend.put_group(group, settings).await?;
-        self.group(group).await
+        self.find(group, report::changed_group).await
     }
 
     /// Deletes a group with its offsets, and returns its last state. Rejects an online group, which would be back at once.
@@ -101,7 +101,7 @@ impl Admin {
         });
         let topics = topics.await?;
         self.backend.copy_group(source, target, &topics).await?;
-        self.group(target).await
+        self.find(target, report::changed_group).await
     }
 
     /// Resets a group's offsets in a topic, whether the group is online or not.
@@ -229,6 +229,7 @@ fn select_queues(
 ) -> Result<Vec<SelectedQueue>, Problem> {
     let topic = &request.topic;
     require_group(view, group)?;
+    report::require_consumers(view, group)?;
     if !keeps_offsets(view.online_group(group).as_ref()) {
         let text = coded!(
             "group-broadcasts",

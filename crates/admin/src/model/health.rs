@@ -16,6 +16,7 @@ pub enum GroupHealth {
     /// Offline, with no pending messages.
     Idle,
     /// The broker cannot report the group's progress: the group uses broadcasting, or the broker is a slave or Apache's.
+    /// With `rmq-lite console`, also when a broker did not report the group's consumers; the group may then be online.
     #[default]
     Unknown,
     /// At least 100 messages are pending.

@@ -17,6 +17,7 @@ use crate::backend::{Access, Bounds, QueueState, Seek, View as _, copy_request};
 use crate::errors::client_not_found;
 use crate::model::{GroupSettings, LiteBinding};
 use crate::problem::Problem;
+use crate::report::require_consumers;
 
 impl RemoteBackend {
     /// Returns the settings of a group on its first broker; `None` if there is no such group.
@@ -206,6 +207,7 @@ fn broker_of_client<'a>(
     group: &str,
     client: &str,
 ) -> Result<&'a BrokerSnapshot, Problem> {
+    require_consumers(snapshot, group)?;
     let is_connected = |broker: &&BrokerSnapshot| {
         broker
             .consumers(group)

@@ -81,6 +81,8 @@ pub(super) struct BrokerSnapshot {
     bounds: BTreeMap<String, Cached<BTreeMap<i32, TopicOffset>>>,
     /// By group; `None` for one that is offline.
     consumers: BTreeMap<String, Cached<Option<ConsumerConnection>>>,
+    /// By group, why the request for its consumers failed in this snapshot.
+    failures: BTreeMap<String, CodedText>,
 }
 
 #[derive(Clone)]
@@ -228,6 +230,7 @@ impl BrokerSnapshot {
             producers: producers.data,
             bounds: previous.map(|previous| previous.bounds.clone()).unwrap_or_default(),
             consumers: previous.map(|previous| previous.consumers.clone()).unwrap_or_default(),
+            failures: BTreeMap::new(),
         };
         snapshot.bounds.retain(|topic, _| snapshot.topics.contains_key(topic));
         snapshot.consumers.retain(|group, _| snapshot.groups.contains_key(group));
@@ -260,6 +263,34 @@ impl BrokerSnapshot {
 
     pub(super) fn consumers(&self, group: &str) -> Option<&ConsumerConnection> {
         self.consumers.get(group)?.value.as_ref().as_ref()
+    }
+
+    /// Makes it unknown whether a group is still offline, which would allow deleting it. Known consumers stay listed.
+    fn forget_offline(&mut self, group: &str) {
+        if self.consumers(group).is_none() {
+            self.consumers.remove(group);
+        }
+    }
+
+    /// Returns why the consumers of one of its groups are missing.
+    pub(super) fn why_consumers_unknown(&self, group: &str) -> Option<CodedText> {
+        if !self.groups.contains_key(group) || self.consumers.contains_key(group) {
+            return None;
+        }
+        Some(match self.failures.get(group) {
+            Some(cause) => coded!(
+                "consumers-unreadable",
+                "cannot read the consumers of group \"{group}\": {cause}",
+                group,
+                cause
+            ),
+            None => coded!(
+                "consumers-not-reported",
+                "{address} has not reported the consumers of group \"{group}\" yet",
+                address = self.address,
+                group
+            ),
+        })
     }
 
     /// Returns a number from the broker's runtime info.
@@ -297,7 +328,11 @@ async fn renew_details(
     brokers: &mut [BrokerSnapshot],
 ) -> anyhow::Result<()> {
     let mut requests = Vec::new();
-    for (broker_index, broker) in brokers.iter().enumerate() {
+    for (broker_index, broker) in brokers.iter_mut().enumerate() {
+        // The response may not come in time.
+        for name in watched {
+            broker.forget_offline(name);
+        }
         let topics = broker
             .topics
             .keys()
@@ -333,7 +368,7 @@ async fn renew_details(
         .buffer_unordered(CONCURRENT_MAX)
         .take_until(tokio::time::sleep(limit));
     let mut responses = std::pin::pin!(responses);
-    while let Some((DetailRequest { urgency, broker_index, is_topic, name }, requested_ns, response)) =
+    while let Some((DetailRequest { broker_index, is_topic, name, .. }, requested_ns, response)) =
         responses.next().await
     {
         let broker = &mut brokers[broker_index];
@@ -346,11 +381,9 @@ async fn renew_details(
                 broker.consumers.insert(name, Cached { requested_ns, value: Arc::new(consumers) });
             }
             Err(cause) if is_denial(&cause) => return Err(cause),
-            // The requested group would look offline.
-            Err(cause)
-                if urgency == Urgency::Watched && !is_topic && !broker.consumers.contains_key(&name) =>
-            {
-                return Err(cause);
+            Err(cause) if !is_topic => {
+                broker.forget_offline(&name);
+                broker.failures.insert(name, error_text(&cause));
             }
             Err(cause) => {
                 tracing::debug!(target: "rmq_lite::cli", "cannot refresh the details of \"{name}\": {cause:#}");

@@ -11,6 +11,7 @@ use rmq_lite_protocol::wire::body::connection::Connection;
 use rmq_lite_protocol::wire::body::topic::perm;
 use rmq_lite_protocol::wire::code::version_name;
 use rmq_lite_system::clock::Clock;
+use rmq_lite_text::CodedText;
 
 use super::snapshot::{BrokerSnapshot, ClusterSnapshot};
 use crate::backend::{
@@ -132,6 +133,11 @@ impl View for ClusterSnapshot {
                 .map(|(topic, subscription)| (topic, subscription.sub_string))
                 .collect(),
         })
+    }
+
+    fn why_consumers_unknown(&self, group: &str) -> Option<CodedText> {
+        let is_online = self.brokers.iter().any(|broker| broker.consumers(group).is_some());
+        self.brokers.iter().find_map(|broker| broker.why_consumers_unknown(group)).filter(|_| !is_online)
     }
 
     fn lite_binding(&self, group: &str) -> Option<LiteBinding> {
