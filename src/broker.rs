@@ -84,6 +84,7 @@ mod slave;
 pub mod snapshot;
 pub mod stats;
 pub(crate) mod strict;
+mod table_file;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod topic;

@@ -1,50 +1,36 @@
-//! Writes `subscriptionGroup.json`. Each new group has the whole file written, so unchanged groups keep their printed text.
+//! Writes `subscriptionGroup.json`, and finds the groups that have changed since the last time.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use serde::{Serialize, Serializer};
-
 use crate::broker::persist::{self, PersistError};
-use crate::wire::body::data_version::DataVersion;
-use crate::wire::body::group::SubscriptionGroupConfig;
-use crate::wire::fastjson::Printed;
+use crate::broker::table_file::TableFile;
+use crate::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupWrapper};
 
-/// Nesting depth of a group in the file.
-const PRINTED_DEPTH: usize = 2;
-
-/// Serializes as [`crate::wire::body::group::SubscriptionGroupWrapper`] does.
-#[derive(Default, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Default)]
 pub(super) struct GroupsFile {
-    pub(super) data_version: DataVersion,
-    pub(super) forbidden_table: BTreeMap<String, BTreeMap<String, i32>>,
-    #[serde(serialize_with = "by_name")]
-    subscription_group_table: Vec<PrintedGroup>,
-}
-
-type PrintedGroup = (Arc<SubscriptionGroupConfig>, Printed);
-
-fn by_name<S: Serializer>(groups: &[PrintedGroup], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_map(groups.iter().map(|(config, text)| (&config.group_name, text)))
+    /// The groups in `text` by address; a change gives a group a new one.
+    printed: foldhash::HashMap<usize, Arc<SubscriptionGroupConfig>>,
+    text: TableFile,
 }
 
 impl GroupsFile {
-    /// Writes the file with these groups. Blocks.
+    /// Writes the file with these groups and the other fields of `frame`. Blocks.
     pub(super) fn save(
         &mut self,
         path: &Path,
+        frame: &SubscriptionGroupWrapper,
         groups: Vec<Arc<SubscriptionGroupConfig>>,
     ) -> Result<(), PersistError> {
-        let printed = &mut self.subscription_group_table;
-        let mut changed: foldhash::HashMap<_, _> =
-            groups.into_iter().map(|config| (Arc::as_ptr(&config), config)).collect();
-        printed.retain(|(config, _)| changed.remove(&Arc::as_ptr(config)).is_some());
-        printed.extend(
-            changed.into_values().map(|config| (config.clone(), Printed::pretty(&*config, PRINTED_DEPTH))),
-        );
-        printed.sort_by(|(one, _), (other, _)| one.group_name.cmp(&other.group_name));
-        persist::save(path, self)
+        let current = groups.into_iter().map(|config| (Arc::as_ptr(&config).addr(), config)).collect();
+        let previous = std::mem::replace(&mut self.printed, current);
+        let removed = previous.iter().filter(|(address, _)| !self.printed.contains_key(address));
+        let added = self.printed.iter().filter(|(address, _)| !previous.contains_key(address));
+        let mut changes = BTreeMap::new();
+        changes.extend(removed.map(|(_, config)| (&*config.group_name, None)));
+        changes.extend(added.map(|(_, config)| (&*config.group_name, Some(&**config))));
+        self.text.update(&changes);
+        persist::save_text(path, &self.text.print(frame))
     }
 }

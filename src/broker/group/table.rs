@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use compact_str::CompactString;
 use parking_lot::Mutex;
 
 use rmq_lite_protocol::group_attributes as attributes;
@@ -44,7 +45,7 @@ const FORBIDDEN_READ: i32 = 1 << 2;
 pub struct SubscriptionGroupTable {
     path: PathBuf,
     clock: Clock,
-    groups: papaya::HashMap<Box<str>, Arc<SubscriptionGroupConfig>, foldhash::fast::RandomState>,
+    groups: papaya::HashMap<CompactString, Arc<SubscriptionGroupConfig>, foldhash::fast::RandomState>,
     state: Mutex<State>,
     /// Whether anything is forbidden at all; a pull usually reads only this.
     forbids: AtomicBool,
@@ -440,10 +441,14 @@ impl SubscriptionGroupTable {
             return Ok(false);
         }
         let state = self.state.lock();
-        (file.data_version, file.forbidden_table) = (state.version, state.forbidden.clone());
+        let frame = SubscriptionGroupWrapper {
+            data_version: state.version,
+            forbidden_table: state.forbidden.clone(),
+            subscription_group_table: BTreeMap::new(),
+        };
         let groups = self.groups.pin().values().cloned().collect();
         drop(state);
-        file.save(&self.path, groups)?;
+        file.save(&self.path, &frame, groups)?;
         *saved = changes;
         Ok(true)
     }

@@ -4,14 +4,14 @@
 //! passed to a listener; [`TopicTable::save`] writes the file when it is called.
 //! Mirrors `TopicConfigManager`, without static topics.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use compact_str::CompactString;
 use papaya::Guard;
 use parking_lot::{Mutex, MutexGuard};
-use serde::Serialize;
 use tokio::sync::watch;
 
 use self::provisional::PROVISIONAL_MAX;
@@ -21,16 +21,17 @@ use crate::broker::name::case::{self, Spellings};
 use crate::broker::name::changed::ChangedNames;
 use crate::broker::persist::{self, PersistError};
 use crate::broker::stats::TopicStats;
+use crate::broker::table_file::TableFile;
 use crate::clock::Clock;
 use crate::collect::CollectTree as _;
 use crate::os;
 use crate::store::QueueSlot;
 use crate::wire::body::data_version::DataVersion;
 use crate::wire::body::topic::{TopicConfig, TopicConfigSerializeWrapper, perm};
-use crate::wire::fastjson::Printed;
 use rmq_lite_text::{CodedText, coded};
 
 mod caseless;
+mod file;
 pub(super) mod marks;
 mod provisional;
 pub(super) mod sorted;
@@ -140,7 +141,7 @@ type FirstUseListener = Box<dyn Fn(&TopicConfig) + Send + Sync>;
 pub struct TopicTable {
     options: TopicOptions,
     clock: Clock,
-    topics: papaya::HashMap<Box<str>, Topic, foldhash::fast::RandomState>,
+    topics: papaya::HashMap<CompactString, Topic, foldhash::fast::RandomState>,
     /// The system topics whose names depend on the settings.
     own_names: [String; 3],
     auto_create: AtomicBool,
@@ -151,7 +152,7 @@ pub struct TopicTable {
     changes: AtomicU64,
     saved: watch::Sender<u64>,
     /// The topics as text, as the file has them; locked while the file is written.
-    printed: Mutex<BTreeMap<String, Printed>>,
+    printed: Mutex<TableFile>,
     listener: OnceLock<Listener>,
     first_use_listener: OnceLock<FirstUseListener>,
 }
@@ -182,18 +183,6 @@ impl State {
     }
 }
 
-/// The file `topics.json`: [`TopicConfigSerializeWrapper`] with the topics printed in advance, because the whole file
-/// is written for each new topic, and senders wait for it.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct TopicsFile<'a> {
-    data_version: DataVersion,
-    topic_config_table: &'a BTreeMap<String, Printed>,
-}
-
-/// Nesting depth of a topic in the file.
-const PRINTED_DEPTH: usize = 2;
-
 impl TopicTable {
     /// Reads the table; the broker's own topics are in it even if the file lacks them.
     pub fn load(options: TopicOptions, clock: Clock) -> Result<Self, PersistError> {
@@ -201,7 +190,7 @@ impl TopicTable {
         // The table of a fresh broker is not in the file yet.
         let changes = AtomicU64::new(u64::from(saved.is_none()));
         let saved = saved.unwrap_or_default();
-        let topics = papaya::HashMap::<Box<str>, Topic, _>::default();
+        let topics = papaya::HashMap::<CompactString, Topic, _>::default();
         for config in own_topics(&options) {
             topics.pin().insert(config.topic_name.as_str().into(), Topic::new(Arc::new(config)));
         }
@@ -586,60 +575,6 @@ impl TopicTable {
         self.provisional.store(state.provisional.len(), Ordering::Release);
         self.count_change(&mut state);
         gone.iter().map(|config| config.topic_name.clone()).collect()
-    }
-
-    /// Writes the file if it lacks a change; says whether it did. Blocks.
-    pub fn save(&self) -> Result<bool, PersistError> {
-        let mut printed = self.printed.lock();
-        let (changes, data_version, unprinted) = {
-            let state = &mut *self.state.lock();
-            let changes = self.changes.load(Ordering::Acquire);
-            if changes == *self.saved.borrow() {
-                return Ok(false);
-            }
-            let now = |topic: &String| self.get(topic).filter(|_| !state.provisional.contains_key(topic));
-            let unprinted: Vec<_> = state.unprinted.drain().map(|topic| (now(&topic), topic)).collect();
-            (changes, state.version, unprinted)
-        };
-        for (config, topic) in unprinted {
-            match config {
-                Some(config) => printed.insert(topic, Printed::pretty(&*config, PRINTED_DEPTH)),
-                None => printed.remove(&topic),
-            };
-        }
-        persist::save(&self.options.path, &TopicsFile { data_version, topic_config_table: &printed })?;
-        self.saved.send_replace(changes);
-        Ok(true)
-    }
-
-    /// Says whether the file has a topic that is not provisional. Costs one load once it has.
-    #[inline]
-    pub(in crate::broker) fn is_saved(&self, topic: &Topic) -> bool {
-        topic.is_saved.load(Ordering::Relaxed) || self.has_been_saved(topic)
-    }
-
-    #[cold]
-    fn has_been_saved(&self, topic: &Topic) -> bool {
-        let saved_by = *topic.saved_by.get_or_init(|| {
-            // A topic is visible before its change is counted, and both happen under this lock.
-            let _state = self.state.lock();
-            self.changes.load(Ordering::Acquire)
-        });
-        let is_saved = *self.saved.borrow() >= saved_by;
-        topic.is_saved.fetch_or(is_saved, Ordering::Relaxed);
-        is_saved
-    }
-
-    /// Returns a future that resolves when the file has every change up to now; `None` if it has them already.
-    pub fn until_saved(&self) -> Option<impl Future<Output = ()> + Send + 'static + use<>> {
-        let changes = self.changes.load(Ordering::Acquire);
-        if *self.saved.borrow() >= changes {
-            return None;
-        }
-        let mut saved = self.saved.subscribe();
-        Some(async move {
-            let _ = saved.wait_for(|saved| *saved >= changes).await;
-        })
     }
 
     fn put(&self, mut state: MutexGuard<'_, State>, config: TopicConfig) -> Arc<TopicConfig> {
