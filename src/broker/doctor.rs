@@ -408,8 +408,9 @@ impl Look<'_> {
 
     /// Returns the topics of applications, without those of retries and dead letters.
     fn own_topics(&self) -> impl Iterator<Item = Arc<TopicConfig>> {
-        let is_own = move |config: &Arc<TopicConfig>| self.is_own(&config.topic_name);
-        let own: Vec<_> = self.broker.topics.all().into_iter().filter(is_own).take(TOPICS_MAX + 1).collect();
+        let is_own = move |config: &&Arc<TopicConfig>| self.is_own(&config.topic_name);
+        let own: Vec<_> =
+            self.broker.topics.sorted().configs().filter(is_own).take(TOPICS_MAX + 1).cloned().collect();
         if own.len() > TOPICS_MAX {
             self.skip(Skipped::Topics);
         }

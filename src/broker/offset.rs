@@ -12,6 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use compact_str::CompactString;
 use foldhash::HashMap;
 use parking_lot::{Mutex, MutexGuard};
 use smallvec::{SmallVec, smallvec};
@@ -20,12 +21,15 @@ use self::lite::LiteOffsets;
 use super::persist::PersistError;
 use super::{OFFSETS_FILE, name};
 use crate::collect::CollectTree as _;
+use crate::os;
 use crate::store::lmq::{is_lite, is_lmq, parent_of};
 use crate::store::{MessageStore, QueueOffset};
 use crate::wire::body::offset::ConsumerOffsetSerializeWrapper;
 
 /// The group whose offsets say how far the revive log is settled.
 pub(crate) const REVIVE_GROUP: &str = "CID_RMQ_SYS_REVIVE_GROUP";
+/// Most rows of a group that are prefetched.
+const PREFETCHED_MAX: usize = 16;
 
 /// A group's progress in one topic, by queue.
 #[derive(Clone, Debug, Default)]
@@ -42,6 +46,8 @@ pub(super) struct GroupProgress {
     /// Whether it is as [`ConsumerOffsets::take_changed`] has last seen it.
     is_taken: bool,
 }
+
+type ProgressByTopic = HashMap<CompactString, GroupProgress>;
 
 /// Where a group is in one queue.
 #[derive(Clone, Copy, Debug, Default)]
@@ -72,9 +78,9 @@ pub enum Moved {
 #[derive(Default)]
 pub struct ConsumerOffsets {
     /// Group, then topic.
-    groups: Mutex<HashMap<String, HashMap<String, GroupProgress>>>,
+    groups: Mutex<HashMap<CompactString, ProgressByTopic>>,
     /// The groups of each topic in `groups`, and used under its lock. Built when needed.
-    by_topic: Mutex<Option<HashMap<String, Vec<String>>>>,
+    by_topic: Mutex<Option<HashMap<CompactString, Vec<String>>>>,
     /// The offsets in lite topics, which have only queue 0. Never locked together with `groups`.
     lite: Mutex<LiteOffsets>,
     version: AtomicU64,
@@ -112,13 +118,13 @@ impl ConsumerOffsets {
             return change(progress);
         }
         if let Some(by_topic) = &mut *self.by_topic.lock() {
-            by_topic.entry(topic.to_owned()).or_default().push(group.to_owned());
+            by_topic.entry(topic.into()).or_default().push(group.to_owned());
         }
-        change(groups.entry(group.to_owned()).or_default().entry(topic.to_owned()).or_default())
+        change(groups.entry(group.into()).or_default().entry(topic.into()).or_default())
     }
 
     /// Locks the table for a caller that adds or removes rows without updating `by_topic`.
-    fn restructure(&self) -> MutexGuard<'_, HashMap<String, HashMap<String, GroupProgress>>> {
+    fn restructure(&self) -> MutexGuard<'_, HashMap<CompactString, ProgressByTopic>> {
         let groups = self.groups.lock();
         *self.by_topic.lock() = None;
         groups
@@ -204,13 +210,21 @@ impl ConsumerOffsets {
     }
 
     /// Returns a group's progress by topic.
-    pub(super) fn of_group(&self, group: &str) -> HashMap<String, GroupProgress> {
+    pub(super) fn of_group(&self, group: &str) -> ProgressByTopic {
         self.groups.lock().get(group).cloned().unwrap_or_default()
     }
 
     /// Returns every topic in which a group has committed or pulled.
     pub(super) fn read_by(&self, group: &str) -> Vec<String> {
-        self.groups.lock().get(group).into_iter().flat_map(HashMap::keys).cloned().collect()
+        self.groups.lock().get(group).into_iter().flat_map(HashMap::keys).map(ToString::to_string).collect()
+    }
+
+    /// Prefetches a group's rows, so that their cache misses overlap.
+    pub(super) fn prefetch(&self, group: &str) {
+        for (topic, progress) in self.groups.lock().get(group).into_iter().flatten().take(PREFETCHED_MAX) {
+            os::prefetch(topic);
+            os::prefetch(progress);
+        }
     }
 
     /// Returns where a group is in the first `count` queues of a topic, with one look-up for all of them.
@@ -343,7 +357,7 @@ impl ConsumerOffsets {
             let mut all = HashMap::<_, Vec<_>>::default();
             for (group, topics) in &*groups {
                 for topic in topics.keys() {
-                    all.entry(topic.clone()).or_default().push(group.clone());
+                    all.entry(topic.clone()).or_default().push(group.to_string());
                 }
             }
             all
@@ -445,7 +459,7 @@ impl ConsumerOffsets {
         let mut groups = self.restructure();
         fill()?;
         for &(group, topic, queue_id, offset) in offsets.iter().filter(|(_, topic, ..)| !is_lite(topic)) {
-            let progress = groups.entry(group.to_owned()).or_default().entry(topic.to_owned()).or_default();
+            let progress = groups.entry(group.into()).or_default().entry(topic.into()).or_default();
             for offsets in [&mut progress.committed, &mut progress.pulled, &mut progress.restored] {
                 offsets.insert(queue_id, offset.0);
             }

@@ -138,6 +138,7 @@ impl Broker {
         // Reading the table of topics takes no lock.
         let mut add = |topic: &str| configs.extend(self.topics.get(topic));
         let is_subscribed = self.consumers.with_group(group, |online| {
+            online.prefetch_subscriptions();
             each_with_retries(group, online.subscriptions.keys().map(String::as_str), &mut add);
             !online.subscriptions.is_empty()
         });
@@ -156,6 +157,7 @@ impl Broker {
     }
 
     fn outstanding_in_topics(&self, popped: &InvisibleMessages, group: &str) -> (Outstanding, Vec<TopicLag>) {
+        self.offsets.prefetch(group);
         let mut configs = self.topics_with_retries(popped, group);
         let mut left = Outstanding::default();
         if let Some(lite) = self.lite_group(group) {

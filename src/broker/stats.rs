@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use compact_str::CompactString;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
 use parking_lot::{Mutex, RwLock};
@@ -28,7 +29,7 @@ mod tests;
 
 /// The figures of one broker.
 pub struct Stats {
-    topics: papaya::HashMap<Arc<str>, Arc<TopicStats>, foldhash::fast::RandomState>,
+    topics: papaya::HashMap<CompactString, Arc<TopicStats>, foldhash::fast::RandomState>,
     /// Key of the figures that belong to no topic.
     cluster: String,
     /// Topics that the system owns on this broker only.
@@ -410,7 +411,7 @@ impl Stats {
             return known.clone();
         }
         let system = name::is_system_topic(topic) || self.own_topics.iter().any(|own| own == topic);
-        topics.get_or_insert_with(Arc::from(topic), || Arc::new(TopicStats::new(system))).clone()
+        topics.get_or_insert_with(topic.into(), || Arc::new(TopicStats::new(system))).clone()
     }
 
     /// Returns the figures of a topic, if it has any.
@@ -549,7 +550,7 @@ impl Stats {
 
     /// Returns the figures of every topic; for metrics and the console.
     pub fn topics(&self) -> BTreeMap<Arc<str>, Arc<TopicStats>> {
-        self.topics.pin().iter().map(|(topic, stats)| (topic.clone(), stats.clone())).collect_tree()
+        self.topics.pin().iter().map(|(topic, stats)| (topic.as_str().into(), stats.clone())).collect_tree()
     }
 
     /// Visits the figures of every topic, in no order.

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+use compact_str::CompactString;
 use papaya::{Equivalent, HashMap};
 use smallvec::SmallVec;
 
@@ -19,7 +20,7 @@ use super::disk::{FileSystem, list_dirs, make_dirs, topic_dir};
 use super::group_topics::GroupTopics;
 use super::{Error, PhysicalOffset, QueueEntry};
 use crate::collect::CollectTree as _;
-use crate::descriptors;
+use crate::{descriptors, os};
 use rmq_lite_protocol::name::is_group_topic;
 
 /// Longest topic, in bytes, that can be a directory's name.
@@ -43,7 +44,7 @@ pub(crate) struct Queues {
 }
 
 /// The four queues that a send creates are inline, which saves lists of all topics a cache miss for each.
-type ByTopic = foldhash::HashMap<Arc<str>, SmallVec<[Arc<ConsumeQueue>; 4]>>;
+type ByTopic = foldhash::HashMap<CompactString, SmallVec<[Arc<ConsumeQueue>; 4]>>;
 
 #[derive(Debug)]
 struct Key {
@@ -148,8 +149,8 @@ impl Queues {
         make: impl FnOnce(Arc<str>) -> ConsumeQueue,
     ) -> Arc<ConsumeQueue> {
         let mut by_topic = self.by_topic_mut();
-        let topic = by_topic.get_key_value(topic).map_or_else(|| topic.into(), |(name, _)| Arc::clone(name));
-        let queues = by_topic.entry(Arc::clone(&topic)).or_default();
+        let queues = by_topic.entry(topic.into()).or_default();
+        let topic = queues.first().map_or_else(|| topic.into(), |queue| Arc::clone(&queue.topic));
         let at = queues.binary_search_by_key(&queue_id, |queue| queue.queue_id).unwrap_or_else(|at| {
             let queue = Arc::new(make(Arc::clone(&topic)));
             self.table.pin().insert(Key { topic, queue_id }, Arc::clone(&queue));
@@ -162,12 +163,12 @@ impl Queues {
     fn remove(&self, queue: &ConsumeQueue) {
         let mut by_topic = self.by_topic_mut();
         self.table.pin().remove(&KeyRef { topic: &queue.topic, queue_id: queue.queue_id });
-        let Some(queues) = by_topic.get_mut(&queue.topic) else { return };
+        let Some(queues) = by_topic.get_mut(&*queue.topic) else { return };
         if let Ok(at) = queues.binary_search_by_key(&queue.queue_id, |queue| queue.queue_id) {
             queues.remove(at);
         }
         if queues.is_empty() {
-            by_topic.remove(&queue.topic);
+            by_topic.remove(&*queue.topic);
             self.group_topics.remove(&queue.topic);
         }
     }
@@ -308,14 +309,17 @@ impl Queues {
     ) -> Result<(), Error> {
         let loaded =
             if self.unloaded_len.load(Ordering::Acquire) == 0 { Ok(()) } else { self.load_topic(topic) };
-        self.by_topic().get(topic).into_iter().flatten().for_each(visit);
+        if let Some(queues) = self.by_topic().get(topic) {
+            queues.iter().for_each(|queue| os::prefetch(&queue.queue_id));
+            queues.iter().for_each(visit);
+        }
         loaded
     }
 
     /// Returns the topics that have queues, unsorted and some perhaps twice. Does not read the disk.
     pub(super) fn topic_names(&self) -> Vec<Arc<str>> {
         let mut names: Vec<_> = self.unloaded().iter().cloned().collect();
-        names.extend(self.by_topic().keys().cloned());
+        names.extend(self.by_topic().keys().map(|topic| topic.as_str().into()));
         names
     }
 
@@ -390,7 +394,7 @@ impl Queues {
         let mut gone: foldhash::HashSet<_> = self.by_topic().keys().cloned().collect();
         gone.retain(|topic| goes(topic));
         let mut with_files = BTreeSet::new();
-        for queue in table.values().filter(|queue| gone.contains(&queue.topic) && !queue.is_in_memory()) {
+        for queue in table.values().filter(|queue| gone.contains(&*queue.topic) && !queue.is_in_memory()) {
             queue.close_files();
             with_files.insert(&*queue.topic);
         }
@@ -413,7 +417,7 @@ impl Queues {
             self.group_topics.remove(topic);
         }
         table.retain(|key, queue| {
-            let goes = gone.contains(&key.topic);
+            let goes = gone.contains(&*key.topic);
             if goes {
                 queue.abandon();
             } else {

@@ -116,7 +116,7 @@ impl View for BrokerView {
         let mut state = TopicState { configs: Vec::new(), is_system: false, is_provisional: false };
         // Reused from topic to topic, because each state counts a reference to the broker's name.
         let mut queues: Vec<QueueState> = Vec::new();
-        for config in self.broker.topics.all() {
+        for config in self.broker.topics.sorted().configs().cloned() {
             let bounds = self.broker.topic_bounds(&config);
             queues.extend((queues.len()..bounds.len()).map(|queue_id| self.empty_queue(queue_id as i32)));
             queues.iter_mut().zip(&bounds).for_each(|(queue, bounds)| fill(queue, &config, *bounds));

@@ -13,6 +13,7 @@ use super::summary::SubscriptionSummary;
 use super::tags::MemberTags;
 use crate::broker::filter::{Filter, FilterError};
 use crate::broker::refusal::{group_without_members, subscription_not_exist};
+use crate::os;
 use crate::remoting::{Peer, Protocol, Refusal};
 use crate::wire::body::heartbeat::{
     ConsumeFromWhere, ConsumeType, ConsumerData, MessageModel, SubscriptionData,
@@ -77,6 +78,14 @@ impl ConsumerGroup {
     /// Says whether any member uses the remoting protocol, in constant time.
     pub(crate) fn has_remoting_members(&self) -> bool {
         self.remoting_members > 0
+    }
+
+    /// Prefetches the topics and filters, so that their cache misses overlap.
+    pub(crate) fn prefetch_subscriptions(&self) {
+        for (topic, subscription) in &self.subscriptions {
+            os::prefetch(topic.as_str());
+            subscription.data.sub_string.as_bytes().first().into_iter().for_each(os::prefetch);
+        }
     }
 
     /// Returns the members that must rebalance when the group changes.

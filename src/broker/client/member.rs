@@ -28,13 +28,13 @@ pub struct Member {
 
 /// Groups by name, and the groups of each connection, so that the end of a connection need not search them all.
 pub(super) struct GroupIndex<G> {
-    pub(super) by_name: HashMap<String, G>,
+    pub(super) by_name: foldhash::HashMap<String, G>,
     pub(super) of_peer: HashMap<u64, HashSet<String>>,
 }
 
 impl<G> Default for GroupIndex<G> {
     fn default() -> Self {
-        Self { by_name: HashMap::new(), of_peer: HashMap::new() }
+        Self { by_name: HashMap::default(), of_peer: HashMap::new() }
     }
 }
 

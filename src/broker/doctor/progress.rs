@@ -134,7 +134,7 @@ pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Symptom> {
                     topic = shell_word(&topic)
                 ),
                 evidence: json!({
-                    "group": group, "topic": topic, "queue_id": queue_id, "committed": committed, "begin": begin, "end": end,
+                    "group": group, "topic": *topic, "queue_id": queue_id, "committed": committed, "begin": begin, "end": end,
                 }),
             });
         }
@@ -260,7 +260,7 @@ pub(super) fn messages_before_group(look: &Look<'_>) -> Vec<Symptom> {
             && group.consume_from_where == ConsumeFromWhere::ConsumeFromLastOffset;
         let progress = look.broker.offsets.of_group(name);
         let skipped = |topic: &String| {
-            let queues = progress.get(topic)?.begun.iter();
+            let queues = progress.get(topic.as_str())?.begun.iter();
             let before = queues.map(|(id, begun)| (begun - look.broker.queue_bounds(topic, *id).0).max(0));
             Some((before.sum::<i64>(), topic.clone())).filter(|(count, _)| *count > 0)
         };

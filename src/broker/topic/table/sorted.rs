@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::TopicTable;
+use crate::os;
 use crate::store::TopicHash;
 use crate::wire::body::topic::TopicConfig;
 
@@ -35,6 +36,18 @@ impl SortedTopics {
         &self.0
     }
 
+    /// Returns each topic's configuration, and prefetches those that follow.
+    pub(crate) fn configs(&self) -> impl Iterator<Item = &Arc<TopicConfig>> {
+        self.0.iter().enumerate().map(|(at, topic)| {
+            // The address of a name is in the configuration, which is therefore fetched earlier.
+            if let Some([near, .., far]) = self.0.get(at + 2..at + 6) {
+                os::prefetch(near.name());
+                os::prefetch(&*far.config);
+            }
+            &topic.config
+        })
+    }
+
     pub(crate) fn get(&self, name: &str) -> Option<&ListedTopic> {
         self.with_prefix(name).first().filter(|topic| topic.name() == name)
     }
@@ -65,7 +78,7 @@ impl Cache {
 impl TopicTable {
     /// Returns every topic in the order of names, without the provisional ones.
     pub fn all(&self) -> Vec<Arc<TopicConfig>> {
-        self.sorted().all().iter().map(|topic| topic.config.clone()).collect()
+        self.sorted().configs().cloned().collect()
     }
 
     /// Returns the names of the topics that begin with `prefix`.
