@@ -30,7 +30,16 @@ impl Admin {
 
     /// Returns a group with its clients and its progress in each queue.
     pub async fn group(&self, group: &str) -> Result<GroupDetail, Problem> {
-        let detail = self.find(group, report::group_detail).await?;
+        self.find_group(group, report::group_detail).await
+    }
+
+    /// Reads a group, and has the backend keep its topics up to date.
+    async fn find_group(
+        &self,
+        group: &str,
+        describe: fn(&dyn View, &str) -> Result<GroupDetail, Problem>,
+    ) -> Result<GroupDetail, Problem> {
+        let detail = self.find(group, describe).await?;
         for read in &detail.group.topics {
             self.backend.watch(&read.topic);
         }
@@ -54,7 +63,7 @@ impl Admin {
             )));
         }
         self.backend.put_group(group, settings).await?;
-        self.find(group, report::changed_group).await
+        self.find_group(group, report::changed_group).await
     }
 
     /// Deletes a group with its offsets, and returns its last state. Rejects an online group, which would be back at once.
@@ -101,7 +110,7 @@ impl Admin {
         });
         let topics = topics.await?;
         self.backend.copy_group(source, target, &topics).await?;
-        self.find(target, report::changed_group).await
+        self.find_group(target, report::changed_group).await
     }
 
     /// Resets a group's offsets in a topic, whether the group is online or not.
