@@ -3,6 +3,7 @@ package rmqlite;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
+import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.parallel.Isolated;
 
@@ -18,5 +19,11 @@ class DoctorNetworkTest extends ClientTest {
         producer.setRetryTimesWhenSendFailed(0);
         assertThrows(Exception.class, () -> producer.send(message("orders", "to nobody"), 2_000));
         DoctorTest.finds(server, "broker-out-of-reach", "cannot reach the advertised broker address 127.0.0.1");
+    }
+
+    /** Not in the background, where the interface would be removed during the next test. */
+    @AfterEach
+    void removeTheNetwork() {
+        closeAllNow();
     }
 }

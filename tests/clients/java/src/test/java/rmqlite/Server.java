@@ -41,8 +41,8 @@ final class Server implements AutoCloseable {
      * The shared server never starts again, and has the usual one.
      */
     private String host;
-    /** The network namespace in which the server runs, if it has one of its own. */
-    private String network;
+    /** The interface that leads to the server's network namespace, if it has one of its own. */
+    private String link;
     private final Path dir;
     private final boolean ephemeral;
     private final String[] flags;
@@ -115,23 +115,31 @@ final class Server implements AutoCloseable {
         }
     }
 
-    /** A server that is on another machine as far as its network goes: its loopback is not that of its clients. */
+    /**
+     * A server that is on another machine as far as its network goes: its loopback is not that of its clients. Its network namespace
+     * has no name, so it ends with the server. A JVM can have one such server at a time.
+     */
     static Server elsewhere(String... flags) {
         Assumptions.assumeTrue(executable() != null, "needs a server of its own: set RMQ_LITE_BIN");
         try {
+            boolean allowed = new ProcessBuilder("sh", "-c", "unshare --net ip link set lo up").start().waitFor() == 0;
+            Assumptions.assumeTrue(allowed, "only root may make a network, with `ip` (iproute2)");
             Server server = new Server(Files.createTempDirectory("rmq-clients-"), false, flags);
-            // Addresses for tests of networks, which no other machine has.
-            int part = ThreadLocalRandom.current().nextInt(1, 255);
-            String subnet = "198.18." + part + ".";
-            String name = "rmq" + part;
-            String make = "ip netns add " + name + " && ip link add " + name + " type veth peer name eth0 netns " + name
-                + " && ip addr add " + subnet + "1/30 dev " + name + " && ip link set " + name + " up && ip -n " + name + " addr add "
-                + subnet + "2/30 dev eth0 && ip -n " + name + " link set eth0 up && ip -n " + name + " link set lo up";
-            boolean made = new ProcessBuilder("sh", "-c", make).inheritIO().start().waitFor() == 0;
-            Assumptions.assumeTrue(made, "only root may make a network, with `ip` (iproute2)");
-            server.network = name;
-            server.host = subnet + "2";
-            server.wrapper = List.of("ip", "netns", "exec", name);
+            // A /30 of the range for network tests. The process id keeps concurrent test runs apart.
+            long pid = ProcessHandle.current().pid();
+            String prefix = "198.18." + pid / 64 % 256 + ".";
+            long subnet = pid % 64 * 4;
+            server.link = "rmq" + pid;
+            server.host = prefix + (subnet + 2);
+            String outside = "nsenter --net --target " + pid + " ";
+            server.wrapper = List.of("unshare", "--net", "sh", "-ec", String.join("\n",
+                "ip link add eth0 type veth peer name " + server.link + " netns " + pid,
+                outside + "ip addr add " + prefix + (subnet + 1) + "/30 dev " + server.link,
+                outside + "ip link set " + server.link + " up",
+                "ip addr add " + server.host + "/30 dev eth0",
+                "ip link set eth0 up",
+                "ip link set lo up",
+                "exec \"$@\""), "sh");
             server.launch("0", "0");
             return server;
         } catch (IOException | InterruptedException e) {
@@ -476,18 +484,17 @@ final class Server implements AutoCloseable {
 
     @Override
     public void close() {
+        if (link != null) {
+            try {
+                // The end of the namespace would remove the interface later, while the next test runs.
+                new ProcessBuilder("ip", "link", "del", link).inheritIO().start().waitFor();
+            } catch (IOException | InterruptedException e) {
+                throw new IllegalStateException("the interface " + link + " stays", e);
+            }
+        }
         if (process != null && process.isAlive()) {
             kill9();
         }
         beside.forEach(Server::close);
-        if (network != null) {
-            try {
-                // Deleting only the namespace would remove the interface later, while the next test runs.
-                new ProcessBuilder("ip", "link", "del", network).inheritIO().start().waitFor();
-                new ProcessBuilder("ip", "netns", "del", network).inheritIO().start().waitFor();
-            } catch (IOException | InterruptedException e) {
-                throw new IllegalStateException("the network " + network + " stays", e);
-            }
-        }
     }
 }
