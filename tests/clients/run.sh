@@ -22,6 +22,17 @@ acl=
 results=$(mktemp)
 trap 'rm -f "$results" "$results.go"' EXIT
 
+java_tests() { # java_tests <part> <Maven flag>...: the servers' files are kept only after a failure
+    local scratch
+    scratch=$(mktemp -d) || exit
+    if (cd "$here/java" && TMPDIR=$scratch mvn -q -B test -Dscratch="$scratch" "${@:2}"); then
+        rm -rf "$scratch"
+    else
+        echo "$1: the servers' logs and data are in $scratch" >&2
+        failed="$failed $1"
+    fi
+}
+
 java_results() { # java_results <part>: from surefire's reports
     local report
     for report in "$here/java/target/${1#java-}"/surefire-reports/TEST-*.xml; do
@@ -39,7 +50,7 @@ left_out() { # left_out <part>: names tests that did not run although their clie
     tests=$(awk -F '\t' -v part="$1" '$1 == part && $4 == "skipped" && $5 !~ /^this client has no / { print "skipped: " $2 " " $3 ": " $5 }' "$results")
     [ -n "$tests" ] || return 0
     echo "$tests"
-    [ "${STRICT:-0}" != 1 ] || failed="$failed $1(skipped)"
+    [ "${STRICT:-0}" != 1 ] || failed="$failed $1($tests)"
 }
 
 needs() { # needs <tool>: true when it is there
@@ -87,8 +98,7 @@ for part; do
         { needs mvn && needs javac; } || continue
         class=KillLoop
         [ "$part" = kill-loop ] || class=RaftKillLoop
-        (cd "$here/java" && mvn -q -B test -Dtest=$class -Dkill.rounds="${ROUNDS:-50}" ${SEED:+"-Dkill.seed=$SEED"}) ||
-            failed="$failed $part" ;;
+        java_tests "$part" -Dtest=$class -Dkill.rounds="${ROUNDS:-50}" ${SEED:+"-Dkill.seed=$SEED"} ;;
     first-steps)
         if needs mvn && needs javac; then
             first_steps first-steps/java mvn -q -B compile exec:java
@@ -152,7 +162,7 @@ for part; do
     java-*)
         { needs mvn && needs javac; } || continue
         rm -rf "$here/java/target/${part#java-}/surefire-reports"
-        (cd "$here/java" && mvn -q -B test -Drocketmq.version="${part#java-}") || failed="$failed $part"
+        java_tests "$part" -Drocketmq.version="${part#java-}"
         java_results "$part"
         left_out "$part" ;;
     go)

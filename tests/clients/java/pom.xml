@@ -16,6 +16,8 @@
     <sources.included>**/*.java</sources.included>
     <sources.excluded>**/V55*.java</sources.excluded>
     <parallel.tests>4</parallel.tests>
+    <!-- where the servers keep their logs and data -->
+    <scratch>${java.io.tmpdir}</scratch>
     <junit.version>5.11.4</junit.version>
     <maven.compiler.release>11</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
@@ -92,7 +94,7 @@
           <!-- user.home: where the clients keep their logs and their broadcast offsets -->
           <!-- mqadmin drops files where it runs -->
           <workingDirectory>${project.build.directory}</workingDirectory>
-          <argLine>-Xmx512m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -Duser.home=${project.build.directory}/home -Drocketmq.client.logRoot=${project.build.directory}/home/logs -Drocketmq.home.dir=${project.basedir}/src/test/home -Dacl.file=${project.basedir}/../acl.yml -Dclient.version=${rocketmq.version}</argLine>
+          <argLine>-Xmx512m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -Djava.io.tmpdir="${scratch}" -Duser.home=${project.build.directory}/home -Drocketmq.client.logRoot=${project.build.directory}/home/logs -Drocketmq.home.dir=${project.basedir}/src/test/home -Dacl.file=${project.basedir}/../acl.yml -Dclient.version=${rocketmq.version}</argLine>
           <properties>
             <configurationParameters>
               junit.jupiter.execution.parallel.enabled = true
