@@ -191,7 +191,7 @@ export const topics = {
   'Stopped the master.': '已停止主节点。',
   'Stopped the slave.': '已停止从节点。',
   'System': '系统',
-  'The broker cannot report this group\'s progress': 'Broker 无法报告该消费者组的进度',
+  'The broker cannot report this group\'s progress or consumers': 'Broker 无法报告该消费者组的进度或消费者',
   'The broker closes the connection, as a network failure would. The client may reconnect by itself.': 'Broker 将关闭连接，如同网络中断。客户端可能会自行重连。',
   'The consumers have different subscriptions or message models, so messages are lost': '各消费者的订阅或消费模式不一致，会丢失消息',
   'The group has dead letters that were neither resent nor purged': '该消费者组有既未重新发送也未清除的死信',

@@ -15,7 +15,7 @@ const LAG_BAD = 1000;
 const HEALTH = {
   healthy: ['good', say`healthy`, say`Online and keeping up`],
   idle: ['', say`offline`, say`No consumer is online, and no messages are pending`],
-  unknown: ['', say`unknown`, say`The broker cannot report this group's progress`],
+  unknown: ['', say`unknown`, say`The broker cannot report this group's progress or consumers`],
   lagging: ['warn', say`lagging`, say`At least ${LAG_WARN} messages are pending`],
   retrying: ['warn', say`retrying`, say`Failed messages are being retried`],
   dead_letters: ['warn', say`dead letters`, say`The group has dead letters that were neither resent nor purged`],
