@@ -34,16 +34,11 @@ impl Broker {
             }
             let (messages, bytes) = stats.stored();
             (messages_in, bytes_in) = (messages_in + messages, bytes_in + bytes);
-            for (messages, bytes) in stats.groups().values().map(|group| group.handed_out()) {
-                (messages_out, bytes_out) = (messages_out + messages, bytes_out + bytes);
-            }
+            let (messages, bytes) = stats.delivered();
+            (messages_out, bytes_out) = (messages_out + messages, bytes_out + bytes);
         });
         let producers = self.producers.all().into_iter().filter(|(group, _)| group != INNER_PRODUCERS);
         let producers = producers.flat_map(|(_, members)| members).map(|member| member.peer.id());
-        let mut consumers = BTreeSet::new();
-        for group in self.consumers.names() {
-            self.consumers.with_group(&group, |online| consumers.extend(online.members.keys().copied()));
-        }
         let (store, refusal) = (&self.store, self.store.refusal().or_else(|| self.unready_reason()));
         let (log_space, _) = store.disk_space();
         BrokerState {
@@ -56,7 +51,7 @@ impl Broker {
             refusal: refusal.clone().map(Into::into),
             refusal_text: refusal,
             producers: producers.collect_tree::<BTreeSet<_>>().len(),
-            consumers: consumers.len(),
+            consumers: self.consumers.connection_count(),
             held_pulls: Some(self.held_pulls()),
             messages_in: Some(messages_in),
             messages_out: Some(messages_out),

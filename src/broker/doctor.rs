@@ -283,6 +283,7 @@ struct Look<'a> {
     groups: Vec<String>,
     online: OnceCell<BTreeMap<String, ConsumerGroup>>,
     topics: OnceCell<Vec<topics::Use>>,
+    latest: OnceCell<Vec<topics::Latest>>,
     unmatched: OnceCell<Vec<filters::Unmatched>>,
     stuck: OnceCell<Vec<stuck::Stuck>>,
     access: OnceCell<Vec<rmq_lite_acl::findings::Finding>>,
@@ -351,6 +352,7 @@ impl Broker {
             groups: groups.collect(),
             online: OnceCell::new(),
             topics: OnceCell::new(),
+            latest: OnceCell::new(),
             unmatched: OnceCell::new(),
             stuck: OnceCell::new(),
             access: OnceCell::new(),
@@ -430,13 +432,17 @@ impl Look<'_> {
 
     /// Returns the entries of a topic's latest messages: at most `max`, as many from each queue.
     fn latest(&self, config: &TopicConfig, max: usize) -> Vec<QueueEntry> {
+        self.latest_by_queue(config, max).flatten().collect()
+    }
+
+    fn latest_by_queue(&self, config: &TopicConfig, max: usize) -> impl Iterator<Item = Vec<QueueEntry>> {
         let topic = &config.topic_name;
         let each = (max / queue_ids(config).len().max(1)).max(1) as i64;
-        let of_queue = |(queue_id, QueueBounds { min: begin, max: end, .. })| {
+        let of_queue = move |(queue_id, QueueBounds { min: begin, max: end, .. })| {
             let from = begin.max(end - each);
             self.broker.store.queue_entries(topic, queue_id, QueueOffset(from), (end - from) as usize)
         };
-        (0..).zip(self.broker.topic_bounds(config)).flat_map(of_queue).collect()
+        (0..).zip(self.broker.topic_bounds(config)).map(of_queue)
     }
 
     /// Returns the record of a message.

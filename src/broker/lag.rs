@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
+use compact_str::CompactString;
 use rmq_lite_admin::report::read_topics;
 use rmq_lite_protocol::group_attributes::lite_bind_topic;
 use smallvec::SmallVec;
@@ -98,15 +99,6 @@ pub fn queue_lag(
     }
 }
 
-/// Returns each topic that a group's consumers subscribe to with its filter, sorted.
-pub(super) fn filters_of(group: &ConsumerGroup) -> Vec<(String, String)> {
-    let subscriptions = group.subscriptions.iter();
-    let mut filters: Vec<_> =
-        subscriptions.map(|(topic, it)| (topic.clone(), it.data.sub_string.clone())).collect();
-    filters.sort_unstable();
-    filters
-}
-
 impl Broker {
     /// Returns the first message of a queue and one past its last; both 0 when it never had one.
     pub fn queue_bounds(&self, topic: &str, queue_id: i32) -> (i64, i64) {
@@ -122,6 +114,19 @@ impl Broker {
     /// Returns the bounds of each queue of a topic.
     pub(super) fn topic_bounds(&self, config: &TopicConfig) -> SmallVec<[QueueBounds; 8]> {
         self.store.topic_bounds(&config.topic_name, queue_ids(config).len())
+    }
+
+    /// Prefetches a group's offsets and first topics. With thousands of topics, counting lag mostly waits for memory.
+    pub(super) fn prefetch_group(&self, group: &str) {
+        const TOPICS_MAX: usize = 8;
+        let first = |online: &ConsumerGroup| online.topics().take(TOPICS_MAX).map(Into::into).collect();
+        let topics: SmallVec<[CompactString; TOPICS_MAX]> =
+            self.consumers.with_group(group, first).unwrap_or_default();
+        let topics: SmallVec<[&str; TOPICS_MAX]> = topics.iter().map(CompactString::as_str).collect();
+        self.store.prefetch_bounds(&topics);
+        self.stats.prefetch(&topics);
+        self.topics.prefetch(&topics);
+        self.offsets.prefetch(group);
     }
 
     /// Returns every group that is configured or online.
@@ -156,7 +161,7 @@ impl Broker {
     ///
     /// Topics that an online group no longer subscribes to are left out: no member will consume their messages.
     pub fn topics_read_by(&self, group: &str) -> Vec<ReadTopic> {
-        let filters = self.consumers.with_group(group, filters_of).unwrap_or_default();
+        let filters = self.consumers.with_group(group, ConsumerGroup::filters).unwrap_or_default();
         let topics = read_topics(group, filters, |visit| self.each_committed_topic(group, visit));
         let known = |(topic, subscription): (String, _)| {
             Some(ReadTopic { config: self.topics.get(&topic)?, subscription })

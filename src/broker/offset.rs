@@ -221,9 +221,17 @@ impl ConsumerOffsets {
 
     /// Prefetches a group's rows, so that their cache misses overlap.
     pub(super) fn prefetch(&self, group: &str) {
-        for (topic, progress) in self.groups.lock().get(group).into_iter().flatten().take(PREFETCHED_MAX) {
+        let groups = self.groups.lock();
+        let rows = || groups.get(group).into_iter().flatten().take(PREFETCHED_MAX);
+        for (topic, progress) in rows() {
             os::prefetch(topic);
             os::prefetch(progress);
+        }
+        for offsets in rows().flat_map(|(_, progress)| [&progress.committed, &progress.pulled]) {
+            if let Some((queue_id, offset)) = offsets.first_key_value() {
+                os::prefetch(queue_id);
+                os::prefetch(offset);
+            }
         }
     }
 

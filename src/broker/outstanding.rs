@@ -74,23 +74,27 @@ pub(crate) fn messages(count: i64) -> CodedText {
     }
 }
 
+/// Gets a group's index, its count, and its lag in its topics and retry topics, sorted by name.
+type Visit<'a> = dyn FnMut(usize, Outstanding, Vec<TopicLag>) + 'a;
+
 impl Broker {
     /// Returns what each of these groups still has to finish. Reads the store, and may wait for it.
     pub fn outstanding(&self, groups: &[&str]) -> Vec<Outstanding> {
-        self.outstanding_with_lags(groups).into_iter().map(|(outstanding, _)| outstanding).collect()
+        let mut all = vec![Outstanding::default(); groups.len()];
+        self.each_outstanding(groups, &mut |at, outstanding, _| all[at] = outstanding);
+        all
     }
 
-    /// As [`Broker::outstanding`], with each group's lag in its topics and retry topics, sorted by name.
-    pub(crate) fn outstanding_with_lags(&self, groups: &[&str]) -> Vec<(Outstanding, Vec<TopicLag>)> {
-        let mut found = self.look_for_outstanding(groups);
+    /// Visits each group once, in no order, while its rows are still in the processor's cache. No lock is held.
+    pub(crate) fn each_outstanding(&self, groups: &[&str], visit: &mut Visit<'_>) {
         // A message that moves between places during the look can be missed. It does not move just then twice in a row,
         // so a group has finished only if a second look finds nothing either.
-        let done: Vec<usize> = (0..groups.len()).filter(|at| found[*at].0.messages == 0).collect();
+        let mut done = Vec::new();
+        self.look_for_outstanding(groups, &mut |at, outstanding, lags| {
+            if outstanding.messages == 0 { done.push(at) } else { visit(at, outstanding, lags) }
+        });
         let again: Vec<&str> = done.iter().map(|at| groups[*at]).collect();
-        for (at, outstanding) in done.into_iter().zip(self.look_for_outstanding(&again)) {
-            found[at] = outstanding;
-        }
-        found
+        self.look_for_outstanding(&again, &mut |at, outstanding, lags| visit(done[at], outstanding, lags));
     }
 
     /// Says whether the push consumers of a group have begun to read every queue of a topic that has messages. Until then
@@ -108,9 +112,9 @@ impl Broker {
             })
     }
 
-    fn look_for_outstanding(&self, groups: &[&str]) -> Vec<(Outstanding, Vec<TopicLag>)> {
+    fn look_for_outstanding(&self, groups: &[&str], visit: &mut Visit<'_>) {
         if groups.is_empty() {
-            return Vec::new();
+            return;
         }
         let popped = self.popped();
         let retry_topics: Vec<String> = groups.iter().map(|group| name::retry_topic(group)).collect();
@@ -118,14 +122,13 @@ impl Broker {
             .level_counts
             .read(self, |counts| retry_topics.iter().map(|topic| counts.of(topic)).collect::<Vec<_>>());
         let timers = self.timers.by_topic_where(self, &|topic| topic.starts_with(RETRY_PREFIX));
-        let of_group = |((group, retry_topic), delayed): ((&&str, &String), usize)| {
+        for (at, group) in groups.iter().enumerate() {
             let (mut left, lags) = self.outstanding_in_topics(&popped, group);
-            left.delayed = delayed as i64;
-            left.delayed += timers.get(retry_topic).map_or(0, |count| *count as i64);
+            left.delayed = delayed[at] as i64;
+            left.delayed += timers.get(&retry_topics[at]).map_or(0, |count| *count as i64);
             left.messages += left.delayed;
-            (left, lags)
-        };
-        groups.iter().zip(&retry_topics).zip(delayed).map(of_group).collect()
+            visit(at, left, lags);
+        }
     }
 
     /// Returns the topics that a group reads and their retry topics, sorted.
@@ -138,8 +141,7 @@ impl Broker {
         // Reading the table of topics takes no lock.
         let mut add = |topic: &str| configs.extend(self.topics.get(topic));
         let is_subscribed = self.consumers.with_group(group, |online| {
-            online.prefetch_subscriptions();
-            each_with_retries(group, online.subscriptions.keys().map(String::as_str), &mut add);
+            each_with_retries(group, online.topics(), &mut add);
             !online.subscriptions.is_empty()
         });
         if is_subscribed != Some(true) {
@@ -157,7 +159,7 @@ impl Broker {
     }
 
     fn outstanding_in_topics(&self, popped: &InvisibleMessages, group: &str) -> (Outstanding, Vec<TopicLag>) {
-        self.offsets.prefetch(group);
+        self.prefetch_group(group);
         let mut configs = self.topics_with_retries(popped, group);
         let mut left = Outstanding::default();
         if let Some(lite) = self.lite_group(group) {
@@ -167,16 +169,21 @@ impl Broker {
             (left.messages, left.in_flight) = (waiting.max(lite.in_flight), lite.in_flight);
         }
         // All positions come before all bounds: a message that moves to a retry topic meanwhile is in one of the two.
-        let positions = |config: &Arc<TopicConfig>| {
-            self.offsets.positions(group, &config.topic_name, queue_ids(config).len())
-        };
-        let positions: SmallVec<[_; 8]> = configs.iter().map(positions).collect();
+        let mut positions = Vec::with_capacity(configs.iter().map(|config| queue_ids(config).len()).sum());
+        for config in &configs {
+            positions.extend_from_slice(&self.offsets.positions(
+                group,
+                &config.topic_name,
+                queue_ids(config).len(),
+            ));
+        }
+        let mut positions = positions.into_iter();
         let mut lags = Vec::with_capacity(configs.len());
-        for (config, positions) in configs.into_iter().zip(positions) {
+        for config in configs {
             let topic = &*config.topic_name;
             let (is_retry, mut messages) = (topic.starts_with(RETRY_PREFIX), 0);
-            for (queue_id, (bounds, position)) in
-                (0..).zip(self.topic_bounds(&config).into_iter().zip(positions))
+            for (queue_id, (&bounds, position)) in
+                (0..).zip(self.topic_bounds(&config).iter().zip(&mut positions))
             {
                 let queue = GroupQueue { topic, group, queue_id };
                 let lag_at = |position: Position| self.lag_in_queue(popped, queue, bounds, position);
@@ -257,7 +264,8 @@ mod tests {
             client.send_message("T", queue_id, "body", "").await;
         }
         commit(&mut client, "T", "1").await;
-        let (left, lags) = kit.broker.outstanding_with_lags(&["g"]).remove(0);
+        let counts = kit.broker.clone().admin_view().counts(&["g"]).remove(0);
+        let (left, lags) = (counts.pending.unwrap(), counts.lags);
         let of_topic = lags.iter().find(|lag| lag.config.topic_name == "T").unwrap();
         assert_eq!((left.messages, of_topic.messages), (2, 4));
         assert_eq!(kit.broker.lag(&kit.broker.popped(), "g", &of_topic.config), 4);

@@ -215,6 +215,18 @@ impl TopicStats {
         (self.put_messages.load(Ordering::Relaxed), self.put_bytes.load(Ordering::Relaxed))
     }
 
+    /// Returns messages and bytes delivered to the groups that still exist.
+    pub(crate) fn delivered(&self) -> (u64, u64) {
+        let groups = self.groups.read();
+        groups.values().map(|group| group.handed_out()).fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1))
+    }
+
+    /// Prefetches what [`TopicStats::stored`] and [`TopicStats::delivered`] read first.
+    fn prefetch_totals(&self) {
+        self.prefetch();
+        crate::os::prefetch(&self.groups);
+    }
+
     /// Returns the figures of every group that got messages from the topic; for metrics and the console.
     pub fn groups(&self) -> BTreeMap<Arc<str>, Arc<GroupStats>> {
         self.groups.read().clone()
@@ -555,9 +567,23 @@ impl Stats {
 
     /// Visits the figures of every topic, in no order.
     pub(crate) fn for_each_topic(&self, mut visit: impl FnMut(&str, &TopicStats)) {
-        for (topic, stats) in &self.topics.pin() {
-            visit(topic, stats);
+        /// Topics whose cache misses overlap.
+        const BATCH: usize = 16;
+        let topics = self.topics.pin();
+        for batch in topics.iter().collect::<Vec<_>>().chunks(BATCH) {
+            for (_, stats) in batch {
+                stats.prefetch_totals();
+            }
+            for (topic, stats) in batch {
+                visit(topic, stats);
+            }
         }
+    }
+
+    /// Prefetches the totals of these topics.
+    pub(super) fn prefetch(&self, topics: &[&str]) {
+        let all = self.topics.pin();
+        topics.iter().filter_map(|topic| all.get(*topic)).for_each(|stats| stats.prefetch_totals());
     }
 
     /// Copies the counters whose last copy is old enough; must be called at least every ten seconds.

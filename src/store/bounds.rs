@@ -30,6 +30,11 @@ impl QueueBounds {
 }
 
 impl MessageStore {
+    /// Prefetches what [`MessageStore::topic_bounds`] reads of these topics.
+    pub(crate) fn prefetch_bounds(&self, topics: &[&str]) {
+        self.queues.prefetch_bounds(topics);
+    }
+
     /// Returns a physical offset that is past every message in a topic's queues. Not for LMQs.
     pub(crate) fn topic_end(&self, topic: &str) -> PhysicalOffset {
         let mut end = 0;

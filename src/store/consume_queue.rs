@@ -215,6 +215,12 @@ fn is_valid(entry: &QueueEntry) -> bool {
 }
 
 impl ConsumeQueue {
+    /// Prefetches the fields for the bounds, which can span two cache lines.
+    pub(super) fn prefetch_bounds(&self) {
+        crate::os::prefetch(&self.max);
+        crate::os::prefetch(&self.gaps);
+    }
+
     /// Makes the handle of a queue that has no files.
     pub(crate) fn new(topic: Arc<str>, queue_id: i32) -> Self {
         Self {

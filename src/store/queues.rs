@@ -20,7 +20,7 @@ use super::disk::{FileSystem, list_dirs, make_dirs, topic_dir};
 use super::group_topics::GroupTopics;
 use super::{Error, PhysicalOffset, QueueEntry};
 use crate::collect::CollectTree as _;
-use crate::{descriptors, os};
+use crate::descriptors;
 use rmq_lite_protocol::name::is_group_topic;
 
 /// Longest topic, in bytes, that can be a directory's name.
@@ -310,10 +310,21 @@ impl Queues {
         let loaded =
             if self.unloaded_len.load(Ordering::Acquire) == 0 { Ok(()) } else { self.load_topic(topic) };
         if let Some(queues) = self.by_topic().get(topic) {
-            queues.iter().for_each(|queue| os::prefetch(&queue.queue_id));
+            queues.iter().for_each(|queue| queue.prefetch_bounds());
             queues.iter().for_each(visit);
         }
         loaded
+    }
+
+    /// Prefetches the bounds of the first loaded queues of these topics.
+    pub(super) fn prefetch_bounds(&self, topics: &[&str]) {
+        const QUEUES_MAX: usize = 8;
+        let by_topic = self.by_topic();
+        for queues in topics.iter().filter_map(|topic| by_topic.get(*topic)) {
+            for queue in queues.iter().take(QUEUES_MAX) {
+                queue.prefetch_bounds();
+            }
+        }
     }
 
     /// Returns the topics that have queues, unsorted and some perhaps twice. Does not read the disk.

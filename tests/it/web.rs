@@ -98,6 +98,24 @@ async fn lists_reuse_the_overview_on_request() {
     }
 }
 
+/// An overview overwrites the rows of the last one, and counts finished groups after the others.
+#[tokio::test]
+async fn overviews_have_only_current_rows_in_order() {
+    let rig = rig().await;
+    for (name, committed) in [("a", 1), ("m", 0), ("z", 1)] {
+        rig.send(name, 1, "one", "").await;
+        join(&rig, name, name).await;
+        commit(&rig, name, name, 1, committed).await;
+    }
+    let overview = json(&rig.server, "/api/v1/overview").await;
+    assert!(overview["groups"].as_array().unwrap().is_sorted_by_key(|group| group["name"].as_str()));
+    for (method, topic) in [("DELETE", "m"), ("PUT", "another"), ("DELETE", "z")] {
+        assert_eq!(change(&rig.server, method, &format!("/api/v1/topics/{topic}"), "{}").await.0, 200);
+        let overview = json(&rig.server, "/api/v1/overview").await;
+        assert_eq!(overview["topics"], json(&rig.server, "/api/v1/topics").await, "{method} {topic}");
+    }
+}
+
 /// The API shows sent messages and committed offsets at once.
 #[tokio::test]
 async fn figures_follow_the_messages() {

@@ -99,7 +99,12 @@ impl Admin {
         let (mut cluster, principal) = (self.cluster().await?, self.principal.clone());
         let recent = self.recent.clone();
         let lists = self.read(Access::Cached, move |view| {
-            let rows = recent.compute(|| Rows { topics: report::topics(view), groups: report::groups(view) });
+            let rows = recent.compute(|last| {
+                let topics = report::topics_reusing(view, last.topics);
+                // Freed first, so that the new rows get memory that is in the processor's cache.
+                drop(last.groups);
+                Rows { topics, groups: report::groups(view) }
+            });
             let (mut topics, groups) = (listed(&rows.topics, &principal), listed(&rows.groups, &principal));
             if with_lists {
                 add_usage(view, &mut topics.to_mut().iter_mut(), &principal);

@@ -201,6 +201,11 @@ pub trait View: Send + Sync {
     }
     /// Returns the pending messages and the lags of each of these groups.
     fn counts(&self, groups: &[&str]) -> Vec<GroupCounts>;
+    /// Visits the same with each group's index, in no order. `visit` may use the view.
+    #[doc(hidden)]
+    fn each_counts(&self, groups: &[&str], visit: &mut dyn FnMut(usize, GroupCounts)) {
+        self.counts(groups).into_iter().enumerate().for_each(|(at, counts)| visit(at, counts));
+    }
     /// Returns how many messages of the topics that it reads were delivered to a group since the start.
     fn delivered_to(&self, group: &str, topics: &[&str]) -> Option<u64>;
 }

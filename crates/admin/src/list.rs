@@ -5,6 +5,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use compact_str::CompactString;
 use foldhash::HashMap;
 use parking_lot::Mutex;
 use rmq_lite_protocol::name::BENCHMARK_TOPIC;
@@ -296,7 +297,7 @@ pub(crate) struct Rates {
 #[derive(Clone, Default)]
 struct Sample {
     at_ns: u64,
-    rows: HashMap<String, Reading>,
+    rows: HashMap<CompactString, Reading>,
 }
 
 #[derive(Clone)]
@@ -322,7 +323,7 @@ impl Rates {
                 let rate = Some(count.saturating_sub(former.count) as f64 / seconds);
                 *former = Reading { at_ns, count, rate };
             } else {
-                sample.rows.insert(name.to_owned(), Reading { at_ns, count, rate: None });
+                sample.rows.insert(name.into(), Reading { at_ns, count, rate: None });
             }
         }
         sample.rows.retain(|_, reading| reading.at_ns == at_ns);

@@ -77,8 +77,23 @@ pub(crate) fn require_consumers(view: &dyn View, group: &str) -> Result<(), Prob
 
 /// Returns all topics, without the figures of [`add_usage`].
 pub(crate) fn topics(view: &dyn View) -> Vec<Topic> {
-    let mut topics = Vec::new();
-    view.each_topic(&mut |name, state, queues| topics.push(topic(view, name.to_owned(), state, queues)));
+    topics_reusing(view, Vec::new())
+}
+
+/// Returns the same in the memory of outdated rows.
+pub(crate) fn topics_reusing(view: &dyn View, mut topics: Vec<Topic>) -> Vec<Topic> {
+    let mut count = 0;
+    view.each_topic(&mut |name, state, queues| {
+        match topics.get_mut(count) {
+            Some(old) => {
+                name.clone_into(&mut old.name);
+                *old = topic(view, std::mem::take(&mut old.name), state, queues);
+            }
+            None => topics.push(topic(view, name.to_owned(), state, queues)),
+        }
+        count += 1;
+    });
+    topics.truncate(count);
     topics
 }
 
@@ -191,7 +206,10 @@ fn is_bound_to(view: &dyn View, group: &str, topic: &str) -> bool {
 pub(crate) fn groups(view: &dyn View) -> Vec<Group> {
     let names = view.group_names();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    names.iter().zip(view.counts(&names)).map(|(name, counts)| group(view, name, counts)).collect()
+    let mut groups = Vec::with_capacity(names.len());
+    view.each_counts(&names, &mut |at, counts| groups.push(group(view, names[at], counts)));
+    groups.sort_by(|one, other| one.name.cmp(&other.name));
+    groups
 }
 
 fn group(view: &dyn View, name: &str, GroupCounts { pending, lags }: GroupCounts) -> Group {

@@ -11,20 +11,25 @@ use rmq_lite_admin::model::{
     Client, ClientProtocol, ClientRole, FirstPendingMessage, GroupMember, LiteBinding, Membership,
 };
 use rmq_lite_client::message::NEW_TOPIC_QUEUES;
+use smallvec::SmallVec;
 
 use crate::broker::Broker;
 use crate::broker::client::Member;
-use crate::broker::lag::{InvisibleMessages, filters_of};
+use crate::broker::lag::InvisibleMessages;
 use crate::broker::name::{INNER_PRODUCERS, is_system_group};
 use crate::broker::offset::Position;
 use crate::broker::outstanding::Outstanding;
 use crate::broker::pop::order::GroupQueue;
+use crate::broker::topic::ListedTopic;
 use crate::collect::CollectTree as _;
+use crate::os;
 use crate::remoting::Protocol;
 use crate::store::{QueueBounds, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::version_name;
 use crate::wire::message::MessageRecord;
+
+const PREFETCHED_TOPICS: usize = 16;
 
 /// Reads the live tables, except for popped messages and the lag of lite groups, which are expensive to collect and so are read once.
 struct BrokerView {
@@ -65,6 +70,15 @@ impl BrokerView {
             fill(&mut queue, config, bounds);
             queue
         })
+    }
+
+    /// Prefetches what the rows of these topics need, so that their cache misses overlap.
+    fn prefetch(&self, topics: &[ListedTopic]) {
+        topics.iter().map(|topic| &*topic.config).for_each(os::prefetch);
+        let names: SmallVec<[&str; PREFETCHED_TOPICS]> = topics.iter().map(ListedTopic::name).collect();
+        names.iter().copied().for_each(os::prefetch);
+        self.broker.store.prefetch_bounds(&names);
+        self.broker.stats.prefetch(&names);
     }
 
     fn popped(&self) -> &InvisibleMessages {
@@ -116,7 +130,9 @@ impl View for BrokerView {
         let mut state = TopicState { configs: Vec::new(), is_system: false, is_provisional: false };
         // Reused from topic to topic, because each state counts a reference to the broker's name.
         let mut queues: Vec<QueueState> = Vec::new();
-        for config in self.broker.topics.sorted().configs().cloned() {
+        let sorted = self.broker.topics.sorted();
+        let batches = sorted.all().chunks(PREFETCHED_TOPICS).inspect(|batch| self.prefetch(batch));
+        for config in batches.flatten().map(|topic| topic.config.clone()) {
             let bounds = self.broker.topic_bounds(&config);
             queues.extend((queues.len()..bounds.len()).map(|queue_id| self.empty_queue(queue_id as i32)));
             queues.iter_mut().zip(&bounds).for_each(|(queue, bounds)| fill(queue, &config, *bounds));
@@ -148,7 +164,7 @@ impl View for BrokerView {
 
     fn delivered_from(&self, topic: &str) -> Option<u64> {
         let stats = self.broker.stats.find_topic(topic);
-        Some(stats.map_or(0, |stats| stats.groups().values().map(|group| group.handed_out().0).sum()))
+        Some(stats.map_or(0, |stats| stats.delivered().0))
     }
 
     fn writable_queues(&self, topic: &str) -> i32 {
@@ -172,7 +188,7 @@ impl View for BrokerView {
             members: online.members.len(),
             consume_type: online.consume_type,
             message_model: online.message_model,
-            subscriptions: filters_of(online),
+            subscriptions: online.filters(),
         })
     }
 
@@ -285,13 +301,20 @@ impl View for BrokerView {
     }
 
     fn counts(&self, groups: &[&str]) -> Vec<GroupCounts> {
-        let counts =
-            |((Outstanding { messages, in_flight, retrying, delayed }, lags), condition)| GroupCounts {
-                pending: Some(PendingCounts { messages, in_flight, retrying, delayed, condition }),
-                lags,
-            };
-        let outstanding = self.broker.outstanding_with_lags(groups);
-        outstanding.into_iter().zip(self.broker.group_conditions(groups)).map(counts).collect()
+        let mut all: Vec<_> =
+            groups.iter().map(|_| GroupCounts { pending: None, lags: Vec::new() }).collect();
+        self.each_counts(groups, &mut |at, counts| all[at] = counts);
+        all
+    }
+
+    fn each_counts(&self, groups: &[&str], visit: &mut dyn FnMut(usize, GroupCounts)) {
+        let condition_of = self.broker.condition_reader();
+        self.broker.each_outstanding(groups, &mut |at, outstanding, lags| {
+            let Outstanding { messages, in_flight, retrying, delayed } = outstanding;
+            let pending =
+                PendingCounts { messages, in_flight, retrying, delayed, condition: condition_of(groups[at]) };
+            visit(at, GroupCounts { pending: Some(pending), lags });
+        });
     }
 
     fn delivered_to(&self, group: &str, topics: &[&str]) -> Option<u64> {
@@ -301,8 +324,11 @@ impl View for BrokerView {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::broker::tests::kit::Kit;
+    use crate::wire::code::request;
 
     #[tokio::test]
     async fn own_readers_subscribe_or_have_offsets() {
@@ -318,6 +344,39 @@ mod tests {
         let with_offsets =
             |groups: &[&str]| groups.iter().map(|it| ((*it).to_owned(), true)).collect::<Vec<_>>();
         assert_eq!(readers, [with_offsets(&["both", "moved", "online"]), vec![], with_offsets(&["moved"])]);
+    }
+
+    /// Finished groups are counted a second time, after the others.
+    #[tokio::test]
+    async fn counts_keep_the_order_of_their_groups() {
+        let kit = Kit::start(&[]).await;
+        for (topic, queues) in [("T", 3), ("U", 1)] {
+            kit.update_topic(TopicConfig::new(topic, queues, 6));
+            kit.put(topic, queues - 1, &["1", "2", "3"], "");
+        }
+        kit.broker.all_dispatched().await;
+        for (group, in_t, in_u) in [("a", 3, 3), ("b", 1, 2), ("c", 3, 3), ("d", 3, 0)] {
+            kit.broker.offsets.commit(group, "T", 2, QueueOffset(in_t));
+            kit.broker.offsets.commit(group, "U", 0, QueueOffset(in_u));
+        }
+        let counts = kit.broker.clone().admin_view().counts(&["a", "b", "c", "d"]);
+        let lags = |counts: &GroupCounts| counts.lags.iter().map(|lag| lag.messages).collect::<Vec<_>>();
+        assert_eq!(counts.iter().map(lags).collect::<Vec<_>>(), [[0, 0], [2, 1], [0, 0], [0, 3]]);
+    }
+
+    #[tokio::test]
+    async fn subscriptions_follow_the_latest_heartbeat() {
+        let kit = Kit::start(&[]).await;
+        let (mut client, view) = (kit.client().await, kit.broker.clone().admin_view());
+        let heartbeats: [&[_]; 4] =
+            [&[("T", "*")], &[("T", "*"), ("U", "a")], &[("T", "*"), ("U", "b")], &[("U", "b")]];
+        for (version, filters) in (1..).zip(heartbeats) {
+            let data = |(topic, filter): &(&str, &str)| json!({"topic": topic, "subString": filter, "subVersion": version});
+            let group = json!({"groupName": "g", "subscriptionDataSet": filters.iter().map(data).collect::<Vec<_>>()});
+            let body = json!({"clientID": "c", "consumerDataSet": [group]}).to_string();
+            assert_eq!(client.call(request::HEART_BEAT, &[], body).await.code, 0);
+            assert_eq!(json!(view.online_group("g").unwrap().subscriptions), json!(filters));
+        }
     }
 
     #[tokio::test]

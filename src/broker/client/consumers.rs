@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
+use compact_str::CompactString;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
@@ -13,7 +14,6 @@ use super::summary::SubscriptionSummary;
 use super::tags::MemberTags;
 use crate::broker::filter::{Filter, FilterError};
 use crate::broker::refusal::{group_without_members, subscription_not_exist};
-use crate::os;
 use crate::remoting::{Peer, Protocol, Refusal};
 use crate::wire::body::heartbeat::{
     ConsumeFromWhere, ConsumeType, ConsumerData, MessageModel, SubscriptionData,
@@ -54,6 +54,17 @@ pub struct ConsumerGroup {
     remoting_members: usize,
     /// The tags that each of them subscribes to.
     tags: MemberTags,
+    /// The topics and expressions of `subscriptions`, sorted and in one allocation, because lists read those of every group.
+    filters: Filters,
+}
+
+type Filters = Arc<[(CompactString, CompactString)]>;
+
+fn sorted_filters(subscriptions: &HashMap<String, Subscription>) -> Filters {
+    let mut filters: Vec<_> =
+        subscriptions.iter().map(|(topic, it)| (topic.into(), it.data.sub_string.as_str().into())).collect();
+    filters.sort_unstable();
+    filters.into()
 }
 
 /// What a heartbeat has changed in a group.
@@ -80,12 +91,20 @@ impl ConsumerGroup {
         self.remoting_members > 0
     }
 
-    /// Prefetches the topics and filters, so that their cache misses overlap.
-    pub(crate) fn prefetch_subscriptions(&self) {
-        for (topic, subscription) in &self.subscriptions {
-            os::prefetch(topic.as_str());
-            subscription.data.sub_string.as_bytes().first().into_iter().for_each(os::prefetch);
-        }
+    /// Returns the topics that the group subscribes to, sorted.
+    pub(crate) fn topics(&self) -> impl Iterator<Item = &str> {
+        self.filters.iter().map(|(topic, _)| topic.as_str())
+    }
+
+    /// Returns each of these topics with its filter expression.
+    pub(crate) fn filters(&self) -> Vec<(String, String)> {
+        self.filters.iter().map(|(topic, filter)| (topic.as_str().into(), filter.as_str().into())).collect()
+    }
+
+    /// Returns the filter expression for a topic.
+    pub(crate) fn expression(&self, topic: &str) -> Option<&str> {
+        let at = self.filters.binary_search_by(|(it, _)| it.as_str().cmp(topic)).ok()?;
+        Some(&self.filters[at].1)
     }
 
     /// Returns the members that must rebalance when the group changes.
@@ -125,9 +144,11 @@ impl ConsumerGroup {
             };
             (topic.clone(), Subscription { data, filter: it.filter.clone() })
         });
+        let subscriptions = subscriptions.collect();
         let copy = Self {
             members: self.members.clone(),
-            subscriptions: subscriptions.collect(),
+            filters: sorted_filters(&subscriptions),
+            subscriptions,
             before: None,
             tags: MemberTags::default(),
             ..*self
@@ -171,6 +192,11 @@ impl Consumers {
         self.groups.read().by_name.get(group).map(read)
     }
 
+    /// Counts the connections that are members of a group.
+    pub(crate) fn connection_count(&self) -> usize {
+        self.groups.read().of_peer.len()
+    }
+
     /// Returns the names of the online groups.
     pub fn names(&self) -> Vec<String> {
         self.names_where(|_| true)
@@ -184,7 +210,7 @@ impl Consumers {
     /// Visits each online group with each topic that it subscribes to. `visit` is called under a lock and must take no other.
     pub(crate) fn each_subscription(&self, mut visit: impl FnMut(&str, &str)) {
         for (name, group) in &self.groups.read().by_name {
-            group.subscriptions.keys().for_each(|topic| visit(name, topic));
+            group.topics().for_each(|topic| visit(name, topic));
         }
     }
 
@@ -322,6 +348,9 @@ impl Consumers {
             group.subscriptions.insert(data.topic, subscription);
         }
         let changed = changed | before.keys().any(|topic| !group.subscriptions.contains_key(topic));
+        if changed {
+            group.filters = sorted_filters(&group.subscriptions);
+        }
         drop(groups);
         self.heartbeats.notify_waiters();
         HeartbeatEffect { joined, changed, refiltered_topics }

@@ -90,6 +90,7 @@ fn miss(committed: i64, begin: i64, end: i64) -> Option<Miss> {
 pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Symptom> {
     let mut all = Vec::new();
     for group in &look.groups {
+        look.broker.prefetch_group(group);
         let progress: BTreeMap<_, _> = look.broker.offsets.of_group(group).into_iter().collect_tree();
         for (topic, progress) in progress {
             let Some(config) = look.broker.topics.get(&topic) else { continue };

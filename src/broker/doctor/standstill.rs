@@ -108,6 +108,7 @@ impl Broker {
         let (since_ms, popped) = (self.clock.liveness_ms(), self.pop.log.unanswered());
         let mut now: HashMap<String, Vec<Stand>> = HashMap::default();
         for group in self.consumers.push_groups() {
+            self.prefetch_group(&group);
             let mut stands = Vec::new();
             for read in self.topics_read_by(&group) {
                 self.sample_topic(&group, &read.config, &popped, since_ms, &mut stands);
@@ -154,8 +155,7 @@ impl Broker {
         let may_be_exempt =
             self.is_bound_to(group, &topic) || self.has_priorities(normal_topic(&topic, group));
         let filter = self.narrow_filter(group, &topic);
-        for (queue_id, (bounds, position)) in (0..).zip(self.topic_bounds(config).into_iter().zip(positions))
-        {
+        for (queue_id, (&bounds, position)) in (0..).zip(self.topic_bounds(config).iter().zip(&positions)) {
             let queue = GroupQueue { group, topic: &topic, queue_id };
             if let Some((at, waiting)) =
                 self.standing_within(queue, filter.as_deref(), position.begun, bounds, popped)
@@ -168,6 +168,9 @@ impl Broker {
 
     /// Returns a group's filter, unless it lets every message pass.
     fn narrow_filter(&self, group: &str, topic: &str) -> Option<Arc<Filter>> {
+        if self.consumers.with_group(group, |online| online.expression(topic) == Some("*"))? {
+            return None;
+        }
         self.consumers.filter(group, topic).filter(|filter| !matches!(**filter, Filter::Tag(TagFilter::All)))
     }
 

@@ -1,13 +1,18 @@
 //! Topics that are written and not read, or read and not written, and what their latest messages tell about producers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use compact_str::CompactString;
 use serde_json::json;
 
 use super::limits::{Skipped, WorkBudget};
 use super::{Look, Symptom, meant, subject};
+use crate::broker::client::ConsumerGroup;
 use crate::broker::outstanding::messages;
 use crate::collect::CollectTree as _;
+use crate::store::QueueEntry;
+use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::MessageRecord;
 use rmq_lite_text::coded;
 
@@ -33,33 +38,56 @@ pub(super) struct Use {
     was_read: bool,
 }
 
+/// The latest messages of a topic.
+pub(super) struct Latest {
+    config: Arc<TopicConfig>,
+    largest_bytes: i64,
+    /// The last message of each queue.
+    last: Vec<QueueEntry>,
+}
+
 impl Look<'_> {
+    /// Returns the latest messages of the topics that have any.
+    fn latest_by_topic(&self) -> &[Latest] {
+        let of_topic = |config: Arc<TopicConfig>| {
+            let queues: Vec<_> = self.latest_by_queue(&config, SIZES_MAX).collect();
+            let largest_bytes = queues.iter().flatten().map(|entry| i64::from(entry.size)).max()?;
+            let last = queues.into_iter().filter_map(|mut entries| entries.pop()).collect();
+            Some(Latest { config, largest_bytes, last })
+        };
+        self.latest.get_or_init(|| self.own_topics().filter_map(of_topic).collect())
+    }
+
     /// Returns who uses each topic, also topics that do not exist and that somebody subscribes to.
     fn uses(&self) -> &[Use] {
         self.topics.get_or_init(|| {
             let broker = self.broker;
-            let mut readers: BTreeMap<String, BTreeSet<&String>> = BTreeMap::new();
+            let mut readers = foldhash::HashMap::<CompactString, Vec<String>>::default();
             for group in &self.groups {
-                let subscribed = self.group(group).into_iter().flat_map(|group| group.subscriptions.keys());
-                let topics = subscribed.cloned().chain(broker.committed_topics(group));
-                for topic in topics.filter(|topic| self.is_own(topic)) {
-                    readers.entry(topic).or_default().insert(group);
-                }
+                let mut add = |topic: &str| {
+                    let known = self.is_own(topic).then(|| readers.entry(topic.into()).or_default());
+                    if let Some(known) = known.filter(|known| known.last() != Some(group)) {
+                        known.push(group.clone());
+                    }
+                };
+                self.group(group).into_iter().flat_map(ConsumerGroup::topics).for_each(&mut add);
+                broker.each_committed_topic(group, &mut add);
             }
             for config in self.own_topics() {
-                readers.entry(config.topic_name.clone()).or_default();
+                readers.entry(config.topic_name.as_str().into()).or_default();
             }
-            let of_topic = |(topic, readers): (String, BTreeSet<&String>)| {
+            let mut readers = Vec::from_iter(readers);
+            readers.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+            let of_topic = |(topic, readers): (CompactString, Vec<String>)| {
                 let (config, stats) = (broker.topics.get(&topic), broker.stats.find_topic(&topic));
                 let stored = stats.as_ref().map_or(0, |stats| stats.stored().0 as i64);
                 let bounds = config.map(|config| broker.topic_bounds(&config)).unwrap_or_default();
-                let mut getters = stats.iter().flat_map(|stats| stats.groups().into_values());
                 Use {
                     new: bounds.iter().map(|queue| queue.messages()).sum::<i64>().min(stored),
                     is_empty: bounds.iter().all(|queue| queue.max == 0),
-                    readers: readers.into_iter().cloned().collect(),
-                    was_read: getters.any(|group| group.handed_out().0 > 0),
-                    topic,
+                    readers,
+                    was_read: stats.is_some_and(|stats| stats.delivered().0 > 0),
+                    topic: topic.into(),
                 }
             };
             readers.into_iter().map(of_topic).collect()
@@ -172,10 +200,8 @@ pub(super) fn unread_topic(look: &Look<'_>) -> Vec<Symptom> {
 pub(super) fn message_near_limit(look: &Look<'_>) -> Vec<Symptom> {
     let limit = i64::from(look.broker.keys().max_message_size);
     let mut all = Vec::new();
-    for config in look.own_topics() {
-        let topic = &config.topic_name;
-        let sizes = look.latest(&config, SIZES_MAX).into_iter().map(|entry| i64::from(entry.size));
-        let Some(bytes) = sizes.max().filter(|bytes| bytes * 100 >= limit * NEAR_PER_CENT) else { continue };
+    for latest in look.latest_by_topic().iter().filter(|it| it.largest_bytes * 100 >= limit * NEAR_PER_CENT) {
+        let (topic, bytes) = (&latest.config.topic_name, latest.largest_bytes);
         all.push(Symptom {
             subject: subject::topic(topic),
             detail: coded!(
@@ -204,9 +230,9 @@ pub(super) fn client_clock_ahead(look: &Look<'_>) -> Vec<Symptom> {
         return Vec::new();
     }
     let mut all = Vec::new();
-    for config in look.own_topics() {
-        let ahead = look.latest(&config, 1).into_iter().find_map(|entry| {
-            let bytes = look.record(&entry)?;
+    for Latest { config, last, .. } in look.latest_by_topic() {
+        let ahead = last.iter().find_map(|entry| {
+            let bytes = look.record(entry)?;
             let record = MessageRecord::decode(&bytes).ok()?;
             let ahead_ms = record.born_timestamp - record.store_timestamp;
             (ahead_ms > AHEAD_MS).then_some((record.born_host, ahead_ms))

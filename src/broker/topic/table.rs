@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock};
 use compact_str::CompactString;
 use papaya::Guard;
 use parking_lot::{Mutex, MutexGuard};
+use smallvec::SmallVec;
 use tokio::sync::watch;
 
 use self::provisional::PROVISIONAL_MAX;
@@ -265,6 +266,14 @@ impl TopicTable {
     #[inline]
     pub fn get(&self, topic: &str) -> Option<Arc<TopicConfig>> {
         self.topics.pin().get(topic).map(|known| known.config.clone())
+    }
+
+    /// Prefetches the configurations of these topics.
+    pub(in crate::broker) fn prefetch(&self, topics: &[&str]) {
+        let all = self.topics.pin();
+        let configs = topics.iter().filter_map(|topic| Some(&*all.get(*topic)?.config));
+        let configs: SmallVec<[_; 8]> = configs.inspect(|config| os::prefetch(*config)).collect();
+        configs.iter().for_each(|config| os::prefetch(config.topic_name.as_str()));
     }
 
     /// Returns what is known of a topic's message groups, for as long as the topic is not deleted.

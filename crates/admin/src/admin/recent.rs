@@ -11,6 +11,7 @@ use rmq_lite_system::clock::Clock;
 use crate::model::{Group, Topic};
 
 /// The rows of all topics and groups, before permissions are applied.
+#[derive(Default)]
 pub(super) struct Rows {
     pub(super) topics: Vec<Topic>,
     pub(super) groups: Vec<Group>,
@@ -18,8 +19,8 @@ pub(super) struct Rows {
 
 pub(super) struct Recent {
     clock: Clock,
-    /// With the time at which their computation began.
-    latest: Mutex<Option<(u64, Arc<Rows>)>>,
+    /// With the time at which their computation began. That time stays while the next computation has taken the rows.
+    latest: Mutex<(u64, Option<Arc<Rows>>)>,
 }
 
 impl Recent {
@@ -27,20 +28,22 @@ impl Recent {
         Self { clock: Clock::new(), latest: Mutex::default() }
     }
 
-    /// Computes rows, and keeps them unless newer ones came meanwhile.
-    pub(super) fn compute(&self, rows: impl FnOnce() -> Rows) -> Arc<Rows> {
+    /// Computes rows, and keeps them unless newer ones came meanwhile. `rows` gets the last ones for their memory, unless
+    /// a list still reads them.
+    pub(super) fn compute(&self, rows: impl FnOnce(Rows) -> Rows) -> Arc<Rows> {
         let began_ns = self.clock.elapsed_ns();
-        let rows = Arc::new(rows());
+        let last = self.latest.lock().1.take();
+        let rows = Arc::new(rows(last.and_then(Arc::into_inner).unwrap_or_default()));
         let mut latest = self.latest.lock();
-        if latest.as_ref().is_none_or(|(latest_ns, _)| *latest_ns <= began_ns) {
-            *latest = Some((began_ns, rows.clone()));
+        if latest.0 <= began_ns {
+            *latest = (began_ns, Some(rows.clone()));
         }
         rows
     }
 
     /// Returns the latest rows if they are younger than `max_age`.
     pub(super) fn younger_than(&self, max_age: Duration) -> Option<Arc<Rows>> {
-        let (began_ns, rows) = self.latest.lock().clone()?;
-        (Duration::from_nanos(self.clock.elapsed_ns() - began_ns) < max_age).then_some(rows)
+        let (began_ns, rows) = self.latest.lock().clone();
+        rows.filter(|_| Duration::from_nanos(self.clock.elapsed_ns() - began_ns) < max_age)
     }
 }
