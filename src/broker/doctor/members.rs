@@ -174,7 +174,7 @@ fn most_queues(look: &Look<'_>, name: &str, group: &ConsumerGroup) -> Option<(St
     if !divides {
         return None;
     }
-    let own: Vec<&String> = group.subscriptions.keys().filter(|topic| look.is_own(topic)).collect();
+    let own: Vec<&str> = group.topics().filter(|topic| look.is_own(topic)).collect();
     if own.iter().any(|topic| look.broker.request_mode(topic, name).mode == MessageRequestMode::Pop) {
         return None;
     }

@@ -169,6 +169,25 @@ async fn too_many_members() {
     );
 }
 
+#[tokio::test]
+async fn idle_consumers_always_name_the_same_of_equal_topics() {
+    let kit = Kit::start(&[]).await;
+    let subscriptions = ["T", "U", "V", "W"].map(|topic| {
+        kit.topic(topic, 1, &[], "");
+        serde_json::json!({"topic": topic, "subString": "*"})
+    });
+    let group = serde_json::json!({
+        "groupName": "g", "consumeType": "CONSUME_PASSIVELY", "messageModel": "CLUSTERING", "subscriptionDataSet": subscriptions,
+    });
+    let heartbeat = serde_json::json!({"clientID": "other", "consumerDataSet": [group]});
+    let (mut one, mut two) = (kit.client().await, kit.client().await);
+    one.join("c", "g", "T").await;
+    for _ in 0..10 {
+        assert_eq!(two.call(request::HEART_BEAT, &[], heartbeat.to_string()).await.code, 0);
+        assert!(kit.told("idle-consumers")[0].contains("topic \"W\""));
+    }
+}
+
 /// Clients at the wrong port are counted by what they want, and forgotten after an hour.
 #[tokio::test]
 async fn mistaken_clients() {
