@@ -27,6 +27,7 @@ impl Broker {
 
 /// Says whether a group's consumers differ in their subscriptions or message model.
 fn is_inconsistent(group: &ConsumerGroup) -> bool {
+    // Spares a list of groups the cache misses of reading each one's only member.
     if group.members.len() < 2 {
         return false;
     }

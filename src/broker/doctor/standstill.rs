@@ -168,6 +168,7 @@ impl Broker {
 
     /// Returns a group's filter, unless it lets every message pass.
     fn narrow_filter(&self, group: &str, topic: &str) -> Option<Arc<Filter>> {
+        // The expression is usually in the processor's cache, and the compiled filter is not.
         if self.consumers.with_group(group, |online| online.expression(topic) == Some("*"))? {
             return None;
         }
