@@ -112,6 +112,11 @@ impl Intake {
         }
     }
 
+    /// Says whether this connection has shown that the log here is the master's.
+    fn is_confirmed(&self, log: &(impl Log + ?Sized)) -> bool {
+        self.reached(log) > self.known_from
+    }
+
     /// Takes in the frames that have arrived whole; returns how many there were.
     pub fn take(&mut self, log: &(impl Log + ?Sized)) -> Result<usize, Trouble> {
         let mut frames = 0;
@@ -226,8 +231,8 @@ pub struct Replica {
     last_read_ms: AtomicI64,
     last_write_ms: AtomicI64,
     meter: Meter,
-    /// Where the master's log ends, when that is before our own end.
-    behind: Mutex<Option<i64>>,
+    /// The ends of the master's log and of ours, if the master has reported a shorter log since the connection was made.
+    behind: Mutex<Option<(i64, i64)>>,
     is_behind: tokio::sync::Notify,
 }
 
@@ -260,10 +265,11 @@ impl Replica {
     }
 
     /// Takes the end of the master's log as the master reports it; a log here that goes beyond that is not the
-    /// master's.
+    /// master's. `here` is where it ended before the master was asked. Call this regularly, because a report counts only
+    /// for the present connection.
     pub fn master_ends_at(&self, end: i64, here: i64) {
         if end < here {
-            *self.behind.lock() = Some(end);
+            *self.behind.lock() = Some((end, here));
             self.is_behind.notify_one();
         }
     }
@@ -306,14 +312,11 @@ impl Replica {
             known.mark_unchanged();
             let mut intake = Intake::new(&*self.store);
             let ended = tokio::select! {
-                ended = self.connection(&connect, &master, &mut intake) => ended,
-                _ = known.changed() => continue,
+                ended = self.connection(&connect, &master, &mut intake) => Some(ended),
+                _ = known.changed() => None,
             };
             let was_connected = self.connected.swap(false, Ordering::Relaxed);
-            let trouble = match ended {
-                Err(trouble) => trouble,
-                Ok(never) => match never {},
-            };
+            let Some(Err(trouble)) = ended else { continue };
             let reason = trouble.to_string();
             if intake.disagrees(&trouble) || matches!(trouble, Trouble::Behind { .. }) {
                 let (pause, is_news) = restarts.next(&reason);
@@ -364,6 +367,8 @@ impl Replica {
         C: Future<Output = io::Result<S>>,
     {
         let mut stream = within(CONNECT_LIMIT, connect(master.to_owned())).await?;
+        // It may be about another master, or about a log that was moved aside.
+        *self.behind.lock() = None;
         self.report(&mut stream, intake).await?;
         let mut silence = Duration::ZERO;
         loop {
@@ -385,8 +390,12 @@ impl Replica {
                 }
                 () = self.is_behind.notified() => {
                     let behind = self.behind.lock().take();
-                    if let Some(master) = behind.filter(|end| *end < self.store.end()) {
-                        return Err(Trouble::Behind { master, here: self.store.end() });
+                    // A late report must not discard messages that this slave has acknowledged.
+                    if let Some((master, here)) = behind
+                        && here == self.store.end()
+                        && !intake.is_confirmed(&*self.store)
+                    {
+                        return Err(Trouble::Behind { master, here });
                     }
                 }
             }
@@ -423,6 +432,9 @@ pub async fn dial(master: String) -> io::Result<TcpStream> {
     stream.set_nodelay(true)?;
     Ok(stream)
 }
+
+#[cfg(test)]
+mod connection_tests;
 
 #[cfg(test)]
 mod tests {
