@@ -176,6 +176,8 @@ impl Drop for Temporary {
     /// Removes the directories of topics with several threads, because removing each file of a queue may wait for the
     /// disk, and there are as many files as queues. What is left then goes when the field is dropped.
     fn drop(&mut self) {
+        // If the server was not stopped, its next save would create the directory again.
+        self.1.discard();
         let inside = |dir: &PathBuf| {
             std::fs::read_dir(dir)
                 .into_iter()
@@ -602,4 +604,19 @@ pub(crate) fn environment(endpoints: &Endpoints) -> BTreeMap<String, String> {
     put("RMQ_LITE_WEB", &endpoints.web);
     put("RMQ_LITE_BROKER", &endpoints.broker);
     env
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn dropping_an_ephemeral_server_discards_its_store() {
+        let server = Server::start(Settings::for_test()).await.unwrap();
+        let running = server.slots.all[0].running().unwrap();
+        assert!(!running.broker.store().is_discarded());
+        drop(server);
+        assert!(running.broker.store().is_discarded());
+        running.end().await;
+    }
 }
