@@ -6,11 +6,12 @@
 //! `SlaveSynchronize`, but copies for the first time as soon as the master is known, not after a minute.
 //!
 //! Offsets that groups committed here while the master was away are sent to the master when it is back, unless the
-//! group is further there. Apache loses them.
+//! group is further there, or the master has lost messages. Apache loses them.
 //!
 //! A slave that checks no requests itself, and that its master denies, copies no log and serves no messages.
 
 pub(super) mod metadata;
+mod resync;
 mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -88,6 +89,8 @@ pub(crate) struct Slave {
     /// Whether the last call to the master was answered.
     hears_master: AtomicBool,
     copied: Mutex<Copied>,
+    /// Held from the request for the master's offsets until they are taken over.
+    taking_offsets: tokio::sync::Mutex<()>,
     clearance: watch::Sender<Clearance>,
     /// The number of the latest request for an early copy, and of the latest one that was served.
     requested: watch::Sender<u64>,
@@ -139,6 +142,7 @@ impl Slave {
             master: watch::Sender::new(None),
             hears_master: AtomicBool::new(false),
             copied: Mutex::default(),
+            taking_offsets: tokio::sync::Mutex::default(),
             // Without a NameServer there is no master to ask.
             clearance: watch::Sender::new(if fixed { Clearance::Granted } else { Clearance::Unknown }),
             requested: watch::Sender::new(0),
@@ -213,13 +217,13 @@ impl Slave {
     /// Starts following the log and copying the tables.
     pub(super) fn start(self: &Arc<Self>, broker: &Arc<Broker>, life: &Lifecycle) {
         broker.siblings().copy_to_slave();
-        life.spawn_until_cancelled("follow the master", follow(broker.clone(), self.clone()));
+        life.spawn_until_cancelled("follow the master", follow(broker.clone(), self.clone(), life.clone()));
         life.spawn_until_cancelled("copy from the master", run(broker.clone(), self.clone(), life.clone()));
     }
 }
 
 /// Follows the master's log whenever the slave may have it.
-async fn follow(broker: Arc<Broker>, slave: Arc<Slave>) {
+async fn follow(broker: Arc<Broker>, slave: Arc<Slave>, life: Lifecycle) {
     let broker = &broker;
     let connect = |master: String| async move {
         let Some(beside) = broker.guarded_master_beside() else { return dial(master).await };
@@ -232,10 +236,17 @@ async fn follow(broker: Arc<Broker>, slave: Arc<Slave>) {
     while clearance.wait_for(|now| *now == Clearance::Granted).await.is_ok() {
         let withheld = async { clearance.wait_for(|now| *now == Clearance::Withheld).await.is_ok() };
         tokio::select! {
-            () = slave.replica.clone().run(connect) => return,
+            () = slave.replica.clone().run_guarded(connect, || resync::prepare(broker, &slave, &life)) => return,
             _ = withheld => slave.replica.cancelled(),
         }
     }
+}
+
+/// Connects to the master's remoting port.
+async fn connect(broker: &Broker, master: &str, life: &Lifecycle) -> Result<Client, String> {
+    let address = broker.guarded_master_beside().map_or(master, |beside| &beside.address);
+    let options = broker.master_client();
+    Client::connect_with(address, &options, &broker.clock, life).await.map_err(|cause| cause.to_string())
 }
 
 async fn run(broker: Arc<Broker>, slave: Arc<Slave>, life: Lifecycle) {
@@ -248,12 +259,15 @@ async fn run(broker: Arc<Broker>, slave: Arc<Slave>, life: Lifecycle) {
         known.mark_unchanged();
         let options = broker.master_client();
         let mut users = UserCopy::new(options.credentials.as_ref().map(|own| own.access_key.clone()));
-        let address = broker.guarded_master_beside().map_or(&master, |beside| &beside.address);
-        let failure = match Client::connect_with(address, &options, &broker.clock, &life).await {
+        let failure = match connect(&broker, &master, &life).await {
             Ok(client) => {
                 let mut first = true;
                 loop {
+                    if slave.master.borrow().as_ref() != Some(&master) {
+                        break "the master's address changed".to_owned().into();
+                    }
                     let number = *requested.borrow_and_update();
+                    let was_confirmed = slave.replica.is_confirmed();
                     if let Err(failure) = copy(&broker, &slave, &client, &mut users, first).await {
                         break client.tls_failure().map_or(failure, |why| why.to_owned().into());
                     }
@@ -267,12 +281,14 @@ async fn run(broker: Arc<Broker>, slave: Arc<Slave>, life: Lifecycle) {
                     tokio::select! {
                         () = broker.clock.sleep(PERIOD) => {}
                         _ = requested.changed() => {}
+                        // Offsets for the master wait for this.
+                        () = slave.replica.confirmed(), if !was_confirmed => {}
                         () = client.closed() => break "the connection was closed".to_owned().into(),
-                        _ = known.changed() => break "the master's address changed".to_owned().into(),
+                        _ = known.changed() => {}
                     }
                 }
             }
-            Err(cause) => cause.to_string().into(),
+            Err(why) => why.into(),
         };
         let is_unprotected = !broker.acl().is_enforcing();
         let was_withheld = *slave.clearance.borrow() == Clearance::Withheld;
@@ -319,12 +335,15 @@ async fn copy(
     users: &mut UserCopy,
     first: bool,
 ) -> Result<(), Failure> {
-    let here = broker.store.max_physical_offset();
+    let (here, position) = (broker.store.max_physical_offset(), slave.replica.position());
     // With `haMasterAddress` the log may come from another broker than the one that is asked here.
     if !slave.fixed
         && let Some(status) = ask::<HARuntimeInfo>(client, request::GET_BROKER_HA_STATUS).await?
     {
-        slave.replica.master_ends_at(status.master_commit_log_max_offset, here.0);
+        if !status.master {
+            return Err("the broker at its address is a slave now".to_owned().into());
+        }
+        slave.replica.master_answered(status.master_commit_log_max_offset, position);
     }
     let topics = client.call(Request::new(request::GET_ALL_TOPIC_CONFIG, &NoHeader), CALL_LIMIT).await;
     let topics = topics.map_err(|cause| cause.to_string())?;
@@ -346,11 +365,7 @@ async fn copy(
         }
         slave.copied.lock().topics_at = here;
     }
-    if let Some(table) =
-        ask::<ConsumerOffsetSerializeWrapper>(client, request::GET_ALL_CONSUMER_OFFSET).await?
-    {
-        take_offsets(broker, slave, client, table.offset_table, first).await?;
-    }
+    take_offsets(broker, slave, client, first).await?;
     if let Some(table) = ask::<DelayOffsetSerializeWrapper>(client, request::GET_ALL_DELAY_OFFSET).await? {
         let is_news = slave.copied.lock().delays.as_ref() != Some(&table);
         if is_news {
@@ -392,13 +407,13 @@ async fn copy(
 
 /// Takes over the master's offsets. Where a group went further here while the master was away, its offset is sent to
 /// the master. The group is requested first, because that makes the master create an unknown one, if it may.
-async fn take_offsets(
-    broker: &Broker,
-    slave: &Slave,
-    client: &Client,
-    mut masters: Offsets,
-    first: bool,
-) -> Result<(), String> {
+async fn take_offsets(broker: &Broker, slave: &Slave, client: &Client, first: bool) -> Result<(), String> {
+    let _alone = slave.taking_offsets.lock().await;
+    let Some(table) = ask::<ConsumerOffsetSerializeWrapper>(client, request::GET_ALL_CONSUMER_OFFSET).await?
+    else {
+        return Ok(());
+    };
+    let mut masters = table.offset_table;
     let mut before = slave.copied.lock().offsets.clone();
     let file = broker.config_dir.join(MASTERS_OFFSETS_FILE);
     if first && before.is_empty() {
@@ -426,6 +441,10 @@ async fn take_offsets(
     let (taken, mut for_master) = split(&before, masters.clone(), &here);
     broker.offsets.take_over(taken);
     broker.saving.soon();
+    // If the master has lost messages, these offsets would make groups skip its next ones.
+    if !slave.replica.is_confirmed() {
+        for_master.clear();
+    }
     // An offset that the master refused is sent again only over a new connection.
     let last_for_master = std::mem::replace(&mut slave.copied.lock().for_master, for_master.clone());
     if !first {
@@ -581,6 +600,20 @@ mod tests {
         receive(&slave, "New");
         slave = slave.restart(&[]).await;
         assert_eq!(["Deleted", "New"].map(|topic| slave.broker.topics.get(topic).is_some()), [false, true]);
+    }
+
+    #[tokio::test]
+    async fn another_slave_causes_no_resync_and_replaces_no_topics() {
+        let (demoted, survivor, life) = (slave().await, slave().await, Lifecycle::new());
+        let state = survivor.broker.slave().unwrap();
+        receive(&survivor, "T");
+        follow(&survivor, &demoted);
+        copied_until(&survivor, || survivor.broker.topics.get("T").is_some()).await;
+        assert!(!state.hears_master());
+        assert!(!resync::prepare(&survivor.broker, &state, &life).await);
+        let master = Kit::start(&[]).await;
+        follow(&survivor, &master);
+        assert!(resync::prepare(&survivor.broker, &state, &life).await);
     }
 
     /// The master's offsets are taken over once they are saved, however often that fails.

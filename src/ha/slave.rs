@@ -13,7 +13,7 @@
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -191,18 +191,27 @@ struct Restarts {
     /// Why the log was last copied again.
     reason: String,
     pause: Duration,
+    /// Whether there was a pause since then.
+    has_paused: bool,
 }
 
 impl Restarts {
-    /// Returns how long to wait before the log is copied again for this reason, and whether the reason is a new one. A
-    /// new reason has no pause; for the same one it doubles each time.
-    fn next(&mut self, reason: &str) -> (Duration, bool) {
-        if self.reason == reason {
-            self.pause = (self.pause * 2).clamp(RESTART_PAUSE_MIN, RESTART_PAUSE_MAX);
-            return (self.pause, false);
+    /// Returns how long to wait before the log is copied again for this reason, once per copy. A new reason has no
+    /// pause; for the same one it doubles each time.
+    fn take_pause(&mut self, reason: &str) -> Option<Duration> {
+        if self.reason != reason || std::mem::replace(&mut self.has_paused, true) {
+            return None;
         }
-        *self = Self { reason: reason.to_owned(), pause: Duration::ZERO };
-        (Duration::ZERO, true)
+        self.pause = (self.pause * 2).clamp(RESTART_PAUSE_MIN, RESTART_PAUSE_MAX);
+        Some(self.pause)
+    }
+
+    /// Notes that the log is copied again; says whether the reason is a new one.
+    fn record(&mut self, reason: &str) -> bool {
+        let is_new = self.reason != reason;
+        let pause = if is_new { Duration::ZERO } else { self.pause };
+        *self = Self { reason: reason.to_owned(), pause, has_paused: false };
+        is_new
     }
 }
 
@@ -221,6 +230,13 @@ pub struct ReplicaView {
     pub bytes_per_second: u64,
 }
 
+/// A slave's state before it asks its master where the log ends. The answer counts only while this state lasts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Position {
+    connection: u64,
+    end: i64,
+}
+
 /// Follows a master.
 pub struct Replica {
     store: Arc<MessageStore>,
@@ -231,8 +247,12 @@ pub struct Replica {
     last_read_ms: AtomicI64,
     last_write_ms: AtomicI64,
     meter: Meter,
-    /// The ends of the master's log and of ours, if the master has reported a shorter log since the connection was made.
-    behind: Mutex<Option<(i64, i64)>>,
+    /// How many connections were made.
+    connections: AtomicU64,
+    /// Whether the present connection has shown that the log here is the master's.
+    confirmed: watch::Sender<bool>,
+    /// Where the master's log ends, when that is before our own end.
+    behind: Mutex<Option<(i64, Position)>>,
     is_behind: tokio::sync::Notify,
 }
 
@@ -248,6 +268,8 @@ impl Replica {
             last_read_ms: AtomicI64::new(0),
             last_write_ms: AtomicI64::new(0),
             meter: Meter::default(),
+            connections: AtomicU64::new(0),
+            confirmed: watch::Sender::new(false),
             behind: Mutex::default(),
             is_behind: tokio::sync::Notify::new(),
         }
@@ -268,10 +290,29 @@ impl Replica {
     /// master's. `here` is where it ended before the master was asked. Call this regularly, because a report counts only
     /// for the present connection.
     pub fn master_ends_at(&self, end: i64, here: i64) {
-        if end < here {
-            *self.behind.lock() = Some((end, here));
+        self.master_answered(end, Position { end: here, ..self.position() });
+    }
+
+    /// As [`Replica::master_ends_at`], with the position from before the master was asked.
+    pub(crate) fn master_answered(&self, end: i64, asked_at: Position) {
+        if end < asked_at.end {
+            *self.behind.lock() = Some((end, asked_at));
             self.is_behind.notify_one();
         }
+    }
+
+    pub(crate) fn position(&self) -> Position {
+        Position { connection: self.connections.load(Ordering::Relaxed), end: self.store.end() }
+    }
+
+    /// Says whether the master is known to have every message of the log here.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        *self.confirmed.borrow() || self.store.end() == 0
+    }
+
+    /// Resolves once [`Replica::is_confirmed`] is true.
+    pub(crate) async fn confirmed(&self) {
+        let _ = self.confirmed.subscribe().wait_for(|confirmed| *confirmed || self.store.end() == 0).await;
     }
 
     /// Says whether the connection to the master stands.
@@ -282,6 +323,7 @@ impl Replica {
     /// Notes that [`Replica::run`] was cancelled.
     pub(crate) fn cancelled(&self) {
         self.connected.store(false, Ordering::Relaxed);
+        self.confirmed.send_replace(false);
     }
 
     /// Returns the present state.
@@ -301,6 +343,19 @@ impl Replica {
         S: AsyncRead + AsyncWrite + Unpin,
         C: Future<Output = io::Result<S>>,
     {
+        self.run_guarded(connect, || std::future::ready(true)).await;
+    }
+
+    /// As [`Replica::run`], but calls `prepare_resync` before it moves the log aside, and keeps the log if that returns false.
+    pub(crate) async fn run_guarded<S, C, P>(
+        self: Arc<Self>,
+        connect: impl Fn(String) -> C,
+        prepare_resync: impl Fn() -> P,
+    ) where
+        S: AsyncRead + AsyncWrite + Unpin,
+        C: Future<Output = io::Result<S>>,
+        P: Future<Output = bool>,
+    {
         let mut known = self.master.subscribe();
         let mut told = None;
         let mut restarts = Restarts::default();
@@ -316,18 +371,21 @@ impl Replica {
                 _ = known.changed() => None,
             };
             let was_connected = self.connected.swap(false, Ordering::Relaxed);
+            self.confirmed.send_replace(false);
             let Some(Err(trouble)) = ended else { continue };
             let reason = trouble.to_string();
             if intake.disagrees(&trouble) || matches!(trouble, Trouble::Behind { .. }) {
-                let (pause, is_news) = restarts.next(&reason);
-                if !pause.is_zero() {
-                    // Consumers can read the present log meanwhile.
+                if let Some(pause) = restarts.take_pause(&reason) {
+                    // Consumers can read the present log meanwhile. Then the logs are compared again.
                     tokio::select! {
                         () = self.clock.sleep(pause) => {}
-                        _ = known.changed() => continue,
+                        _ = known.changed() => {}
                     }
+                    continue;
                 }
-                self.begin_again(&master, &reason, is_news);
+                if prepare_resync().await && matches!(known.has_changed(), Ok(false)) {
+                    self.begin_again(&master, &reason, restarts.record(&reason));
+                }
             } else {
                 let is_lost = was_connected && !matches!(trouble, Trouble::Log(_));
                 if is_lost || told != Some((master.clone(), std::mem::discriminant(&trouble))) {
@@ -367,8 +425,7 @@ impl Replica {
         C: Future<Output = io::Result<S>>,
     {
         let mut stream = within(CONNECT_LIMIT, connect(master.to_owned())).await?;
-        // It may be about another master, or about a log that was moved aside.
-        *self.behind.lock() = None;
+        self.connections.fetch_add(1, Ordering::Relaxed);
         self.report(&mut stream, intake).await?;
         let mut silence = Duration::ZERO;
         loop {
@@ -391,11 +448,11 @@ impl Replica {
                 () = self.is_behind.notified() => {
                     let behind = self.behind.lock().take();
                     // A late report must not discard messages that this slave has acknowledged.
-                    if let Some((master, here)) = behind
-                        && here == self.store.end()
+                    if let Some((master, asked_at)) = behind
+                        && asked_at == self.position()
                         && !intake.is_confirmed(&*self.store)
                     {
-                        return Err(Trouble::Behind { master, here });
+                        return Err(Trouble::Behind { master, here: asked_at.end });
                     }
                 }
             }
@@ -413,6 +470,9 @@ impl Replica {
         let frames = intake.take(&*self.store)?;
         if frames > 0 && !self.connected.swap(true, Ordering::Relaxed) {
             tracing::info!(%master, from = self.store.end(), "replicating from the master");
+        }
+        if !*self.confirmed.borrow() && intake.is_confirmed(&*self.store) {
+            self.confirmed.send_replace(true);
         }
         Ok(frames > 0)
     }
@@ -434,10 +494,9 @@ pub async fn dial(master: String) -> io::Result<TcpStream> {
 }
 
 #[cfg(test)]
-mod connection_tests;
-
-#[cfg(test)]
 mod tests {
+    mod connection;
+
     use super::*;
     use crate::faults::Faults;
     use crate::ha::master::Transfer;
@@ -612,8 +671,9 @@ mod tests {
     fn restarts_that_do_not_help() {
         let mut restarts = Restarts::default();
         let mut next = |reason| {
-            let (pause, is_news) = restarts.next(reason);
-            (pause.as_secs(), is_news)
+            let pause = restarts.take_pause(reason).unwrap_or_default();
+            assert_eq!(restarts.take_pause(reason), None);
+            (pause.as_secs(), restarts.record(reason))
         };
         assert_eq!([next("a"), next("a"), next("a")], [(0, true), (2, false), (4, false)]);
         assert_eq!([next("b"), next("a")], [(0, true), (0, true)]);

@@ -433,6 +433,49 @@ async fn consumed_from_the_slave() {
     slave.stop().await;
 }
 
+/// Such an offset would make the group skip the master's next messages.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_master_gets_no_offset_of_messages_that_it_lost() {
+    let group = Group::start_for_restarts().await;
+    let master = group.master(0).await;
+    let port: u16 = master.endpoints().broker.as_ref().unwrap().rsplit(':').next().unwrap().parse().unwrap();
+    let to_master = group.client(&master).await;
+    let slave = group.slave().await;
+    let to_slave = group.client(&slave).await;
+    until_in_sync(&to_master, 1).await;
+    for number in 0..9 {
+        assert_eq!(send(&to_master, number.to_string()).await, response::SUCCESS);
+    }
+    commit(&to_master, "g", "0").await;
+    commit(&to_master, "marker", "1").await;
+    until_at(&to_slave, "marker", "1").await;
+    master.stop().await;
+    commit(&to_slave, "g", "9").await;
+
+    let [dir, lost] = ["master", "lost"].map(|name| group.dir.path().join(name));
+    std::fs::rename(&dir, &lost).unwrap();
+    std::fs::create_dir(&dir).unwrap();
+    std::fs::rename(lost.join("config"), dir.join("config")).unwrap();
+    let master = group.master(port).await;
+    let to_master = group.client(&master).await;
+    until_in_sync(&to_master, 1).await;
+    for number in 0..3 {
+        assert_eq!(send(&to_master, number.to_string()).await, response::SUCCESS);
+    }
+    // The second marker shows that a whole copy after the resync has ended.
+    for offset in ["2", "3"] {
+        commit(&to_master, "marker", offset).await;
+        until_at(&to_slave, "marker", offset).await;
+    }
+    for client in [&to_master, &to_slave] {
+        let fields = [("consumerGroup", "g"), ("topic", "T"), ("queueId", "0")];
+        let answer = call(client, ask(request::QUERY_CONSUMER_OFFSET, &fields)).await;
+        assert_eq!(answer.fields.get("offset"), Some("0"));
+    }
+    master.stop().await;
+    slave.stop().await;
+}
+
 #[tokio::test]
 async fn the_log_tells_other_protocols_from_a_slave_that_needs_a_resync() {
     let home = crate::cli::Home::in_memory();

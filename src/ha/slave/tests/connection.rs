@@ -4,8 +4,6 @@ use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
 
 use super::*;
-use crate::faults::Faults;
-use crate::store::{NewMessage, StoreOptions};
 
 /// A master with two messages, and a slave that has copied them.
 struct Pair {
@@ -17,6 +15,10 @@ struct Pair {
 
 impl Pair {
     fn start() -> Self {
+        Self::start_guarded(true)
+    }
+
+    fn start_guarded(may_resync: bool) -> Self {
         let (dir, clock) = (tempfile::tempdir().unwrap(), Clock::starting_at(1_000));
         let [master, slave] = ["master", "slave"].map(|name| {
             let options =
@@ -31,11 +33,12 @@ impl Pair {
         let options = HaOptions { heartbeat: never, housekeeping: never, batch_bytes: 4_096 };
         let replica = Arc::new(Replica::new(slave, clock, options, Some("first".to_owned())));
         let (opened, connections) = mpsc::unbounded_channel();
-        tokio::spawn(Arc::clone(&replica).run(move |_| {
+        let connect = move |_| {
             let (near, far) = tokio::io::duplex(8_192);
             opened.send(far).unwrap();
             std::future::ready(Ok(near))
-        }));
+        };
+        tokio::spawn(Arc::clone(&replica).run_guarded(connect, move || std::future::ready(may_resync)));
         Self { master, replica, connections, _dir: dir }
     }
 
@@ -99,10 +102,44 @@ async fn a_new_master_counts_as_connected_only_once_it_answers() {
     let mut pair = Pair::start();
     let (mut stream, from) = pair.accept().await;
     pair.send_from(&mut stream, from).await;
-    assert!(pair.replica.is_connected());
+    assert!(pair.replica.is_connected() && pair.replica.is_confirmed());
     pair.replica.follow("second");
     let (mut stream, from) = pair.accept().await;
-    assert!(!pair.replica.is_connected());
+    assert!(!pair.replica.is_connected() && !pair.replica.is_confirmed());
     pair.send_from(&mut stream, from).await;
-    assert!(pair.replica.is_connected());
+    assert!(pair.replica.is_connected() && pair.replica.is_confirmed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_answer_to_a_question_from_before_the_connection_is_ignored() {
+    let mut pair = Pair::start();
+    let first = pair.accept().await;
+    let asked_at = pair.replica.position();
+    drop(first);
+    let (mut stream, from) = pair.accept().await;
+    pair.replica.master_answered(0, asked_at);
+    tokio::task::yield_now().await;
+    pair.send_from(&mut stream, from).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_logs_are_compared_again_after_a_pause() {
+    let mut pair = Pair::start();
+    let end = pair.master.end();
+    for end_afterwards in [0, end] {
+        let _first = pair.accept().await;
+        pair.report_empty_master(end).await;
+        let (mut stream, from) = pair.accept().await;
+        assert_eq!(pair.replica.store.end(), end_afterwards);
+        pair.send_from(&mut stream, from).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_declined_resync_keeps_the_log() {
+    let mut pair = Pair::start_guarded(false);
+    let _first = pair.accept().await;
+    pair.report_empty_master(pair.master.end()).await;
+    pair.accept().await;
+    assert_eq!(pair.replica.store.end(), pair.master.end());
 }
