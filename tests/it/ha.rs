@@ -338,7 +338,7 @@ async fn without_a_slave() {
 async fn the_master_goes_and_comes() {
     let group = Group::start_for_restarts().await;
     let master = group.master(0).await;
-    let port: u16 = master.endpoints().broker.as_ref().unwrap().rsplit(':').next().unwrap().parse().unwrap();
+    let port = broker_port(&master);
     let to_master = group.client(&master).await;
     for number in 0..300 {
         send(&to_master, format!("old {number} {}", "x".repeat(500))).await;
@@ -381,6 +381,23 @@ async fn the_master_goes_and_comes() {
     slave.stop().await;
 }
 
+fn broker_port(server: &Server) -> u16 {
+    server.endpoints().broker.as_ref().unwrap().rsplit(':').next().unwrap().parse().unwrap()
+}
+
+/// Starts a master and a slave, and returns each with a client once both have the messages.
+async fn replicate_nine_messages(group: &Group) -> [(Server, Client); 2] {
+    let master = group.master(0).await;
+    let to_master = group.client(&master).await;
+    let slave = group.slave().await;
+    let to_slave = group.client(&slave).await;
+    until_in_sync(&to_master, 1).await;
+    for number in 0..9 {
+        assert_eq!(send(&to_master, number.to_string()).await, response::SUCCESS);
+    }
+    [(master, to_master), (slave, to_slave)]
+}
+
 /// Creates a group if necessary, and commits an offset of it.
 async fn commit(client: &Client, consumers: &str, offset: &str) {
     call(client, ask(request::GET_SUBSCRIPTIONGROUP_CONFIG, &[("group", consumers)])).await;
@@ -401,15 +418,8 @@ async fn until_at(client: &Client, consumers: &str, offset: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn consumed_from_the_slave() {
     let group = Group::start_for_restarts().await;
-    let master = group.master(0).await;
-    let port: u16 = master.endpoints().broker.as_ref().unwrap().rsplit(':').next().unwrap().parse().unwrap();
-    let to_master = group.client(&master).await;
-    let slave = group.slave().await;
-    let to_slave = group.client(&slave).await;
-    until_in_sync(&to_master, 1).await;
-    for number in 0..9 {
-        send(&to_master, number.to_string()).await;
-    }
+    let [(master, to_master), (slave, to_slave)] = replicate_nine_messages(&group).await;
+    let port = broker_port(&master);
     commit(&to_master, "old", "1").await;
     until_at(&to_slave, "old", "1").await;
     // The slave may or may not get this offset.
@@ -437,15 +447,8 @@ async fn consumed_from_the_slave() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_master_gets_no_offset_of_messages_that_it_lost() {
     let group = Group::start_for_restarts().await;
-    let master = group.master(0).await;
-    let port: u16 = master.endpoints().broker.as_ref().unwrap().rsplit(':').next().unwrap().parse().unwrap();
-    let to_master = group.client(&master).await;
-    let slave = group.slave().await;
-    let to_slave = group.client(&slave).await;
-    until_in_sync(&to_master, 1).await;
-    for number in 0..9 {
-        assert_eq!(send(&to_master, number.to_string()).await, response::SUCCESS);
-    }
+    let [(master, to_master), (slave, to_slave)] = replicate_nine_messages(&group).await;
+    let port = broker_port(&master);
     commit(&to_master, "g", "0").await;
     commit(&to_master, "marker", "1").await;
     until_at(&to_slave, "marker", "1").await;
