@@ -64,9 +64,10 @@ rust:
 scenario: rust
 	./tests/platforms/scenario.sh $(TARGET_DIR)/debug/rmq-lite
 
-# The store's tests without the system calls that only Linux has, less the three tests of `fallocate` itself.
+# The store's tests without the system calls that only Linux has, less the tests of those calls themselves.
 portable:
-	RMQ_LITE_TEST_PORTABLE=1 $(CARGO) test --quiet --lib -- store:: inspect:: os:: --skip _is_given_back --skip a_full_volume_refuses
+	RMQ_LITE_TEST_PORTABLE=1 $(CARGO) test --quiet --lib -- store:: inspect:: os:: --skip _is_given_back --skip a_full_volume_refuses \
+		--skip small_flushes_write_little
 
 # The tests of store, broker and gRPC on temporary stores, less those that look at files or need failing flushes.
 READ_FILES := power_cut tests::unsaved reset_in_the_broker timer::tests::restarts by_request saved_before assignment::tests::modes \

@@ -221,12 +221,25 @@ impl CommitLog {
             if start < end {
                 let (start, end) = ((start - file.offset()) as usize, (end - file.offset()) as usize);
                 let path = self.files.path(file.offset());
-                disk.sync_mapped(&path, start as u64..end as u64, &|| file.flush(start, end))
+                // A temporary store never calls this, so it keeps large pages.
+                let flush = || {
+                    self.room.note_flush(from, to);
+                    file.flush(start, flush_end(start, end).min(file.len()))
+                };
+                disk.sync_mapped(&path, start as u64..end as u64, &flush)
                     .map_err(Error::io("flush", &path))?;
             }
         }
         self.files.sync_names(to)
     }
+}
+
+/// Returns how far to flush a file for its bytes `start..end`. A short flush includes the next prepared pages: the first
+/// write to a block also changes the file's metadata, which the following flushes then need not write.
+fn flush_end(start: usize, end: usize) -> usize {
+    const SHORT_BYTES: usize = 16 << 10;
+    const AHEAD_BYTES: usize = 256 << 10;
+    if end - start < SHORT_BYTES { end.next_multiple_of(AHEAD_BYTES) } else { end }
 }
 
 /// Bytes rewritten at a time.

@@ -129,9 +129,21 @@ impl MappedFile {
 
     /// Assigns memory to the pages of `from..to` of the mapping, so that writes to them cause no page faults. Their
     /// content does not change.
-    pub(crate) fn populate(&self, from: usize, to: usize) -> io::Result<()> {
-        os::populate(&self.map, from, to - from)
+    pub(crate) fn populate(&self, from: usize, to: usize, pages: Pages) -> io::Result<()> {
+        match pages {
+            Pages::Small => os::populate_small(&self.map, from, to - from),
+            Pages::Large => os::populate(&self.map, from, to - from),
+        }
     }
+}
+
+/// The size of the units in which the kernel caches a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pages {
+    /// Single pages, so that a flush writes little more than the changed bytes.
+    Small,
+    /// As large as the kernel chooses, which takes less CPU per byte.
+    Large,
 }
 
 impl Drop for MappedFile {

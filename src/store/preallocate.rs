@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::Error;
-use super::mapped_file::MappedFile;
+use super::mapped_file::{MappedFile, Pages};
 use super::mapped_queue::MappedQueue;
 
 /// Bytes of memory prepared ahead, at first and at most.
@@ -31,6 +31,8 @@ const EXPECTED_BYTES_MAX: u64 = 128 << 20;
 const PAGE_BYTES: usize = 4_096;
 /// The largest unit of the page cache. A write to one page may allocate space for its whole unit.
 const FOLIO_BYTES: usize = 2 << 20;
+/// While flushes are shorter than this, the log gets [`Pages::Small`].
+const SMALL_FLUSH_BYTES: i64 = 512 << 10;
 
 /// What is ready behind the end of the log. Positions are those of the log.
 #[derive(Debug)]
@@ -41,6 +43,8 @@ pub(crate) struct Preallocation {
     low: AtomicI64,
     /// Up to where the log is about to be written; see [`Preallocation::announce`].
     expected: AtomicI64,
+    /// Pages are small while the log is shorter than this.
+    small_until: AtomicI64,
     making: Mutex<Making>,
     handover: parking_lot::Mutex<Handover>,
     /// Wakes a put when its pages are ready, or the thread has stopped working.
@@ -97,8 +101,9 @@ impl Preallocation {
     pub(crate) fn new(mapped: Option<&Arc<MappedFile>>) -> Self {
         let making = Making { ahead_step: AHEAD_BYTES.0, space_step: SPACE_BYTES.0, ..Making::default() };
         let (ready, low, expected) = (AtomicI64::new(0), AtomicI64::new(i64::MAX), AtomicI64::new(0));
-        let (handover, progressed) = Default::default();
-        let room = Self { ready, low, expected, making: Mutex::new(making), handover, progressed };
+        let (small_until, handover, progressed) = Default::default();
+        let room =
+            Self { ready, low, expected, small_until, making: Mutex::new(making), handover, progressed };
         if let Some(mapped) = mapped {
             room.begin(mapped);
         }
@@ -148,6 +153,18 @@ impl Preallocation {
         self.publish(&making);
     }
 
+    /// Notes a flush of `from..to`. The next pages are prepared for flushes of that size.
+    pub(crate) fn note_flush(&self, from: i64, to: i64) {
+        let small_until = if to - from < SMALL_FLUSH_BYTES { to + SMALL_FLUSH_BYTES } else { 0 };
+        self.small_until.store(small_until, Ordering::Relaxed);
+    }
+
+    /// Returns the kind of pages to prepare while the log ends at `end`.
+    fn pages(&self, end: i64) -> Pages {
+        let end = end.max(self.expected.load(Ordering::Relaxed));
+        if end < self.small_until.load(Ordering::Relaxed) { Pages::Small } else { Pages::Large }
+    }
+
     /// Says whether pages are ready up to `end`.
     #[inline]
     pub(crate) fn is_ready(&self, end: i64) -> bool {
@@ -171,7 +188,7 @@ impl Preallocation {
                 continue;
             }
             let mut making = self.making();
-            making.piece(files, end)?;
+            making.piece(files, end, self.pages(end))?;
             self.publish(&making);
         }
         Ok(())
@@ -193,7 +210,7 @@ impl Preallocation {
                 until = (end + making.ahead_step as i64).min(file_end);
             }
             until = until.max(self.expected.load(Ordering::Relaxed).min(file_end));
-            making.piece(files, until)?;
+            making.piece(files, until, self.pages(end))?;
             self.publish(&making);
             drop(making);
             working.wake_ready_put();
@@ -217,7 +234,7 @@ impl Preallocation {
 
 impl Making {
     /// Makes the next piece ready, not further than the page of `end`.
-    fn piece(&mut self, files: &MappedQueue, end: i64) -> Result<(), Error> {
+    fn piece(&mut self, files: &MappedQueue, end: i64, pages: Pages) -> Result<(), Error> {
         let Some(mapped) = &self.mapped else { return Ok(()) };
         let wanted = ((end - mapped.offset()) as usize).next_multiple_of(PAGE_BYTES).min(mapped.len());
         let to = wanted.min(self.ready + PIECE_BYTES);
@@ -244,7 +261,7 @@ impl Making {
             };
             self.space_step = (self.space_step * 2).min(SPACE_BYTES.1);
         }
-        mapped.populate(self.ready, to).map_err(failed)?;
+        mapped.populate(self.ready, to, pages).map_err(failed)?;
         self.ready = to;
         Ok(())
     }
@@ -274,7 +291,7 @@ mod tests {
                 if gives_up {
                     drop(working);
                 } else {
-                    room.making().piece(&files, END).unwrap();
+                    room.making().piece(&files, END, Pages::Large).unwrap();
                     room.publish(&room.making());
                     working.wake_ready_put();
                 }

@@ -1,4 +1,4 @@
-//! Room that is prepared for announced records.
+//! Room that is prepared for coming records.
 
 use super::*;
 
@@ -24,4 +24,36 @@ fn announced_bytes_are_prepared() {
     assert!(store.log.wants_room(), "the announcement covers the next file too");
     store.log.make_room().unwrap();
     assert_eq!(queue_bodies(&reopen_killed(&dir, store), "T", 0)[1..], vec![body; 11]);
+}
+
+/// Linux counts a whole folio as written when a thread changes a byte of it. Without large folios this passes anyway.
+#[cfg(target_os = "linux")]
+#[test]
+fn small_flushes_write_little() {
+    const MESSAGES: u64 = 100;
+    fn written_bytes() -> u64 {
+        let counters = std::fs::read_to_string("/proc/thread-self/io").unwrap();
+        counters.lines().find_map(|line| line.strip_prefix("write_bytes: ")).unwrap().parse().unwrap()
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let mut store =
+        open(StoreOptions { flush_disk_type: FlushDiskType::Sync, ..StoreOptions::at(dir.path()) });
+    for _ in 0..2 {
+        // Passes the pages that the kernel has read ahead at the start.
+        for _ in 0..MESSAGES {
+            put(&store, "Large", 0, &"x".repeat(300 << 10));
+            store.dispatch_all().unwrap();
+            store.log.make_room().unwrap();
+        }
+        let before = written_bytes();
+        for _ in 0..MESSAGES {
+            put(&store, "T", 0, "small");
+            store.dispatch_all().unwrap();
+        }
+        // A page has up to 64 KiB, and the usual read-ahead at least 128 KiB.
+        let each = (written_bytes() - before) / MESSAGES;
+        assert!(each < 100 << 10, "{each} bytes for each message");
+        store = reopen_killed(&dir, store);
+    }
+    assert_eq!(queue_bodies(&store, "T", 0), ["small"; 2 * MESSAGES as usize]);
 }

@@ -80,6 +80,16 @@ pub fn populate(map: &MmapRaw, at: usize, bytes: usize) -> io::Result<()> {
     }
 }
 
+/// As [`populate`], but with pages that are flushed one by one. Read-ahead would join them into folios of up to 2 MiB,
+/// and a flush writes the whole folio of a changed byte. Resets the mapping's advice.
+pub fn populate_small(map: &MmapRaw, at: usize, bytes: usize) -> io::Result<()> {
+    // The advice only affects speed. It covers the whole mapping, because advice for a range would split it.
+    let _ = map.advise(memmap2::Advice::Random);
+    let populated = populate(map, at, bytes);
+    let _ = map.advise(memmap2::Advice::Normal);
+    populated
+}
+
 /// Returns how many mappings a process may have whose writes a sync of their file makes durable.
 pub fn synced_mappings_max() -> usize {
     const USUAL: usize = 65_530;

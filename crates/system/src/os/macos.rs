@@ -57,6 +57,10 @@ pub fn populate(_map: &MmapRaw, _at: usize, _bytes: usize) -> io::Result<()> {
     Ok(())
 }
 
+pub fn populate_small(_map: &MmapRaw, _at: usize, _bytes: usize) -> io::Result<()> {
+    Ok(())
+}
+
 /// Only `msync` is promised to write what a mapping has changed.
 pub fn synced_mappings_max() -> usize {
     0

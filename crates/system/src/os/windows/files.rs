@@ -164,6 +164,10 @@ pub fn populate(_map: &MmapRaw, _at: usize, _bytes: usize) -> io::Result<()> {
     Ok(())
 }
 
+pub fn populate_small(_map: &MmapRaw, _at: usize, _bytes: usize) -> io::Result<()> {
+    Ok(())
+}
+
 pub fn advise_random(_map: &MmapRaw) -> io::Result<()> {
     Ok(())
 }
