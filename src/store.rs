@@ -22,6 +22,7 @@ mod clear;
 mod commit_log;
 mod compaction;
 mod consume_queue;
+mod deferred;
 mod deleted;
 mod disk;
 mod dispatch;
@@ -73,6 +74,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 pub(crate) use bounds::QueueBounds;
 pub use clear::{Leftovers, clear_like};
 pub(crate) use compaction::compaction_key;
+pub(crate) use deferred::Announce;
 pub use deleted::{Deletion, DeletionKind};
 pub use disk::{Disk, FileSystem, replace};
 pub(crate) use disk::{file_name, list_offsets};
@@ -345,7 +347,7 @@ impl MessageStore {
             return self.ask_for_deletion(topic, DeletionKind::Topic);
         }
         let mut dispatcher = self.hold_dispatch();
-        self.dispatch_held(&mut dispatcher, None);
+        self.dispatch_held(&mut dispatcher);
         // No put may assign offsets in a queue that is being removed. The lock fails only after a put has panicked;
         // then no more follow.
         let _tail = self.log.lock().ok();

@@ -13,7 +13,7 @@ use super::topic::Topic;
 use crate::config::keys::BrokerKeys;
 use crate::remoting::CodedRefusal;
 use crate::store::lmq::{Admit, names_lmqs};
-use crate::store::{NewMessage, Receipt};
+use crate::store::{Announce, NewMessage, Receipt};
 use crate::wire::code::response;
 use crate::wire::message::sys_flag;
 
@@ -52,7 +52,7 @@ impl Broker {
     ) -> Result<Receipt, CodedRefusal> {
         let receipt = self
             .store
-            .put_one(message, None, None, admit)
+            .put_one(message, None, None, admit, Announce::Now)
             .map_err(|cause| put_refused(&self.store, &cause, keys.max_message_size as usize))?;
         self.keep_topic_of(message);
         self.stats.put(message.topic, 1, receipt.size);
@@ -66,9 +66,10 @@ impl Broker {
         message: &NewMessage<'_>,
         topic: &Topic,
         keys: &BrokerKeys,
+        announce: Announce,
     ) -> Result<Receipt, CodedRefusal> {
         let admit = |is_lite| self.admit_to_lmq(message.topic, is_lite);
-        let put = self.store.put_one(message, topic.queue(message.queue_id), None, &admit);
+        let put = self.store.put_one(message, topic.queue(message.queue_id), None, &admit, announce);
         let receipt =
             put.map_err(|cause| put_refused(&self.store, &cause, keys.max_message_size as usize))?;
         self.keep_topic_of(message);

@@ -23,7 +23,7 @@ use super::topic::{Marks, perm};
 use super::{retry, transaction};
 use crate::config::keys::BrokerKeys;
 use crate::remoting::{Answer, Call, CodedRefusal, Outcome, Peer};
-use crate::store::{NewMessage, PutStatus, Receipt};
+use crate::store::{Announce, NewMessage, PutStatus, Receipt};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::response;
 use crate::wire::command::{Command, Reply};
@@ -83,14 +83,20 @@ pub(super) fn send_message(broker: &Arc<Broker>, call: Call<SendMessageRequestHe
     if call.header.batch == Some(true) {
         return send_batch_message(broker, call);
     }
-    let answer = put_one(broker, &call, |stored| {
+    let announce = if call.peer.is_in_burst() { Announce::Deferred } else { Announce::Now };
+    let answer = put_one(broker, &call, announce, |stored| {
         let StoredMessage { keys, message, queue_id, unique_key, recall_handle, receipt, waits, unsaved } =
             stored;
         let mut reply = stored_reply(keys, message, &receipt, queue_id).field("transactionId", unique_key);
         if let Some(handle) = recall_handle {
             reply = reply.field("recallHandle", handle);
         }
-        let answer = answer_when_durable(broker, (!waits).then_some(message.topic), receipt, reply);
+        let answer = if announce == Announce::Deferred && receipt.is_durable() {
+            // The burst ends before this response is written.
+            Outcome::Now(Ok(reply))
+        } else {
+            answer_when_durable(broker, (!waits).then_some(message.topic), receipt, reply)
+        };
         if unsaved { broker.answer_when_topics_are_saved(answer) } else { answer }
     });
     broker.chaos_after_send(&call, answer.unwrap_or_else(|refusal| Outcome::Now(Err(refusal.into()))))
@@ -111,7 +117,7 @@ pub(crate) async fn send(
     broker: &Arc<Broker>,
     call: &Call<SendMessageRequestHeader>,
 ) -> Result<Sent, CodedRefusal> {
-    let (receipt, topic, recall_handle, unsaved) = put_one(broker, call, |stored| {
+    let (receipt, topic, recall_handle, unsaved) = put_one(broker, call, Announce::Now, |stored| {
         let topic =
             (!stored.waits && !stored.receipt.is_durable()).then(|| broker.stats.topic(stored.message.topic));
         (stored.receipt, topic, stored.recall_handle, stored.unsaved)
@@ -151,6 +157,7 @@ struct StoredMessage<'a> {
 fn put_one<R>(
     broker: &Arc<Broker>,
     call: &Call<SendMessageRequestHeader>,
+    announce: Announce,
     answer: impl FnOnce(StoredMessage<'_>) -> R,
 ) -> Result<R, CodedRefusal> {
     let header = &call.header;
@@ -225,7 +232,7 @@ fn put_one<R>(
             broker.put_as_it_is(&mut inner)?
         }
     } else if let Some(known) = known {
-        broker.put_known(&message, known, &keys)?
+        broker.put_known(&message, known, &keys, announce)?
     } else {
         broker.put(&message, &keys)?
     };

@@ -7,6 +7,7 @@ use super::{Broker, faulty};
 use crate::namesrv::{FirstSight, Neighbour, Requester};
 use crate::remoting::treatment::Treatment;
 use crate::remoting::{Answer, Peer, Purpose, Refusal, Service};
+use crate::wire::code::request;
 use crate::wire::command::Command;
 
 impl Service for Broker {
@@ -32,6 +33,15 @@ impl Service for Broker {
         }
         self.admit_slave(command, false, peer);
         Ok(())
+    }
+
+    #[inline]
+    fn joins_burst(&self, code: i32) -> bool {
+        matches!(code, request::SEND_MESSAGE | request::SEND_MESSAGE_V2)
+    }
+
+    fn end_burst(&self) {
+        self.store.announce_deferred();
     }
 
     fn answered(&self, opaque: i32, heard_ns: u64, answer: &Answer, peer: &Peer) {

@@ -49,7 +49,7 @@ impl MessageStore {
         let mut dispatcher = self.hold_dispatch();
         // It fails only after a put has panicked, and then no more follow.
         let tail = self.log.lock().ok();
-        self.dispatch_held(&mut dispatcher, None);
+        self.dispatch_held(&mut dispatcher);
         let end = self.log.written();
         // Under SYNC_FLUSH some messages may not be flushed yet, and so not dispatched.
         dispatcher.deleted_until = end;
@@ -71,7 +71,7 @@ impl MessageStore {
             return self.ask_for_deletion(topic, DeletionKind::Messages);
         }
         let mut dispatcher = self.hold_dispatch();
-        self.dispatch_held(&mut dispatcher, None);
+        self.dispatch_held(&mut dispatcher);
         self.deleted().empty(&*self.disk, topic, self.log.min(), dispatcher.at)?;
         self.lmqs.empty_parent(topic, dispatcher.at);
         self.queues.empty_topic(topic)

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicI64, Ordering, compiler_fence};
 use bytes::Bytes;
 
 use super::Error;
+use super::deferred::DeferredPuts;
 use super::disk::FileSystem;
 use super::error::PutError;
 use super::mapped_file::Appender;
@@ -43,6 +44,7 @@ pub(crate) struct Tail {
     at: i64,
     messages: u64,
     bytes: u64,
+    pub(super) deferred: DeferredPuts,
 }
 
 /// What is found at a place in the log.
@@ -97,7 +99,7 @@ impl CommitLog {
             last_timestamp: AtomicI64::new(last_timestamp),
             doubtful: AtomicI64::new(end),
             room,
-            tail: Mutex::new(Tail { appender, at: end, messages: 0, bytes: 0 }),
+            tail: Mutex::new(Tail { appender, at: end, messages: 0, bytes: 0, deferred: Vec::new() }),
         }
     }
 

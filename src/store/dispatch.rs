@@ -3,7 +3,7 @@
 //!
 //! It has no thread of its own: the thread that moved the confirmed end of the log (with a put, or with a flush under
 //! SYNC_FLUSH) takes the dispatcher's lock and dispatches up to there, so an acknowledged message can be read at once.
-//! Recovery uses the same [`Dispatcher::step`].
+//! Several puts can share one dispatch (`deferred`). Recovery uses the same [`Dispatcher::step`].
 //!
 //! A record that cannot be used is counted and skipped. Dispatch stops only when a queue or the index cannot be
 //! written; the store then refuses puts, and the keeper thread tries again.
@@ -33,6 +33,9 @@ pub use rmq_lite_protocol::name::SCHEDULE_TOPIC;
 const UNKNOWN_LEVEL_DELAY_MS: i64 = 1_000;
 /// Most arrivals that are announced together.
 const ARRIVALS_MAX: usize = 64;
+
+/// Returns the probable queue of the record at a physical offset. It is called with ascending offsets.
+pub(super) type LikelyQueue<'a, 'queue> = &'a mut dyn FnMut(i64) -> Option<&'queue Arc<ConsumeQueue>>;
 
 /// The progress of dispatch along the log.
 #[derive(Debug, Default)]
@@ -391,28 +394,32 @@ impl MessageStore {
 
     /// Waits for the dispatcher's lock and dispatches up to the confirmed end of the log.
     pub(crate) fn dispatch(&self) {
-        self.dispatch_held(&mut self.hold_dispatch(), None);
+        self.dispatch_held(&mut self.hold_dispatch());
     }
 
     /// Returns once the messages before `end` are in their queues, unless `end` is not confirmed yet or dispatch fails.
     #[inline]
     pub(crate) fn dispatch_until(&self, end: PhysicalOffset) {
-        self.dispatch_put(end, None);
+        self.dispatch_put(end, &mut |_| None);
     }
 
-    /// Does the same after a put to the queue `likely`.
+    /// Does the same after puts whose queues are known.
     #[inline]
-    pub(super) fn dispatch_put(
-        &self,
-        PhysicalOffset(end): PhysicalOffset,
-        likely: Option<&Arc<ConsumeQueue>>,
-    ) {
+    pub(super) fn dispatch_put(&self, PhysicalOffset(end): PhysicalOffset, likely: LikelyQueue<'_, '_>) {
         if self.dispatched.at() < end && end <= self.confirmed() {
             let mut dispatcher = self.hold_dispatch();
             if dispatcher.at < end {
-                self.dispatch_held(&mut dispatcher, likely);
+                self.dispatch_before(&mut dispatcher, end, likely);
             }
         }
+    }
+
+    /// Dispatches the messages that are confirmed now, and says whether it could. Unlike [`Self::has_dispatched`], it also
+    /// becomes true under constant sends.
+    pub(crate) fn dispatch_confirmed(&self) -> bool {
+        let end = self.confirmed();
+        self.dispatch_until(PhysicalOffset(end));
+        self.has_applied(end)
     }
 
     /// Returns once every message that was put before is in its queue; under SYNC_FLUSH that takes a flush. Not for a
@@ -453,8 +460,13 @@ impl MessageStore {
         self.dispatcher.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Dispatches up to the confirmed end of the log. The next record probably belongs to the queue `likely`.
-    pub(super) fn dispatch_held(&self, dispatcher: &mut Dispatcher, likely: Option<&Arc<ConsumeQueue>>) {
+    /// Dispatches up to the confirmed end of the log.
+    pub(super) fn dispatch_held(&self, dispatcher: &mut Dispatcher) {
+        self.dispatch_before(dispatcher, i64::MAX, &mut |_| None);
+    }
+
+    /// Dispatches the confirmed records that begin before `end`.
+    fn dispatch_before(&self, dispatcher: &mut Dispatcher, end: i64, likely: LikelyQueue<'_, '_>) {
         let options = self.options.load();
         let listener = self.listener.load();
         let index_filled =
@@ -462,13 +474,13 @@ impl MessageStore {
         // No topic is deleted meanwhile, because that takes the dispatcher's lock, too.
         let deleted = (dispatcher.at < dispatcher.deleted_until)
             .then(|| self.deleted.lock().unwrap_or_else(PoisonError::into_inner));
-        let targets = Targets {
+        let mut targets = Targets {
             log: &self.log,
             queues: Some(&self.queues),
             lmqs: &self.lmqs,
             checkpoint: &self.checkpoint,
             index: options.message_index_enable.then_some(&self.index),
-            likely,
+            likely: None,
             delay_level_ms: &options.message_delay_level_ms,
             now_ms: self.log.last_timestamp(),
             announce: listener.is_some(),
@@ -478,10 +490,12 @@ impl MessageStore {
         let mut stuck = false;
         loop {
             let until = self.confirmed();
-            if dispatcher.at >= until {
+            let end = end.min(until);
+            if dispatcher.at >= end {
                 break;
             }
-            while dispatcher.at < until && dispatcher.arrivals.len() < ARRIVALS_MAX && !stuck {
+            while dispatcher.at < end && dispatcher.arrivals.len() < ARRIVALS_MAX && !stuck {
+                targets.likely = likely(dispatcher.at);
                 if let Err(error) = dispatcher.step(&targets, until) {
                     if error.is_failed_flush() {
                         self.poison(&error);

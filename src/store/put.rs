@@ -9,6 +9,8 @@ use smallvec::SmallVec;
 
 use super::commit_log::{Tail, looks_torn};
 use super::consume_queue::ConsumeQueue;
+use super::deferred::{Announce, DEFERRED_MAX};
+use super::dispatch::LikelyQueue;
 use super::lmq::{self, Admit, LMQS_MAX, Listing, admit_all};
 use super::quorum::Quorum;
 use super::{
@@ -65,16 +67,24 @@ struct Written {
     store_timestamp: i64,
 }
 
+/// What a put does after it has released the put lock.
+enum Next<'a> {
+    /// Announces its own records, which belong to this queue.
+    Announce(Cow<'a, Arc<ConsumeQueue>>),
+    AnnounceDeferred,
+    Defer,
+}
+
 impl MessageStore {
     /// Appends a message and dispatches it, under SYNC_FLUSH after its flush. Blocks for locks, and while a new file is
     /// made.
     pub fn put(&self, message: &NewMessage<'_>) -> Result<Receipt, PutError> {
-        self.put_one(message, None, None, &admit_all)
+        self.put_one(message, None, None, &admit_all, Announce::Now)
     }
 
     /// As [`MessageStore::put`], for a copy of a message that is to have been stored at `stored_ms`.
     pub fn put_as_of(&self, message: &NewMessage<'_>, stored_ms: i64) -> Result<Receipt, PutError> {
-        self.put_one(message, None, Some(stored_ms), &admit_all)
+        self.put_one(message, None, Some(stored_ms), &admit_all, Announce::Now)
     }
 
     /// Appends a copy of each record to its queue, with its store time and checksum, for a restore that has the store to
@@ -92,23 +102,25 @@ impl MessageStore {
             } else {
                 let (copies, stored_ms) = (std::slice::from_ref(&copy), Some(record.store_timestamp));
                 self.measure(&copy, copies, |_| record.body_crc)
-                    .and_then(|checked| self.append_checked(copies, &checked, None, stored_ms, None))
+                    .and_then(|checked| {
+                        self.append_checked(copies, &checked, None, stored_ms, None, Announce::Now)
+                    })
                     .inspect_err(|error| self.note_failure(error))?;
             }
             count += 1;
             if self.log.written() - announced >= COPIES_BATCH_BYTES {
                 announced = self.log.written();
-                self.announce(self.max_physical_offset(), None);
+                self.announce(self.max_physical_offset(), &mut |_| None);
             }
             Ok(())
         });
-        self.announce(self.max_physical_offset(), None);
+        self.announce(self.max_physical_offset(), &mut |_| None);
         copied.map_err(|error| (count, error))
     }
 
     /// Appends a message whose topic and queue id are always those of `slot`.
     pub fn put_in(&self, slot: &QueueSlot, message: &NewMessage<'_>) -> Result<Receipt, PutError> {
-        self.put_one(message, Some(slot), None, &admit_all)
+        self.put_one(message, Some(slot), None, &admit_all, Announce::Now)
     }
 
     /// Does any of these, and lets `admit` decide whether the message is listed in the LMQs that it names.
@@ -119,17 +131,18 @@ impl MessageStore {
         slot: Option<&QueueSlot>,
         stored_ms: Option<i64>,
         admit: Admit<'_>,
+        announce: Announce,
     ) -> Result<Receipt, PutError> {
         let is_topic = |name: &str| matches!(self.queues.get(name, 0), Ok(Some(_)));
         let mut listing = Listing::is_mentioned(message).then(|| Listing::of(message, admit, &is_topic));
-        self.append(std::slice::from_ref(message), slot, stored_ms, listing.as_mut())
+        self.append(std::slice::from_ref(message), slot, stored_ms, listing.as_mut(), announce)
     }
 
     /// Appends messages of one topic and queue: all or none, in one file, with consecutive queue offsets. As on
     /// Apache, they are listed in no LMQ.
     pub fn put_batch(&self, messages: &[NewMessage<'_>]) -> Result<Receipt, PutError> {
         if !messages.iter().any(Listing::is_mentioned) {
-            return self.append(messages, None, None, None);
+            return self.append(messages, None, None, None, Announce::Now);
         }
         // A message that a client has consumed and sends on still has its old offsets.
         let listings: Vec<_> =
@@ -140,7 +153,7 @@ impl MessageStore {
             .zip(&pieces)
             .map(|(message, properties)| NewMessage { properties, ..*message })
             .collect();
-        self.append(&unlisted, None, None, None)
+        self.append(&unlisted, None, None, None, Announce::Now)
     }
 
     fn append(
@@ -149,20 +162,25 @@ impl MessageStore {
         slot: Option<&QueueSlot>,
         stored_ms: Option<i64>,
         listing: Option<&mut Listing>,
+        announce: Announce,
     ) -> Result<Receipt, PutError> {
         let began_ms = self.clock.tick_ms();
         let appended = self
             .check(messages)
-            .and_then(|checked| self.append_checked(messages, &checked, slot, stored_ms, listing));
-        let (mut receipt, queue) = appended.inspect_err(|error| self.note_failure(error))?;
-        self.announce(receipt.end(), Some(&queue));
+            .and_then(|checked| self.append_checked(messages, &checked, slot, stored_ms, listing, announce));
+        let (mut receipt, next) = appended.inspect_err(|error| self.note_failure(error))?;
+        match next {
+            Next::Announce(queue) => self.announce(receipt.end(), &mut |_| Some(&queue)),
+            Next::AnnounceDeferred => self.announce_deferred(),
+            Next::Defer => {}
+        }
         receipt.took_ms = self.clock.tick_ms().saturating_sub(began_ms);
         Ok(receipt)
     }
 
-    /// Dispatches the log up to `end`, probably to the queue `likely`, and wakes the threads and slaves that wait for it.
+    /// Dispatches the log up to `end`, and wakes the threads and slaves that wait for it.
     #[inline]
-    pub(super) fn announce(&self, end: PhysicalOffset, likely: Option<&Arc<ConsumeQueue>>) {
+    pub(super) fn announce(&self, end: PhysicalOffset, likely: LikelyQueue<'_, '_>) {
         // A waiter sets its flag and then reads the log's end, so it sees the new end or this thread sees the flag.
         fence(Ordering::SeqCst);
         self.dispatch_put(end, likely);
@@ -275,7 +293,8 @@ impl MessageStore {
         slot: Option<&'a QueueSlot>,
         stored_ms: Option<i64>,
         listing: Option<&mut Listing>,
-    ) -> Result<(Receipt, Cow<'a, Arc<ConsumeQueue>>), PutError> {
+        announce: Announce,
+    ) -> Result<(Receipt, Next<'a>), PutError> {
         let first = &messages[0];
         let queue_of = || {
             if lmq::is_lmq(first.topic) && self.lmqs.view(first.topic).is_some() {
@@ -326,6 +345,13 @@ impl MessageStore {
                 self.with_lmq_offsets(first, listing, write)
             }
         }?;
+        let next = match announce {
+            Announce::Now => Next::Announce(queue),
+            Announce::Deferred => {
+                tail.deferred.push((physical, queue.into_owned()));
+                if tail.deferred.len() < DEFERRED_MAX { Next::Defer } else { Next::AnnounceDeferred }
+            }
+        };
         drop(tail);
         let receipt = Receipt {
             physical_offset: PhysicalOffset(physical),
@@ -338,7 +364,7 @@ impl MessageStore {
             flush: self.flush_wait(first, physical + size as i64),
             confirmation: majority.unwrap_or_else(|| self.confirmation_wait(first, physical + size as i64)),
         };
-        Ok((receipt, queue))
+        Ok((receipt, next))
     }
 
     /// Assigns a message's offsets in its LMQs, and calls `write` with its final properties. The caller holds the put lock.

@@ -133,7 +133,7 @@ impl MessageStore {
             }
         })?;
         if taken > 0 {
-            self.announce(PhysicalOffset(at + taken as i64), None);
+            self.announce(PhysicalOffset(at + taken as i64), &mut |_| None);
         }
         Ok(taken)
     }

@@ -3,6 +3,7 @@
 
 mod basics;
 mod crash;
+mod deferred;
 mod flushing;
 pub(crate) mod fragile;
 mod keeper;

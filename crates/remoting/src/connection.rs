@@ -24,6 +24,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::budget::Share;
+use super::burst::Burst;
 use super::foreign::{Foreign, Purpose};
 use super::forwarded::{self, Beginning};
 #[doc(hidden)] // the first release exported them here
@@ -432,8 +433,12 @@ impl<S: Service> Connection<S> {
 
     /// Serves the whole frames that have been read, as long as their answers find room.
     fn serve_frames(&mut self) -> io::Result<()> {
+        let mut burst = None;
         while !self.write.is_full() {
-            let length = frame_length(&self.read, FRAME_BYTES_MAX).map_err(|cause| self.no_frame(cause))?;
+            let length = frame_length(&self.read, FRAME_BYTES_MAX).map_err(|cause| {
+                burst = None;
+                self.no_frame(cause)
+            })?;
             let Some(length) = length else { break };
             let read = self.read.len();
             if read < length {
@@ -446,7 +451,7 @@ impl<S: Service> Connection<S> {
             }
             let frame = self.read.split_to(length);
             self.share.frame_done();
-            self.serve_frame(Command::decode(frame).map_err(invalid)?)?;
+            self.serve_frame(Command::decode(frame).map_err(invalid)?, &mut burst)?;
         }
         self.release_read_buffer();
         Ok(())
@@ -464,7 +469,13 @@ impl<S: Service> Connection<S> {
         }
     }
 
-    fn serve_frame(&mut self, command: Command) -> io::Result<()> {
+    fn serve_frame(&mut self, command: Command, burst: &mut Option<Burst<S>>) -> io::Result<()> {
+        let has_faults = !self.routes.faults.none_ordered();
+        if has_faults || command.is_response() || !self.state.joins_burst(command.code) {
+            *burst = None;
+        } else if burst.is_none() && !self.read.is_empty() {
+            *burst = Some(Burst::begin(&self.state, &self.peer));
+        }
         if command.is_response() {
             self.peer.answered(command);
             return Ok(());
@@ -474,7 +485,7 @@ impl<S: Service> Connection<S> {
         let mut asked = RequestHead { code: command.code, opaque: command.opaque, heard_ns, ending };
         let outcome = if let Err(refusal) = self.state.admit(&command, &self.peer) {
             Outcome::Now(Err(refusal))
-        } else if self.routes.faults.none_ordered() {
+        } else if !has_faults {
             self.routes.serve(&self.state, command, &self.peer)
         } else {
             let (outcome, ending) = self.routes.serve_badly(&self.state, command, &self.peer);

@@ -20,6 +20,7 @@ use rmq_lite_system::lifecycle::Lifecycle;
 
 mod answer;
 pub mod budget;
+mod burst;
 pub mod client;
 mod coded_refusal;
 pub mod connection;

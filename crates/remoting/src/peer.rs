@@ -58,6 +58,7 @@ pub struct Peer {
     outbox_bytes_max: usize,
     /// Requests of the peer that wait for their answer, by lane.
     pub(super) waiting: [AtomicUsize; 4],
+    pub(super) is_in_burst: AtomicBool,
     /// Requests of ours that wait for an answer, by opaque.
     pending: Mutex<HashMap<i32, oneshot::Sender<Command>>>,
     next_opaque: AtomicI32,
@@ -167,6 +168,7 @@ impl Peer {
             is_gone: AtomicBool::new(false),
             outbox_bytes_max,
             waiting: Default::default(),
+            is_in_burst: AtomicBool::new(false),
             pending: Mutex::default(),
             next_opaque: AtomicI32::new(1),
             last_active_ms: AtomicI64::new(clock.liveness_ms()),
@@ -187,6 +189,13 @@ impl Peer {
     #[doc(hidden)]
     pub fn protocol(&self) -> Protocol {
         self.protocol
+    }
+
+    /// Says whether [`super::Service::end_burst`] follows the running handler. Meaningless outside the connection's task.
+    #[inline]
+    #[doc(hidden)]
+    pub fn is_in_burst(&self) -> bool {
+        self.is_in_burst.load(Ordering::Relaxed)
     }
 
     /// Says whether the peer has no remoting connection: it is a gRPC client, or a caller in this process.

@@ -72,6 +72,17 @@ pub trait Service: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Says whether requests with this code form bursts (see `burst.rs`).
+    #[inline]
+    #[doc(hidden)]
+    fn joins_burst(&self, _code: i32) -> bool {
+        false
+    }
+
+    /// Does the work that the handlers of a burst have left.
+    #[doc(hidden)]
+    fn end_burst(&self) {}
+
     /// Called with the answer of a request for which [`Service::heard`] has returned the time; `opaque` is the client's number of it.
     fn answered(&self, _opaque: i32, _heard_ns: u64, _answer: &Answer, _peer: &Peer) {}
 

@@ -13,7 +13,7 @@ use anyhow::ensure;
 use crate::broker::Broker;
 use crate::broker::inner::InnerMessage;
 use crate::broker::topic::queue_ids;
-use crate::store::{LogHolder, PhysicalOffset, compaction_key};
+use crate::store::{Announce, LogHolder, PhysicalOffset, compaction_key};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::MessageRecord;
 
@@ -138,7 +138,13 @@ impl Broker {
                 newer.read_to_end(self)?;
                 if !newer.keys.contains(&key) {
                     // Its lite topic has had the message already.
-                    self.store.put_one(&copy.new_message(&[&copy.properties]), None, None, &|_| None)?;
+                    self.store.put_one(
+                        &copy.new_message(&[&copy.properties]),
+                        None,
+                        None,
+                        &|_| None,
+                        Announce::Now,
+                    )?;
                     copies += 1;
                 }
             }

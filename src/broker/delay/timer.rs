@@ -265,7 +265,7 @@ impl Timers {
 
     /// Says whether every timer that is due until `until_ms` is delivered. True without timers.
     pub(crate) fn has_delivered(&self, store: &MessageStore, until_ms: i64) -> bool {
-        let dispatched = store.has_dispatched();
+        let dispatched = store.dispatch_confirmed();
         let max = store.max_offset_in_queue(TIMER_TOPIC, 0).0;
         let state = self.lock();
         let first_ms = state.waiting.first_ms();

@@ -103,7 +103,9 @@ fn a_refused_put_takes_no_offset() {
     }
     let within = |name: &str| {
         let properties = format!("__LITE_TOPIC\u{1}{name}");
-        store.put_one(&message("P", 0, b"next", &[&properties]), None, None, &|_| Some(2)).is_ok()
+        store
+            .put_one(&message("P", 0, b"next", &[&properties]), None, None, &|_| Some(2), Announce::Now)
+            .is_ok()
     };
     assert_eq!(["z", "y", "x"].map(within), [true, false, true]);
     assert_eq!(contents(&store)[X], (2, vec!["first".to_owned(), "next".to_owned()]));

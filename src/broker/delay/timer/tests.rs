@@ -100,21 +100,23 @@ async fn own_timers_and_those_between_them_are_delivered() {
     }
 }
 
-/// While another thread still enters a stored timer in its queue, not everything is delivered.
+/// While a stored timer is not in its queue yet, not everything is delivered.
 #[tokio::test]
 async fn what_is_not_in_its_queue_yet_is_not_delivered() {
     let kit = Kit::start(&[]).await;
     let (broker, now_ms) = (&kit.broker, kit.clock.now_ms());
     let mut message = InnerMessage::own("T", 0, "127.0.0.1:5".parse().unwrap(), START_MS, "x".into());
     message.set_property(TIMER_DELAY_MS, "1000");
-    std::thread::scope(|scope| {
-        let _entering = broker.store.hold_dispatch();
-        let put = scope.spawn(|| broker.put_inner(message).unwrap());
-        while broker.store.has_dispatched() && !put.is_finished() {
-            std::thread::yield_now();
-        }
-        assert!(!broker.timers.has_delivered(&broker.store, now_ms));
-    });
+    let put = |message: &InnerMessage| {
+        let (properties, announce) = ([&*message.properties], crate::store::Announce::Deferred);
+        broker.store.put_one(&message.new_message(&properties), None, None, &|_| None, announce).unwrap();
+        assert!(!broker.store.has_dispatched());
+    };
+    put(&message);
+    assert!(broker.timers.has_delivered(&broker.store, now_ms), "a message in another topic is no timer");
+    broker.redirect(&mut message).unwrap();
+    put(&message);
+    assert!(!broker.timers.has_delivered(&broker.store, now_ms));
     read_all(&kit).await;
     assert!(kit.broker.timers.has_delivered(&kit.broker.store, now_ms));
 }

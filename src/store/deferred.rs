@@ -1,0 +1,41 @@
+//! Announces several puts together. Threads that put at the same time then rarely meet at the dispatcher's lock, and
+//! waiting pulls, slaves and the flush thread are woken once.
+
+use std::sync::Arc;
+
+use super::consume_queue::ConsumeQueue;
+use super::{MessageStore, PhysicalOffset};
+
+/// Most puts that wait for their announcement, which bounds the delay for consumers.
+pub(super) const DEFERRED_MAX: usize = 64;
+
+/// When a put dispatches its message, and wakes the threads and slaves that wait for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Announce {
+    Now,
+    /// At the latest in [`MessageStore::announce_deferred`], which the caller must call before it acknowledges the put.
+    Deferred,
+}
+
+/// The physical offsets and queues of deferred puts, in the order of the log. They only save dispatch its look-ups.
+pub(super) type DeferredPuts = Vec<(i64, Arc<ConsumeQueue>)>;
+
+impl MessageStore {
+    /// Announces every put so far, also those of other threads.
+    pub(crate) fn announce_deferred(&self) {
+        let (puts, end) = match self.log.lock() {
+            Ok(mut tail) => (std::mem::take(&mut tail.deferred), self.log.written()),
+            Err(_) => (Vec::new(), self.log.written()),
+        };
+        let mut puts = puts.as_slice();
+        // Under SYNC_FLUSH, some of them may be flushed already, and are then acknowledged without a further wait.
+        self.announce(PhysicalOffset(end.min(self.confirmed())), &mut |at| {
+            while let [(physical, _), later @ ..] = puts
+                && *physical < at
+            {
+                puts = later;
+            }
+            puts.first().map(|(_, queue)| queue)
+        });
+    }
+}
