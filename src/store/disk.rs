@@ -275,14 +275,20 @@ pub(crate) fn list_offsets(dir: &Path) -> Result<Vec<NamedFile>, Error> {
 
 /// Says whether a file has any byte but zeros from `at` on. Skips holes, so that a file that is mostly unused costs
 /// nothing.
-pub(crate) fn has_data_from(file: &File, mut at: u64) -> io::Result<bool> {
-    let (mut buffer, zeros) = (vec![0; 64 << 10], vec![0; 64 << 10]);
-    while let Some(data) = os::next_data(file, at) {
-        let read = file.read_at(&mut buffer, data)?;
-        if read == 0 || buffer[..read] != zeros[..read] {
-            return Ok(read > 0);
+pub(crate) fn has_data_from(file: &File, at: u64) -> io::Result<bool> {
+    const PIECE_BYTES: u64 = 64 << 10;
+    let end = file.metadata()?.len();
+    let next_data = |at| os::next_data(file, at).filter(|data| *data < end);
+    // Listed before the first read, because allocated space counts as data once the kernel has read ahead into it.
+    let pieces: Vec<u64> =
+        std::iter::successors(next_data(at), |data| next_data(data + PIECE_BYTES)).collect();
+    let (mut buffer, zeros) = (vec![0; PIECE_BYTES as usize], vec![0; PIECE_BYTES as usize]);
+    for data in pieces {
+        let len = (end - data).min(PIECE_BYTES) as usize;
+        file.read_exact_at(&mut buffer[..len], data)?;
+        if buffer[..len] != zeros[..len] {
+            return Ok(true);
         }
-        at = data + read as u64;
     }
     Ok(false)
 }

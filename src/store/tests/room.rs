@@ -57,3 +57,19 @@ fn small_flushes_write_little() {
     }
     assert_eq!(queue_bodies(&store, "T", 0), ["small"; 2 * MESSAGES as usize]);
 }
+
+/// A start after a kill looks for data behind the log's end. It must not load all the space that was allocated there.
+#[test]
+fn the_search_for_data_does_not_follow_its_own_read_ahead() {
+    use crate::os::{self, FileExt as _};
+    const FAR: u64 = 63 << 20;
+    let file = tempfile::tempfile().unwrap();
+    file.set_len(64 << 20).unwrap();
+    os::allocate(&file, 0, 64 << 20).unwrap();
+    file.write_all_at(&[0], 0).unwrap();
+    let before = os::next_data(&file, FAR);
+    assert!(!disk::has_data_from(&file, 0).unwrap());
+    assert_eq!(os::next_data(&file, FAR), before);
+    file.write_all_at(&[1], FAR).unwrap();
+    assert!(disk::has_data_from(&file, 0).unwrap());
+}
