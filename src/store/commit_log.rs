@@ -223,7 +223,7 @@ impl CommitLog {
             if start < end {
                 let (start, end) = ((start - file.offset()) as usize, (end - file.offset()) as usize);
                 let path = self.files.path(file.offset());
-                // A temporary store never calls this, so it keeps large pages.
+                // A temporary store never calls this closure, so it keeps large pages.
                 let flush = || {
                     self.room.note_flush(from, to);
                     file.flush(start, flush_end(start, end).min(file.len()))

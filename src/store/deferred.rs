@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::consume_queue::ConsumeQueue;
 use super::{MessageStore, PhysicalOffset};
 
-/// Most puts that wait for their announcement, which bounds the delay for consumers.
+/// Deferred puts of the whole store at which the last one announces them all.
 pub(super) const DEFERRED_MAX: usize = 64;
 
 /// When a put dispatches its message, and wakes the threads and slaves that wait for it.
@@ -17,7 +17,7 @@ pub(crate) enum Announce {
     Deferred,
 }
 
-/// The physical offsets and queues of deferred puts, in the order of the log. They only save dispatch its look-ups.
+/// The physical offsets and queues of deferred puts, in the order of the log. They save dispatch its look-ups.
 pub(super) type DeferredPuts = Vec<(i64, Arc<ConsumeQueue>)>;
 
 impl MessageStore {
@@ -28,7 +28,7 @@ impl MessageStore {
             Err(_) => (Vec::new(), self.log.written()),
         };
         let mut puts = puts.as_slice();
-        // Under SYNC_FLUSH, some of them may be flushed already, and are then acknowledged without a further wait.
+        // An unconfirmed end would dispatch nothing, although the puts that are flushed already are acknowledged next.
         self.announce(PhysicalOffset(end.min(self.confirmed())), &mut |at| {
             while let [(physical, _), later @ ..] = puts
                 && *physical < at

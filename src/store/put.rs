@@ -124,6 +124,7 @@ impl MessageStore {
     }
 
     /// Does any of these, and lets `admit` decide whether the message is listed in the LMQs that it names.
+    /// `announce` says when it is dispatched.
     #[inline]
     pub(crate) fn put_one(
         &self,

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use super::peer::Peer;
 use super::routes::Service;
 
-/// An open burst. Dropping it ends the burst, so a malformed frame or a panic does too.
+/// An open burst. Dropping it ends the burst, so a malformed frame does too.
 pub(super) struct Burst<S: Service> {
     service: Arc<S>,
     peer: Arc<Peer>,
@@ -24,6 +24,9 @@ impl<S: Service> Burst<S> {
 impl<S: Service> Drop for Burst<S> {
     fn drop(&mut self) {
         self.peer.is_in_burst.store(false, Ordering::Relaxed);
-        self.service.end_burst();
+        // The same work could panic again, which would abort the process. No response of this burst is written.
+        if !std::thread::panicking() {
+            self.service.end_burst();
+        }
     }
 }

@@ -263,7 +263,8 @@ impl Timers {
         (state.waiting.len(), (max - state.waiting.next_unread()).max(0))
     }
 
-    /// Says whether every timer that is due until `until_ms` is delivered. True without timers.
+    /// Says whether every timer that is due until `until_ms` is delivered. True without timers. It dispatches, so the
+    /// caller must hold no lock that arrivals take.
     pub(crate) fn has_delivered(&self, store: &MessageStore, until_ms: i64) -> bool {
         let dispatched = store.dispatch_confirmed();
         let max = store.max_offset_in_queue(TIMER_TOPIC, 0).0;
