@@ -66,10 +66,11 @@ fn the_search_for_data_does_not_follow_its_own_read_ahead() {
     let file = tempfile::tempfile().unwrap();
     file.set_len(64 << 20).unwrap();
     os::allocate(&file, 0, 64 << 20).unwrap();
-    file.write_all_at(&[0], 0).unwrap();
+    // Only a read that ends inside a page leaves data behind it, so the search starts inside one, as the log ends.
+    file.write_all_at(&[0], 100).unwrap();
     let before = os::next_data(&file, FAR);
-    assert!(!disk::has_data_from(&file, 0).unwrap());
+    assert!(!disk::has_data_from(&file, 100).unwrap());
     assert_eq!(os::next_data(&file, FAR), before);
     file.write_all_at(&[1], FAR).unwrap();
-    assert!(disk::has_data_from(&file, 0).unwrap());
+    assert!(disk::has_data_from(&file, 100).unwrap());
 }
