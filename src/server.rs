@@ -34,7 +34,7 @@ mod broker_slot;
 mod brokers;
 mod clock_advance;
 pub(crate) mod credentials;
-mod ports;
+pub(crate) mod ports;
 mod seed_file;
 mod tls;
 

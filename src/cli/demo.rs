@@ -17,7 +17,7 @@ use super::start::Running;
 use super::{exit_code, misused};
 use crate::config::{self, Choices, Role, Settings};
 use crate::os::Signals;
-use crate::server::Endpoints;
+use crate::server::{Endpoints, ports};
 use crate::server_file;
 use crate::web::api::lesson::install;
 
@@ -64,7 +64,7 @@ pub(super) fn run(matches: &clap::ArgMatches) -> ExitCode {
 /// page and copied commands keep working.
 fn lesson_settings(lesson: lesson::Lesson, former: Option<&Endpoints>) -> anyhow::Result<Settings> {
     let port = |of: fn(&Endpoints) -> &Option<String>| {
-        let port = former.and_then(|former| of(former).as_ref()?.rsplit(':').next()?.parse().ok());
+        let port = former.and_then(|former| port_of(of(former).as_ref()?));
         port.filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok()).or(Some(0))
     };
     let topology = Topology::of(lesson);
@@ -84,6 +84,10 @@ fn lesson_settings(lesson: lesson::Lesson, former: Option<&Endpoints>) -> anyhow
         ..Choices::default()
     };
     Ok(Settings::resolve(Role::Everything, choices)?)
+}
+
+fn port_of(address: &str) -> Option<u16> {
+    address.rsplit(':').next()?.parse().ok()
 }
 
 /// Returns a name that no running server has, so that the lesson's suggested commands cannot reach another server.
@@ -108,11 +112,14 @@ async fn serve_lesson(
         Ok(signals) => signals,
         Err(cause) => return misused(&cause),
     };
+    // Keeps other servers from picking the former ports after they were found free.
+    let mut reserved = Vec::new();
     loop {
         let server = match DemoServer::start(&settings, &mut signals).await {
             Ok(server) => Rc::new(server),
             Err(code) => return code,
         };
+        reserved.clear();
         let code = tokio::select! {
             result = session.run(server.clone()) => match result {
                 Ok(Ending::Restart) => None,
@@ -128,6 +135,10 @@ async fn serve_lesson(
             return code;
         }
         stop_for_restart(running).await;
+        for address in [&former.namesrv, &former.web, &former.grpc].into_iter().flatten() {
+            reserved
+                .extend(port_of(address).and_then(|port| ports::reserve((Ipv4Addr::LOCALHOST, port).into())));
+        }
         settings = match lesson_settings(session.lesson(), Some(&former)) {
             Ok(settings) => settings,
             Err(cause) => return misused(&cause),

@@ -39,6 +39,7 @@ impl Sockets {
     /// Binds every port that the settings ask for.
     pub(super) fn bind(settings: &Settings) -> Result<Self, StartError> {
         let bind = settings.bind;
+        let _reserved = reserve_fixed_ports(settings);
         let optional = |role, port: Option<u16>, flag, backlog| {
             port.map(|port| listen(role, bind, port, flag, backlog)).transpose()
         };
@@ -101,8 +102,22 @@ fn is_unused(address: SocketAddr) -> bool {
 }
 
 /// Keeps a closed port from being picked as a free one while the returned socket lives, where the system can.
-pub(super) fn reserve(address: SocketAddr) -> Option<TcpSocket> {
+pub(crate) fn reserve(address: SocketAddr) -> Option<TcpSocket> {
     if os::RESERVES_PORTS { bound(address).ok() } else { None }
+}
+
+/// Keeps the server's search for free ports away from the fixed ones that it binds later.
+fn reserve_fixed_ports(settings: &Settings) -> Vec<TcpSocket> {
+    let further = settings.further_brokers().map(|further| further.port);
+    let brokers = further.chain([settings.broker_port]);
+    brokers
+        .flat_map(|port| [port, port.wrapping_sub(2), port.wrapping_add(1)])
+        .chain(u16::try_from(settings.broker.ha_listen_port))
+        .chain(settings.web_port)
+        .chain(settings.grpc_port)
+        .filter(|port| FREE_PORTS.contains(port))
+        .filter_map(|port| reserve(SocketAddr::new(settings.bind, port)))
+        .collect()
 }
 
 /// Binds a port and listens there.
@@ -210,4 +225,21 @@ pub(super) fn console_address(socket: &TcpListener, tls: &ServerTls) -> Result<S
 /// Returns a second handle of a socket that listens.
 pub(super) fn second(socket: &TcpListener) -> Result<TcpListener, StartError> {
     os::duplicate(socket).map_err(StartError::Socket)
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use super::*;
+
+    /// Each seed makes the NameServer try the gRPC port first. Other processes may have some of these ports.
+    #[tokio::test]
+    async fn a_free_port_is_none_of_the_fixed_ones() {
+        let mut settings = Settings::for_test();
+        assert!((0..20).any(|seed| {
+            settings.grpc_port = Some(fastrand::Rng::with_seed(seed).u16(FREE_PORTS));
+            fastrand::seed(seed);
+            Sockets::bind(&settings).is_ok()
+        }));
+    }
 }
