@@ -20,6 +20,7 @@ fn deferred_puts_arrive_together_and_in_bounded_numbers() {
         defer(&store, "A", body);
         defer(&store, "B", body);
     }
+    assert_eq!(queue_bodies(&store, "B", 0), bodies[..DEFERRED_MAX / 2]);
     store.announce_deferred();
     assert_eq!(sizes.try_iter().collect::<Vec<_>>(), [DEFERRED_MAX, 2]);
     assert_eq!(queue_bodies(&store, "A", 0), bodies);
