@@ -23,9 +23,11 @@ pub(super) type DeferredPuts = Vec<(i64, Arc<ConsumeQueue>)>;
 impl MessageStore {
     /// Announces every put so far, also those of other threads.
     pub(crate) fn announce_deferred(&self) {
+        // Allocated here, so that the list never grows under the put lock.
+        let empty = Vec::with_capacity(DEFERRED_MAX);
         let (puts, end) = match self.log.lock() {
-            Ok(mut tail) => (std::mem::take(&mut tail.deferred), self.log.written()),
-            Err(_) => (Vec::new(), self.log.written()),
+            Ok(mut tail) => (std::mem::replace(&mut tail.deferred, empty), self.log.written()),
+            Err(_) => (empty, self.log.written()),
         };
         let mut puts = puts.as_slice();
         // An unconfirmed end would dispatch nothing, although the puts that are flushed already are acknowledged next.
