@@ -23,7 +23,7 @@ pub(super) type DeferredPuts = Vec<(i64, Arc<ConsumeQueue>)>;
 impl MessageStore {
     /// Announces every put so far, also those of other threads.
     pub(crate) fn announce_deferred(&self) {
-        // Allocated here, so that the list never grows under the put lock.
+        // Allocated here, so that the next burst need not grow the list under the put lock.
         let empty = Vec::with_capacity(DEFERRED_MAX);
         let (puts, end) = match self.log.lock() {
             Ok(mut tail) => (std::mem::replace(&mut tail.deferred, empty), self.log.written()),
