@@ -33,6 +33,8 @@ use crate::wire::header::route::{
     UnRegisterBrokerRequestHeader,
 };
 
+/// Longest wait for a NameServer to learn of a change; after it the change is answered all the same.
+pub(super) const REGISTRATION_WAIT: Duration = Duration::from_secs(2);
 /// Limit of the farewell.
 const FAREWELL_LIMIT: Duration = Duration::from_millis(100);
 /// Pause after a NameServer could not be reached.

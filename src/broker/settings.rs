@@ -12,6 +12,7 @@ pub mod saving;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use super::register::REGISTRATION_WAIT;
 use super::{Broker, persist, store_options};
 use crate::config::keys::{BrokerKeys, Effect, Origin};
 use crate::config::properties;
@@ -93,13 +94,23 @@ pub(super) fn get_broker_config(broker: &Arc<Broker>, _: Call<NoHeader>) -> Answ
         .body(keys.to_properties_text()))
 }
 
-/// UPDATE_BROKER_CONFIG (25): takes a properties text.
+/// UPDATE_BROKER_CONFIG (25): takes a properties text. Waits for a NameServer, because keys can change the routes.
 pub(super) fn update_broker_config(broker: &Arc<Broker>, call: Call<NoHeader>) -> Outcome {
     let broker = broker.clone();
+    Outcome::later(async move {
+        let reply = update_keys(broker.clone(), call).answer().await?;
+        broker.registration.settled(REGISTRATION_WAIT).await;
+        Ok(reply)
+    })
+}
+
+fn update_keys(broker: Arc<Broker>, call: Call<NoHeader>) -> Outcome {
     Outcome::blocking(move || {
         let _changing = broker.configuring.lock();
         let configured = broker.configured.load();
         let Some(change) = Change::of(&configured.keys, &broker.keys(), &call.body)? else {
+            // Container recipes set `brokerPermission` to its current value, which makes Apache register.
+            broker.registration.all_changed();
             return Ok(Reply::success());
         };
         let value = |name| (name, change.configured.get(name).unwrap_or_default());

@@ -8,10 +8,10 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::paging::{self, PageRequest};
 use super::refusal::{needed, not_saved, topic_not_exist};
+use super::register::REGISTRATION_WAIT;
 use super::strict::Convenience;
 use super::{Broker, OFFSETS_FILE, TOPICS_FILE, name};
 use crate::collect::CollectTree as _;
@@ -87,9 +87,6 @@ pub fn queue_ids(config: &TopicConfig) -> Range<i32> {
     0..config.read_queue_nums.max(config.write_queue_nums).max(0)
 }
 
-/// Longest wait for a NameServer to learn of a change; after it the change is answered all the same.
-const REGISTRATION_WAIT: Duration = Duration::from_secs(2);
-
 /// UPDATE_AND_CREATE_TOPIC (17).
 pub(crate) fn update_and_create_topic(
     broker: &Arc<Broker>,
@@ -161,8 +158,8 @@ fn change(broker: &Arc<Broker>, wanted: Result<Vec<TopicConfig>, CodedRefusal>) 
         Err(refusal) => Err(refusal),
     };
     match changed {
-        Ok(true) => settled(broker),
-        Ok(false) => CodedOutcome::Now(Ok(Reply::success())),
+        // Also without a change: an earlier request for the same topic may not be saved or registered yet.
+        Ok(_) => settled(broker),
         Err(refusal) => CodedOutcome::Now(Err(refusal)),
     }
 }

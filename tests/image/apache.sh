@@ -55,6 +55,8 @@ update() { echo "./mqadmin updateBrokerConfig -b localhost:10911 -k $1 -v $2"; }
 mapped=30000
 recipe="$(update brokerIP1 127.0.0.1) && $(update listenPort $mapped) && $(update brokerPermission 6)"
 configure() { inside "$recipe" > "$root/said" 2>&1; }
+# Testcontainers waits for the exposed ports.
+retry listens 9876 || { cat "$root/log" >&2; exit 1; }
 retry configure || { cat "$root/said" "$root/log" >&2; exit 1; }
 [ "$(grep -c '^update broker config success, localhost:10911$' "$root/said")" = 3 ] || { cat "$root/said" "$root/log" >&2; exit 1; }
 

@@ -197,3 +197,33 @@ async fn each_client_is_told_the_address_it_came_by() {
     }
     server.stop().await;
 }
+
+/// A container recipe starts both servers at once, changes the broker's address and permission, and then starts a client.
+#[tokio::test]
+async fn a_configuration_change_is_routed_before_its_response() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut namesrv = name_server(dir.path(), "one", 0).await;
+    let address = namesrv.namesrv().to_owned();
+    let port = address.rsplit_once(':').unwrap().1.parse().unwrap();
+    let broker = broker(dir.path(), "a", &address).await;
+    let life = Lifecycle::new();
+    let client =
+        Client::connect(broker.endpoints().broker.as_ref().unwrap(), broker.clock(), &life).await.unwrap();
+    let update = || {
+        let keys = "listenPort=30000\nbrokerPermission=4\n";
+        client.call(request(request::UPDATE_BROKER_CONFIG, &[]).with_body(keys), LIMIT)
+    };
+    for round in ["new values", "the same values"] {
+        namesrv.stop().await;
+        namesrv = name_server(dir.path(), "one", port).await;
+        assert_eq!(update().await.unwrap().code, response::SUCCESS);
+        let route = ask(&address, request::GET_ROUTEINFO_BY_TOPIC, &[("topic", "TBW102")]).await;
+        assert_eq!(route.code, response::SUCCESS, "{round}");
+        let route: TopicRouteData = fastjson::from_slice(&route.body).unwrap();
+        assert_eq!(route.broker_datas[0].broker_addrs[&0], format!("{HOST}:30000"));
+        assert_eq!(route.queue_datas[0].perm, 4);
+    }
+    namesrv.stop().await;
+    assert_eq!(update().await.unwrap().code, response::SUCCESS, "without a NameServer");
+    broker.stop().await;
+}

@@ -53,7 +53,8 @@ async fn refused_with_the_reason() {
         (request::UPDATE_AND_GET_GROUP_FORBIDDEN, &forbid, "", GROUPS_FILE),
         (request::SET_MESSAGE_REQUEST_MODE, &[], mode, REQUEST_MODES_FILE),
     ];
-    for (code, fields, body, file) in asked {
+    // A retry changes nothing in memory, but its change is still not saved.
+    for (code, fields, body, file) in asked.into_iter().flat_map(|request| [request; 2]) {
         let answer = client.call(code, fields, body).await;
         let (refused, remark) = refusal(&answer);
         assert_eq!(refused, response::SYSTEM_ERROR, "{code}: {remark}");
