@@ -19,8 +19,8 @@ BIN = $(TARGET_DIR)/$(if $(BUILD_TARGET),$(BUILD_TARGET)/)$(PROFILE)/rmq-lite
 WAITING := ui libraries packages
 APACHE := handover mixed proto releases verdicts instructions image
 # These two share cargo's debug directory, so one follows the other. Only the second needs `build`.
-COMPILING := cargo-install lints lints-platforms dependencies portable temporary
-COMPILED := race pgo
+COMPILING := lints lints-platforms dependencies portable temporary
+COMPILED := cargo-install race pgo
 
 .PHONY: start compilers build test test-all test-platforms check steps format rust scenario clients $(WAITING) $(APACHE) $(COMPILING) $(COMPILED) dist bench docker clean
 
@@ -97,8 +97,8 @@ pgo: build
 	$(CARGO) test --quiet --no-run
 	RMQ_LITE_BIN=$(BIN) ./tests/packages/pgo.sh $(TARGET_DIR)/debug/examples/grpc
 
-cargo-install:
-	./tests/packages/cargo-install.sh
+cargo-install: build
+	BUILD_TARGET=$(BUILD_TARGET) ./tests/packages/cargo-install.sh
 
 dist:
 	./packaging/dist.sh

@@ -1,22 +1,30 @@
 #!/bin/bash
 # Installs rmq-lite with `cargo install --git` from this repository's HEAD, and from the output of `cargo package`.
-# Both are debug builds in the usual target directory, so they reuse the dependencies of `cargo test`.
+# Both reuse the dependencies of `make build`, with the same BUILD_TARGET, and compile this project's crates unoptimised.
 set -euo pipefail
 # shellcheck source=tests/packages/common.sh
 . "$(dirname "$0")/common.sh"
 mkdir -p "${CARGO_TARGET_DIR:-$root/target}"
 target_dir=$(cd "${CARGO_TARGET_DIR:-$root/target}" && pwd)
+options=(--quiet --locked --target-dir "$work/target" --config profile.release.package.rmq-lite.opt-level=0)
+for crate in "$root"/crates/*/; do
+    options+=(--config "profile.release.package.rmq-lite-$(basename "$crate").opt-level=0")
+done
+if [ -n "${BUILD_TARGET:-}" ]; then
+    options+=(--target "$BUILD_TARGET")
+    export TARGET_CC=musl-gcc
+fi
 
 # install_from <name> <source option>...
 install_from() {
     local began=$SECONDS
-    cargo install --quiet --locked --debug --target-dir "$target_dir" --root "$work/$1" "${@:2}"
+    # Only intermediate files go to the build directory, so the binary that other tests run stays as it is.
+    CARGO_BUILD_BUILD_DIR=$target_dir cargo install "${options[@]}" --root "$work/$1" "${@:2}"
     [ "$(ls "$work/$1/bin")" = rmq-lite ] || fail "$1 installed: $(ls "$work/$1/bin")"
     expect 0 'to topic "orders"' env PATH="$work/$1/bin:$PATH" rmq-lite run -- rmq-lite send orders hello
     echo "cargo install from $1: ok ($((SECONDS - began)) s)"
 }
 
-# The builds overwrite debug/rmq-lite, which other tests may be running: do not run this script beside them.
 cd "$root"
 install_from git --git "$(python3 -c 'import pathlib; print(pathlib.Path.cwd().as_uri())')"
 

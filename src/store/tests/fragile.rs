@@ -286,11 +286,10 @@ impl State {
                     let len = *pick(random, &content.lengths, names_age);
                     // Sometimes one file is much older or newer than the rest.
                     let age = if random.percent(15) { ages[random.below(ages.len())] } else { age };
-                    let mut bytes: Vec<u8> = content
-                        .sectors
-                        .iter()
-                        .flat_map(|versions| pick(random, versions, age).iter().copied())
-                        .collect();
+                    let mut bytes = Vec::with_capacity(len);
+                    for versions in &content.sectors {
+                        bytes.extend_from_slice(pick(random, versions, age).as_ref());
+                    }
                     bytes.resize(len, 0);
                     image.push((path.strip_prefix(root).unwrap().to_owned(), bytes));
                 }
