@@ -199,12 +199,18 @@ impl CommitLog {
 
     /// Returns the store timestamp of the record at `at`, if there is one.
     pub(crate) fn store_timestamp(&self, at: i64) -> Option<i64> {
+        self.timestamps(at).map(|(_, stored)| stored)
+    }
+
+    /// Returns the born and the store timestamp of the record at `at`, if there is one.
+    pub(super) fn timestamps(&self, at: i64) -> Option<(i64, i64)> {
         self.at(at, |bytes| {
             let magic = i32::from_be_bytes(bytes.get(4..8)?.try_into().ok()?);
             let flags = i32::from_be_bytes(bytes.get(36..40)?.try_into().ok()?);
+            let born = i64::from_be_bytes(bytes.get(40..48)?.try_into().ok()?);
             let from = store_timestamp_position(flags);
-            let stamp = i64::from_be_bytes(bytes.get(from..from + 8)?.try_into().ok()?);
-            (magic == MAGIC_V1 || magic == MAGIC_V2).then_some(stamp)
+            let stored = i64::from_be_bytes(bytes.get(from..from + 8)?.try_into().ok()?);
+            (magic == MAGIC_V1 || magic == MAGIC_V2).then_some((born, stored))
         })
         .flatten()
     }

@@ -425,6 +425,11 @@ impl MessageStore {
         self.log.store_timestamp(entry.physical_offset.0)
     }
 
+    /// Returns a message's born time minus its store time. Reads only the head of its record.
+    pub(crate) fn born_ahead_ms(&self, entry: &QueueEntry) -> Option<i64> {
+        self.log.timestamps(entry.physical_offset.0).map(|(born, stored)| born.saturating_sub(stored))
+    }
+
     /// Returns when the first message of a queue that is still there was stored, milliseconds.
     pub fn earliest_message_time(&self, topic: &str, queue_id: i32) -> Option<i64> {
         let queue = self.queue(topic, queue_id)?;

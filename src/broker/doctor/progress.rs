@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::{Look, OF_A_KIND_MAX, Symptom, listed_names, queues_of, subject};
 use crate::broker::event::What;
+use crate::broker::lag::InvisibleMessages;
 use crate::broker::message::timeline::meant_for;
 use crate::broker::name::{RETRY_PREFIX, dlq_topic};
 use crate::broker::outstanding::messages;
@@ -157,8 +158,9 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
             ));
         }
     }
+    let popped = look.broker.popped();
     for group in &look.groups {
-        let come_back = come_back(look, group);
+        let come_back = come_back(look, group, &popped);
         if !come_back.is_empty() {
             failing.entry(group.clone()).or_default().extend(come_back);
         }
@@ -201,11 +203,11 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
 }
 
 /// Returns the first message of each queue of retries that a group has to consume: how often it failed, its id and topic.
-fn come_back(look: &Look<'_>, group: &str) -> Vec<(i32, String, String)> {
+fn come_back(look: &Look<'_>, group: &str, popped: &InvisibleMessages) -> Vec<(i32, String, String)> {
     let (broker, mut all) = (look.broker, Vec::new());
     let retries = broker.topics_read_by(group).into_iter().map(|read| read.config);
     for config in retries.filter(|config| config.topic_name.starts_with(RETRY_PREFIX)) {
-        let lags = broker.queue_lags(&broker.popped(), group, &config);
+        let lags = broker.queue_lags(popped, group, &config);
         all.extend(lags.into_iter().filter_map(|(queue_id, lag)| {
             let first = QueueOffset(lag.first?);
             let entry = broker.store.queue_entries(&config.topic_name, queue_id, first, 1).pop()?;
@@ -261,7 +263,7 @@ pub(super) fn messages_before_group(look: &Look<'_>) -> Vec<Symptom> {
             && group.consume_from_where == ConsumeFromWhere::ConsumeFromLastOffset;
         let progress = look.broker.offsets.of_group(name);
         let skipped = |topic: &String| {
-            let queues = progress.get(topic.as_str())?.begun.iter();
+            let queues = progress.get(topic.as_str())?.begun.iter().filter(|(_, begun)| **begun > 0);
             let before = queues.map(|(id, begun)| (begun - look.broker.queue_bounds(topic, *id).0).max(0));
             Some((before.sum::<i64>(), topic.clone())).filter(|(count, _)| *count > 0)
         };

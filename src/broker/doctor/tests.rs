@@ -521,6 +521,30 @@ async fn messages() {
     assert!(kit.told("client-clock-ahead").is_empty(), "a moved clock proves nothing");
 }
 
+#[tokio::test]
+async fn reads_do_not_grow_with_healthy_topics_and_groups() {
+    let kit = Kit::start(&[]).await;
+    let reads = [0..1, 1..20].map(|numbers| {
+        for name in numbers.map(|number| format!("n{number}")) {
+            let retries = crate::broker::name::retry_topic(&name);
+            kit.topic(&name, 1, &["body"], "");
+            kit.broker.topics.create_internal(&retries, 1, perm::READ | perm::WRITE, false);
+            kit.broker.offsets.commit(&name, &retries, 0, QueueOffset(0));
+            kit.broker.groups.get_or_create(&name, true).unwrap();
+        }
+        crate::store::tests::reads::count_reads(|| kit.broker.findings_at_the_end()).1
+    });
+    assert_eq!(reads[0], reads[1]);
+}
+
+#[tokio::test]
+async fn the_earliest_born_time_is_not_ahead() {
+    let kit = Kit::start(&[]).await;
+    kit.topic("T", 1, &[], "");
+    kit.put_strange("T", "", |message| message.born_timestamp = i64::MIN);
+    assert!(kit.told("client-clock-ahead").is_empty());
+}
+
 /// A finding is logged once: at once when somebody asks, and by housekeeping when it has lasted from one look to the next.
 #[tokio::test]
 async fn logged_once() {

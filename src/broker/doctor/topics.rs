@@ -7,7 +7,7 @@ use compact_str::CompactString;
 use serde_json::json;
 
 use super::limits::{Skipped, WorkBudget};
-use super::{Look, Symptom, meant, subject};
+use super::{Look, OF_A_KIND_MAX, Symptom, meant, subject};
 use crate::broker::client::ConsumerGroup;
 use crate::broker::outstanding::messages;
 use crate::collect::CollectTree as _;
@@ -171,7 +171,7 @@ pub(super) fn empty_topic(look: &Look<'_>) -> Vec<Symptom> {
             evidence: json!({"topic": topic, "groups": it.readers}),
         }
     };
-    look.empty().into_iter().filter(|(_, near)| near.is_none()).map(found).collect()
+    look.empty().into_iter().filter(|(_, near)| near.is_none()).take(OF_A_KIND_MAX).map(found).collect()
 }
 
 /// Topics whose messages nobody has read.
@@ -193,7 +193,7 @@ pub(super) fn unread_topic(look: &Look<'_>) -> Vec<Symptom> {
             evidence: json!({"topic": topic, "messages": it.new}),
         }
     };
-    look.unread().map(found).collect()
+    look.unread().take(OF_A_KIND_MAX).map(found).collect()
 }
 
 /// Messages that could hardly be longer.
@@ -232,10 +232,8 @@ pub(super) fn client_clock_ahead(look: &Look<'_>) -> Vec<Symptom> {
     let mut all = Vec::new();
     for Latest { config, last, .. } in look.latest_by_topic() {
         let ahead = last.iter().find_map(|entry| {
-            let bytes = look.record(entry)?;
-            let record = MessageRecord::decode(&bytes).ok()?;
-            let ahead_ms = record.born_timestamp - record.store_timestamp;
-            (ahead_ms > AHEAD_MS).then_some((record.born_host, ahead_ms))
+            let ahead_ms = look.broker.store.born_ahead_ms(entry).filter(|ms| *ms > AHEAD_MS)?;
+            Some((MessageRecord::decode(&look.record(entry)?).ok()?.born_host, ahead_ms))
         });
         let Some((client, ahead_ms)) = ahead else { continue };
         let ahead = jiff::SignedDuration::from_secs((ahead_ms + 500) / 1_000);

@@ -194,6 +194,8 @@ impl ReviveLog {
     }
 
     fn popped(&self, also_put_off: bool) -> InvisibleMessages {
+        #[cfg(test)]
+        crate::store::tests::reads::count_one();
         let mut groups = HashMap::<Arc<str>, HashMap<Arc<str>, OutOfQueues>>::new();
         for queue in &self.queues {
             queue.points.lock().for_each_out(also_put_off, |key, count, first| {

@@ -1,4 +1,5 @@
-//! Counts a thread's reads of single records and its index queries, so that tests can assert costs without a clock.
+//! Counts a thread's reads of single records, index queries and scans of popped messages, so that tests can assert costs
+//! without a clock.
 
 use std::cell::Cell;
 
@@ -6,7 +7,7 @@ thread_local! {
     static READS: Cell<usize> = const { Cell::new(0) };
 }
 
-pub(in crate::store) fn count_one() {
+pub(crate) fn count_one() {
     READS.set(READS.get() + 1);
 }
 
