@@ -567,9 +567,6 @@ impl Broker {
         {
             self.topics.set_default_queue_nums(keys.default_topic_queue_nums);
         }
-        if keys.broker_permission != before.broker_permission {
-            self.topics.touch();
-        }
         self.store.set_options(store_options(&keys, self.store.options().store_host));
         // Also counts the slaves in sync again, because the configuration may now require another number of them.
         self.ha.set_gap_bytes(keys.ha_max_gap_not_in_sync.into());

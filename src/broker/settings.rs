@@ -96,34 +96,36 @@ pub(super) fn get_broker_config(broker: &Arc<Broker>, _: Call<NoHeader>) -> Answ
 
 /// UPDATE_BROKER_CONFIG (25): takes a properties text. Waits for a NameServer, because keys can change the routes.
 pub(super) fn update_broker_config(broker: &Arc<Broker>, call: Call<NoHeader>) -> Outcome {
-    let broker = broker.clone();
+    let (broker, updated) = (broker.clone(), broker.clone());
+    let update = move || update_keys(&updated, &call);
     Outcome::later(async move {
-        let reply = update_keys(broker.clone(), call).answer().await?;
+        let reply = Outcome::blocking(update).answer().await?;
         broker.registration.settled(REGISTRATION_WAIT).await;
         Ok(reply)
     })
 }
 
-fn update_keys(broker: Arc<Broker>, call: Call<NoHeader>) -> Outcome {
-    Outcome::blocking(move || {
-        let _changing = broker.configuring.lock();
-        let configured = broker.configured.load();
-        let Some(change) = Change::of(&configured.keys, &broker.keys(), &call.body)? else {
-            // Container recipes set `brokerPermission` to its current value, which makes Apache register.
-            broker.registration.all_changed();
-            return Ok(Reply::success());
-        };
+fn update_keys(broker: &Broker, call: &Call<NoHeader>) -> Answer {
+    let _changing = broker.configuring.lock();
+    let configured = broker.configured.load();
+    let change = Change::of(&configured.keys, &broker.keys(), &call.body)?;
+    let remark = change.remark();
+    if !change.names.is_empty() {
         let value = |name| (name, change.configured.get(name).unwrap_or_default());
         let values: Vec<_> = change.names.iter().copied().map(value).collect();
         can_start(change.configured.clone(), broker.store.options().store_host).map_err(failed)?;
         persist::merge_properties(&broker.config_file, &values, meant, &broker.next_start).map_err(failed)?;
         tracing::info!(peer = %call.peer.address(), keys = change.names.join(","), "configuration updated");
-        let remark = change.remark();
         let version = configured.version.next(broker.clock.now_ms());
         broker.configured.store(Arc::new(Configured { version, keys: change.configured }));
         broker.set_keys(change.running);
-        Ok(if remark.is_empty() { Reply::success() } else { Reply::success().remark(remark) })
-    })
+    }
+    if change.sets_permission {
+        // A NameServer takes permissions only with a new version of the topics, so that must follow the keys.
+        broker.topics.touch();
+        broker.registration.all_changed();
+    }
+    Ok(if remark.is_empty() { Reply::success() } else { Reply::success().remark(remark) })
 }
 
 /// Fails with the reason if no broker could start with these keys on the files that exist.
@@ -171,11 +173,13 @@ struct Change {
     later: Vec<&'static str>,
     /// Lines on the keys that have no effect at all.
     idle: Vec<String>,
+    /// Whether the text has `brokerPermission`. Container recipes set its current value to make the broker register.
+    sets_permission: bool,
 }
 
 impl Change {
-    /// Checks a text; `None` when it changes nothing.
-    fn of(configured: &BrokerKeys, running: &BrokerKeys, text: &[u8]) -> Result<Option<Self>, Refusal> {
+    /// Checks a text.
+    fn of(configured: &BrokerKeys, running: &BrokerKeys, text: &[u8]) -> Result<Self, Refusal> {
         let properties = properties::parse(text).map_err(failed)?;
         if properties.entries.iter().any(|entry| configured.is_black_listed(&entry.key)) {
             return Err(Refusal::new(response::NO_PERMISSION, "Can not update config in black list."));
@@ -186,6 +190,7 @@ impl Change {
             names: Vec::new(),
             later: Vec::new(),
             idle: Vec::new(),
+            sets_permission: false,
         };
         for entry in properties.effective() {
             let Some(known) = BrokerKeys::find(&entry.key) else {
@@ -201,6 +206,7 @@ impl Change {
             if let Some(note) = applied.note {
                 tracing::warn!("{note}");
             }
+            change.sets_permission |= known.name == "brokerPermission";
             if !applied.changed {
                 continue;
             }
@@ -217,7 +223,7 @@ impl Change {
                 change.later.push(known.name);
             }
         }
-        Ok((!change.names.is_empty()).then_some(change))
+        Ok(change)
     }
 
     /// Returns the remark about keys that are not in force; empty when all are.

@@ -154,14 +154,26 @@ fn change(broker: &Arc<Broker>, wanted: Result<Vec<TopicConfig>, CodedRefusal>) 
         Ok(wanted) if mixed(&wanted) => {
             Err(illegal(coded!("mixed-type-unsupported", "MIXED message type is not supported.")))
         }
-        Ok(wanted) => broker.topics.apply(wanted).map_err(failed),
+        Ok(wanted) => apply_and_register(broker, wanted),
         Err(refusal) => Err(refusal),
     };
     match changed {
-        // Also without a change: an earlier request for the same topic may not be saved or registered yet.
-        Ok(_) => settled(broker),
+        // Also without a change: an earlier request for the same topic may not be saved yet.
+        Ok(()) => reply_when_registered(broker, broker.topics_saving.flush(&[TOPICS_FILE])),
         Err(refusal) => CodedOutcome::Now(Err(refusal)),
     }
+}
+
+/// Registers unchanged topics too, because a NameServer may have lost them.
+fn apply_and_register(broker: &Broker, wanted: Vec<TopicConfig>) -> Result<(), CodedRefusal> {
+    let names: Vec<_> = wanted.iter().map(|config| config.topic_name.clone()).collect();
+    let is_changed = broker.topics.apply(wanted).map_err(failed)?;
+    if !is_changed || names.len() > 1 {
+        for name in &names {
+            broker.registration.topic_changed(name);
+        }
+    }
+    Ok(())
 }
 
 /// Refuses the attributes that RocketMQ 5.3 lacks, if the broker behaves like it.
@@ -225,16 +237,27 @@ fn failed(remark: CodedText) -> CodedRefusal {
     CodedRefusal::new(response::SYSTEM_ERROR, remark)
 }
 
-/// Answers once the change is on the disk and a NameServer knows it; refuses with the reason if it cannot be saved.
+/// Responds once a deletion is on the disk and a NameServer knows it.
 pub(super) fn settled(broker: &Arc<Broker>) -> CodedOutcome {
     // Deleting a topic also deletes its offsets.
     let (topics, offsets) =
         (broker.topics_saving.flush(&[TOPICS_FILE]), broker.saving.flush(&[OFFSETS_FILE]));
+    reply_when_registered(broker, async move {
+        let (topics, offsets) = futures_util::future::join(topics, offsets).await;
+        topics.and(offsets)
+    })
+}
+
+/// Waits for `saving` and for a NameServer; refuses with the reason if saving fails.
+fn reply_when_registered(
+    broker: &Arc<Broker>,
+    saving: impl Future<Output = Result<(), CodedText>> + Send + 'static,
+) -> CodedOutcome {
     let broker = broker.clone();
     CodedOutcome::later(async move {
-        let (topics, offsets) = futures_util::future::join(topics, offsets).await;
+        let saved = saving.await;
         broker.registration.settled(REGISTRATION_WAIT).await;
-        topics.and(offsets).map(|()| Reply::success()).map_err(not_saved)
+        saved.map(|()| Reply::success()).map_err(not_saved)
     })
 }
 

@@ -227,3 +227,43 @@ async fn a_configuration_change_is_routed_before_its_response() {
     assert_eq!(update().await.unwrap().code, response::SUCCESS, "without a NameServer");
     broker.stop().await;
 }
+
+#[tokio::test]
+async fn unchanged_values_repair_the_routes() {
+    let dir = tempfile::tempdir().unwrap();
+    let namesrv = name_server(dir.path(), "one", 0).await;
+    let address = namesrv.namesrv();
+    let broker = broker(dir.path(), "a", address).await;
+    let life = Lifecycle::new();
+    let client =
+        Client::connect(broker.endpoints().broker.as_ref().unwrap(), broker.clock(), &life).await.unwrap();
+    let succeed =
+        async |request| assert_eq!(client.call(request, LIMIT).await.unwrap().code, response::SUCCESS);
+    let permission = async || {
+        let route = ask(address, request::GET_ROUTEINFO_BY_TOPIC, &[("topic", "T")]).await;
+        (route.code == response::SUCCESS)
+            .then(|| fastjson::from_slice::<TopicRouteData>(&route.body).unwrap().queue_datas[0].perm)
+    };
+    let topic = [
+        ("topic", "T"),
+        ("defaultTopic", "TBW102"),
+        ("readQueueNums", "4"),
+        ("writeQueueNums", "4"),
+        ("perm", "6"),
+        ("topicFilterType", "SINGLE_TAG"),
+        ("order", "false"),
+    ];
+    succeed(request(request::UPDATE_AND_CREATE_TOPIC, &topic)).await;
+    ask(address, request::DELETE_TOPIC_IN_NAMESRV, &[("topic", "T")]).await;
+    assert_eq!(permission().await, None);
+    succeed(request(request::UPDATE_AND_CREATE_TOPIC, &topic)).await;
+    assert_eq!(permission().await, Some(6));
+
+    ask(address, request::WIPE_WRITE_PERM_OF_BROKER, &[("brokerName", "a")]).await;
+    for (keys, wanted) in [("traceOn=false", 4), ("brokerPermission=6", 6)] {
+        succeed(request(request::UPDATE_BROKER_CONFIG, &[]).with_body(keys)).await;
+        assert_eq!(permission().await, Some(wanted), "{keys}");
+    }
+    broker.stop().await;
+    namesrv.stop().await;
+}

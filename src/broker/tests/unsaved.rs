@@ -60,7 +60,9 @@ async fn refused_with_the_reason() {
         assert_eq!(refused, response::SYSTEM_ERROR, "{code}: {remark}");
         assert!(remark.contains("but not saved") && remark.contains(file), "{code}: {remark}");
     }
-    kit.unblock_files(&FILES);
+    kit.unblock_files(&[TOPICS_FILE]);
+    assert_eq!(client.call(request::UPDATE_AND_CREATE_TOPIC, &topic, "").await.code, 0);
+    kit.unblock_files(&[GROUPS_FILE, OFFSETS_FILE, REQUEST_MODES_FILE]);
     kit.broker.topics_saving.now(&FILES).await.unwrap();
     kit.broker.saving.now(&FILES).await.unwrap();
     for (file, part) in [

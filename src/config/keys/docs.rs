@@ -36,9 +36,8 @@ From highest to lowest:
 
 Use `mqadmin updateBrokerConfig` or `mqadmin updateNamesrvConfig`. Keys marked "live" take effect immediately, the others after
 a restart. If the server was started with `-c`, the changed keys are written to that file and its other lines are kept.
-A broker responds once a NameServer has its new routes, or after 2 s if none can be reached.
 Without `-c`, `rmq-lite broker` and `rmq-lite namesrv` behave like Apache: they write the changes to a file that the next start
-does not read.
+does not read. A broker responds once a NameServer has its new routes, or after 2 s if none can be reached.
 
 ## Differences from Apache
 
