@@ -213,9 +213,11 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
         let number = *wanted.borrow_and_update();
         let changed = std::mem::take(&mut *server.changed.lock());
         let now_ms = broker.clock.now_ms();
+        // This key is set for NameServers that delete the topics which a registration lacks.
+        let increment_max = if broker.keys().enable_single_topic_register { 0 } else { INCREMENT_MAX };
         // A table of one topic from a broker that is not registered yet would be refused as incomplete, so the
         // first registration is always the whole one.
-        let full = now_ms >= next_full_ms || changed.all || changed.topics.len() > INCREMENT_MAX;
+        let full = now_ms >= next_full_ms || changed.all || changed.topics.len() > increment_max;
         // The version is read first: a NameServer ignores a table whose version it knows, so a table must never carry a
         // version that is newer than itself.
         let version = broker.topics.data_version();

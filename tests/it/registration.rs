@@ -267,3 +267,32 @@ async fn unchanged_values_repair_the_routes() {
     broker.stop().await;
     namesrv.stop().await;
 }
+
+#[tokio::test]
+async fn a_name_server_that_deletes_missing_topics_keeps_the_unchanged_ones() {
+    let dir = tempfile::tempdir().unwrap();
+    let set = [
+        ("kvConfigPath", dir.path().join("kv").to_str().unwrap().to_owned()),
+        ("deleteTopicWithBrokerRegistration", "true".to_owned()),
+    ];
+    let choices = Choices {
+        bind: Some(HOST.parse().unwrap()),
+        namesrv_port: Some(0),
+        set: set.map(|(key, value)| (key.to_owned(), value)).into(),
+        ..Choices::default()
+    };
+    let namesrv = Server::start(Settings::resolve(Role::NameServer, choices).unwrap()).await.unwrap();
+    let broker = broker(dir.path(), "a", namesrv.namesrv()).await;
+    let life = Lifecycle::new();
+    let client =
+        Client::connect(broker.endpoints().broker.as_ref().unwrap(), broker.clock(), &life).await.unwrap();
+    let update = request(request::UPDATE_BROKER_CONFIG, &[]).with_body("enableSingleTopicRegister=true");
+    for request in [update, send_request("T", 0, "").with_body("m")] {
+        assert_eq!(client.call(request, LIMIT).await.unwrap().code, response::SUCCESS);
+    }
+    until(namesrv.namesrv(), "T", true).await;
+    let route = ask(namesrv.namesrv(), request::GET_ROUTEINFO_BY_TOPIC, &[("topic", "TBW102")]).await;
+    assert_eq!(route.code, response::SUCCESS);
+    broker.stop().await;
+    namesrv.stop().await;
+}

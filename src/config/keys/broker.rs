@@ -160,6 +160,7 @@ key_table! {
             register_broker_timeout_mills: i32 = 24_000, limit POSITIVE, "registerBrokerTimeoutMills", restart, WORKS, "milliseconds to wait for a NameServer's response";
             force_register: bool = true, "forceRegister", restart, idle("the broker always registers once per period"), "registers every period even if all NameServers are up to date";
             compressed_register: bool = false, "compressedRegister", restart, WORKS, "compresses the topics in a registration";
+            enable_single_topic_register: bool = false, "enableSingleTopicRegister", live, WORKS, "needed with a NameServer's deleteTopicWithBrokerRegistration; rmq-lite then registers all topics after each change";
 
             // Topics and groups.
             default_topic_queue_nums: i32 = 8, limit Limit::Range(1, 65_535), "defaultTopicQueueNums", live, WORKS, "maximum number of queues of an auto-created topic; this is the queue count of TBW102, which \
@@ -605,7 +606,6 @@ key_table! {
             "dataReadAheadEnable": bool = true, COLD;
             "sampleSteps": i32 = 32, COLD;
             "accessMessageInMemoryHotRatio": i32 = 26, COLD;
-            "enableSingleTopicRegister": bool = false, REGISTER;
             "enableSplitRegistration": bool = false, REGISTER;
             "splitRegistrationSize": i32 = 800, REGISTER;
             "configManagerVersion": String = "v1".into(), ROCKSDB;
