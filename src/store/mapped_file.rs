@@ -20,6 +20,9 @@ use memmap2::{MmapOptions, MmapRaw};
 
 use crate::os;
 
+/// Shortest flush that is worth [`os::prepare_flush`].
+const LARGE_FLUSH_BYTES: usize = 512 << 10;
+
 /// Mappings of consume-queue windows in this process, over all its stores: the kernel's limit is per process.
 static WINDOWS: AtomicUsize = AtomicUsize::new(0);
 
@@ -33,6 +36,8 @@ pub(crate) struct MappedFile {
     published: AtomicUsize,
     /// Whether it counts as a window.
     window: bool,
+    /// Whether large flushes call [`os::prepare_flush`].
+    prepares_flushes: bool,
 }
 
 impl MappedFile {
@@ -82,7 +87,8 @@ impl MappedFile {
             scattered(os::advise_random(&map));
         }
         let published = AtomicUsize::new(published);
-        Ok(Appender { file: Arc::new(Self { map, offset, published, window }) })
+        let prepares_flushes = len >= LARGE_FLUSH_BYTES && os::flush_protects_pages(file);
+        Ok(Appender { file: Arc::new(Self { map, offset, published, window, prepares_flushes }) })
     }
 
     /// Returns the position of the first byte in the endless log or queue.
@@ -124,7 +130,12 @@ impl MappedFile {
 
     /// Returns once bytes `from..to` of the mapping are on the disk. Blocks.
     pub(crate) fn flush(&self, from: usize, to: usize) -> io::Result<()> {
-        self.map.flush_range(from, to.saturating_sub(from))
+        let bytes = to.saturating_sub(from);
+        if self.prepares_flushes && bytes >= LARGE_FLUSH_BYTES {
+            // SAFETY: `map_raw` maps a file as shared.
+            unsafe { os::prepare_flush(&self.map, from..to) };
+        }
+        self.map.flush_range(from, bytes)
     }
 
     /// Assigns memory to the pages of `from..to` of the mapping, so that writes to them cause no page faults. Their

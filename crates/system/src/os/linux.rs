@@ -11,6 +11,10 @@ use rustix::io::Errno;
 
 use super::{Process, portable, unix};
 
+mod remap;
+
+pub use remap::{flush_protects_pages, prepare_flush};
+
 /// `USER_HZ`, the unit of `/proc/PID/stat`: 100 on every architecture this runs on.
 const TICK_US: u64 = 10_000;
 

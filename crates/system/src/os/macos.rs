@@ -57,6 +57,14 @@ pub fn populate(_map: &MmapRaw, _at: usize, _bytes: usize) -> io::Result<()> {
     Ok(())
 }
 
+pub fn flush_protects_pages(_file: &File) -> bool {
+    false
+}
+
+/// # Safety
+/// As on Linux, `map` must be a shared mapping of a file.
+pub unsafe fn prepare_flush(_map: &MmapRaw, _range: std::ops::Range<usize>) {}
+
 pub fn populate_small(_map: &MmapRaw, _at: usize, _bytes: usize) -> io::Result<()> {
     Ok(())
 }
