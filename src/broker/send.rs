@@ -234,6 +234,7 @@ fn put_one<R>(
     } else if let Some(known) = known {
         broker.put_known(&message, known, &keys, announce)?
     } else {
+        broker.start_saving_topics();
         broker.put(&message, &keys)?
     };
     if dlq.is_some() {
@@ -356,6 +357,7 @@ fn put_batch(broker: &Arc<Broker>, call: &Call<SendMessageRequestHeader>) -> Res
             wait_store: wanted.wait_store,
         })
         .collect();
+    broker.start_saving_topics();
     let receipt = broker.put_batch(&messages, &keys)?;
     let mut reply = stored_reply(&keys, &messages[0], &receipt, queue_id);
     if let Some(key) = wanted.unique_key {
@@ -557,6 +559,13 @@ impl Broker {
         match self.topics_saved() {
             Some(saved) => answer.after(saved),
             None => answer,
+        }
+    }
+
+    /// Lets a new topic be saved while the put creates its queue's file. The response waits for both.
+    fn start_saving_topics(&self) {
+        if self.topics.until_saved().is_some() {
+            self.topics_saving.hurry();
         }
     }
 

@@ -66,7 +66,18 @@ struct State {
     soon: bool,
     /// Number of the latest request that waits for a write.
     asked: u64,
+    /// Whether a request is about to wait for a write.
+    is_hurried: bool,
+    /// Whether the last write failed. On a full disk, each rejected send would otherwise hurry another one.
+    has_failed: bool,
     stopped: bool,
+}
+
+impl State {
+    /// Says whether the next write is needed at once, after the requests up to `done` were served.
+    fn is_urgent(&self, done: u64) -> bool {
+        self.asked != done || (self.is_hurried && !self.has_failed) || self.stopped
+    }
 }
 
 /// Holds a write back for the next requests of the clients that the last write served. Otherwise they just miss it, and
@@ -111,6 +122,13 @@ impl Saving {
         let mut state = self.shared.state.lock();
         if !state.soon {
             state.soon = true;
+            self.shared.wake.notify_one();
+        }
+    }
+
+    /// Starts a prompt write for a request that may call [`Saving::now`] later. Only that call counts for [`Gathering`].
+    pub(crate) fn hurry(&self) {
+        if !self.is_deferred && !std::mem::replace(&mut self.shared.state.lock().is_hurried, true) {
             self.shared.wake.notify_one();
         }
     }
@@ -172,13 +190,10 @@ impl Saving {
         let now = || Duration::from_nanos(clock.elapsed_ns());
         loop {
             let mut state = self.shared.state.lock();
-            while !state.soon && state.asked == done && !state.stopped {
+            while !state.soon && !state.is_urgent(done) {
                 self.shared.wake.wait(&mut state);
             }
-            if state.asked == done && !state.stopped {
-                let urgent = |state: &mut State| state.asked == done && !state.stopped;
-                self.shared.wake.wait_while_for(&mut state, urgent, SOON);
-            }
+            self.shared.wake.wait_while_for(&mut state, |state| !state.is_urgent(done), SOON);
             while let Some(timeout) = gathering.timeout(state.asked, now()) {
                 let latest = state.asked;
                 let is_unchanged = |state: &mut State| state.asked == latest && !state.stopped;
@@ -188,16 +203,17 @@ impl Saving {
                 }
             }
             let (asked, stopped) = (state.asked, state.stopped);
-            state.soon = false;
+            (state.soon, state.is_hurried) = (false, false);
             drop(state);
             let began = now();
             let unsaved = save(stopped);
             gathering = Gathering::after(began..now(), asked - done, self.shared.state.lock().asked);
             done = asked;
             report(&self.shared.last.borrow().unsaved, &unsaved, stopped);
-            if !unsaved.is_empty() {
-                self.shared.state.lock().soon = true;
-            }
+            let mut state = self.shared.state.lock();
+            state.has_failed = !unsaved.is_empty();
+            state.soon |= state.has_failed;
+            drop(state);
             self.shared.last.send_replace(Round { served: asked, unsaved });
             if stopped {
                 return;
@@ -276,6 +292,28 @@ mod tests {
         saving.stop();
         thread.join().unwrap();
         assert_eq!(saving.check(&["a"]), Err("full".to_owned()), "there was a write after the first");
+    }
+
+    #[tokio::test]
+    async fn a_hurried_write_needs_no_request_and_serves_no_later_one() {
+        let (saving, broken, thread) = start();
+        let mut rounds = saving.shared.last.subscribe();
+        saving.hurry();
+        rounds.changed().await.unwrap();
+        assert!(!saving.shared.state.lock().is_urgent(0));
+        broken.lock().insert("a", "full".to_owned());
+        assert_eq!(saving.now(&["a"]).await, Err("full".to_owned()));
+        saving.hurry();
+        assert!(!saving.shared.state.lock().is_urgent(1), "a failed write keeps its retry interval");
+        saving.stop();
+        thread.join().unwrap();
+    }
+
+    #[test]
+    fn deferred_writes_are_not_hurried() {
+        let saving = Saving::new(None).deferred(true);
+        saving.hurry();
+        assert!(!saving.shared.state.lock().is_urgent(0));
     }
 
     /// A request that waits for a file that cannot be written gets the reason, and one for another file does not. The
