@@ -37,7 +37,7 @@ pub(super) fn delete_topic_list(broker: &Arc<Broker>, call: Call<NoHeader>) -> C
         let shared = broker.clone();
         let deleted = spawn_blocking(move || topics.iter().try_for_each(|name| topic::delete(&shared, name)));
         deleted.await.map_err(|cause| Refusal::new(response::SYSTEM_ERROR, cause.to_string()))??;
-        topic::settled(&broker).answer().await
+        topic::reply_when_deleted(&broker).answer().await
     })
 }
 

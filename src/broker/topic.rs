@@ -166,12 +166,8 @@ fn change(broker: &Arc<Broker>, wanted: Result<Vec<TopicConfig>, CodedRefusal>) 
 
 /// Registers unchanged topics too, because a NameServer may have lost them.
 fn apply_and_register(broker: &Broker, wanted: Vec<TopicConfig>) -> Result<(), CodedRefusal> {
-    let names: Vec<_> = wanted.iter().map(|config| config.topic_name.clone()).collect();
-    let is_changed = broker.topics.apply(wanted).map_err(failed)?;
-    if !is_changed || names.len() > 1 {
-        for name in &names {
-            broker.registration.topic_changed(name);
-        }
+    for unchanged in broker.topics.apply(wanted).map_err(failed)? {
+        broker.registration.topic_changed(&unchanged);
     }
     Ok(())
 }
@@ -238,7 +234,7 @@ fn failed(remark: CodedText) -> CodedRefusal {
 }
 
 /// Responds once a deletion is on the disk and a NameServer knows it.
-pub(super) fn settled(broker: &Arc<Broker>) -> CodedOutcome {
+pub(super) fn reply_when_deleted(broker: &Arc<Broker>) -> CodedOutcome {
     // Deleting a topic also deletes its offsets.
     let (topics, offsets) =
         (broker.topics_saving.flush(&[TOPICS_FILE]), broker.saving.flush(&[OFFSETS_FILE]));
@@ -272,7 +268,7 @@ pub(crate) fn delete_topic_in_broker(
         return CodedOutcome::Now(Ok(Reply::success()));
     }
     match delete(broker, topic) {
-        Ok(()) => settled(broker),
+        Ok(()) => reply_when_deleted(broker),
         Err(refusal) => CodedOutcome::Now(Err(refusal)),
     }
 }

@@ -42,11 +42,16 @@ async fn until(namesrv: &str, topic: &str, known: bool) {
 const HOST: &str = if cfg!(target_os = "macos") { "127.0.0.1" } else { "127.83.12.9" };
 
 async fn name_server(dir: &Path, name: &str, port: u16) -> Server {
-    let kept = dir.join(name).to_str().unwrap().to_owned();
+    name_server_with(dir, name, port, &[]).await
+}
+
+async fn name_server_with(dir: &Path, name: &str, port: u16, keys: &[(&str, &str)]) -> Server {
+    let kept = dir.join(name);
+    let keys = [&[("kvConfigPath", kept.to_str().unwrap())], keys].concat();
     let choices = Choices {
         bind: Some(HOST.parse().unwrap()),
         namesrv_port: Some(port),
-        set: vec![("kvConfigPath".to_owned(), kept)],
+        set: keys.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
         ..Choices::default()
     };
     Server::start(Settings::resolve(Role::NameServer, choices).unwrap()).await.unwrap()
@@ -271,17 +276,8 @@ async fn unchanged_values_repair_the_routes() {
 #[tokio::test]
 async fn a_name_server_that_deletes_missing_topics_keeps_the_unchanged_ones() {
     let dir = tempfile::tempdir().unwrap();
-    let set = [
-        ("kvConfigPath", dir.path().join("kv").to_str().unwrap().to_owned()),
-        ("deleteTopicWithBrokerRegistration", "true".to_owned()),
-    ];
-    let choices = Choices {
-        bind: Some(HOST.parse().unwrap()),
-        namesrv_port: Some(0),
-        set: set.map(|(key, value)| (key.to_owned(), value)).into(),
-        ..Choices::default()
-    };
-    let namesrv = Server::start(Settings::resolve(Role::NameServer, choices).unwrap()).await.unwrap();
+    let namesrv =
+        name_server_with(dir.path(), "one", 0, &[("deleteTopicWithBrokerRegistration", "true")]).await;
     let broker = broker(dir.path(), "a", namesrv.namesrv()).await;
     let life = Lifecycle::new();
     let client =

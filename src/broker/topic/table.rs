@@ -451,13 +451,14 @@ impl TopicTable {
 
     /// As [`TopicTable::update`] for several topics: all of them or none.
     pub fn update_all(&self, wanted: Vec<TopicConfig>) -> Result<bool, String> {
-        self.apply(wanted).map_err(String::from)
+        let count = wanted.len();
+        Ok(self.apply(wanted)?.len() < count)
     }
 
-    /// As [`TopicTable::update_all`], with a coded error.
-    pub(crate) fn apply(&self, wanted: Vec<TopicConfig>) -> Result<bool, CodedText> {
+    /// As [`TopicTable::update_all`], with a coded error. Returns the names of the unchanged topics.
+    pub(crate) fn apply(&self, wanted: Vec<TopicConfig>) -> Result<Vec<String>, CodedText> {
         let mut state = self.state.lock();
-        let mut changed = Vec::new();
+        let (mut changed, mut unchanged) = (Vec::new(), Vec::new());
         if state.caseless.is_some() {
             case::check_distinct("topic", wanted.iter().map(|wanted| &*wanted.topic_name))?;
         }
@@ -478,17 +479,18 @@ impl TopicTable {
             let config = TopicConfig { attributes, ..wanted };
             if known.is_none_or(|known| **known != config) {
                 changed.push(Arc::new(config));
+            } else {
+                unchanged.push(config.topic_name);
             }
         }
-        let any = !changed.is_empty();
-        if any {
+        if !changed.is_empty() {
             self.put_locked(&mut state, &changed);
         }
         drop(state);
         for config in changed {
             self.tell(&Change::Put(config));
         }
-        Ok(any)
+        Ok(unchanged)
     }
 
     /// Marks topics as ordered, as a NameServer says (`updateOrderTopicConfig`).
