@@ -65,7 +65,7 @@ const ACTING: &str = "a slave never acts as the master";
 const CRC: &str = "message properties have no separate checksum";
 const CONTAINER: &str = "broker containers are not supported";
 const DISCOVERY: &str = "NameServer addresses come only from namesrvAddr";
-const REGISTER: &str = "every registration includes all topics";
+const REGISTER: &str = "registrations are not split";
 pub(super) const PLACES: &str = "no installation directory is used";
 const OLDER: &str = "RocketMQ removed it before 5.3";
 
