@@ -137,7 +137,8 @@ fn unsafe_is_explained() {
             if !(code.contains("unsafe {") || code.contains("unsafe impl") || code.contains("unsafe fn")) {
                 continue;
             }
-            let explained = lines[at.saturating_sub(8)..=at].iter().any(|near| near.contains("SAFETY:"));
+            let mark = if code.contains("unsafe fn") { "/// # Safety" } else { "SAFETY:" };
+            let explained = lines[at.saturating_sub(8)..=at].iter().any(|near| near.contains(mark));
             if !(path.ends_with("store/mapped_file.rs") || is_in(&path, "system/os")) || !explained {
                 wrong.push(format!("{}:{}", path.display(), at + 1));
             }
