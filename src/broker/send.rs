@@ -564,7 +564,7 @@ impl Broker {
 
     /// Lets a new topic be saved while the put creates its queue's file. The response waits for both.
     fn start_saving_topics(&self) {
-        if self.topics.until_saved().is_some() {
+        if !self.topics.is_all_saved() {
             self.topics_saving.hurry();
         }
     }

@@ -68,15 +68,13 @@ struct State {
     asked: u64,
     /// Whether a request is about to wait for a write.
     is_hurried: bool,
-    /// Whether the last write failed. On a full disk, each rejected send would otherwise hurry another one.
-    has_failed: bool,
     stopped: bool,
 }
 
 impl State {
     /// Says whether the next write is needed at once, after the requests up to `done` were served.
     fn is_urgent(&self, done: u64) -> bool {
-        self.asked != done || (self.is_hurried && !self.has_failed) || self.stopped
+        self.asked != done || self.is_hurried || self.stopped
     }
 }
 
@@ -128,7 +126,12 @@ impl Saving {
 
     /// Starts a prompt write for a request that may call [`Saving::now`] later. Only that call counts for [`Gathering`].
     pub(crate) fn hurry(&self) {
-        if !self.is_deferred && !std::mem::replace(&mut self.shared.state.lock().is_hurried, true) {
+        // On a full disk, each rejected send would otherwise cause another failing write.
+        let has_failed = !self.shared.last.borrow().unsaved.is_empty();
+        if self.is_deferred || has_failed {
+            return;
+        }
+        if !std::mem::replace(&mut self.shared.state.lock().is_hurried, true) {
             self.shared.wake.notify_one();
         }
     }
@@ -210,10 +213,7 @@ impl Saving {
             gathering = Gathering::after(began..now(), asked - done, self.shared.state.lock().asked);
             done = asked;
             report(&self.shared.last.borrow().unsaved, &unsaved, stopped);
-            let mut state = self.shared.state.lock();
-            state.has_failed = !unsaved.is_empty();
-            state.soon |= state.has_failed;
-            drop(state);
+            self.shared.state.lock().soon |= !unsaved.is_empty();
             self.shared.last.send_replace(Round { served: asked, unsaved });
             if stopped {
                 return;

@@ -46,10 +46,16 @@ impl TopicTable {
         is_saved
     }
 
+    /// Says whether the file has every change up to now.
+    pub(in crate::broker) fn is_all_saved(&self) -> bool {
+        let changes = self.changes.load(Ordering::Acquire);
+        *self.saved.borrow() >= changes
+    }
+
     /// Returns a future that resolves when the file has every change up to now; `None` if it has them already.
     pub fn until_saved(&self) -> Option<impl Future<Output = ()> + Send + 'static + use<>> {
         let changes = self.changes.load(Ordering::Acquire);
-        if *self.saved.borrow() >= changes {
+        if self.is_all_saved() {
             return None;
         }
         let mut saved = self.saved.subscribe();
