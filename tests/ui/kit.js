@@ -18,6 +18,14 @@ const FLAGS = ['--no-sandbox', '--disable-gpu', '--disable-quic', '--no-first-ru
 /** Reached only when something is broken. */
 export const LIMIT_MS = 45_000;
 
+/** Returns a time zone in which `date` is between 06:00 and 07:00. The sign of an `Etc` zone counts hours behind UTC. */
+export function morningZone(date) {
+  const behind = (date.getUTCHours() + 6) % 24 - 12;
+  return `Etc/GMT${behind < 0 ? '' : '+'}${behind}`;
+}
+// Pages add the date to times of other days, and tests advance the clock by hours. Browser, server and clients inherit the zone.
+process.env.TZ = morningZone(new Date());
+
 export const run = promisify(execFile);
 let place;
 let server;
