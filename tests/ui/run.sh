@@ -40,7 +40,8 @@ fi
 
 bin=${RMQ_LITE_BIN:-}
 [ -n "$bin" ] || bin=$(ls -t "$here"/../../target/{release,debug}/rmq-lite 2> /dev/null | head -1)
-browser=${CHROMIUM:-$(command -v chromium || command -v chromium-browser || command -v google-chrome || true)}
+# The headless shell is the same engine without the browser's own windows, and needs less CPU.
+browser=${CHROMIUM:-$(command -v chromium-headless-shell chromium chromium-browser google-chrome | head -n 1)}
 if [ -z "$bin" ] || [ ! -x "$bin" ]; then
     missing "the rmq-lite executable (make build)"
 elif [ -z "$browser" ]; then
