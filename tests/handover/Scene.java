@@ -46,6 +46,8 @@ abstract class Scene {
         "innerClientAuthenticationCredentials={\"accessKey\":\"inner\",\"secretKey\":\"inner-secret\"}");
     /** Without these keys, Apache rejects requests with SYSTEM_BUSY on a busy machine. rmq-lite ignores them. */
     static final List<String> NEVER_BUSY_KEYS = List.of("brokerFastFailureEnable=false", "osPageCacheBusyTimeOutMills=60000");
+    /** At each flush Apache compares its whole timer wheel, which takes much of a core. */
+    static final String RARE_TIMER_FLUSH_KEY = "timerFlushIntervalMs=30000";
     private static final long BEGAN = System.nanoTime();
 
     private static int clients;

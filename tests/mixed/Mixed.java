@@ -584,9 +584,7 @@ public final class Mixed extends Scene {
             "listenPort=" + port, "haListenPort=" + (port + 1), "registerNameServerPeriod=10000", "flushConsumerOffsetInterval=500",
             "storePathRootDir=" + store(isMaster), "storePathCommitLog=" + store(isMaster).resolve("commitlog"), "diskMaxUsedSpaceRatio=95",
             "mappedFileSizeCommitLog=" + FILE_BYTES, "mappedFileSizeConsumeQueue=2000", "maxHashSlotNum=1000", "maxIndexNum=4000",
-            // At each flush Apache compares its whole timer wheel, which takes much of a core.
-            "timerFlushIntervalMs=30000",
-            String.join("\n", NEVER_BUSY_KEYS), signer == null ? "" : String.join("\n", ACL_KEYS), ""));
+            RARE_TIMER_FLUSH_KEY, String.join("\n", NEVER_BUSY_KEYS), signer == null ? "" : String.join("\n", ACL_KEYS), ""));
         Process process = start(name, isMaster == liteIsMaster, "broker", "org.apache.rocketmq.broker.BrokerStartup", "-Xmx400m", file);
         await(name + " is registered", () -> {
             check(process.isAlive(), "the " + name + " has ended");

@@ -168,6 +168,7 @@ public final class Security extends Scene {
             "--grpc-port", "0", "--web-port", "" + (port + 7), "--ports-file", ports.toString()));
         List<String> allKeys = new ArrayList<>(keys);
         allKeys.addAll(NEVER_BUSY_KEYS);
+        allKeys.add(RARE_TIMER_FLUSH_KEY);
         allKeys.addAll(List.of("brokerName=broker-a", "transactionTimeOut=1000", "transactionCheckInterval=1000"));
         // Decisions sends heartbeats at random, and a broker closes the connection of a consumer that has expired.
         allKeys.add("channelExpiredTimeout=600000");
