@@ -40,8 +40,10 @@ fi
 
 bin=${RMQ_LITE_BIN:-}
 [ -n "$bin" ] || bin=$(ls -t "$here"/../../target/{release,debug}/rmq-lite 2> /dev/null | head -1)
-# The headless shell is the same engine without the browser's own windows, and needs less CPU.
-browser=${CHROMIUM:-$(command -v chromium-headless-shell chromium chromium-browser google-chrome | head -n 1)}
+browsers=(chromium chromium-browser google-chrome)
+# The headless shell is the same engine and needs less CPU, but the benchmark measures a browser that users have.
+[ "${1:-}" = --bench ] || browsers=(chromium-headless-shell "${browsers[@]}")
+browser=${CHROMIUM:-$(command -v "${browsers[@]}" | head -n 1)}
 if [ -z "$bin" ] || [ ! -x "$bin" ]; then
     missing "the rmq-lite executable (make build)"
 elif [ -z "$browser" ]; then
