@@ -127,8 +127,8 @@ impl Saving {
     /// Starts a prompt write for a request that may call [`Saving::now`] later. Only that call counts for [`Gathering`].
     pub(crate) fn hurry(&self) {
         // On a full disk, each rejected send would otherwise cause another failing write.
-        let has_failed = !self.shared.last.borrow().unsaved.is_empty();
-        if self.is_deferred || has_failed {
+        let has_failed = || !self.shared.last.borrow().unsaved.is_empty();
+        if self.is_deferred || has_failed() {
             return;
         }
         if !std::mem::replace(&mut self.shared.state.lock().is_hurried, true) {

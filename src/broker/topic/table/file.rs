@@ -54,10 +54,10 @@ impl TopicTable {
 
     /// Returns a future that resolves when the file has every change up to now; `None` if it has them already.
     pub fn until_saved(&self) -> Option<impl Future<Output = ()> + Send + 'static + use<>> {
-        let changes = self.changes.load(Ordering::Acquire);
         if self.is_all_saved() {
             return None;
         }
+        let changes = self.changes.load(Ordering::Acquire);
         let mut saved = self.saved.subscribe();
         Some(async move {
             let _ = saved.wait_for(|saved| *saved >= changes).await;
