@@ -69,6 +69,8 @@ export const admin = {
   'broker-timeout': '{address} 没有响应',
   'consumers-not-reported': '{address} 尚未报告消费者组“{group}”的消费者',
   'consumers-unreadable': '无法读取消费者组“{group}”的消费者：{cause}',
+  'change-needs-broker': '未作任何更改，因为可能需要此更改的 Broker 不可用：{cause}',
+  'lookup-needs-broker': '“{name}”可能位于不可用的 Broker 上：{cause}',
   'brokers-unreachable': '没有 Broker 响应：{cause}',
   'two-causes': '{first}；{second}',
   'topic-without-broker': '没有已注册的 Broker 拥有主题“{topic}”',

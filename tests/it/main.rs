@@ -47,6 +47,7 @@ mod lite;
 mod lmq;
 mod message_states;
 mod message_types;
+mod missing_broker;
 mod model;
 #[cfg(unix)]
 mod mqproxy;

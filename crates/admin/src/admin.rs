@@ -188,6 +188,7 @@ impl Admin {
                 minutes
             )));
         }
+        self.backend.watch(topic);
         let current = self.backend.view(Access::Change).await?.topic(topic).filter(|it| !it.is_provisional);
         if current.zip(request.compacted).is_some_and(|(it, wanted)| is_compacted(&it.configs[0]) != wanted) {
             let text = coded!(

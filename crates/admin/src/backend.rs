@@ -147,6 +147,11 @@ pub trait View: Send + Sync {
     fn why_consumers_unknown(&self, _group: &str) -> Option<CodedText> {
         None
     }
+    /// Returns why the view lacks a broker: any, or one that may have `topic`. `None` if it lacks none.
+    #[doc(hidden)]
+    fn why_brokers_missing(&self, _topic: Option<&str>) -> Option<CodedText> {
+        None
+    }
     /// Returns the settings of a lite group; `None` for any other group.
     fn lite_binding(&self, group: &str) -> Option<LiteBinding>;
     /// Returns a lite group's lag in all of its lite topics.

@@ -10,6 +10,7 @@ pub mod errors;
 pub mod filter;
 pub mod lesson;
 pub mod list;
+mod missing_brokers;
 pub mod model;
 mod problem;
 pub mod remote;

@@ -16,6 +16,7 @@ use crate::backend::{
     Access, Backend, OriginCounts, PreparedMessage, QueueState, Reply, ResendProgress, Seek, View,
 };
 use crate::errors::invalid_position;
+use crate::missing_brokers::require_brokers;
 use crate::model::{ClusterState, GroupSettings, LiteTopics, LiteTopicsQuery, ResendRequest, TopicRequest};
 use crate::problem::Problem;
 
@@ -123,6 +124,19 @@ impl RemoteBackend {
             Some(snapshot) => Ok(snapshot),
             None => self.snapshot(Access::Fresh).await,
         }
+    }
+
+    /// Returns the same for a change of a topic, or else of a group; fails if a missing broker may need that change.
+    async fn snapshot_to_change(&self, topic: Option<&str>) -> Result<Arc<ClusterSnapshot>, Problem> {
+        let snapshot = self.checked_snapshot().await?;
+        require_brokers(&*snapshot, topic)?;
+        Ok(snapshot)
+    }
+
+    /// Fails if the latest snapshot lacks a broker of a topic that was just read.
+    #[doc(hidden)]
+    pub async fn require_brokers_of(&self, topic: &str) -> Result<(), Problem> {
+        self.snapshot_to_change(Some(topic)).await.map(drop)
     }
 
     /// Runs a change, and then invalidates the snapshot; a change that fails may have been made on some brokers.

@@ -10,6 +10,7 @@ use rmq_lite_protocol::wire::body::topic::{TopicConfig, perm};
 
 use crate::backend::{CountedLag, GroupCounts, PendingCounts, QueueState, TopicState, View, keeps_offsets};
 use crate::errors::{group_not_found, topic_not_found};
+use crate::missing_brokers::confirm_absent;
 use crate::model::{
     DeadLetters, Group, GroupDetail, GroupHealth, GroupQueue, GroupTopic, HealthFacts, Queue, Reader, Topic,
     TopicDetail, TopicKind,
@@ -60,13 +61,21 @@ pub fn read_topics(
 
 /// Returns a topic that is not provisional, or a 404.
 pub(crate) fn require_topic(view: &dyn View, topic: &str) -> Result<TopicState, Problem> {
-    view.topic(topic)
-        .filter(|state| !state.is_provisional)
-        .ok_or_else(|| topic_not_found(topic, &view.topic_names()))
+    view.topic(topic).filter(|state| !state.is_provisional).ok_or_else(|| unknown_topic(view, topic))
+}
+
+fn unknown_topic(view: &dyn View, topic: &str) -> Problem {
+    confirm_absent(view, Some(topic), topic)
+        .err()
+        .unwrap_or_else(|| topic_not_found(topic, &view.topic_names()))
 }
 
 pub(crate) fn require_group(view: &dyn View, group: &str) -> Result<(), Problem> {
-    if view.has_group(group, None) { Ok(()) } else { Err(group_not_found(group, &view.group_names())) }
+    if view.has_group(group, None) {
+        return Ok(());
+    }
+    confirm_absent(view, None, group)?;
+    Err(group_not_found(group, &view.group_names()))
 }
 
 /// Fails with a 503 if it is unknown whether a group is online.
@@ -147,7 +156,7 @@ pub(crate) fn add_usage(view: &dyn View, topics: &mut dyn Iterator<Item = &mut T
 }
 
 pub(crate) fn topic_detail(view: &dyn View, name: &str) -> Result<TopicDetail, Problem> {
-    let state = view.topic(name).ok_or_else(|| topic_not_found(name, &view.topic_names()))?;
+    let state = view.topic(name).ok_or_else(|| unknown_topic(view, name))?;
     let queues = view.queues(name);
     let queue = |queue: &QueueState| Queue {
         queue_id: queue.queue_id,
@@ -246,7 +255,10 @@ fn group(view: &dyn View, name: &str, GroupCounts { pending, lags }: GroupCounts
     let health = GroupHealth::of(HealthFacts {
         is_online: online.is_some(),
         condition,
-        pending: outstanding.or(total_lag),
+        // A missing broker may have pending messages.
+        pending: outstanding
+            .or(total_lag)
+            .filter(|count| *count > 0 || view.why_brokers_missing(None).is_none()),
         failed: retrying.unwrap_or(0) + delayed.unwrap_or(0),
         dead_letters,
     });

@@ -7,6 +7,7 @@ use super::Admin;
 use crate::backend::{Access, OriginCounts, ResendProgress};
 use crate::errors::{check_count, dead_letters_not_found};
 use crate::list::{List, ListQuery};
+use crate::missing_brokers::confirm_absent;
 use crate::model::{DeadLetterFilter, DeadLetterOrigins, DeadLetters, Origin, Purged, ResendRequest, Resent};
 use crate::problem::Problem;
 use crate::report;
@@ -87,6 +88,11 @@ impl Admin {
     async fn require_dead_letters(&self, access: Access, group: &str) -> Result<(), Problem> {
         let topic = dlq_topic(group);
         self.backend.watch(&topic);
-        self.backend.view(access).await?.topic(&topic).map(drop).ok_or_else(|| dead_letters_not_found(group))
+        let view = self.backend.view(access).await?;
+        if view.topic(&topic).is_some() {
+            return Ok(());
+        }
+        confirm_absent(&*view, Some(&topic), &topic)?;
+        Err(dead_letters_not_found(group))
     }
 }

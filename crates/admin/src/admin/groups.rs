@@ -12,6 +12,7 @@ use super::Admin;
 use crate::backend::{Access, QueueState, Seek, View, keeps_offsets};
 use crate::errors::time_ms;
 use crate::list::{List, ListQuery};
+use crate::missing_brokers::require_brokers;
 use crate::model::{Group, GroupDetail, GroupSettings, MovedOffset, MovedOffsets, ResetOffsetsRequest};
 use crate::problem::Problem;
 use crate::report::{self, require_group, require_topic};
@@ -248,6 +249,10 @@ fn select_queues(
         return Err(Problem::new(StatusCode::CONFLICT, text));
     }
     require_topic(view, topic)?;
+    let names_brokers = request.offsets.as_ref().is_some_and(|all| all.keys().all(|key| key.contains(':')));
+    if !names_brokers && !request.dry_run {
+        require_brokers(view, Some(topic))?;
+    }
     check_lite_topic(view, group, request)?;
     let (mut queues, stored_in) = (view.queues(topic), stored_in(request));
     queues.retain(|queue| request.lite_topic.is_none() || queue.queue_id == 0);

@@ -36,8 +36,8 @@ impl RemoteBackend {
         &self,
         group: &str,
         settings: &GroupSettings,
-    ) -> anyhow::Result<()> {
-        let snapshot = self.checked_snapshot().await?;
+    ) -> Result<(), Problem> {
+        let snapshot = self.snapshot_to_change(None).await?;
         let masters = self.masters_with_group(&snapshot, group).await?;
         let mut targets: Vec<_> =
             masters.iter().map(|master| (master.address.clone(), master.groups.get(group))).collect();
@@ -69,8 +69,8 @@ impl RemoteBackend {
         source: &str,
         target: &str,
         topics: &[String],
-    ) -> anyhow::Result<()> {
-        let snapshot = self.checked_snapshot().await?;
+    ) -> Result<(), Problem> {
+        let snapshot = self.snapshot_to_change(None).await?;
         for master in self.masters_with_group(&snapshot, source).await? {
             self.cluster.put_group(&master.address, &copy_request(&master.groups[source], target)).await?;
             for topic in topics {
@@ -78,7 +78,8 @@ impl RemoteBackend {
                     if let Some(offset) =
                         snapshot.committed(source, topic, &queue).filter(|_| queue.broker == master.name)
                     {
-                        self.cluster.commit(&snapshot.locate(topic, &queue)?, target, offset).await?;
+                        let queue = snapshot.locate(topic, &queue).map_err(anyhow::Error::from)?;
+                        self.cluster.commit(&queue, target, offset).await?;
                     }
                 }
             }
@@ -86,8 +87,8 @@ impl RemoteBackend {
         Ok(())
     }
 
-    pub(super) async fn delete_group_on_masters(&self, group: &str) -> anyhow::Result<()> {
-        let snapshot = self.checked_snapshot().await?;
+    pub(super) async fn delete_group_on_masters(&self, group: &str) -> Result<(), Problem> {
+        let snapshot = self.snapshot_to_change(None).await?;
         for master in self.masters_with_group(&snapshot, group).await? {
             let header =
                 DeleteSubscriptionGroupRequestHeader { group_name: group.into(), clean_offset: true };

@@ -20,6 +20,7 @@ use super::snapshot::{BrokerSnapshot, CONCURRENT_MAX, ClusterSnapshot};
 use crate::backend::{Access, View as _};
 use crate::errors::message_not_found;
 use crate::filter::MessageFilter;
+use crate::missing_brokers::confirm_absent;
 use crate::model::{
     BodyEncoding, DeadLetterStatus, HIDDEN, History, Message, MessageWithTimeline, Step, Timeline,
 };
@@ -46,6 +47,11 @@ impl ClusterSnapshot {
     pub(super) fn broker_storing(&self, offset_id: &str) -> Option<&BrokerSnapshot> {
         let address = parse_offset_message_id(offset_id).ok()?.0.to_string();
         self.brokers.iter().find(|broker| broker.address == address)
+    }
+
+    fn unknown_message(&self, id: &str) -> Problem {
+        let doubt = confirm_absent(self, None, id).err().filter(|_| self.broker_storing(id).is_none());
+        doubt.unwrap_or_else(|| message_not_found(id))
     }
 }
 
@@ -80,7 +86,7 @@ impl RemoteBackend {
         if found.is_none() {
             found = self.find_hidden(&snapshot, id).await?.into_iter().find(|it| it.has_id(id));
         }
-        let Found { mut message, stored_in } = found.ok_or_else(|| message_not_found(id))?;
+        let Found { mut message, stored_in } = found.ok_or_else(|| snapshot.unknown_message(id))?;
         self.message_topics.remember(&message.id, &message.topic);
         let dead_in = self.groups_with_open_dead_letter(&snapshot, &message, &stored_in).await?;
         add_states(&snapshot, &mut message, &stored_in, &dead_in);
@@ -101,6 +107,9 @@ impl RemoteBackend {
         let mut ids: HashSet<String> = found.iter().map(|it| it.message.id.clone()).collect();
         found.extend(hidden.into_iter().filter(|it| ids.insert(it.message.id.clone())));
         found.retain(|it| topic.is_none_or(|topic| topic == it.message.topic));
+        if found.is_empty() {
+            confirm_absent(&*snapshot, None, key)?;
+        }
         found.sort_by_key(Found::order);
         let mut dead_in: HashMap<String, Vec<String>> = HashMap::new();
         for Found { message, stored_in } in &found {
@@ -134,7 +143,7 @@ impl RemoteBackend {
 
     /// Finds a message that consumers can receive, or any record by its offset message ID.
     pub(super) async fn find_by_id(&self, snapshot: &ClusterSnapshot, id: &str) -> Result<Message, Problem> {
-        Ok(self.find_visible_id(snapshot, id).await?.ok_or_else(|| message_not_found(id))?.message)
+        Ok(self.find_visible_id(snapshot, id).await?.ok_or_else(|| snapshot.unknown_message(id))?.message)
     }
 
     async fn find_visible_id(&self, snapshot: &ClusterSnapshot, id: &str) -> anyhow::Result<Option<Found>> {

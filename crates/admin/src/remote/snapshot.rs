@@ -58,6 +58,8 @@ pub(super) struct ClusterSnapshot {
     pub(super) registered: Vec<RegisteredBroker>,
     /// Why each broker that did not respond is missing.
     pub(super) unreachable: Vec<CodedText>,
+    /// While brokers are missing, the watched topics whose routes name none of them.
+    unaffected_topics: BTreeSet<String>,
 }
 
 /// The state of a master, or of one of its slaves while the master is down.
@@ -122,12 +124,37 @@ impl ClusterSnapshot {
             }
         }
         let number = previous.map_or(1, |previous| previous.number + 1);
-        let mut snapshot = Self { number, taken_ns, brokers, registered, unreachable };
+        let mut snapshot =
+            Self { number, taken_ns, brokers, registered, unreachable, unaffected_topics: BTreeSet::new() };
         if let Some(cause) = snapshot.why_incomplete().filter(|_| snapshot.brokers.is_empty()) {
             return Err(coded!("brokers-unreachable", "no broker is responding: {cause}", cause).into());
         }
+        if !snapshot.unreachable.is_empty() {
+            snapshot.unaffected_topics = snapshot.find_unaffected(cluster, limits.details, watched).await;
+        }
         renew_details(cluster, clock, limits.details, watched, &mut snapshot.brokers).await?;
         Ok(snapshot)
+    }
+
+    /// Returns the topics of which a NameServer says within `limit` that no missing broker has them.
+    async fn find_unaffected(
+        &self,
+        cluster: &Cluster,
+        limit: Duration,
+        topics: &[String],
+    ) -> BTreeSet<String> {
+        let is_present = |name: &str| self.brokers.iter().any(|broker| &*broker.name == name);
+        let checks = topics.iter().map(async |topic| {
+            let route = tokio::time::timeout(limit, cluster.route(topic)).await.ok()?.ok()?;
+            let mut queues = route.iter().flat_map(|route| &route.queue_datas);
+            queues.all(|queues| is_present(&queues.broker_name)).then(|| topic.clone())
+        });
+        join_all(checks).await.into_iter().flatten().collect()
+    }
+
+    /// Says whether it is known that no missing broker has a topic.
+    pub(super) fn has_all_brokers_of(&self, topic: &str) -> bool {
+        self.unreachable.is_empty() || self.unaffected_topics.contains(topic)
     }
 
     /// Returns why brokers are missing, if any are.

@@ -6,14 +6,15 @@ use rmq_lite_protocol::wire::command::Request;
 use super::RemoteBackend;
 use super::snapshot::addresses;
 use crate::model::TopicRequest;
+use crate::problem::Problem;
 
 impl RemoteBackend {
     pub(super) async fn put_topic_on_masters(
         &self,
         topic: &str,
         settings: &TopicRequest,
-    ) -> anyhow::Result<()> {
-        let snapshot = self.checked_snapshot().await?;
+    ) -> Result<(), Problem> {
+        let snapshot = self.snapshot_to_change(Some(topic)).await?;
         let mut targets = addresses(snapshot.brokers_of(topic));
         if targets.is_empty() {
             targets = self.cluster.running_masters().await?;
@@ -28,8 +29,8 @@ impl RemoteBackend {
         Ok(())
     }
 
-    pub(super) async fn delete_topic_on_masters(&self, topic: &str) -> anyhow::Result<()> {
-        let masters = addresses(self.checked_snapshot().await?.brokers_of(topic));
-        self.cluster.delete_topic(topic, &masters, None).await
+    pub(super) async fn delete_topic_on_masters(&self, topic: &str) -> Result<(), Problem> {
+        let masters = addresses(self.snapshot_to_change(Some(topic)).await?.brokers_of(topic));
+        Ok(self.cluster.delete_topic(topic, &masters, None).await?)
     }
 }

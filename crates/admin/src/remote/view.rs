@@ -57,7 +57,7 @@ impl View for ClusterSnapshot {
     }
 
     fn queues(&self, topic: &str) -> Vec<QueueState> {
-        let has_other_brokers = self.brokers_of(topic).count() > 1;
+        let has_other_brokers = self.brokers_of(topic).count() > 1 || !self.has_all_brokers_of(topic);
         let mut queues = Vec::new();
         for broker in self.brokers_of(topic) {
             let config = &broker.topics[topic];
@@ -138,6 +138,10 @@ impl View for ClusterSnapshot {
     fn why_consumers_unknown(&self, group: &str) -> Option<CodedText> {
         let is_online = self.brokers.iter().any(|broker| broker.consumers(group).is_some());
         self.brokers.iter().find_map(|broker| broker.why_consumers_unknown(group)).filter(|_| !is_online)
+    }
+
+    fn why_brokers_missing(&self, topic: Option<&str>) -> Option<CodedText> {
+        self.why_incomplete().filter(|_| topic.is_none_or(|topic| !self.has_all_brokers_of(topic)))
     }
 
     fn lite_binding(&self, group: &str) -> Option<LiteBinding> {
