@@ -14,6 +14,8 @@ use crate::wire::fastjson::{Printed, to_string_pretty};
 const ROW_DEPTH: usize = 2;
 /// Closes the table and the file.
 const END: &str = "}\n}";
+/// How many times larger than the text a buffer may stay. Growth alone doubles it.
+const CAPACITY_FACTOR_MAX: usize = 4;
 
 #[derive(Default)]
 pub(super) struct TableFile {
@@ -21,6 +23,9 @@ pub(super) struct TableFile {
     rows: Vec<(CompactString, usize)>,
     /// All rows, each followed by a comma.
     text: String,
+    /// Buffers for the next rows and the next text. New ones would cost more in page faults than the copies into them.
+    spare_rows: Vec<(CompactString, usize)>,
+    spare_text: String,
 }
 
 impl TableFile {
@@ -30,15 +35,11 @@ impl TableFile {
             let value = to_string_pretty(&Printed::pretty(value, ROW_DEPTH));
             format!("\n\t\t{}:{value},", to_string_pretty(name))
         };
-        let printed: Vec<_> = changes.iter().map(|(name, value)| value.map(|it| print(name, it))).collect();
-        let added_bytes: usize = printed.iter().flatten().map(String::len).sum();
-        let next = Self {
-            rows: Vec::with_capacity(self.rows.len() + changes.len()),
-            text: String::with_capacity(self.text.len() + added_bytes),
-        };
-        let previous = std::mem::replace(self, next);
-        let (mut rows, mut rest) = (previous.rows.into_iter(), previous.text.as_str());
-        for (&name, row) in changes.keys().zip(printed) {
+        std::mem::swap(&mut self.rows, &mut self.spare_rows);
+        std::mem::swap(&mut self.text, &mut self.spare_text);
+        self.text.clear();
+        let (mut rows, mut rest) = (self.spare_rows.drain(..), self.spare_text.as_str());
+        for (&name, value) in changes {
             let found = rows.as_slice().binary_search_by(|(other, _)| other.as_str().cmp(name));
             let (Ok(before) | Err(before)) = found;
             let unchanged;
@@ -50,21 +51,36 @@ impl TableFile {
             {
                 rest = &rest[bytes..];
             }
-            if let Some(row) = row {
+            if let Some(row) = value.map(|value| print(name, value)) {
                 self.text.push_str(&row);
                 self.rows.push((name.into(), row.len()));
             }
         }
         self.text.push_str(rest);
         self.rows.extend(rows);
+        self.release_surplus();
+    }
+
+    /// Frees the memory that a much larger table has left behind.
+    fn release_surplus(&mut self) {
+        if self.text.capacity().max(self.spare_text.capacity()) > self.text.len() * CAPACITY_FACTOR_MAX {
+            (self.spare_rows, self.spare_text) = Default::default();
+            self.rows.shrink_to_fit();
+            self.text.shrink_to_fit();
+        }
     }
 
     /// Returns the file's text. `frame` is its content with an empty table, which must be the last field.
-    pub(super) fn print(&self, frame: &impl Serialize) -> String {
+    pub(super) fn print(&mut self, frame: &impl Serialize) -> &str {
         let frame = to_string_pretty(frame);
-        let Some(rows) = self.text.strip_suffix(',') else { return frame };
-        let head = frame.strip_suffix(END).filter(|head| head.ends_with('{'));
-        [head.expect("the frame ends with an empty table"), rows, "\n\t", END].concat()
+        self.spare_text.clear();
+        if let Some(rows) = self.text.strip_suffix(',') {
+            let head = frame.strip_suffix(END).filter(|head| head.ends_with('{'));
+            self.spare_text.extend([head.expect("the frame ends with an empty table"), rows, "\n\t", END]);
+        } else {
+            self.spare_text.push_str(&frame);
+        }
+        &self.spare_text
     }
 }
 
@@ -97,5 +113,19 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn buffers_are_reused_until_the_table_shrinks() {
+        let names: Vec<_> = (0..1_000).map(|number| number.to_string()).collect();
+        let (mut file, frame) = (TableFile::default(), serde_json::json!({"table": {}}));
+        let mut save = |names: &[String], value: Option<&i32>| {
+            file.update(&names.iter().map(|name| (&**name, value)).collect());
+            (file.print(&frame).as_ptr(), file.text.capacity() + file.spare_text.capacity())
+        };
+        save(&names, Some(&0));
+        let saves = [1, 2, 3, 4].map(|value| save(&names[..1], Some(&value)));
+        assert_eq!(saves[..2], saves[2..]);
+        assert!(save(&names[1..], None).1 < saves[0].1 / 100);
     }
 }

@@ -31,6 +31,6 @@ impl GroupsFile {
         changes.extend(removed.map(|(_, config)| (&*config.group_name, None)));
         changes.extend(added.map(|(_, config)| (&*config.group_name, Some(&**config))));
         self.text.update(&changes);
-        persist::save_text(path, &self.text.print(frame))
+        persist::save_text(path, self.text.print(frame))
     }
 }

@@ -23,7 +23,7 @@ impl TopicTable {
         };
         printed.update(&unprinted.iter().map(|(config, topic)| (&**topic, config.as_deref())).collect_tree());
         let frame = TopicConfigSerializeWrapper { data_version, ..Default::default() };
-        persist::save_text(&self.options.path, &printed.print(&frame))?;
+        persist::save_text(&self.options.path, printed.print(&frame))?;
         self.saved.send_replace(changes);
         Ok(true)
     }
