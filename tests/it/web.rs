@@ -82,7 +82,7 @@ async fn lists_reuse_the_overview_on_request() {
     commit(&rig, "billing", "orders", 1, 0).await;
     json(&rig.server, "/api/v1/overview?lists=false").await;
     rig.send("orders", 1, "two", "").await;
-    for (list, figure) in [("topics?name=orders", "messages"), ("groups?name=billing", "lag")] {
+    for (list, figure) in [("topics?name=orders", "messages_in"), ("groups?name=billing", "lag")] {
         for (header, wanted) in
             [("Cache-Control: max-age=3600", 1), ("Cache-Control: max-age=0", 2), ("Accept: */*", 2)]
         {
@@ -94,6 +94,9 @@ async fn lists_reuse_the_overview_on_request() {
             let response = read_to_end(&mut stream).await;
             let rows: Value = serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap();
             assert_eq!(rows[0][figure], wanted, "{list} with {header}");
+            if list.starts_with("topics") {
+                assert_eq!([&rows[0]["lag"], &rows[0]["messages"]], [2, 2], "with {header}");
+            }
         }
     }
 }

@@ -143,9 +143,12 @@ pub(crate) fn add_usage(view: &dyn View, topics: &mut dyn Iterator<Item = &mut T
     let mut topics: Vec<&mut Topic> = topics.collect();
     let readers = view.own_readers(&topics.iter().map(|topic| &*topic.name).collect::<Vec<_>>());
     for (topic, readers) in topics.iter_mut().zip(readers) {
-        let (name, queues) = (&topic.name, view.queues(&topic.name));
+        let name = &topic.name;
         let lags = readers.iter().filter(|(_, has_offsets)| *has_offsets);
         let lags: Option<Vec<i64>> = lags.map(|(group, _)| lag(view, group, name)).collect();
+        // Counted again after the lag, which could exceed an earlier count.
+        let queues = view.queues(name);
+        topic.messages = queues.iter().map(QueueState::messages).sum();
         let filled = queues.iter().filter(|queue| queue.messages() != Some(0));
         let times: Option<Vec<i64>> = filled.map(|queue| view.last_stored_ms(name, queue)).collect();
         topic.group_count = readers.len();
