@@ -368,6 +368,7 @@ impl Server {
                 );
             }
         }
+        self.slots.slave_connected().await;
         if self.slots.is_group {
             endpoints.members = self.slots.all.iter().map(|slot| slot.addresses()[0].clone()).collect();
             if !self.slots.elected().await {

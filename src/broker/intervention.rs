@@ -100,6 +100,13 @@ impl Broker {
         self.ha.throttling()
     }
 
+    /// If sends wait for slaves, waits until one has connected at or after `since_ns`.
+    pub(crate) async fn needed_slave_connected(&self, since_ns: u64) {
+        if self.store.slaves_wanted() > 0 {
+            self.ha.connected_since(since_ns).await;
+        }
+    }
+
     /// Returns the named snapshots.
     pub(crate) fn snapshots(&self) -> &Snapshots {
         &self.snapshots

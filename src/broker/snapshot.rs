@@ -169,6 +169,12 @@ impl Snapshots {
         has_room
     }
 
+    /// Moves the snapshots of `other` here.
+    pub(crate) fn take_over(&self, other: &Self) {
+        let mut moved = std::mem::take(&mut *other.by_name.lock());
+        self.by_name.lock().append(&mut moved);
+    }
+
     /// Returns a snapshot.
     pub fn get(&self, name: &str) -> Option<Arc<Snapshot>> {
         self.by_name.lock().get(name).cloned()

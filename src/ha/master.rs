@@ -20,6 +20,7 @@ use bytes::{Buf, Bytes};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 
 use super::frame::{self, BODY_BYTES_MAX, Header, REPORT_BYTES};
 use super::gate::Gate;
@@ -150,6 +151,8 @@ pub struct Master {
     /// `haMaxGapNotInSync`: bytes that a slave may lag and still count as a copy.
     gap_bytes: AtomicI64,
     slaves: Mutex<Vec<Arc<Slave>>>,
+    /// When a slave last connected, by [`Clock::elapsed_ns`].
+    connected_ns: watch::Sender<Option<u64>>,
     /// Permits for further connections.
     places: tokio::sync::Semaphore,
     /// Set if access control is switched on, or TLS restricts the clients.
@@ -174,6 +177,7 @@ impl Master {
             throttle: Throttle::default(),
             gap_bytes: AtomicI64::new(gap_bytes),
             slaves: Mutex::default(),
+            connected_ns: watch::Sender::default(),
             places: tokio::sync::Semaphore::new(SLAVES_MAX),
             gate: OnceLock::new(),
         }
@@ -226,6 +230,11 @@ impl Master {
             }
         };
         self.slaves.lock().iter().map(view).collect()
+    }
+
+    /// Resolves once a slave has connected at or after `since_ns`, by [`Clock::elapsed_ns`].
+    pub(crate) async fn connected_since(&self, since_ns: u64) {
+        let _ = self.connected_ns.subscribe().wait_for(|at_ns| *at_ns >= Some(since_ns)).await;
     }
 
     /// Accepts slaves until the server stops.
@@ -408,6 +417,7 @@ impl<'a> Listed<'a> {
         let mut slaves = master.slaves.lock();
         slaves.push(Arc::clone(&slave));
         master.count_of(&slaves);
+        master.connected_ns.send_replace(Some(master.clock.elapsed_ns()));
         drop(slaves);
         Self { master, slave }
     }

@@ -20,6 +20,7 @@ use super::ports::{BrokerSockets, dialable, local, reserve};
 use super::{DRAIN_LIMIT, REGISTER_LIMIT, StartError, StartProgress, next_start, seconds, serve};
 use crate::broker::access::{Access, SharedAccess};
 use crate::broker::register::address::Address;
+use crate::broker::snapshot::Snapshots;
 use crate::broker::{self, Broker, BrokerOptions};
 use crate::clock::Clock;
 use crate::config::Settings;
@@ -28,7 +29,7 @@ use crate::faults::Faults;
 use crate::lifecycle::{Lifecycle, spawn_blocking};
 use crate::raft::{self, Member, RaftOptions, Status};
 use crate::remoting::Routes;
-use crate::store::{self, MessageStore, StoreOptions};
+use crate::store::{self, MessageStore, PhysicalOffset, StoreOptions};
 
 /// Time between the heartbeats of a Raft group; and with Apache's timings, where a leader is missed after six seconds.
 const TICK: Duration = Duration::from_millis(50);
@@ -66,6 +67,8 @@ pub(super) struct BrokerSlot {
     running: ArcSwapOption<Running>,
     /// What the broker says of its Raft group, or said last.
     status: ArcSwapOption<watch::Receiver<Status>>,
+    /// The snapshots of the stopped broker, and where its log ended.
+    snapshots: Mutex<Option<(Snapshots, PhysicalOffset)>>,
     /// Held during a start or a stop, so that only one runs at a time.
     turn: tokio::sync::Mutex<()>,
 }
@@ -73,6 +76,8 @@ pub(super) struct BrokerSlot {
 /// A broker that runs.
 pub(super) struct Running {
     pub(super) broker: Arc<Broker>,
+    /// When it was built, by [`Clock::elapsed_ns`].
+    pub(super) built_ns: u64,
     /// Whether its tasks were started, so that it must be ended.
     begun: AtomicBool,
     /// The request tables of its two ports for clients.
@@ -105,6 +110,7 @@ impl BrokerSlot {
             reservations: Mutex::default(),
             running: ArcSwapOption::empty(),
             status: ArcSwapOption::empty(),
+            snapshots: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
         };
         let slot = Arc::new(slot);
@@ -150,6 +156,7 @@ impl BrokerSlot {
             running.farewell().await;
             running.drain().await;
             running.end().await;
+            self.keep_snapshots(&running.broker);
             self.running.store(None);
             return Err(cause);
         }
@@ -212,7 +219,23 @@ impl BrokerSlot {
         // The replication port closes last.
         self.reserve_closed_ports();
         self.keep(running.broker.configured_keys());
+        self.keep_snapshots(&running.broker);
         self.running.store(None);
+    }
+
+    fn keep_snapshots(&self, stopped: &Broker) {
+        let snapshots = Snapshots::default();
+        snapshots.take_over(stopped.snapshots());
+        *self.snapshots.lock() = Some((snapshots, stopped.store().max_physical_offset()));
+    }
+
+    /// Gives the kept snapshots to a new broker, unless its recovery has cut off records to which they may refer.
+    fn return_snapshots(&self, broker: &Broker) {
+        if let Some((snapshots, end)) = self.snapshots.lock().take()
+            && broker.store().max_physical_offset() >= end
+        {
+            broker.snapshots().take_over(&snapshots);
+        }
     }
 
     fn reserve_closed_ports(&self) {
@@ -247,6 +270,7 @@ impl BrokerSlot {
         let slot = Arc::clone(self);
         let built = spawn_blocking(move || slot.build_blocking()).await;
         let built = built.unwrap_or_else(|panicked| std::panic::resume_unwind(panicked.into_panic()))?;
+        self.return_snapshots(&built.broker);
         let built = Arc::new(built);
         self.running.store(Some(Arc::clone(&built)));
         Ok(built)
@@ -311,6 +335,7 @@ impl BrokerSlot {
                 Arc::new(routes.console_at(console.clone()).with_tls(broker.tls().clone()))
             }),
             broker,
+            built_ns: clock.elapsed_ns(),
             begun: AtomicBool::new(false),
             front: Lifecycle::new(),
             back: Lifecycle::new(),
@@ -321,7 +346,7 @@ impl BrokerSlot {
     /// was started.
     pub(super) fn serve(&self, sockets: BrokerSockets) -> Result<(), StartError> {
         let Some(running) = self.running() else { return Ok(()) };
-        let Running { broker, begun, routes: [main, fast], front, back } = &*running;
+        let Running { broker, begun, routes: [main, fast], front, back, .. } = &*running;
         begun.store(true, Ordering::SeqCst);
         broker.store().start(back)?;
         // Slaves are served by `back`, because a send that is being drained may still wait for their acknowledgement.

@@ -30,7 +30,7 @@ use crate::store::{self, Leftovers};
 use crate::web::{self, ClockAdvanceReport, Control, Outcome, Which, no_broker};
 use crate::wire::command::Command;
 
-/// Time that a slave has to get what its master has, before messages are deleted from both.
+/// Time that a slave has to connect, or to get what its master has before messages are deleted from both.
 const SLAVE_LIMIT: Duration = Duration::from_secs(3);
 /// Time that a NameServer has to learn the topics of a restore.
 const ROUTES_LIMIT: Duration = Duration::from_secs(1);
@@ -83,6 +83,15 @@ impl BrokerSlots {
         match tokio::time::timeout(ELECTION_LIMIT, any).await {
             Ok(((), leader, _)) => running[leader].broker.registration_settled(REGISTER_LIMIT).await,
             Err(_) => false,
+        }
+    }
+
+    /// Gives the slave time to connect after it or its master has started, if sends would get SLAVE_NOT_AVAILABLE until then.
+    pub(super) async fn slave_connected(&self) {
+        let serving = |which| self.of(which)?.running().filter(|running| running.has_begun());
+        if let (Some(master), Some(slave)) = (serving(Which::Master), serving(Which::Slave)) {
+            let _ =
+                tokio::time::timeout(SLAVE_LIMIT, master.broker.needed_slave_connected(slave.built_ns)).await;
         }
     }
 
@@ -284,6 +293,7 @@ impl BrokerSlots {
             return Ok(());
         };
         let done = slave.clear_like(&master.store().options()).await;
+        self.slave_connected().await;
         done.map_err(|cause| {
             coded!(
                 "slave-not-cleared",
@@ -301,7 +311,9 @@ impl BrokerSlots {
         });
         over.await.unwrap_or_else(|_| {
             Err(coded!("broker-start-panicked", "the broker panicked while starting; see the server log"))
-        })
+        })?;
+        self.slave_connected().await;
+        Ok(())
     }
 }
 

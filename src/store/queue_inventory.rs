@@ -130,6 +130,11 @@ pub(crate) fn clear(
     checkpoint.set_safe(0);
     checkpoint.flush(disk)?;
     super::abort_file::mark_rebuilding(disk, &options.abort_file)?;
+    // No sign of damage: a reset deletes a slave's whole directory, and so do operators who want it rebuilt.
+    if !options.consume_queue_dir.exists() {
+        tracing::info!(queues = missing.len(), "rebuilding all consume queues from the commit log");
+        return Ok(());
+    }
     for (topic, queue_id) in missing {
         tracing::warn!(%topic, queue_id, "consume queue files are missing; rebuilding the queue from the commit log");
         let dir = topic_dir(&options.consume_queue_dir, topic).join(queue_id.to_string());

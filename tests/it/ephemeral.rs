@@ -54,8 +54,6 @@ async fn a_restarted_master_has_its_topics_messages_and_offsets() {
     let keys = [("flushDiskType", "SYNC_FLUSH"), ("brokerRole", "SYNC_MASTER")];
     let rig = start(true, &keys).await;
     let directory = rig.server.endpoints().data_dir.clone();
-    let in_sync = async { while rig.send("probe", 0, "x", "").await.code != response::SUCCESS {} };
-    tokio::time::timeout(LIMIT, in_sync).await.unwrap();
     send_to_all(&rig, "one").await;
     web::join(&rig, "g", "T59").await;
     web::commit(&rig, "g", "T59", 1, 1).await;

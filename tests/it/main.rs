@@ -7,6 +7,7 @@ mod administration;
 mod apache_scripts;
 mod assignment;
 mod backends;
+mod broker_restarts;
 mod broker_slots;
 mod chaos;
 mod cli;

@@ -31,7 +31,7 @@ pub async fn grpc(server: &Server) -> Grpc {
     Grpc::connect(server.endpoints().grpc.as_deref().unwrap()).await
 }
 
-async fn post(rig: &Rig, path: &str, body: Value) -> (u16, Value) {
+pub async fn post(rig: &Rig, path: &str, body: Value) -> (u16, Value) {
     let (status, response) = web::post(&rig.server, &format!("/api/v1/{path}"), &body.to_string()).await;
     (status, serde_json::from_str(&response).unwrap())
 }

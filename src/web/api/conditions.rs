@@ -235,7 +235,16 @@ async fn until(
     if wait.until(&deadline, GRACE, |matches| matches.count() >= count).await? {
         return wait.success(since).await;
     }
+    require_running(&wait.broker)?;
     Err(read_limited(&EXPLAINERS, move || wait.timed_out(&caller, count, timeout)).await?)
+}
+
+/// Fails if the broker's stop has ended a wait, which then has neither failed nor timed out.
+pub(super) fn require_running(broker: &Broker) -> Result<(), Problem> {
+    if !broker.is_stopping() {
+        return Ok(());
+    }
+    Err(unavailable(coded!("expectation-interrupted", "the broker stopped before the check was finished")))
 }
 
 /// Returns the place in the log that an earlier answer gave; `name` is the field in which it comes back.
@@ -606,12 +615,7 @@ async fn expect(
             break;
         }
     }
-    if wait.broker.is_stopping() {
-        return Err(unavailable(coded!(
-            "expectation-interrupted",
-            "the broker stopped before the check was finished"
-        )));
-    }
+    require_running(&wait.broker)?;
     let count = wait.matches.count();
     if !(least..=most).contains(&count) {
         let wanted = match (least, most) {

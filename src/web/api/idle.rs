@@ -11,7 +11,7 @@ use rmq_lite_text::coded;
 use serde::{Deserialize, Serialize};
 
 use super::conditions::relevant::{concerns, next_relevant};
-use super::conditions::{CommitPrompts, DELAYED, Deadline, UNDECIDED, explain, span};
+use super::conditions::{CommitPrompts, DELAYED, Deadline, UNDECIDED, explain, require_running, span};
 use super::extract::JsonBody;
 use super::{Caller, JsonResult, Resource, Shared, running_broker, visible, with_evidence};
 use crate::broker::Broker;
@@ -138,7 +138,8 @@ async fn idle(
             }
             return Ok(Json(Idle { groups: work.idle_groups }));
         }
-        if deadline.left().is_zero() || broker.is_stopping() {
+        require_running(&broker)?;
+        if deadline.left().is_zero() {
             let diagnosis =
                 read(move || broker.diagnose(scope.topic.as_deref(), scope.group.as_deref())).await?;
             return Err(timed_out(work, timeout, visible::diagnosis(diagnosis, &caller)));
