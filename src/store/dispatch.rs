@@ -42,7 +42,7 @@ pub(super) type LikelyQueue<'a, 'queue> = &'a mut dyn FnMut(i64) -> Option<&'que
 pub(crate) struct Dispatcher {
     /// The next byte to look at.
     pub(crate) at: i64,
-    /// Where the last record that reached a queue begins; -1 when there was none.
+    /// Where the last record begins that reached a queue or that a reset hid; -1 when there was none.
     pub(crate) last_record: i64,
     /// Store timestamp of the last record looked at.
     pub(crate) timestamp: i64,
@@ -152,6 +152,8 @@ impl Dispatcher {
         if let Some(deleted) = targets.deleted.filter(|deleted| deleted.covers(record.topic, self.at)) {
             if self.at >= deleted.cleared() {
                 self.list(targets, record, &Wanted::of(record), true)?;
+            } else {
+                self.last_record = self.at;
             }
             self.timestamp = record.store_timestamp;
             return Ok(());
@@ -365,7 +367,7 @@ impl Dispatched {
         self.at.load(Ordering::Acquire)
     }
 
-    /// Returns where the last record that reached a queue begins; -1 when there was none.
+    /// Returns where the last record begins that reached a queue or that a reset hid; -1 when there was none.
     pub(crate) fn last_record(&self) -> i64 {
         self.last_record.load(Ordering::Relaxed)
     }

@@ -11,6 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use super::checkpoint::{Checkpoint, Field};
@@ -143,18 +144,18 @@ pub(crate) fn clear(
     Ok(())
 }
 
-/// Builds the `missing` queues from the messages in the log before `until`.
+/// Builds the `missing` queues from the messages in a range of the log.
 pub(crate) fn rebuild(
     options: &StoreOptions,
     log: &CommitLog,
     queues: &Queues,
     missing: &BTreeSet<QueueName>,
     deleted: &DeletedTopics,
-    until: i64,
+    range: Range<i64>,
     mut progress: RecoveryProgress<'_>,
 ) -> Result<(), Error> {
-    let mut at = log.min();
-    while at < until {
+    let mut at = range.start;
+    while at < range.end {
         progress.at(at);
         let next = log.at(at, |bytes| match inspect(bytes, false) {
             Found::Record(record) => {

@@ -182,6 +182,11 @@ impl Queues {
         self.unloaded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Says whether there is no queue, loaded or not.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.unloaded_len.load(Ordering::Acquire) == 0 && self.table.is_empty()
+    }
+
     /// Returns the topics whose queues are not loaded yet.
     pub(crate) fn unloaded_topics(&self) -> Vec<Arc<str>> {
         self.unloaded().iter().cloned().collect()

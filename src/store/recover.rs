@@ -131,6 +131,7 @@ pub(crate) fn open(
         walked.end = end;
     }
     let from = from.min(walked.end);
+    let uncleared = found.first_uncleared(walked.end);
     let appender = found.cut(beginning, walked.end)?;
     let OnDisk {
         files, mut queues, index, checkpoint, deleted, last_exit, missing, lmq_dirs, log_min, ..
@@ -148,8 +149,9 @@ pub(crate) fn open(
     let flushed = flush(&*disk, &options, &log, &checkpoint, last_exit, from)?;
     let dispatched = reached.min(walked.end);
     if !missing.is_empty() {
-        let progress = RecoveryProgress::new(&clock, listener, &progress::REBUILDING, log_min, dispatched);
-        queue_inventory::rebuild(&options, &log, &queues, &missing, &deleted, dispatched, progress)?;
+        let range = uncleared.min(dispatched)..dispatched;
+        let progress = RecoveryProgress::new(&clock, listener, &progress::REBUILDING, range.start, range.end);
+        queue_inventory::rebuild(&options, &log, &queues, &missing, &deleted, range, progress)?;
     }
     let what = &*progress::DISPATCHING;
     if dispatched < from && last_exit == LastExit::Clean {
@@ -172,13 +174,10 @@ pub(crate) fn open(
         deleted: Some(&deleted),
         index_filled: &|end_timestamp| checkpoint.set(Field::Index, end_timestamp),
     };
-    if lmqs.replay_from < dispatched {
-        let progress = RecoveryProgress::new(&clock, listener, what, lmqs.replay_from, dispatched);
-        redispatch(
-            &Targets { queues: None, index: None, ..targets },
-            lmqs.replay_from..dispatched,
-            progress,
-        )?;
+    let replay_from = lmqs.replay_from.max(uncleared);
+    if replay_from < dispatched {
+        let progress = RecoveryProgress::new(&clock, listener, what, replay_from, dispatched);
+        redispatch(&Targets { queues: None, index: None, ..targets }, replay_from..dispatched, progress)?;
     }
     let progress = RecoveryProgress::new(&clock, listener, what, dispatched, log.written());
     let mut dispatcher = redispatch(&targets, dispatched..until, progress)?;
@@ -329,9 +328,7 @@ impl OnDisk {
     /// Decides from where on the log is checked, by the quickest way that the last exit allows.
     fn beginning(&mut self, options: &StoreOptions) -> Result<Beginning, Error> {
         let hint = self.checkpoint.get(Field::Confirm);
-        if self.last_exit.lost_nothing()
-            && is_good_hint(&mut self.appenders, &self.queues, &self.deleted, hint)?
-        {
+        if self.last_exit.lost_nothing() && self.is_good_hint(hint)? {
             let reached = self.indexed_until(hint, options);
             return Ok(Beginning { from: hint, reached, by_hint: true });
         }
@@ -342,12 +339,47 @@ impl OnDisk {
             let from = file_start(&self.appenders, reached);
             return Ok(Beginning { from, reached: self.indexed_until(reached, options), by_hint: false });
         }
-        let from = abnormal_start(&mut self.appenders, &self.checkpoint, options.check_crc_on_recover);
+        let mut from = abnormal_start(&mut self.appenders, &self.checkpoint, options.check_crc_on_recover);
+        if from > self.log_min.max(self.deleted.cleared()) && self.queues.is_empty() {
+            // The queues that the checkpoint guarantees are gone. Another kill must not make it count again.
+            self.checkpoint.set(Field::Confirm, 0);
+            self.checkpoint.set(Field::Logics, 0);
+            self.checkpoint.set_safe(0);
+            self.checkpoint.flush(&*self.disk)?;
+            from = self.log_min;
+        }
         // Dispatch would not enter cleared messages again, so a queue without them would begin at offset 0, below the
         // offsets that its readers have saved.
         let safe = if self.last_exit.lost_nothing() { from.max(self.deleted.cleared()) } else { from };
         drop_entries_from(safe, &mut self.appenders, &self.queues, &self.index)?;
         Ok(Beginning { from, reached: self.indexed_until(from, options), by_hint: false })
+    }
+
+    /// Says whether a whole record is at `hint`, and its queue has it, is about to be built again, or was deleted while
+    /// others remain.
+    fn is_good_hint(&mut self, hint: i64) -> Result<bool, Error> {
+        if hint <= 0 {
+            // A checkpoint that never had a hint has 0 there.
+            return Ok(false);
+        }
+        let Some(bytes) = bytes_at(&mut self.appenders, hint) else { return Ok(false) };
+        let Found::Record(record) = inspect(bytes, true) else { return Ok(false) };
+        let is_known = hint < self.deleted.cleared()
+            || self.deleted.covers(record.topic, hint) && !self.queues.is_empty()
+            || self.missing.contains(&(record.topic.to_owned(), record.queue_id))
+            || points_back(&self.queues, &record)?;
+        Ok(record.physical_offset == hint && is_known)
+    }
+
+    /// Returns from where the log up to `end` must be read for the messages that no reset has hidden.
+    fn first_uncleared(&mut self, end: i64) -> i64 {
+        let cleared = self.deleted.cleared().min(end);
+        // A slave has this offset from its master, whose log may differ.
+        if cleared == end || record_at(&mut self.appenders, cleared).is_some() {
+            cleared
+        } else {
+            file_start(&self.appenders, cleared)
+        }
     }
 
     /// Returns `reached`, up to which the queues have the log. When the index lacks a message before there, because index
@@ -571,23 +603,6 @@ fn bytes_at(appenders: &mut [Appender], at: i64) -> Option<&[u8]> {
     let appender = appenders.get_mut(number)?;
     let start = (at - appender.file().offset()) as usize;
     Some(&appender.rest()[start..])
-}
-
-/// Says whether a whole record is at the hint and its queue points back to it, or its topic was deleted.
-fn is_good_hint(
-    appenders: &mut [Appender],
-    queues: &Queues,
-    deleted: &DeletedTopics,
-    hint: i64,
-) -> Result<bool, Error> {
-    if hint <= 0 {
-        // A checkpoint that never had a hint has 0 there.
-        return Ok(false);
-    }
-    let Some(bytes) = bytes_at(appenders, hint) else { return Ok(false) };
-    let Found::Record(record) = inspect(bytes, true) else { return Ok(false) };
-    let is_known = deleted.covers(record.topic, hint) || points_back(queues, &record)?;
-    Ok(record.physical_offset == hint && is_known)
 }
 
 fn points_back(queues: &Queues, record: &MessageRecord<'_>) -> Result<bool, Error> {

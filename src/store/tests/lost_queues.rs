@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::os::FileExt as _;
 use crate::store::checkpoint::{Checkpoint, Field};
 
 /// Makes a store whose queues have several files, and stops it.
@@ -103,4 +104,45 @@ fn an_old_inventory_says_nothing() {
     let store = reopen_stopped(store);
     assert!(missing(&options).is_empty());
     assert!(!store.has_queue("T1", 0) && store.has_queue("T0", 0));
+}
+
+/// A slave builds its queues again after each reset, which must not take longer with all that earlier tests have sent.
+#[test]
+fn the_log_before_a_reset_is_not_read_again() {
+    for restored in [&[][..], &["one", "two"]] {
+        let (_dir, store) = fresh();
+        let mut last = ["older", "old"].map(|body| put(&store, "T", 0, body).physical_offset)[1];
+        store.clear(&|_| false).unwrap().delete();
+        for body in restored {
+            last = put(&store, "T", 0, body).physical_offset;
+        }
+        let options = (*store.options()).clone();
+        drop(reopen_stopped(store));
+        std::fs::remove_dir_all(&options.consume_queue_dir).unwrap();
+        // Any pass from the log's beginning would end at this record.
+        let log = Disk.open(&options.commit_log_dir.join(disk::file_name(0))).unwrap();
+        log.write_all_at(&[0; 8], 0).unwrap();
+        let store = open(options);
+        assert_eq!(queue_bodies(&store, "T", 0), restored);
+        assert_eq!(store.last_message().map(|(at, _)| at), Some(last.0));
+    }
+}
+
+/// After a kill there is no inventory, and a deleted message says nothing about the other queues.
+#[test]
+fn all_queues_are_built_again_after_a_kill() {
+    for is_last_deleted in [false, true] {
+        let (dir, options) = full();
+        let store = open(options.clone());
+        let before = said(&store);
+        // The checkpoint guarantees only files that began some seconds before the last message.
+        store.clock.travel(std::time::Duration::from_secs(3_600));
+        put(&store, "U", 0, "last");
+        if is_last_deleted {
+            store.delete_topic("U").unwrap();
+        }
+        let store = reopen_stopped(store);
+        std::fs::remove_dir_all(&options.consume_queue_dir).unwrap();
+        assert_eq!(said(&reopen_killed(&dir, store)), before, "{is_last_deleted}");
+    }
 }
