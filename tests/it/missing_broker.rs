@@ -67,12 +67,18 @@ async fn a_change_that_may_concern_it_is_rejected_whole() {
         ("POST", "groups/g/clone", json!({"to": "copy"})),
         ("POST", "groups/g/offsets", json!({"topic": "both", "to": "end"})),
         ("POST", "groups/g/offsets", json!({"topic": "both", "offsets": {"0": 0}})),
+        ("POST", "groups/g/offsets", json!({"topic": "both", "offsets": {"broker-a:0": 0}})),
+        ("POST", "messages", json!({"topic": "lost", "body": "m"})),
+        ("POST", "messages", json!({"topic": "both", "body": "m", "order_key": "k"})),
     ] {
         assert_eq!(cluster.expect(503, method, path, body).await["code"], "change-needs-broker");
     }
-    for words in
-        ["topic delete both --yes", "topic create lost", "offset reset g --topic both --to earliest --yes"]
-    {
+    for words in [
+        "topic delete both --yes",
+        "topic create lost",
+        "offset reset g --topic both --queue broker-a:0 --to earliest --yes",
+        "offset reset g --topic both --to earliest --yes",
+    ] {
         let error = cluster.home.refuses(&cluster.command(words));
         assert!(error.contains("nothing was changed") && error.contains("busy"), "{words}: {error}");
     }
@@ -109,6 +115,9 @@ async fn the_queues_of_other_brokers_can_still_be_changed() {
         cluster.home.says(&cluster.command(words));
     }
     assert_eq!(cluster.expect(200, "GET", "topics/kept", Value::Null).await["write_queues"], 2);
+    for topic in ["both", "newer"] {
+        cluster.expect(200, "POST", "messages", json!({"topic": topic, "body": "m"})).await;
+    }
     cluster.expect(200, "DELETE", "topics/kept", Value::Null).await;
     cluster.expect(404, "GET", "topics/kept", Value::Null).await;
     cluster.missing.server.stop().await;

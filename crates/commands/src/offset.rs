@@ -160,11 +160,12 @@ async fn reset(session: &Session, flags: &ResetArgs, to: QueuePosition) -> anyho
     };
     let mut preview =
         admin.reset_offsets(group, &ResetOffsetsRequest { to: Some(target), ..request.clone() }).await?;
-    if !flags.dry_run && flags.queue.as_ref().is_none_or(|key| !key.contains(':')) {
-        session.remote.require_brokers_of(topic).await?;
-    }
     if let Some(key) = &flags.queue {
         preview.queues.retain(|queue| queue.key() == *key || key.parse() == Ok(queue.queue_id));
+    }
+    let names_broker = flags.queue.as_ref().is_some_and(|key| key.contains(':'));
+    if preview.queues.is_empty() || !flags.dry_run && !names_broker {
+        session.remote.require_brokers_of(topic).await?;
     }
     match (&preview.queues[..], to) {
         ([], _) => bail!("topic \"{topic}\" has no queue {}", flags.queue.as_deref().unwrap_or_default()),

@@ -286,6 +286,7 @@ fn select_queues(
         let named: Vec<_> =
             named.filter(|queue| broker.is_none_or(|broker| broker == &*queue.broker)).collect();
         if named.is_empty() {
+            require_brokers(view, Some(topic))?;
             let text = coded!(
                 "queue-not-found",
                 "topic \"{topic}\" has no queue {queue}",

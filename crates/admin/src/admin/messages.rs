@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::Admin;
 use crate::backend::{Access, PreparedMessage};
+use crate::missing_brokers::require_brokers;
 use crate::model::{SentMessage, SentMessages};
 use crate::problem::Problem;
 
@@ -39,6 +40,9 @@ impl Admin {
     /// Sends messages in order until one is rejected; the problem then lists those that were `sent`. Nothing is sent if one
     /// of them is invalid.
     pub async fn send(&self, messages: &[NewMessage]) -> Result<SentMessages, Problem> {
+        for message in messages {
+            self.backend.watch(&message.topic);
+        }
         let view = self.backend.view(Access::Fresh).await?;
         let mut prepared = Vec::with_capacity(messages.len());
         for message in messages {
@@ -50,6 +54,10 @@ impl Admin {
                 && view.topic(&message.topic).is_some_and(|it| is_compacted(&it.configs[0]))
             {
                 header.queue_id = message.queue_by_keys(queues).unwrap_or(-1);
+            }
+            // Without one of its brokers, a topic would be created again, or a key would move to another queue.
+            if header.queue_id >= 0 || view.topic(&message.topic).is_none() {
+                require_brokers(&*view, Some(&message.topic))?;
             }
             prepared.push(PreparedMessage { header, body, commit: message.decision() });
         }
