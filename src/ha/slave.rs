@@ -254,6 +254,7 @@ pub struct Replica {
     /// Where the master's log ends, when that is before our own end.
     behind: Mutex<Option<(i64, Position)>>,
     is_behind: tokio::sync::Notify,
+    master_started: tokio::sync::Notify,
 }
 
 impl Replica {
@@ -272,6 +273,7 @@ impl Replica {
             confirmed: watch::Sender::new(false),
             behind: Mutex::default(),
             is_behind: tokio::sync::Notify::new(),
+            master_started: tokio::sync::Notify::new(),
         }
     }
 
@@ -393,8 +395,17 @@ impl Replica {
                 }
             }
             told = Some((master, std::mem::discriminant(&trouble)));
-            self.clock.sleep(RETRY_PAUSE).await;
+            tokio::select! {
+                biased;
+                () = self.clock.sleep(RETRY_PAUSE) => {}
+                () = self.master_started.notified() => {}
+            }
         }
+    }
+
+    /// Ends the pause before the next attempt to connect.
+    pub(crate) fn retry_now(&self) {
+        self.master_started.notify_one();
     }
 
     fn begin_again(&self, master: &str, trouble: &str, is_news: bool) {

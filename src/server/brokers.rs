@@ -312,6 +312,11 @@ impl BrokerSlots {
         over.await.unwrap_or_else(|_| {
             Err(coded!("broker-start-panicked", "the broker panicked while starting; see the server log"))
         })?;
+        if let (Which::Master, Some(broker)) = (which, self.broker_of(Which::Slave))
+            && let Some(slave) = broker.slave()
+        {
+            slave.replica.retry_now();
+        }
         self.slave_connected().await;
         Ok(())
     }
