@@ -76,6 +76,7 @@ export const api = {
   'invalid-expected-count': '请用 `none`、`count` 或 `min` 和 `max` 指定数量，且 `min` 不能大于 `max`',
   'invalid-expected-order': 'order：`by` 应为 key、sharding_key、lite_topic 或 property:<name>，`ascending_by` 应为 queue_offset 或 property:<name>',
   'expectation-failed': '断言不成立：{reasons}{diagnosis}',
+  'idle-needs-leader': '只有 Raft 组的 Leader 才能统计待处理的消息，而此服务没有 Leader',
   'expectation-interrupted': '检查完成前 Broker 已停止',
   'idle-group-not-found': '消费者组“{group}”不存在',
   'idle-topic-misspelt': '主题“{topic}”不存在；是否想输入“{similar}”？',

@@ -58,6 +58,7 @@ mod plain;
 #[cfg(unix)]
 mod pty;
 mod race;
+mod raft_waits;
 mod readers;
 mod registration;
 mod releases;

@@ -6,6 +6,7 @@
 //! times out learns what came instead. An assertion that could not be checked to the end fails.
 
 mod checks;
+pub(super) mod leader;
 pub(super) mod relevant;
 mod responses;
 
@@ -228,11 +229,17 @@ async fn until(
     let since = cursor("since", request.since.as_deref())?;
     let timeout = span("timeout", request.timeout.as_deref(), Duration::from_secs(5))?;
     let wanted = request.wanted.of_type(request.priority, request.lite_topic);
-    let Watch { broker, search } =
-        Watch::begin(running_broker(&state)?, wanted, MessageState::Stored, request.group, since)?;
-    let mut wait = Wait::new(broker, Matches::new(search, request.state, count));
-    let deadline = Deadline::after(&state.clock, timeout);
-    if wait.until(&deadline, GRACE, |matches| matches.count() >= count).await? {
+    let (mut broker, deadline) = (running_broker(&state)?, Deadline::after(&state.clock, timeout));
+    let (wait, is_reached) = loop {
+        let watch =
+            Watch::begin(broker.clone(), wanted.clone(), MessageState::Stored, request.group.clone(), since)?;
+        let mut wait = Wait::new(watch.broker, Matches::new(watch.search, request.state, count));
+        tokio::select! {
+            is_reached = wait.until(&deadline, GRACE, |matches| matches.count() >= count) => break (wait, is_reached?),
+            leader = leader::next_leader(&state, &broker) => broker = leader,
+        }
+    };
+    if is_reached {
         return wait.success(since).await;
     }
     require_running(&wait.broker)?;

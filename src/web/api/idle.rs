@@ -10,6 +10,7 @@ use rmq_lite_admin::Problem;
 use rmq_lite_text::coded;
 use serde::{Deserialize, Serialize};
 
+use super::conditions::leader::successor;
 use super::conditions::relevant::{concerns, next_relevant};
 use super::conditions::{CommitPrompts, DELAYED, Deadline, UNDECIDED, explain, require_running, span};
 use super::extract::JsonBody;
@@ -20,7 +21,7 @@ use crate::broker::doctor::CodedFinding;
 use crate::broker::event::Names;
 use crate::broker::idle::{IdleScope, UnfinishedWork};
 use crate::broker::outstanding::{Outstanding, messages};
-use crate::web::read;
+use crate::web::{read, unavailable};
 
 /// How long after its timeout a request still waits for stored messages to reach their queues.
 const DISPATCH_LIMIT: Duration = Duration::from_secs(1);
@@ -115,7 +116,7 @@ async fn idle(
         includes_retries: request.retries == WaitPolicy::Wait,
         includes_delayed: request.delayed == WaitPolicy::Wait,
     });
-    let broker = running_broker(&state)?;
+    let mut broker = running_broker(&state)?;
     if let Some(group) = &scope.group
         && !broker.knows_group(group)
     {
@@ -128,11 +129,16 @@ async fn idle(
     let (mut events, deadline) = (broker.subscribe(), Deadline::after(&state.clock, timeout));
     let mut prompts = CommitPrompts::new(&state.clock);
     loop {
+        if let Some(leader) = successor(&state, &broker) {
+            (events, broker) = (leader.subscribe(), leader);
+        }
+        let term = broker.leading_term();
         let work = tokio::select! {
             work = unfinished_work(&broker, &scope) => work?,
             () = unreadable(&broker, &deadline) => return Err(unconfirmed(timeout)),
         };
-        if work.is_empty() {
+        let is_complete = broker.member().is_none() || term.is_some() && broker.leading_term() == term;
+        if work.is_empty() && is_complete {
             if let Some(topic) = scope.topic.clone().filter(|topic| !broker.has_topic(topic)) {
                 read(move || reject_misspelt(&broker, &topic)).await??;
             }
@@ -140,6 +146,12 @@ async fn idle(
         }
         require_running(&broker)?;
         if deadline.left().is_zero() {
+            if work.is_empty() {
+                return Err(unavailable(coded!(
+                    "idle-needs-leader",
+                    "only the leader of a Raft group can count pending messages, and this server has none"
+                )));
+            }
             let diagnosis =
                 read(move || broker.diagnose(scope.topic.as_deref(), scope.group.as_deref())).await?;
             return Err(timed_out(work, timeout, visible::diagnosis(diagnosis, &caller)));
