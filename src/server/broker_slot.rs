@@ -150,7 +150,7 @@ impl BrokerSlot {
 
     async fn start_in_turn(self: &Arc<Self>) -> Result<(), StartError> {
         let backlog = self.keys().server_socket_backlog;
-        let sockets = BrokerSockets::bind_again(self.bound, backlog)?;
+        let sockets = BrokerSockets::bind_again(self.bound, backlog).await?;
         let running = self.build().await?;
         if let Err(cause) = self.serve(sockets) {
             running.farewell().await;

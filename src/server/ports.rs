@@ -5,6 +5,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 use rmq_lite_tls::ServerTls;
 use tokio::net::{TcpListener, TcpSocket};
@@ -25,6 +26,9 @@ const GRPC_BACKLOG: i32 = 1_024;
 const HA_PORT_FLAG: &str = "--set haListenPort=PORT";
 /// Random ports that are tried before the system chooses one.
 const FREE_PORT_TRIES: usize = 32;
+/// How often a restarted broker tries its ports again, and the pause before each time.
+const REBIND_RETRIES: usize = 50;
+const REBIND_PAUSE: Duration = Duration::from_millis(20);
 
 /// The ports that a server has bound before anything else.
 pub(super) struct Sockets {
@@ -187,8 +191,21 @@ impl BrokerSockets {
         complete(listen("broker", ip, 0, flag, backlog)?, 0, 0)
     }
 
-    /// Binds the ports that a broker had.
-    pub(super) fn bind_again(bound: [SocketAddr; 3], backlog: i32) -> Result<Self, StartError> {
+    /// Binds the ports that a broker had. They can stay in use for a moment: a child process that another thread is
+    /// starting has copies of all sockets until it executes its program.
+    pub(super) async fn bind_again(bound: [SocketAddr; 3], backlog: i32) -> Result<Self, StartError> {
+        for _ in 0..REBIND_RETRIES {
+            match Self::bind_exactly(bound, backlog) {
+                Err(StartError::Bind { source, .. }) if source.kind() == io::ErrorKind::AddrInUse => {
+                    tokio::time::sleep(REBIND_PAUSE).await;
+                }
+                result => return result,
+            }
+        }
+        Self::bind_exactly(bound, backlog)
+    }
+
+    fn bind_exactly(bound: [SocketAddr; 3], backlog: i32) -> Result<Self, StartError> {
         let again =
             |role, address: SocketAddr, flag| listen(role, address.ip(), address.port(), flag, backlog);
         Ok(Self {
@@ -241,5 +258,18 @@ mod tests {
             fastrand::seed(seed);
             Sockets::bind(&settings).is_ok()
         }));
+    }
+
+    #[tokio::test]
+    async fn a_restart_waits_for_ports_that_are_about_to_close() {
+        let held = [0; 3].map(|port| listen("test", Ipv4Addr::LOCALHOST.into(), port, "", 1).unwrap());
+        let addresses = held.each_ref().map(|socket| local(socket).unwrap());
+        assert!(BrokerSockets::bind_again(addresses, 1).await.is_err());
+        let close = async {
+            drop(held);
+            addresses.map(reserve)
+        };
+        let (sockets, _reserved) = tokio::join!(BrokerSockets::bind_again(addresses, 1), close);
+        assert_eq!(local(&sockets.unwrap().main).unwrap(), addresses[0]);
     }
 }
