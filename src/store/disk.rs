@@ -147,11 +147,8 @@ pub(super) fn open_or_make(path: &Path) -> io::Result<File> {
     let dir = path.parent().unwrap_or(Path::new("."));
     let mut options = OpenOptions::new();
     options.read(true).write(true).create(true).truncate(false);
-    let (mode, is_missing) = access(dir);
+    let mode = access(dir);
     os::set_mode(&mut options, mode & 0o666);
-    if is_missing {
-        os::create_dirs(dir, mode)?;
-    }
     options.open(path).or_else(|error| {
         if error.kind() != io::ErrorKind::NotFound {
             return Err(error);
@@ -163,16 +160,13 @@ pub(super) fn open_or_make(path: &Path) -> io::Result<File> {
 
 /// Makes a directory, with those above it.
 pub(super) fn make_dirs(dir: &Path) -> io::Result<()> {
-    os::create_dirs(dir, access(dir).0)
+    os::create_dirs(dir, access(dir))
 }
 
 /// Returns the permissions for new files and directories in `dir`: those of `dir` or its nearest existing parent, to
 /// which the umask is applied. So a private data directory stays private, and one that is open to a group stays open.
-/// Also says whether they are a parent's, which Windows never reports.
-fn access(dir: &Path) -> (u32, bool) {
-    let mut dirs = dir.ancestors().chain([Path::new(".")]);
-    let (mode, is_missing) = dirs.find_map(|it| Some((os::mode_of(it)?, it != dir))).unwrap_or_default();
-    (mode | 0o700, is_missing)
+fn access(dir: &Path) -> u32 {
+    dir.ancestors().chain([Path::new(".")]).find_map(os::mode_of).unwrap_or_default() | 0o700
 }
 
 /// Replaces a file so that a power cut leaves the old one or the new one, whole. Returns once the new one is on the
