@@ -116,6 +116,12 @@ impl Checkpoint {
         self.marked(SAFE, Field::Safe)
     }
 
+    /// Withdraws the guarantee that any queue entry is on the disk.
+    pub(crate) fn distrust_queues(&self) {
+        self.set(Field::Logics, 0);
+        self.set_safe(0);
+    }
+
     /// Notes the offset below which log, queues and index are on the disk.
     pub(crate) fn set_safe(&self, offset: i64) {
         if self.get(Field::ApacheLogics) > offset {

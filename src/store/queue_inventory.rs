@@ -127,8 +127,7 @@ pub(crate) fn clear(
     checkpoint: &Checkpoint,
     missing: &BTreeSet<QueueName>,
 ) -> Result<(), Error> {
-    checkpoint.set(Field::Logics, 0);
-    checkpoint.set_safe(0);
+    checkpoint.distrust_queues();
     checkpoint.flush(disk)?;
     super::abort_file::mark_rebuilding(disk, &options.abort_file)?;
     // No sign of damage: a reset deletes a slave's whole directory, and so do operators who want it rebuilt.

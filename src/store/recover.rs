@@ -343,8 +343,7 @@ impl OnDisk {
         if from > self.log_min.max(self.deleted.cleared()) && self.queues.is_empty() {
             // The queues that the checkpoint guarantees are gone. Another kill must not make it count again.
             self.checkpoint.set(Field::Confirm, 0);
-            self.checkpoint.set(Field::Logics, 0);
-            self.checkpoint.set_safe(0);
+            self.checkpoint.distrust_queues();
             self.checkpoint.flush(&*self.disk)?;
             from = self.log_min;
         }

@@ -219,8 +219,7 @@ impl MessageStore {
         self.lmqs.delete_all(&self.checkpoint)?;
         self.index.delete_all()?;
         self.checkpoint.set(Field::Confirm, 0);
-        self.checkpoint.set(Field::Logics, 0);
-        self.checkpoint.set_safe(0);
+        self.checkpoint.distrust_queues();
         self.checkpoint.set_whole(0);
         self.checkpoint.flush(&*self.disk)?;
         self.deleted.lock().unwrap_or_else(PoisonError::into_inner).log_ends_at(&*self.disk, 0)

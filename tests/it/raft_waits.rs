@@ -3,14 +3,8 @@
 use rmq_lite::server::Server;
 use serde_json::{Value, json};
 
-use crate::dledger::{directory, start, until};
-use crate::terminal::shell;
+use crate::dledger::{directory, run, start, until};
 use crate::web;
-
-async fn run(server: &Server, words: &str) {
-    let output = shell(server, &format!("rmq-lite {words}")).await;
-    assert!(output.status.success(), "{words}: {output:?}");
-}
 
 async fn post(server: &Server, path: &str, body: Value) -> (u16, String) {
     web::post(server, &format!("/api/v1/{path}"), &body.to_string()).await
