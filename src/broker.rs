@@ -187,7 +187,7 @@ pub struct Broker {
     events: Arc<event::Events>,
     doctor: doctor::Records,
     requests: requests::Requests,
-    snapshots: snapshot::Snapshots,
+    snapshots: Arc<snapshot::Snapshots>,
     registration: Arc<Registration>,
     /// Writes only `topics.json`, because senders wait for that file.
     topics_saving: Saving,
@@ -234,13 +234,14 @@ impl Broker {
     ) -> Result<Arc<Self>, persist::PersistError> {
         let settings = crate::config::acl_settings(&options.keys, &[], Some(&options.config_file));
         let access = SharedAccess::new(settings.map_err(access::unusable)?, &clock, false).for_broker();
-        Self::with_access(options, access, store, clock, faults)
+        Self::with_access(options, access, Arc::default(), store, clock, faults)
     }
 
-    /// Like [`Broker::new`], with the access control of a server.
+    /// Like [`Broker::new`], with the access control and the snapshots of a server.
     pub(crate) fn with_access(
         options: BrokerOptions,
         access: Access,
+        snapshots: Arc<snapshot::Snapshots>,
         store: Arc<MessageStore>,
         clock: Clock,
         faults: Faults,
@@ -302,7 +303,7 @@ impl Broker {
             events: Arc::new(event::Events::new(&store)),
             doctor: doctor::Records::default(),
             requests: requests::Requests::default(),
-            snapshots: snapshot::Snapshots::default(),
+            snapshots,
             registration: Arc::new(Registration::new(options.name_servers)),
             topics_saving: Saving::new(options.member.clone()).deferred(store.is_temporary()),
             saving: Saving::new(options.member).deferred(store.is_temporary()),

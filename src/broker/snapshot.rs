@@ -169,10 +169,8 @@ impl Snapshots {
         has_room
     }
 
-    /// Moves the snapshots of `other` here.
-    pub(crate) fn take_over(&self, other: &Self) {
-        let mut moved = std::mem::take(&mut *other.by_name.lock());
-        self.by_name.lock().append(&mut moved);
+    pub(crate) fn clear(&self) {
+        self.by_name.lock().clear();
     }
 
     /// Returns a snapshot.

@@ -67,8 +67,9 @@ pub(super) struct BrokerSlot {
     running: ArcSwapOption<Running>,
     /// What the broker says of its Raft group, or said last.
     status: ArcSwapOption<watch::Receiver<Status>>,
-    /// The snapshots of the stopped broker, and where its log ended.
-    snapshots: Mutex<Option<(Snapshots, PhysicalOffset)>>,
+    snapshots: Arc<Snapshots>,
+    /// Where the log ended at the last stop.
+    log_end: Mutex<PhysicalOffset>,
     /// Held during a start or a stop, so that only one runs at a time.
     turn: tokio::sync::Mutex<()>,
 }
@@ -110,7 +111,8 @@ impl BrokerSlot {
             reservations: Mutex::default(),
             running: ArcSwapOption::empty(),
             status: ArcSwapOption::empty(),
-            snapshots: Mutex::default(),
+            snapshots: Arc::default(),
+            log_end: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
         };
         let slot = Arc::new(slot);
@@ -156,7 +158,6 @@ impl BrokerSlot {
             running.farewell().await;
             running.drain().await;
             running.end().await;
-            self.keep_snapshots(&running.broker);
             self.running.store(None);
             return Err(cause);
         }
@@ -219,23 +220,8 @@ impl BrokerSlot {
         // The replication port closes last.
         self.reserve_closed_ports();
         self.keep(running.broker.configured_keys());
-        self.keep_snapshots(&running.broker);
+        *self.log_end.lock() = running.broker.store().max_physical_offset();
         self.running.store(None);
-    }
-
-    fn keep_snapshots(&self, stopped: &Broker) {
-        let snapshots = Snapshots::default();
-        snapshots.take_over(stopped.snapshots());
-        *self.snapshots.lock() = Some((snapshots, stopped.store().max_physical_offset()));
-    }
-
-    /// Gives the kept snapshots to a new broker, unless its recovery has cut off records to which they may refer.
-    fn return_snapshots(&self, broker: &Broker) {
-        if let Some((snapshots, end)) = self.snapshots.lock().take()
-            && broker.store().max_physical_offset() >= end
-        {
-            broker.snapshots().take_over(&snapshots);
-        }
     }
 
     fn reserve_closed_ports(&self) {
@@ -270,7 +256,10 @@ impl BrokerSlot {
         let slot = Arc::clone(self);
         let built = spawn_blocking(move || slot.build_blocking()).await;
         let built = built.unwrap_or_else(|panicked| std::panic::resume_unwind(panicked.into_panic()))?;
-        self.return_snapshots(&built.broker);
+        if built.broker.store().max_physical_offset() < *self.log_end.lock() {
+            // Recovery has cut off records to which they may refer.
+            self.snapshots.clear();
+        }
         let built = Arc::new(built);
         self.running.store(Some(Arc::clone(&built)));
         Ok(built)
@@ -324,8 +313,14 @@ impl BrokerSlot {
             keys,
             member,
         };
-        let broker =
-            Broker::with_access(options, self.access.clone(), store, clock.clone(), self.faults.clone())?;
+        let broker = Broker::with_access(
+            options,
+            self.access.clone(),
+            self.snapshots.clone(),
+            store,
+            clock.clone(),
+            self.faults.clone(),
+        )?;
         if let Some(port) = console.as_deref().and_then(|url| url.rsplit(':').next()?.parse().ok()) {
             broker.set_console_port(port);
         }
