@@ -143,3 +143,14 @@ async fn a_declined_resync_keeps_the_log() {
     pair.accept().await;
     assert_eq!(pair.replica.store.end(), pair.master.end());
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_start_of_the_master_ends_the_pause() {
+    let mut pair = Pair::start();
+    drop(pair.accept().await);
+    tokio::task::yield_now().await;
+    assert!(pair.connections.is_empty());
+    pair.replica.retry_now();
+    tokio::task::yield_now().await;
+    assert_eq!(pair.connections.len(), 1);
+}
