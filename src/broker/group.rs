@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::paging::{self, PageRequest};
 use super::refusal::needed;
+use super::slave::versions::{self, Conditional};
 use super::strict::ApacheVersion;
 use super::topic::{refuse_on_slave, validate_topic};
 use super::{Broker, GROUPS_FILE, OFFSETS_FILE};
@@ -90,9 +91,15 @@ fn change(broker: &Arc<Broker>, wanted: Result<Vec<SubscriptionGroupConfig>, Ref
 /// GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201): the whole table, or the page that the client asks for.
 pub(super) fn get_all_subscription_group_config(
     broker: &Arc<Broker>,
-    call: Call<GetAllSubscriptionGroupRequestHeader>,
+    call: Call<Conditional<GetAllSubscriptionGroupRequestHeader>>,
 ) -> Answer {
-    let (mut table, header) = (broker.groups.snapshot(), &call.header);
+    Ok(call
+        .header
+        .reply(&versions::text(broker.groups.data_version()), || page_of_groups(broker, &call.header.inner)))
+}
+
+fn page_of_groups(broker: &Broker, header: &GetAllSubscriptionGroupRequestHeader) -> Reply {
+    let mut table = broker.groups.snapshot();
     let total = table.subscription_group_table.len();
     let page = PageRequest {
         first: header.group_seq,
@@ -104,7 +111,7 @@ pub(super) fn get_all_subscription_group_config(
     if table.subscription_group_table.len() < total {
         table.forbidden_table.retain(|group, _| table.subscription_group_table.contains_key(group));
     }
-    Ok(Reply::success().field("totalGroupNum", total as i32).body(fastjson::to_string(&table)))
+    Reply::success().field("totalGroupNum", total as i32).body(fastjson::to_string(&table))
 }
 
 /// GET_SUBSCRIPTIONGROUP_CONFIG (352); creates the group where that is allowed, as the reference does.

@@ -13,6 +13,7 @@
 pub(super) mod metadata;
 mod resync;
 mod users;
+pub(super) mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use self::users::UserCopy;
+use self::versions::{Known, KnownTables};
 use super::access::is_denial;
 use super::offset::split_key;
 use super::{Broker, persist};
@@ -261,14 +263,15 @@ async fn run(broker: Arc<Broker>, slave: Arc<Slave>, life: Lifecycle) {
         let mut users = UserCopy::new(options.credentials.as_ref().map(|own| own.access_key.clone()));
         let failure = match connect(&broker, &master, &life).await {
             Ok(client) => {
-                let mut first = true;
+                let (mut first, mut tables) = (true, KnownTables::default());
                 loop {
                     if slave.master.borrow().as_ref() != Some(&master) {
                         break "the master's address changed".to_owned().into();
                     }
                     let number = *requested.borrow_and_update();
                     let was_confirmed = slave.replica.is_confirmed();
-                    if let Err(failure) = copy(&broker, &slave, &client, &mut users, first).await {
+                    if let Err(failure) = copy(&broker, &slave, &client, &mut users, &mut tables, first).await
+                    {
                         break client.tls_failure().map_or(failure, |why| why.to_owned().into());
                     }
                     if first {
@@ -333,6 +336,7 @@ async fn copy(
     slave: &Slave,
     client: &Client,
     users: &mut UserCopy,
+    known: &mut KnownTables,
     first: bool,
 ) -> Result<(), Failure> {
     let (here, position) = (broker.store.max_physical_offset(), slave.replica.position());
@@ -345,7 +349,7 @@ async fn copy(
         }
         slave.replica.master_answered(status.master_commit_log_max_offset, position);
     }
-    let topics = client.call(Request::new(request::GET_ALL_TOPIC_CONFIG, &NoHeader), CALL_LIMIT).await;
+    let topics = client.call(known.topics.request(request::GET_ALL_TOPIC_CONFIG), CALL_LIMIT).await;
     let topics = topics.map_err(|cause| cause.to_string())?;
     if is_denial(&topics) {
         return Err(Failure::Denied(topics.remark.as_deref().unwrap_or_default().to_owned()));
@@ -355,9 +359,12 @@ async fn copy(
     broker.saving.soon();
     slave.set_clearance(Clearance::Granted);
     let code = request::GET_ALL_TOPIC_CONFIG;
-    if let Some(table) =
-        accepted(code, topics).and_then(|it| decoded::<TopicConfigSerializeWrapper>(code, &it))
+    if known.topics.is_current(&topics) {
+        slave.copied.lock().topics_at = here;
+    } else if let Some(topics) = accepted(code, topics)
+        && let Some(table) = decoded::<TopicConfigSerializeWrapper>(code, &topics)
     {
+        known.topics = Known::of(&topics);
         let version = table.data_version;
         // Topics may have been adopted here while the master was away.
         if slave.copied.lock().topics.replace(version) != Some(version) || first {
@@ -365,7 +372,7 @@ async fn copy(
         }
         slave.copied.lock().topics_at = here;
     }
-    take_offsets(broker, slave, client, first).await?;
+    take_offsets(broker, slave, client, known, first).await?;
     if let Some(table) = ask::<DelayOffsetSerializeWrapper>(client, request::GET_ALL_DELAY_OFFSET).await? {
         let is_news = slave.copied.lock().delays.as_ref() != Some(&table);
         if is_news {
@@ -378,9 +385,12 @@ async fn copy(
             }
         }
     }
-    if let Some(table) =
-        ask::<SubscriptionGroupWrapper>(client, request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG).await?
+    let code = request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG;
+    if let Some(groups) = call(client, known.groups.request(code)).await?
+        && !known.groups.is_current(&groups)
+        && let Some(table) = decoded::<SubscriptionGroupWrapper>(code, &groups)
     {
+        known.groups = Known::of(&groups);
         let version = table.data_version;
         if slave.copied.lock().groups.replace(version) != Some(version) {
             broker.groups.replace(table);
@@ -407,12 +417,23 @@ async fn copy(
 
 /// Takes over the master's offsets. Where a group went further here while the master was away, its offset is sent to
 /// the master. The group is requested first, because that makes the master create an unknown one, if it may.
-async fn take_offsets(broker: &Broker, slave: &Slave, client: &Client, first: bool) -> Result<(), String> {
+async fn take_offsets(
+    broker: &Broker,
+    slave: &Slave,
+    client: &Client,
+    known: &mut KnownTables,
+    first: bool,
+) -> Result<(), String> {
     let _alone = slave.taking_offsets.lock().await;
-    let Some(table) = ask::<ConsumerOffsetSerializeWrapper>(client, request::GET_ALL_CONSUMER_OFFSET).await?
-    else {
+    let (code, version_here) = (request::GET_ALL_CONSUMER_OFFSET, broker.offsets.version());
+    let (copied, _) =
+        known.offsets.take().filter(|(_, version)| *version == version_here).unwrap_or_default();
+    let Some(response) = call(client, copied.request(code)).await? else { return Ok(()) };
+    if copied.is_current(&response) {
+        known.offsets = Some((copied, version_here));
         return Ok(());
-    };
+    }
+    let Some(table) = decoded::<ConsumerOffsetSerializeWrapper>(code, &response) else { return Ok(()) };
     let mut masters = table.offset_table;
     let mut before = slave.copied.lock().offsets.clone();
     let file = broker.config_dir.join(MASTERS_OFFSETS_FILE);
@@ -441,6 +462,7 @@ async fn take_offsets(broker: &Broker, slave: &Slave, client: &Client, first: bo
     let (taken, mut for_master) = split(&before, masters.clone(), &here);
     broker.offsets.take_over(taken);
     broker.saving.soon();
+    known.offsets = for_master.is_empty().then(|| (Known::of(&response), version_here));
     // If the master has lost messages, these offsets would make groups skip its next ones.
     if !slave.replica.is_confirmed() {
         for_master.clear();
@@ -628,6 +650,20 @@ mod tests {
         slave.unblock_files(&[MASTERS_OFFSETS_FILE]);
         copied_until(&slave, || slave.config_path(MASTERS_OFFSETS_FILE).exists()).await;
         copied_until(&slave, || slave.broker.offsets.query("g", "T", 0) == Some(QueueOffset(5))).await;
+    }
+
+    #[tokio::test]
+    async fn a_commit_here_is_compared_with_unchanged_offsets_of_the_master() {
+        let (master, slave) = (Kit::start(&[]).await, slave().await);
+        let has_masters = || slave.broker.offsets.query("g", "T", 0) == Some(QueueOffset(5));
+        master.broker.offsets.commit("g", "T", 0, QueueOffset(5));
+        follow(&slave, &master);
+        copied_until(&slave, || slave.broker.hears_master() && has_masters()).await;
+        for _ in 0..2 {
+            slave.broker.slave().unwrap().copy_now().await;
+        }
+        slave.broker.offsets.commit("g", "T", 0, QueueOffset(2));
+        copied_until(&slave, has_masters).await;
     }
 
     fn offsets(rows: &[(&str, i32, i64)]) -> Offsets {

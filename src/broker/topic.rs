@@ -12,6 +12,7 @@ use std::sync::Arc;
 use super::paging::{self, PageRequest};
 use super::refusal::{needed, not_saved, topic_not_exist};
 use super::register::REGISTRATION_WAIT;
+use super::slave::versions::{self, Conditional};
 use super::strict::Convenience;
 use super::{Broker, OFFSETS_FILE, TOPICS_FILE, name};
 use crate::collect::CollectTree as _;
@@ -331,9 +332,15 @@ impl Broker {
 /// GET_ALL_TOPIC_CONFIG (21): the whole table, or the page that the client asks for.
 pub(super) fn get_all_topic_config(
     broker: &Arc<Broker>,
-    call: Call<GetAllTopicConfigRequestHeader>,
+    call: Call<Conditional<GetAllTopicConfigRequestHeader>>,
 ) -> Answer {
-    let (mut table, header) = (broker.topics.snapshot(), &call.header);
+    Ok(call
+        .header
+        .reply(&versions::text(broker.topics.data_version()), || page_of_topics(broker, &call.header.inner)))
+}
+
+fn page_of_topics(broker: &Broker, header: &GetAllTopicConfigRequestHeader) -> Reply {
+    let mut table = broker.topics.snapshot();
     let total = table.topic_config_table.len();
     let page = PageRequest {
         first: header.topic_seq,
@@ -347,7 +354,7 @@ pub(super) fn get_all_topic_config(
         topic_config_table: table.topic_config_table,
         ..Default::default()
     };
-    Ok(Reply::success().field("totalTopicNum", total as i32).body(fastjson::to_string(&body)))
+    Reply::success().field("totalTopicNum", total as i32).body(fastjson::to_string(&body))
 }
 
 /// GET_TOPIC_CONFIG (351).

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use super::commit::{self, CommitRequestHeader};
+use crate::broker::slave::versions::Conditional;
 use crate::broker::{Broker, OFFSETS_FILE};
 use crate::remoting::{Answer, Call, Outcome, Refusal};
 use crate::store::{Boundary, QueueOffset};
@@ -81,8 +82,12 @@ pub(in crate::broker) fn update_consumer_offset(
 }
 
 /// GET_ALL_CONSUMER_OFFSET (43): all committed offsets, for slaves.
-pub(in crate::broker) fn get_all_consumer_offset(broker: &Arc<Broker>, _: Call<NoHeader>) -> Answer {
-    Ok(Reply::success().body(fastjson::to_string(&broker.offsets.snapshot())))
+pub(in crate::broker) fn get_all_consumer_offset(
+    broker: &Arc<Broker>,
+    call: Call<Conditional<NoHeader>>,
+) -> Answer {
+    let table = || Reply::success().body(fastjson::to_string(&broker.offsets.snapshot()));
+    Ok(call.header.reply(&broker.offsets.version().to_string(), table))
 }
 
 /// GET_MAX_OFFSET (30): one past the queue's last message; 0 for an unknown queue.
