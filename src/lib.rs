@@ -19,6 +19,7 @@ pub use rmq_lite_system::{clock, descriptors, faults, lifecycle};
 use rmq_lite_system::{dial, os};
 use rmq_lite_text::{document, escape};
 
+mod changed_names;
 mod collect;
 pub mod config;
 mod joined;

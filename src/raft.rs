@@ -31,6 +31,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 
 pub(crate) use handshake::Security;
+pub(crate) use state::RowsUpdate;
 pub use state::{RowChange, Rows};
 pub use status::{GroupStatus, MemberStatus, PeerStatus, Role, Status};
 
@@ -288,6 +289,11 @@ impl Member {
     /// Returns the committed tables; `None` while the member has failed.
     pub async fn rows(&self) -> Option<Rows> {
         self.ask(|node| Ok(node.log().state().rows.clone())).await.ok()
+    }
+
+    /// As [`Member::rows`], but returns only the changes since the last call where possible. There can be one such reader.
+    pub(crate) async fn take_rows(&self, needs_all: bool) -> Option<RowsUpdate> {
+        self.ask(move |node| Ok(node.log_mut().take_rows(needs_all))).await.ok()
     }
 
     /// Lets the store take puts, and replicates `tables` with them; false unless [`Status::may_serve`] is still `term`.

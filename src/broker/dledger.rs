@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use rmq_lite_acl::Users;
 
+use self::tables::follow::{self, Followed};
 use super::Broker;
 use crate::lifecycle::Lifecycle;
 use crate::raft::{Member, Role, Rows};
@@ -24,21 +25,21 @@ const SERVICES_LIMIT: Duration = Duration::from_secs(3);
 /// Gives the broker the role that its member has, for as long as it runs.
 pub(super) async fn run(broker: Arc<Broker>, member: Arc<Member>, life: Lifecycle) {
     let mut status = member.watch();
-    // The rows that the tables were made of, with their index.
-    let mut taken: Option<(u64, Rows)> = None;
+    // The index of the rows that the tables were made of.
+    let (mut taken, mut followed) = (None, Followed::default());
     let mut leader = None;
     loop {
         let now = status.borrow_and_update().clone();
         if let Some(term) = now.may_serve {
             lead(&broker, &member, term, life.child()).await;
-            taken = None;
+            (taken, followed) = (None, Followed::default());
         } else if now.role != Role::Leader
-            && taken.as_ref().is_none_or(|(index, _)| *index != now.rows_index)
-            && let Some(rows) = member.rows().await
+            && taken != Some(now.rows_index)
+            && let Some(update) = member.take_rows(taken.is_none()).await
         {
             // Not while it hands over, when the last changes of its tables are still on their way into the log.
-            tables::take_over(&broker, &rows, taken.as_ref().map(|(_, rows)| rows));
-            taken = Some((now.rows_index, rows));
+            followed.update(&broker, update);
+            taken = Some(now.rows_index);
             let _ =
                 tokio::time::timeout(FOLLOW_PAUSE, member.watch().wait_for(|now| now.may_serve.is_some()))
                     .await;
@@ -54,10 +55,10 @@ pub(super) async fn run(broker: Arc<Broker>, member: Arc<Member>, life: Lifecycl
 /// Is the master until the term ends.
 async fn lead(broker: &Arc<Broker>, member: &Member, term: u64, services: Lifecycle) {
     let Some(rows) = member.rows().await else { return };
-    tables::take_over(broker, &rows, None);
+    follow::take_over(broker, &rows);
     // Adds this member's initial users, if the group lacks them.
     broker.acl().replace_stored(Users::clone(&broker.acl().stored().0));
-    tables::begin_queues(broker, &rows);
+    follow::begin_queues(broker, &rows);
     broker.locks.clear();
     if !member.serve(term, Box::new(tables::Published::new(broker.clone(), rows))).await {
         return;
@@ -94,7 +95,7 @@ impl Broker {
             && let Some(rows) = member.rows().await
             && member.status().role != Role::Leader
         {
-            tables::take_over_users(self, &rows);
+            follow::take_over_users(self, &rows);
         }
     }
 
@@ -104,7 +105,7 @@ impl Broker {
             && member.status().role != Role::Leader
             && let Some(rows) = member.rows().await
         {
-            tables::take_over(self, &rows, None);
+            follow::take_over(self, &rows);
         }
     }
 }

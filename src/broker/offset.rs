@@ -1,6 +1,7 @@
 //! Progress of consumer groups: their committed offsets, in memory and in `config/consumerOffset.json`. Mirrors
 //! `ConsumerOffsetManager`.
 
+mod changes;
 pub(crate) mod file;
 mod lite;
 pub(super) mod requests;
@@ -10,15 +11,17 @@ pub(crate) use rmq_lite_protocol::extension::commit;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use compact_str::CompactString;
 use foldhash::HashMap;
 use parking_lot::{Mutex, MutexGuard};
 use smallvec::{SmallVec, smallvec};
 
+use self::changes::{ChangedRows, Marks, Reader};
 use self::lite::LiteOffsets;
 use super::persist::PersistError;
+use super::table_file::TableFile;
 use super::{OFFSETS_FILE, name};
 use crate::collect::CollectTree as _;
 use crate::os;
@@ -43,8 +46,7 @@ pub(super) struct GroupProgress {
     resets: BTreeMap<i32, i64>,
     /// Where a restore has put the group in queues that it has not pulled since. Clients may still be before that.
     restored: BTreeMap<i32, i64>,
-    /// Whether it is as [`ConsumerOffsets::take_changed`] has last seen it.
-    is_taken: bool,
+    marks: Marks,
 }
 
 type ProgressByTopic = HashMap<CompactString, GroupProgress>;
@@ -86,8 +88,10 @@ pub struct ConsumerOffsets {
     version: AtomicU64,
     /// The version that the file has.
     saved: AtomicU64,
-    /// Whether no row was removed since [`ConsumerOffsets::take_changed`].
-    is_complete: AtomicBool,
+    /// The rows outside lite topics as text. Locked first, while the file is written.
+    printed: Mutex<TableFile>,
+    /// Locked last.
+    changed_rows: Mutex<ChangedRows>,
 }
 
 impl GroupProgress {
@@ -106,7 +110,7 @@ impl ConsumerOffsets {
     }
 
     fn removed(&self) {
-        self.is_complete.store(false, Ordering::Relaxed);
+        self.mark_all();
         self.changed();
     }
 
@@ -114,19 +118,22 @@ impl ConsumerOffsets {
         let mut groups = self.groups.lock();
         // The names are copied only the first time.
         if let Some(progress) = groups.get_mut(group).and_then(|topics| topics.get_mut(topic)) {
-            progress.is_taken = false;
+            self.mark(group, topic, progress);
             return change(progress);
         }
         if let Some(by_topic) = &mut *self.by_topic.lock() {
             by_topic.entry(topic.into()).or_default().push(group.to_owned());
         }
-        change(groups.entry(group.into()).or_default().entry(topic.into()).or_default())
+        let progress = groups.entry(group.into()).or_default().entry(topic.into()).or_default();
+        self.mark(group, topic, progress);
+        change(progress)
     }
 
-    /// Locks the table for a caller that adds or removes rows without updating `by_topic`.
+    /// Locks the table for a caller that adds or removes rows without updating `by_topic` or marking them.
     fn restructure(&self) -> MutexGuard<'_, HashMap<CompactString, ProgressByTopic>> {
         let groups = self.groups.lock();
         *self.by_topic.lock() = None;
+        self.mark_all();
         groups
     }
 
@@ -472,7 +479,6 @@ impl ConsumerOffsets {
                 offsets.insert(queue_id, offset.0);
             }
             progress.resets.remove(&queue_id);
-            progress.is_taken = false;
         }
         drop(groups);
         // Not locked during `fill`, whose arrivals take a lock under which lite consumers read their offsets.
@@ -495,6 +501,7 @@ impl ConsumerOffsets {
                     let end = store.max_offset_in_queue(topic, *queue_id).0 - behind;
                     if *offset > end {
                         *offset = end;
+                        self.mark_all();
                         self.changed();
                     }
                 }
@@ -574,13 +581,19 @@ impl ConsumerOffsets {
     /// Writes the file if it lacks a change; says whether it did. Also fails while consumed messages are not on the
     /// disk: after a power cut other messages would get their offsets, and be skipped. Blocks.
     pub fn save(&self, file: &Path, store: &MessageStore) -> Result<bool, PersistError> {
+        let mut printed = self.printed.lock();
         let version = self.version();
         if self.saved.load(Ordering::Relaxed) == version {
             return Ok(false);
         }
-        let (ordinary, lite) = (self.ordinary_rows(), self.lite_rows());
+        let rows = self.take_marked(Reader::File).unwrap_or_else(|| {
+            *printed = TableFile::default();
+            self.ordinary_rows().offset_table.into_iter().collect()
+        });
+        let lite = self.lite_rows();
+        printed.put_all(&rows);
         store.flush_all()?;
-        file::save(file, &ordinary, &lite)?;
+        file::save(file, printed.print(&ConsumerOffsetSerializeWrapper::default()), &lite)?;
         self.saved.store(version, Ordering::Relaxed);
         Ok(true)
     }
@@ -616,22 +629,10 @@ impl ConsumerOffsets {
 }
 
 impl ConsumerOffsets {
-    /// Returns the rows of [`ConsumerOffsets::snapshot`] that may have changed since the last call; `None` if some may be gone.
-    pub(super) fn take_changed(&self) -> Option<Vec<(String, BTreeMap<i32, i64>)>> {
-        let mut rows = self.is_complete.swap(true, Ordering::Relaxed).then(|| {
-            let mut rows = Vec::new();
-            for (group, topics) in &mut *self.groups.lock() {
-                for (topic, progress) in topics {
-                    if !std::mem::replace(&mut progress.is_taken, true) && !progress.committed.is_empty() {
-                        rows.push((format!("{topic}@{group}"), progress.committed.clone()));
-                    }
-                }
-            }
-            rows
-        });
-        let lite = self.lite.lock().take_changed()?;
-        rows.as_mut()?.extend(lite.into_iter().map(|(key, offset)| (key, BTreeMap::from([(0, offset)]))));
-        rows
+    /// Replaces these rows; the others stay.
+    pub(super) fn put_all(&self, offset_table: BTreeMap<String, BTreeMap<i32, i64>>) {
+        self.restore(ConsumerOffsetSerializeWrapper { offset_table, ..Default::default() });
+        self.changed();
     }
 
     /// Makes these the only offsets.

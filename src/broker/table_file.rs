@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use compact_str::CompactString;
 use serde::Serialize;
 
+use crate::collect::CollectTree as _;
 use crate::wire::fastjson::{Printed, to_string_pretty};
 
 /// Nesting depth of a row's value.
@@ -59,6 +60,11 @@ impl TableFile {
         self.text.push_str(rest);
         self.rows.extend(rows);
         self.release_surplus();
+    }
+
+    /// Adds or replaces rows.
+    pub(super) fn put_all<T: Serialize>(&mut self, rows: &[(String, T)]) {
+        self.update(&rows.iter().map(|(name, value)| (&**name, Some(value))).collect_tree());
     }
 
     /// Frees the memory that a much larger table has left behind.

@@ -15,8 +15,11 @@ use parking_lot::Mutex;
 use prost::Message as _;
 
 use super::files::{self, Found, Journal, Record, Snapshot, Vote};
-use super::state::{ADOPTED_INDEX, FIRST_TERM, MemberChange, Payload, Rows, State, deletion_of, row_of};
+use super::state::{
+    ADOPTED_INDEX, FIRST_TERM, MemberChange, Payload, RowChange, Rows, RowsUpdate, State, deletion_of, row_of,
+};
 use super::{DIRECTORY, Error, RaftOptions};
+use crate::changed_names::ChangedNames;
 use crate::lifecycle::blocking;
 use crate::store::{self, Deletion, DeletionKind, LogBounds, MessageStore};
 
@@ -35,6 +38,7 @@ pub(super) struct Log {
     journal: Journal,
     /// What is applied.
     state: State,
+    changed_rows: ChangedNames,
     /// The entry `base`, of which only term and end are of use, and all behind it.
     units: VecDeque<Unit>,
     base: u64,
@@ -144,6 +148,7 @@ impl Log {
             noted: found.committed,
             snapshot_position: found.snapshot.position,
             state: found.snapshot.state,
+            changed_rows: ChangedNames::default(),
             is_open: Arc::new(Mutex::new(true)),
             store,
             options,
@@ -173,6 +178,16 @@ impl Log {
 
     pub(super) fn state(&self) -> &State {
         &self.state
+    }
+
+    /// See [`super::Member::take_rows`].
+    pub(super) fn take_rows(&mut self, needs_all: bool) -> RowsUpdate {
+        let rows = &self.state.rows;
+        let change = |key| RowChange { value: rows.get(&key).cloned(), key };
+        match self.changed_rows.take().filter(|_| !needs_all) {
+            Some(keys) => RowsUpdate::Changes(keys.into_iter().map(change).collect()),
+            None => RowsUpdate::All(rows.clone()),
+        }
     }
 
     pub(super) fn vote(&self) -> Vote {
@@ -270,7 +285,9 @@ impl Log {
         let deletions = payload.rows.iter().filter_map(|row| deletion_of(&row.key, row.value.as_ref()?));
         self.dispatch(unit.log_end, &deletions.collect::<Vec<_>>())?;
         let (change, is_founding) = (payload.member.clone(), payload.identity != 0);
-        self.state.apply(unit.term, payload);
+        let term = unit.term;
+        payload.rows.iter().for_each(|row| self.changed_rows.insert(&row.key));
+        self.state.apply(term, payload);
         // Whoever lacks the group's first entry gets a snapshot, for its `dLegerPeers` may not name the first members.
         let kept = if is_founding { 0 } else { self.options.journal_bytes };
         while self.base < self.state.index && self.journal.end() - self.units[1].position > kept {

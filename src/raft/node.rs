@@ -118,6 +118,10 @@ impl Node {
         Ok(())
     }
 
+    pub(super) fn log_mut(&mut self) -> &mut Log {
+        self.raw.mut_store()
+    }
+
     pub(super) fn log(&self) -> &Log {
         self.raw.store()
     }

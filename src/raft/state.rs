@@ -34,6 +34,12 @@ pub struct RowChange {
     pub value: Option<String>,
 }
 
+/// Brings a copy of the rows up to date.
+pub(crate) enum RowsUpdate {
+    All(Rows),
+    Changes(Vec<RowChange>),
+}
+
 /// A member as the group knows it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Peer {

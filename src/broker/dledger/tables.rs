@@ -1,24 +1,23 @@
-//! The broker's tables as rows of the group's log: what a leader publishes, and what a member makes of it.
+//! The broker's tables as rows of the group's log, which a leader publishes and the other members [`follow`].
 //!
 //! A row is `table/name` and a JSON text. A leader's changed rows are committed together with the messages up to one end of the
 //! commit log, so it matters when each table is read: see [`Published::changes`]. Apache copies these tables every ten seconds.
+
+pub(super) mod follow;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use rmq_lite_acl::{User, Users, user};
+use rmq_lite_acl::Users;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::broker::{Broker, name};
+use crate::broker::Broker;
 use crate::collect::CollectTree as _;
 use crate::raft::{RowChange, Rows, Tables};
-use crate::store::timer::TimerProgress;
-use crate::store::{PhysicalOffset, QueueOffset};
+use crate::store::PhysicalOffset;
 use crate::wire::body::data_version::DataVersion;
-use crate::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupWrapper};
-use crate::wire::body::topic::{TopicConfig, TopicConfigSerializeWrapper};
 use crate::wire::fastjson;
 
 const TOPICS: &str = "topic/";
@@ -73,13 +72,13 @@ impl Tables for Published {
     fn changes(&mut self) -> (i64, Vec<RowChange>) {
         let broker = self.broker.clone();
         // Before the end of the log: an offset must not be committed without the retry or the check point that it has passed.
+        let is_first = self.versions.offsets.is_none();
         if is_new(&mut self.versions.offsets, broker.offsets.version()) {
-            match broker.offsets.take_changed() {
+            match broker.offsets.take_changed().filter(|_| !is_first) {
                 Some(changed) => self.put(OFFSETS, changed),
                 None => self.replace(OFFSETS, broker.offsets.snapshot().offset_table),
             }
         }
-        let is_first = self.versions.orders.is_none();
         if is_new(&mut self.versions.orders, broker.pop.orders.version()) {
             match broker.pop.orders.take_changed().filter(|_| !is_first) {
                 Some(changed) => self.put(ORDERS, changed),
@@ -103,7 +102,6 @@ impl Tables for Published {
         drop((delays, timers));
         // After the end of the log: a message must not be committed without its topic.
         self.publish_topics(&broker);
-        let is_first = self.versions.groups.is_none();
         if is_new(&mut self.versions.groups, broker.groups.data_version()) {
             if let Some(changed) = broker.groups.take_changed().filter(|_| !is_first) {
                 self.put(GROUPS, changed.iter().map(|config| (config.group_name.clone(), &**config)));
@@ -237,112 +235,12 @@ fn read<T: DeserializeOwned>(rows: &Rows, table: &str) -> BTreeMap<String, T> {
     of_table(rows, table).filter_map(row).collect_tree()
 }
 
-/// Returns the rows of a table that are new or changed since `before`; `None` if a row was removed.
-fn added_since(before: &Rows, rows: &Rows, table: &str) -> Option<Rows> {
-    let (mut before, mut added) = (of_table(before, table).peekable(), Rows::new());
-    for (name, value) in of_table(rows, table) {
-        if before.next_if(|(former, _)| *former == name).is_none_or(|(_, former)| former != value) {
-            added.insert(format!("{table}{name}"), value.clone());
-        }
-    }
-    before.next().is_none().then_some(added)
-}
-
-/// Makes the broker's tables those of `rows`; with `before`, only those that differ from these.
-pub(super) fn take_over(broker: &Broker, rows: &Rows, before: Option<&Rows>) {
-    if rows.is_empty() {
-        // No leader has published any yet.
-        return;
-    }
-    let differs = |table| before.is_none_or(|before| of_table(before, table).ne(of_table(rows, table)));
-    // First, because they protect the rest.
-    if differs(USERS) || before.is_some_and(Rows::is_empty) {
-        take_over_users(broker, rows);
-    }
-    let now_ms = broker.clock.now_ms();
-    // From empty rows nothing was taken over, so the tables may have entries of their own.
-    let added = |table| added_since(before.filter(|before| !before.is_empty())?, rows, table);
-    if let Some(added) = added(TOPICS) {
-        let mut topics = read::<TopicConfig>(&added, TOPICS).into_values().peekable();
-        if topics.peek().is_some() {
-            broker
-                .topics
-                .put_all(topics.filter(|it| name::validate_kept_topic(&it.topic_name).is_ok()).map(Arc::new));
-        }
-    } else {
-        // The configuration here may ask for topics of the system that the leader's does not.
-        let TopicConfigSerializeWrapper { data_version, mut topic_config_table } = broker.topics.snapshot();
-        topic_config_table.retain(|topic, _| broker.topics.is_system(topic));
-        topic_config_table.extend(read::<TopicConfig>(rows, TOPICS));
-        broker.topics.replace(TopicConfigSerializeWrapper {
-            data_version: data_version.next(now_ms),
-            topic_config_table,
-        });
-    }
-    if let Some(added) = added(GROUPS).filter(|_| !differs(FORBIDDEN)) {
-        let mut groups = read::<SubscriptionGroupConfig>(&added, GROUPS).into_values().peekable();
-        if groups.peek().is_some() {
-            broker
-                .groups
-                .put_all(groups.filter(|it| name::validate_group(&it.group_name).is_ok()).map(Arc::new));
-        }
-    } else {
-        broker.groups.replace(SubscriptionGroupWrapper {
-            data_version: broker.groups.data_version().next(now_ms),
-            forbidden_table: read(rows, FORBIDDEN),
-            subscription_group_table: read(rows, GROUPS),
-        });
-    }
-    if differs(OFFSETS) {
-        broker.offsets.replace(read(rows, OFFSETS));
-    }
-    if differs(ORDERS) {
-        broker.pop.orders.replace(read(rows, ORDERS));
-    }
-    if differs(REQUEST_MODES) {
-        broker.pop.modes.replace(read(rows, REQUEST_MODES));
-    }
-    if differs(DELAYS) {
-        broker.schedule.replace(read(rows, DELAYS).remove("").unwrap_or_default(), now_ms);
-    }
-    if differs(TIMERS) {
-        let progress: TimerProgress = read(rows, TIMERS).remove("").unwrap_or_default();
-        broker.timers.replace(progress, &broker.store, now_ms);
-    }
-    broker.saving.soon();
-}
-
-/// Makes the broker's stored users those of `rows`.
-pub(super) fn take_over_users(broker: &Broker, rows: &Rows) {
-    let row = |(name, value): (&str, &String)| {
-        // The parser's message may quote a password.
-        let unreadable =
-            |_: &_| tracing::error!(name, "skipped an unreadable user in the replicated metadata");
-        serde_json::from_str::<User>(value).inspect_err(unreadable).ok()
-    };
-    broker.acl().follow_group(user::table(of_table(rows, USERS).filter_map(row)));
-    broker.saving.soon();
-}
-
-/// Lets queues of which this member never had a message go on where they ended at the others.
-pub(super) fn begin_queues(broker: &Broker, rows: &Rows) {
-    for (topic, ends) in read::<BTreeMap<i32, i64>>(rows, QUEUE_ENDS) {
-        for (queue_id, end) in ends {
-            if let Err(cause) = broker.store.begin_queue_at(&topic, queue_id, QueueOffset(end)) {
-                tracing::error!(
-                    topic,
-                    queue_id,
-                    "cannot restore the offset of an empty queue, so it may restart at 0: {cause}"
-                );
-            }
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::broker::tests::kit::Kit;
+    use crate::raft::RowsUpdate;
+    use crate::wire::body::topic::TopicConfig;
 
     /// A leader reads only the topics and groups that have changed, and a follower ends up with the leader's tables.
     #[tokio::test]
@@ -350,10 +248,11 @@ mod tests {
         let (leader, follower) = (Kit::start(&[]).await, Kit::start(&[]).await);
         let (topics, groups) = (&leader.broker.topics, &leader.broker.groups);
         let mut published = Published::new(leader.broker.clone(), Rows::new());
-        let mut before = None;
+        let mut followed = follow::Followed::default();
         let mut replicate = |published: &mut Published| {
-            let keys: Vec<String> = published.changes().1.into_iter().map(|change| change.key).collect();
-            take_over(&follower.broker, &published.rows, before.replace(published.rows.clone()).as_ref());
+            let changes = published.changes().1;
+            let keys: Vec<String> = changes.iter().map(|change| change.key.clone()).collect();
+            followed.update(&follower.broker, RowsUpdate::Changes(changes));
             assert_eq!(follower.broker.topics.all(), topics.all());
             assert_eq!(follower.broker.groups.all(), groups.all());
             keys
@@ -366,10 +265,8 @@ mod tests {
         let hidden = ["topic/T2", "group/b"].map(|key| (key, published.rows.remove(key).unwrap()));
         topics.create_in_send("TBW102", "T1", 1).unwrap();
         groups.get_or_create("a", true).unwrap();
-        let keys: Vec<String> = published.changes().1.into_iter().map(|change| change.key).collect();
-        assert_eq!(keys, ["topic/T1", "group/a"]);
+        assert_eq!(replicate(&mut published), ["topic/T1", "group/a"]);
         published.rows.extend(hidden.map(|(key, value)| (key.to_owned(), value)));
-        replicate(&mut published);
 
         topics.update(TopicConfig::new("T2", 3, 6)).unwrap();
         assert_eq!(replicate(&mut published), ["topic/T2"]);

@@ -59,13 +59,12 @@ pub(crate) fn load(config_dir: &Path) -> Result<(ConsumerOffsetSerializeWrapper,
     Ok((persist::load(&plain)?.unwrap_or_default(), false))
 }
 
-/// Writes `consumerOffset.json`.
-pub(super) fn save(
-    file: &Path,
-    ordinary: &ConsumerOffsetSerializeWrapper,
-    lite: &LiteRows,
-) -> Result<(), PersistError> {
-    persist::save_text(file, &with_lite_rows(fastjson::to_string_pretty(ordinary), lite))
+/// Writes `consumerOffset.json`, given its text without the lite topics.
+pub(super) fn save(file: &Path, ordinary: &str, lite: &LiteRows) -> Result<(), PersistError> {
+    if lite.is_empty() {
+        return persist::save_text(file, ordinary);
+    }
+    persist::save_text(file, &with_lite_rows(ordinary.to_owned(), lite))
 }
 
 /// Writes the copy for an Apache broker with `enableLmq`, unless it is up to date or there are no offsets.

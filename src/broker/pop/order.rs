@@ -5,13 +5,15 @@
 //! acknowledged, so that whatever ends the wait, the next pop begins there. Mirrors `ConsumerOrderInfoManager`;
 //! `config/consumerOrderInfo.json` is its file.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 
 use crate::broker::ORDERS_FILE;
 use crate::broker::persist::{self, PersistError};
+use crate::broker::table_file::TableFile;
+use crate::changed_names::ChangedNames;
 use crate::wire::body::pop::{ConsumerOrderInfoTable, OrderInfo};
 
 /// How long an untouched entry is kept (`CLEAN_SPAN_FROM_LAST`).
@@ -25,6 +27,8 @@ const BITS: usize = 63;
 pub struct OrderTable {
     path: PathBuf,
     state: Mutex<State>,
+    /// The rows as text. Locked before `state`, while the file is written.
+    printed: Mutex<TableFile>,
 }
 
 #[derive(Default)]
@@ -34,16 +38,34 @@ struct State {
     saved: u64,
     /// Whether pops were dropped with their messages. Acknowledging an unknown pop could then skip other messages.
     has_dropped_pops: bool,
-    /// The rows that changed since [`OrderTable::take_changed`]; `None` before its first call, or if rows were removed.
-    changed_rows: Option<BTreeSet<String>>,
+    /// The rows that changed since [`OrderTable::take_changed`].
+    unpublished: ChangedNames,
+    /// The same since they were last printed.
+    unprinted: ChangedNames,
 }
+
+/// `topic@group`, and the pops by queue.
+type Row = (String, BTreeMap<i32, OrderInfo>);
 
 impl State {
     fn changed(&mut self, queue: GroupQueue<'_>) {
+        self.mark(&key(queue));
+    }
+
+    fn mark(&mut self, key: &str) {
         self.changes += 1;
-        if let Some(rows) = &mut self.changed_rows {
-            rows.insert(key(queue));
-        }
+        self.unpublished.insert(key);
+        self.unprinted.insert(key);
+    }
+
+    fn mark_all(&mut self) {
+        self.unpublished.insert_all();
+        self.unprinted.insert_all();
+    }
+
+    /// Copies these rows; `None` if one is gone.
+    fn rows(&self, keys: HashSet<String>) -> Option<Vec<Row>> {
+        keys.into_iter().map(|key| self.content.table.get(&key).map(|row| (key, row.clone()))).collect()
     }
 }
 
@@ -129,7 +151,7 @@ impl OrderTable {
         for queues in content.table.values_mut() {
             queues.retain(|_, info| !info.offset_list.is_empty());
         }
-        Ok(Self { path, state: Mutex::new(State { content, ..State::default() }) })
+        Ok(Self { path, state: Mutex::new(State { content, ..State::default() }), printed: Mutex::default() })
     }
 
     /// Returns until when a queue is blocked for a group; the attempt that blocked it is not.
@@ -272,14 +294,16 @@ impl OrderTable {
         let has_changed = state.content.table.len() != before;
         state.changes += u64::from(has_changed);
         state.has_dropped_pops |= has_changed;
-        state.changed_rows.take_if(|_| has_changed);
+        if has_changed {
+            state.mark_all();
+        }
     }
 
     /// Frees every queue.
     pub(super) fn clear_all(&self) {
         let mut state = self.state.lock();
         state.content.table.clear();
-        state.changed_rows = None;
+        state.mark_all();
         state.has_dropped_pops = true;
         state.changes += 1;
     }
@@ -295,22 +319,32 @@ impl OrderTable {
     }
 
     /// Returns the rows of [`OrderTable::snapshot`] that changed since the last call; `None` if some may be gone.
-    pub(crate) fn take_changed(&self) -> Option<Vec<(String, BTreeMap<i32, OrderInfo>)>> {
+    pub(crate) fn take_changed(&self) -> Option<Vec<Row>> {
         let mut state = self.state.lock();
-        let keys = state.changed_rows.replace(BTreeSet::new())?;
-        keys.into_iter().map(|key| state.content.table.get(&key).map(|row| (key, row.clone()))).collect()
+        let keys = state.unpublished.take()?;
+        state.rows(keys)
+    }
+
+    /// Replaces these rows; the others stay.
+    pub(crate) fn put_all(&self, rows: BTreeMap<String, BTreeMap<i32, OrderInfo>>) {
+        let mut state = self.state.lock();
+        for (key, row) in rows {
+            state.mark(&key);
+            state.content.table.insert(key, row);
+        }
     }
 
     /// Makes this the whole table.
     pub(crate) fn replace(&self, table: BTreeMap<String, BTreeMap<i32, OrderInfo>>) {
         let mut state = self.state.lock();
         state.content.table = table;
-        state.changed_rows = None;
+        state.mark_all();
         state.changes += 1;
     }
 
     /// Writes the file if it lacks a change; says whether it did. Blocks.
     pub fn save(&self, now_ms: i64) -> Result<bool, PersistError> {
+        let mut printed = self.printed.lock();
         let mut state = self.state.lock();
         if state.changes == state.saved {
             return Ok(false);
@@ -322,10 +356,17 @@ impl OrderTable {
             has_removed |= queues.len() < before || queues.is_empty();
             !queues.is_empty()
         });
-        state.changed_rows.take_if(|_| has_removed);
-        let (content, changes) = (state.content.clone(), state.changes);
+        if has_removed {
+            state.mark_all();
+        }
+        let rows = state.unprinted.take().and_then(|keys| state.rows(keys)).unwrap_or_else(|| {
+            *printed = TableFile::default();
+            state.content.table.clone().into_iter().collect()
+        });
+        let changes = state.changes;
         drop(state);
-        persist::save(&self.path, &content)?;
+        printed.put_all(&rows);
+        persist::save_text(&self.path, printed.print(&ConsumerOrderInfoTable::default()))?;
         self.state.lock().saved = changes;
         Ok(true)
     }
@@ -410,6 +451,9 @@ mod tests {
                 None => copy.clone_from(&table),
             }
             assert_eq!(copy, table);
+            orders.save(0).unwrap();
+            let saved = std::fs::read_to_string(&orders.path).unwrap();
+            assert_eq!(saved, crate::wire::fastjson::to_string_pretty(&orders.snapshot()));
             changed.map(|rows| rows.len())
         };
         orders.popped(a, None, 1, 10, &[0, 1]);
@@ -421,11 +465,15 @@ mod tests {
         assert_eq!(copied(), Some(1));
         orders.set_visible(a, 1, 1, 50);
         assert_eq!(copied(), Some(1));
+        orders.put_all(orders.snapshot().table.split_off("c"));
+        assert_eq!(copied(), Some(1));
+        orders.acked(c, 0, 2);
         orders.save(KEPT_MS + 1).unwrap();
         assert_eq!(copied(), None);
         orders.clear(b);
         assert_eq!(copied(), Some(1));
-        orders.clear_topic("b");
+        assert_eq!(copied(), None, "the save has dropped the empty row");
+        orders.clear_topic("c");
         assert_eq!(copied(), None);
         orders.clear_all();
         assert_eq!(copied(), None);

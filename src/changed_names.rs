@@ -1,4 +1,4 @@
-//! The names in a table that have changed, so that a Raft leader replicates those and not the whole table.
+//! The names in a table that have changed, so that a copy is updated with those and not with the whole table.
 
 use std::collections::HashSet;
 
@@ -12,7 +12,9 @@ pub(crate) struct ChangedNames(Option<HashSet<String>>);
 impl ChangedNames {
     pub(crate) fn insert(&mut self, name: &str) {
         self.0.take_if(|names| names.len() >= NAMES_MAX);
-        if let Some(names) = &mut self.0 {
+        if let Some(names) = &mut self.0
+            && !names.contains(name)
+        {
             names.insert(name.to_owned());
         }
     }
