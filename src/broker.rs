@@ -85,6 +85,7 @@ pub mod snapshot;
 pub mod stats;
 pub(crate) mod strict;
 mod table_file;
+mod table_version;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod topic;
@@ -279,7 +280,7 @@ impl Broker {
             hold: Arc::default(),
             lite: Arc::default(),
             locks: if store.max_physical_offset().0 > 0 {
-                QueueLocks::of_former_members(clock.now_ms())
+                QueueLocks::of_former_members(clock.interval_ms())
             } else {
                 QueueLocks::default()
             },

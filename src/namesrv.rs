@@ -158,7 +158,7 @@ impl NameServer {
             table: RwLock::default(),
             registrants: Mutex::default(),
             kv,
-            started_ms: clock.now_ms(),
+            started_ms: clock.interval_ms(),
             clock,
             neighbour,
             lookups: lookups::Lookups::default(),

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use super::paging::{self, PageRequest};
 use super::refusal::needed;
-use super::slave::versions::{self, Conditional};
 use super::strict::ApacheVersion;
+use super::table_version::{self, Conditional};
 use super::topic::{refuse_on_slave, validate_topic};
 use super::{Broker, GROUPS_FILE, OFFSETS_FILE};
 use crate::remoting::{Answer, Call, CodedOutcome, CodedRefusal, Outcome, Refusal};
@@ -93,9 +93,9 @@ pub(super) fn get_all_subscription_group_config(
     broker: &Arc<Broker>,
     call: Call<Conditional<GetAllSubscriptionGroupRequestHeader>>,
 ) -> Answer {
-    Ok(call
-        .header
-        .reply(&versions::text(broker.groups.data_version()), || page_of_groups(broker, &call.header.inner)))
+    Ok(call.header.reply(&table_version::text(broker.groups.data_version()), || {
+        page_of_groups(broker, &call.header.inner)
+    }))
 }
 
 fn page_of_groups(broker: &Broker, header: &GetAllSubscriptionGroupRequestHeader) -> Reply {

@@ -212,7 +212,8 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
     loop {
         let number = *wanted.borrow_and_update();
         let changed = std::mem::take(&mut *server.changed.lock());
-        let now_ms = broker.clock.now_ms();
+        // NameServers drop a silent broker also while the clock is frozen or set back.
+        let now_ms = broker.clock.interval_ms();
         // This key is set for NameServers that delete the topics which a registration lacks.
         let increment_max = if broker.keys().enable_single_topic_register { 0 } else { INCREMENT_MAX };
         // A table of one topic from a broker that is not registered yet would be refused as incomplete, so the
@@ -242,7 +243,7 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
             // The next answer may carry the master's addresses by then.
             next_full_ms = next_full_ms.min(now_ms + MASTER_PAUSE_MS);
         }
-        let until_full = Duration::from_millis((next_full_ms - broker.clock.now_ms()).max(0) as u64);
+        let until_full = Duration::from_millis((next_full_ms - broker.clock.interval_ms()).max(0) as u64);
         tokio::select! {
             _ = wanted.changed() => {}
             () = broker.clock.sleep(until_full) => {}

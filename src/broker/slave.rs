@@ -13,7 +13,6 @@
 pub(super) mod metadata;
 mod resync;
 mod users;
-pub(super) mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,9 +23,9 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use self::users::UserCopy;
-use self::versions::{Known, KnownTables};
 use super::access::is_denial;
 use super::offset::split_key;
+use super::table_version::{Known, KnownTables};
 use super::{Broker, persist};
 use crate::collect::CollectTree as _;
 use crate::ha::slave::{Replica, dial};

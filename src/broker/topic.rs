@@ -12,8 +12,8 @@ use std::sync::Arc;
 use super::paging::{self, PageRequest};
 use super::refusal::{needed, not_saved, topic_not_exist};
 use super::register::REGISTRATION_WAIT;
-use super::slave::versions::{self, Conditional};
 use super::strict::Convenience;
+use super::table_version::{self, Conditional};
 use super::{Broker, OFFSETS_FILE, TOPICS_FILE, name};
 use crate::collect::CollectTree as _;
 use crate::remoting::{Answer, Call, CodedOutcome, CodedRefusal, Refusal};
@@ -334,9 +334,9 @@ pub(super) fn get_all_topic_config(
     broker: &Arc<Broker>,
     call: Call<Conditional<GetAllTopicConfigRequestHeader>>,
 ) -> Answer {
-    Ok(call
-        .header
-        .reply(&versions::text(broker.topics.data_version()), || page_of_topics(broker, &call.header.inner)))
+    Ok(call.header.reply(&table_version::text(broker.topics.data_version()), || {
+        page_of_topics(broker, &call.header.inner)
+    }))
 }
 
 fn page_of_topics(broker: &Broker, header: &GetAllTopicConfigRequestHeader) -> Reply {

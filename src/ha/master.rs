@@ -226,7 +226,7 @@ impl Master {
                 in_sync: self.is_in_sync(slave, end),
                 lag_bytes: (end - acked).max(0),
                 lag_ms: since_ms.map_or(0, |since_ms| (now_ms - since_ms).max(0)),
-                bytes_per_second: slave.meter.in_last_second(now_ms),
+                bytes_per_second: slave.meter.in_last_second(self.clock.interval_ms()),
             }
         };
         self.slaves.lock().iter().map(view).collect()
@@ -388,7 +388,7 @@ impl Master {
             is_admitted = is_admitted || self.admit(slave.address).await?;
             // Before the write, because the slave's report may arrive before the write returns.
             slave.transfer.send(body.len());
-            slave.meter.add(body.len(), self.clock.now_ms());
+            slave.meter.add(body.len(), self.clock.interval_ms());
             self.write(write, at, body).await?;
         }
     }

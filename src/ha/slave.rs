@@ -335,7 +335,7 @@ impl Replica {
             connected: self.is_connected(),
             last_read_ms: self.last_read_ms.load(Ordering::Relaxed),
             last_write_ms: self.last_write_ms.load(Ordering::Relaxed),
-            bytes_per_second: self.meter.in_last_second(self.clock.now_ms()),
+            bytes_per_second: self.meter.in_last_second(self.clock.interval_ms()),
         }
     }
 
@@ -476,7 +476,7 @@ impl Replica {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         let now_ms = self.clock.now_ms();
-        self.meter.add(bytes, now_ms);
+        self.meter.add(bytes, self.clock.interval_ms());
         self.last_read_ms.store(now_ms, Ordering::Relaxed);
         let frames = intake.take(&*self.store)?;
         if frames > 0 && !self.connected.swap(true, Ordering::Relaxed) {

@@ -78,9 +78,10 @@ impl SlaveThrottle {
                 let lag = Duration::from_millis(throttling.lag_ms);
                 let wait = async {
                     store.written_past(at).await;
-                    let fresh = || (store.max_physical_offset().0, clock.now_ms() + lag.as_millis() as i64);
+                    let fresh =
+                        || (store.max_physical_offset().0, clock.interval_ms() + lag.as_millis() as i64);
                     let (end, due_ms) = *self.round.get_or_insert_with(fresh);
-                    clock.sleep(Duration::from_millis((due_ms - clock.now_ms()).max(0) as u64)).await;
+                    clock.sleep(Duration::from_millis((due_ms - clock.interval_ms()).max(0) as u64)).await;
                     end
                 };
                 tokio::select! {
@@ -105,7 +106,7 @@ mod tests {
     }
 
     /// Paused, nothing passes. With a lag, present data pass when their time has come, and data appended meanwhile pass
-    /// later; asking repeatedly does not prolong the wait. Without either, everything passes at once.
+    /// later; asking repeatedly or freezing the clock does not prolong the wait. Without either, everything passes at once.
     #[tokio::test(start_paused = true)]
     async fn held_back() {
         let (dir, clock) = (tempfile::tempdir().unwrap(), Clock::starting_at(1_000));
@@ -119,17 +120,18 @@ mod tests {
         let hour = Duration::from_hours(1);
         assert!(tokio::time::timeout(hour, slave.ready(&store, &clock, 0)).await.is_err());
         throttle.set(Throttling { paused: false, lag_ms: 500 });
-        let from_ms = clock.now_ms();
+        clock.set_pace(0.0);
+        let from_ms = clock.interval_ms();
         for _ in 0..4 {
             let soon = Duration::from_millis(100);
             assert!(tokio::time::timeout(soon, slave.ready(&store, &clock, 0)).await.is_err());
         }
         let second = put(&store);
         assert_eq!(slave.ready(&store, &clock, 0).await, first);
-        assert_eq!(clock.now_ms() - from_ms, 500);
+        assert_eq!(clock.interval_ms() - from_ms, 500);
         assert_eq!(slave.ready(&store, &clock, first / 2).await, first, "the rest of what may go");
         assert_eq!(slave.ready(&store, &clock, first).await, second);
-        assert_eq!(clock.now_ms() - from_ms, 1_000);
+        assert_eq!(clock.interval_ms() - from_ms, 1_000);
         throttle.set(Throttling::default());
         assert_eq!(slave.ready(&store, &clock, 0).await, i64::MAX);
     }

@@ -27,7 +27,7 @@ pub(super) fn get_routeinfo_by_topic(
     call: Call<GetRouteInfoRequestHeader>,
 ) -> Answer {
     let keys = namesrv.keys.load();
-    let age_ms = namesrv.clock.now_ms() - namesrv.started_ms;
+    let age_ms = namesrv.clock.interval_ms() - namesrv.started_ms;
     if keys.need_wait_for_service && age_ms < i64::from(keys.wait_seconds_for_service) * 1000 {
         return Err(Refusal::new(response::SYSTEM_ERROR, "name server not ready"));
     }

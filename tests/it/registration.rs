@@ -176,6 +176,9 @@ async fn again_every_half_minute() {
         until(&namesrv, "TBW102", false).await;
         rig.clock.travel(Duration::from_secs(31));
         until(&namesrv, "TBW102", true).await;
+        // The next registration must not wait for the time that the clock has shown.
+        rig.clock.return_to(0);
+        rig.clock.set_pace(0.0);
     }
     rig.server.stop().await;
 }

@@ -512,6 +512,12 @@ impl Clock {
         self.inner.travelled_ms.load(Ordering::Relaxed)
     }
 
+    /// Returns the time by which [`Clock::sleep`] measures intervals. It never stands still or goes back.
+    #[doc(hidden)]
+    pub fn interval_ms(&self) -> i64 {
+        self.liveness_ms() + self.travelled_ms()
+    }
+
     /// Makes an appointment for the time `at_ms`. For work that is due at a certain time, at which a journey stops.
     pub fn appoint(&self, at_ms: i64) -> Appointment {
         let key = (at_ms, self.inner.next_appointment.fetch_add(1, Ordering::Relaxed));
@@ -532,9 +538,8 @@ impl Clock {
     /// Sleeps for `span` of this clock's time, so that [`Clock::travel`] shortens it. For intervals and time-outs: a
     /// journey does not stop there.
     pub async fn sleep(&self, span: Duration) {
-        let passed_ms = |clock: &Self| clock.liveness_ms() + clock.travelled_ms();
-        let at_ms = passed_ms(self).saturating_add(span.as_millis() as i64);
-        let left = |clock: &Self| Duration::from_millis((at_ms - passed_ms(clock)).max(0) as u64);
+        let at_ms = self.interval_ms().saturating_add(span.as_millis() as i64);
+        let left = |clock: &Self| Duration::from_millis((at_ms - clock.interval_ms()).max(0) as u64);
         self.wait(left, Duration::MAX).await;
     }
 

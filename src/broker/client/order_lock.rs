@@ -181,7 +181,7 @@ fn may_lock(broker: &Broker, asked: &LockBatchRequestBody) -> Result<(), String>
         return Err(format!("consumer group \"{}\" does not exist", shorten(group)));
     }
     let member = broker.consumers.member(group, &asked.client_id).is_some();
-    let gathered = broker.clock.now_ms() >= broker.locks.gathering_until_ms;
+    let gathered = broker.clock.interval_ms() >= broker.locks.gathering_until_ms;
     if !member
         && gathered
         && broker.consumers.with_group(group, |online| !online.members.is_empty()) == Some(true)

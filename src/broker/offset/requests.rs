@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::commit::{self, CommitRequestHeader};
-use crate::broker::slave::versions::Conditional;
+use crate::broker::table_version::Conditional;
 use crate::broker::{Broker, OFFSETS_FILE};
 use crate::remoting::{Answer, Call, Outcome, Refusal};
 use crate::store::{Boundary, QueueOffset};

@@ -8,7 +8,7 @@ use super::{module_of, product_lines, sources};
 
 /// The top-level modules of the root package by layer, the lowest first; modules of one layer do not use each other.
 const LAYERS: &[&[&str]] = &[
-    &["collect", "joined"],
+    &["changed_names", "collect", "joined"],
     &["config"],
     &["store"],
     &["ha", "raft"],

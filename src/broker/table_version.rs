@@ -13,8 +13,8 @@ const FIELD: &str = "rmqLiteVersion";
 const NONE: &str = "none";
 
 /// The header of a request for a table, with the version that the sender has.
-pub(in crate::broker) struct Conditional<H> {
-    pub(in crate::broker) inner: H,
+pub(super) struct Conditional<H> {
+    pub(super) inner: H,
     known: Option<ByteString>,
 }
 
@@ -31,7 +31,7 @@ impl<H: Header> Header for Conditional<H> {
 
 impl<H> Conditional<H> {
     /// Responds with `table`, which has at least the changes up to `version`, unless the sender has them.
-    pub(in crate::broker) fn reply(&self, version: &str, table: impl FnOnce() -> Reply) -> Reply {
+    pub(super) fn reply(&self, version: &str, table: impl FnOnce() -> Reply) -> Reply {
         match self.known.as_deref() {
             None => table(),
             Some(known) if known == version => Reply::success().field(FIELD, version),
@@ -40,7 +40,7 @@ impl<H> Conditional<H> {
     }
 }
 
-pub(in crate::broker) fn text(version: DataVersion) -> String {
+pub(super) fn text(version: DataVersion) -> String {
     format!("{}-{}", version.timestamp, version.counter)
 }
 
