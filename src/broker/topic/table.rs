@@ -15,7 +15,7 @@ use parking_lot::{Mutex, MutexGuard};
 use smallvec::SmallVec;
 use tokio::sync::watch;
 
-use self::provisional::PROVISIONAL_MAX;
+use self::provisional::{PROVISIONAL_MAX, Provisional};
 use super::attributes;
 use crate::broker::name;
 use crate::broker::name::case::{self, Spellings};
@@ -161,8 +161,7 @@ pub struct TopicTable {
 #[derive(Default)]
 struct State {
     version: DataVersion,
-    /// Since when a topic has been provisional, in milliseconds.
-    provisional: HashMap<String, i64>,
+    provisional: HashMap<String, Provisional>,
     /// When a topic was created, in milliseconds; kept as long as `deleted`.
     created: HashMap<String, i64>,
     /// When a topic was deleted, in milliseconds.
@@ -562,7 +561,7 @@ impl TopicTable {
     /// Forgets the topics for which `stays` is false, and returns their names. Clients that still have their routes find them
     /// for a minute, as provisional topics with as many queues and no other settings.
     pub fn forget(&self, stays: &dyn Fn(&str) -> bool) -> Vec<String> {
-        let now_ms = self.clock.now_ms();
+        let since_ms = self.clock.interval_ms();
         let mut state = self.state.lock();
         let topics = self.topics.pin();
         // These times may lie in the future of a clock that was taken back.
@@ -581,7 +580,7 @@ impl TopicTable {
             let queues = config.write_queue_nums.max(config.read_queue_nums);
             let config = TopicConfig::new(name.clone(), queues, perm::READ | perm::WRITE);
             topics.insert(name.as_str().into(), Topic::on_first_use(Arc::new(config)));
-            state.provisional.insert(name.clone(), now_ms);
+            state.provisional.insert(name.clone(), Provisional { since_ms, is_requested: false });
         }
         self.provisional.store(state.provisional.len(), Ordering::Release);
         self.count_change(&mut state);

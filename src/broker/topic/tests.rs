@@ -225,6 +225,18 @@ async fn provisional_topics_vanish() {
     assert_eq!(table.get("Typo"), None);
 }
 
+#[tokio::test(start_paused = true)]
+async fn neither_a_reset_nor_a_frozen_clock_uses_up_the_provisional_topics() {
+    let (folder, clock) = (tempfile::tempdir().unwrap(), Clock::starting_at(NOW_MS));
+    let table = TopicTable::load(options(folder.path()), clock.clone()).unwrap();
+    table.put_all((0..1_000).map(|number| Arc::new(TopicConfig::new(format!("old{number}"), 1, 6))));
+    table.forget(&|topic| !topic.starts_with("old"));
+    clock.set_pace(0.0);
+    assert_eq!((0..1_001).filter_map(|number| table.provisional(&format!("new{number}"), 1)).count(), 1_000);
+    tokio::time::advance(Duration::from_mins(1)).await;
+    assert_eq!(table.expire_provisional().len(), 2_000);
+}
+
 /// Any use makes a provisional topic a real one.
 #[tokio::test]
 async fn provisional_topics_become_real() {

@@ -9,12 +9,19 @@ use super::{Change, TOPICS_MAX, Topic, TopicTable};
 use crate::broker::name;
 use crate::wire::body::topic::{TopicConfig, perm};
 
-/// Most provisional topics at one time.
+/// Most provisional topics that clients have asked for. Resets leave at most as many again.
 pub(super) const PROVISIONAL_MAX: usize = 1_000;
 /// How long a provisional topic waits for its first use.
 const PROVISIONAL_MS: i64 = 60_000;
 /// How long a deleted topic is not created again by a client that asks for it.
 const DELETED_MS: i64 = 300_000;
+
+pub(super) struct Provisional {
+    /// By [`Clock::interval_ms`](crate::clock::Clock::interval_ms).
+    pub(super) since_ms: i64,
+    /// False for a topic that a reset has removed.
+    pub(super) is_requested: bool,
+}
 
 impl TopicTable {
     /// Creates a provisional topic for a client that asks for it, with as many queues as a send would give it.
@@ -39,13 +46,17 @@ impl TopicTable {
             return Some(known);
         }
         let deleted = state.deleted.get(topic).is_some_and(|deleted_ms| now_ms - deleted_ms < DELETED_MS);
-        if deleted || state.provisional.len() >= PROVISIONAL_MAX || self.topics.len() >= TOPICS_MAX {
+        let requested = || state.provisional.values().filter(|it| it.is_requested).count();
+        let is_full = state.provisional.len() >= PROVISIONAL_MAX && requested() >= PROVISIONAL_MAX;
+        if deleted || is_full || self.topics.len() >= TOPICS_MAX {
             return None;
         }
         self.check_case_locked(&state, topic).ok()?;
         self.record_spelling(&mut state, topic);
         let config = Arc::new(config);
-        state.provisional.insert(topic.to_owned(), now_ms);
+        state
+            .provisional
+            .insert(topic.to_owned(), Provisional { since_ms: self.clock.interval_ms(), is_requested: true });
         self.provisional.store(state.provisional.len(), Ordering::Release);
         self.topics.pin().insert(topic.into(), Topic::on_first_use(config.clone()));
         Some(config)
@@ -91,11 +102,11 @@ impl TopicTable {
         let old = |topic: &str, since_ms: i64| {
             // A caller that holds a reference is about to use the topic.
             let held = topics.get(topic).is_some_and(|topic| Arc::strong_count(&topic.config) > 1);
-            now_ms - since_ms >= PROVISIONAL_MS && !held
+            self.clock.interval_ms() - since_ms >= PROVISIONAL_MS && !held
         };
         let gone: Vec<String> = state
             .provisional
-            .extract_if(|topic, since_ms| old(topic, *since_ms))
+            .extract_if(|topic, it| old(topic, it.since_ms))
             .map(|(topic, _)| topic)
             .collect();
         for topic in &gone {
