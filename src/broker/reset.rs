@@ -93,7 +93,12 @@ impl Broker {
         }
         if !kept.contains(&Kept::Groups) {
             let online = |group: &str| self.consumers.with_group(group, |_| ()).is_some();
-            self.groups.forget(&|group| is_system_group(group) || online(group));
+            let mut gone: HashSet<_> = self.groups.names().into_iter().collect();
+            gone.retain(|group| !is_system_group(group) && !online(group));
+            // In a topic that stays, they would count as lag.
+            gone.iter().for_each(|group| self.offsets.remove_group(group));
+            self.stats.forget_groups(&|group| gone.contains(group));
+            self.groups.forget(&|group| !gone.contains(group));
         }
         Ok(leftovers)
     }
@@ -183,6 +188,23 @@ mod tests {
             let bounds = [kit.broker.queue_bounds("T", 0), kit.broker.queue_bounds("U", 0)];
             assert_eq!(bounds, [(2, 3), (0, 1)], "after {kills} kills");
             kit = kit.killed().await;
+        }
+    }
+
+    #[tokio::test]
+    async fn a_removed_group_leaves_no_offsets_in_a_topic_that_stays() {
+        let kit = Kit::start(&[]).await;
+        let mut client = kit.client().await;
+        client.join("c", "online", "T").await;
+        client.send_message("T", 0, "old", "").await;
+        kit.broker.groups.get_or_create("gone", true).unwrap();
+        let (groups, end) = (["online", "gone"], store::QueueOffset(1));
+        for group in groups {
+            kit.broker.offsets.commit(group, "T", 0, end);
+        }
+        for (kept, of_gone) in [(&[Kept::Groups][..], Some(end)), (&[], None)] {
+            kit.broker.reset(kept).unwrap().1.delete();
+            assert_eq!(groups.map(|group| kit.committed_offset(group, "T", 0)), [Some(end), of_gone]);
         }
     }
 

@@ -459,10 +459,14 @@ impl Stats {
 
     /// Forgets a deleted group on every topic; its counts stay in the totals.
     pub fn forget_group(&self, group: &str) {
+        self.forget_groups(&|other| other == group);
+    }
+
+    /// As [`Stats::forget_group`] for many groups, in one pass.
+    pub(super) fn forget_groups(&self, goes: &dyn Fn(&str) -> bool) {
         let mut broker = self.broker.lock();
         for topic in self.topics.pin().values() {
-            let gone = topic.groups.write().remove(group);
-            if let Some(gone) = gone {
+            for (_, gone) in topic.groups.write().extract_if(.., |group, _| goes(group)) {
                 gone.add_to(&mut broker.retired, topic.system);
             }
         }
