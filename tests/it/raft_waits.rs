@@ -12,6 +12,15 @@ async fn post(server: &Server, path: &str, body: Value) -> (u16, String) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn waits_follow_the_leader() {
+    wait_during("raft transfer").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn waits_outlast_the_leader() {
+    wait_during("replication stop leader").await;
+}
+
+async fn wait_during(change: &str) {
     let dir = directory();
     let server = start(dir.path(), Some(3), &[]).await;
     for words in ["send T now", "send Later m --delay 1h"] {
@@ -21,7 +30,7 @@ async fn waits_follow_the_leader() {
     let consumed =
         post(&server, "await", json!({"topic": "T", "group": "g", "state": "consumed", "timeout": "1m"}));
     let consume = async {
-        run(&server, "raft transfer").await;
+        run(&server, change).await;
         run(&server, "consume T --group g --count 1").await;
     };
     let mut idle = Box::pin(idle);

@@ -234,10 +234,17 @@ async fn until(
         let watch =
             Watch::begin(broker.clone(), wanted.clone(), MessageState::Stored, request.group.clone(), since)?;
         let mut wait = Wait::new(watch.broker, Matches::new(watch.search, request.state, count));
-        tokio::select! {
-            is_reached = wait.until(&deadline, GRACE, |matches| matches.count() >= count) => break (wait, is_reached?),
-            leader = leader::next_leader(&state, &broker) => broker = leader,
-        }
+        let (is_reached, next) = tokio::select! {
+            is_reached = wait.until(&deadline, GRACE, |matches| matches.count() >= count) => (is_reached?, None),
+            leader = leader::next_leader(&state, &broker) => (false, Some(leader)),
+        };
+        let next = if is_reached || next.is_some() {
+            next
+        } else {
+            leader::after_stop(&state, &broker, &deadline).await
+        };
+        let Some(next) = next else { break (wait, is_reached) };
+        broker = next;
     };
     if is_reached {
         return wait.success(since).await;

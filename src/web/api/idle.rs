@@ -10,7 +10,7 @@ use rmq_lite_admin::Problem;
 use rmq_lite_text::coded;
 use serde::{Deserialize, Serialize};
 
-use super::conditions::leader::successor;
+use super::conditions::leader::{after_stop, successor};
 use super::conditions::relevant::{concerns, next_relevant};
 use super::conditions::{CommitPrompts, DELAYED, Deadline, UNDECIDED, explain, require_running, span};
 use super::extract::JsonBody;
@@ -143,6 +143,9 @@ async fn idle(
                 read(move || reject_misspelt(&broker, &topic)).await??;
             }
             return Ok(Json(Idle { groups: work.idle_groups }));
+        }
+        if after_stop(&state, &broker, &deadline).await.is_some() {
+            continue;
         }
         require_running(&broker)?;
         if deadline.left().is_zero() {

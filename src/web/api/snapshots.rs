@@ -45,7 +45,7 @@ pub(super) fn resource() -> Resource {
             Method::POST,
             "/snapshot",
             "Saves a named snapshot of the topics, groups, stored users, messages (including delayed and half messages) \
-             and offsets. It is kept until the broker stops",
+             and offsets. It is kept until the server stops",
             take,
         )
         .wrap(|route| route.route_layer(permits.clone()))
