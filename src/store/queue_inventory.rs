@@ -11,6 +11,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::fs::File;
+use std::io::{BufRead as _, BufReader};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
@@ -100,7 +102,15 @@ fn list(options: &StoreOptions, topic: &str, inventory: &mut Inventory) -> Resul
 
 /// Says whether the checkpoint is as the last clean stop left it, so that no other broker has used the store since.
 pub(crate) fn is_current(options: &StoreOptions, checkpoint: &Checkpoint) -> bool {
-    read(&path(options)).0 == stamp(checkpoint)
+    let first_line =
+        File::open(path(options)).ok().and_then(|file| BufReader::new(file).lines().next()?.ok());
+    first_line == Some(stamp(checkpoint))
+}
+
+/// Deletes an inventory that may lack queues, so that [`write`] does not copy from it.
+pub(super) fn discard(disk: &dyn FileSystem, options: &StoreOptions) -> Result<(), Error> {
+    let path = path(options);
+    if path.is_file() { disk.remove(&path).map_err(Error::io("delete", &path)) } else { Ok(()) }
 }
 
 /// Returns the queues whose first or last file has disappeared since the last clean stop; none when the inventory
@@ -143,7 +153,8 @@ pub(crate) fn clear(
     Ok(())
 }
 
-/// Builds the `missing` queues from the messages in a range of the log.
+/// Builds the `missing` queues from the messages in a range of the log. If no queue is left, builds all: the inventory
+/// of an earlier release may be incomplete.
 pub(crate) fn rebuild(
     options: &StoreOptions,
     log: &CommitLog,
@@ -153,12 +164,12 @@ pub(crate) fn rebuild(
     range: Range<i64>,
     mut progress: RecoveryProgress<'_>,
 ) -> Result<(), Error> {
-    let mut at = range.start;
+    let (mut at, builds_all) = (range.start, queues.is_empty());
     while at < range.end {
         progress.at(at);
         let next = log.at(at, |bytes| match inspect(bytes, false) {
             Found::Record(record) => {
-                if missing.contains(&(record.topic.to_owned(), record.queue_id))
+                if (builds_all || missing.contains(&(record.topic.to_owned(), record.queue_id)))
                     && !deleted.covers(record.topic, at)
                     && let Some(entry) = entry_of(&record, &options.message_delay_level_ms)
                     && let Some(queue) = queues.get_or_new(record.topic, record.queue_id)?

@@ -267,9 +267,13 @@ impl OnDisk {
         let mut topics = list_topics(&options.consume_queue_dir)?;
         let lmq_dirs = lmq::directories(&options.consume_queue_dir, &topics);
         topics.retain(|topic| !lmq_dirs.contains(topic));
+        let has_inventory = last_exit == LastExit::Clean && queue_inventory::is_current(options, &checkpoint);
+        if !has_inventory {
+            queue_inventory::discard(&*disk, options)?;
+        }
         let after_apache = checkpoint.lmq().is_some()
             && match last_exit {
-                LastExit::Clean => !queue_inventory::is_current(options, &checkpoint),
+                LastExit::Clean => !has_inventory,
                 other => other == LastExit::OtherBroker,
             };
         let lmq_dirs = (lmq_dirs, after_apache);
@@ -332,6 +336,10 @@ impl OnDisk {
             let reached = self.indexed_until(hint, options);
             return Ok(Beginning { from: hint, reached, by_hint: true });
         }
+        if self.queues.is_empty() {
+            // After a kill during the rebuild, the hint could pass for a good one.
+            self.checkpoint.set(Field::Confirm, 0);
+        }
         if self.last_exit == LastExit::Clean {
             self.queues.load_all()?;
             let mut reached = self.log_min;
@@ -342,7 +350,6 @@ impl OnDisk {
         let mut from = abnormal_start(&mut self.appenders, &self.checkpoint, options.check_crc_on_recover);
         if from > self.log_min.max(self.deleted.cleared()) && self.queues.is_empty() {
             // The queues that the checkpoint guarantees are gone. Another kill must not make it count again.
-            self.checkpoint.set(Field::Confirm, 0);
             self.checkpoint.distrust_queues();
             self.checkpoint.flush(&*self.disk)?;
             from = self.log_min;

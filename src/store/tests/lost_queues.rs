@@ -146,3 +146,42 @@ fn all_queues_are_built_again_after_a_kill() {
         assert_eq!(said(&reopen_killed(&dir, store)), before, "{is_last_deleted}");
     }
 }
+
+#[test]
+fn a_queue_from_before_a_kill_is_in_the_next_inventory() {
+    let (dir, options) = full();
+    let store = open(options.clone());
+    put(&store, "T0", 2, "new queue");
+    put(&store, "U", 0, "last");
+    drop(store.note_dispatched());
+    drop(reopen_stopped(reopen_killed(&dir, store)));
+    std::fs::remove_dir_all(dir.path().join("consumequeue/T0")).unwrap();
+    assert_eq!(queue_bodies(&open(options), "T0", 2), ["new queue"]);
+}
+
+#[test]
+fn an_incomplete_inventory_does_not_limit_a_full_rebuild() {
+    let (dir, options) = full();
+    let (before, path) = (said(&open(options.clone())), dir.path().join("queues.inventory"));
+    let text = std::fs::read_to_string(&path).unwrap();
+    let lines = text.split_inclusive('\n').filter(|line| !line.starts_with("T0\t1"));
+    std::fs::write(path, lines.collect::<String>()).unwrap();
+    std::fs::remove_dir_all(&options.consume_queue_dir).unwrap();
+    assert_eq!(said(&open(options)), before);
+}
+
+#[test]
+fn a_second_kill_interrupts_the_rebuild_of_all_queues() {
+    let (dir, store) = fresh();
+    for topic in ["A", "B", "Deleted"] {
+        put(&store, topic, 0, "m");
+    }
+    store.delete_topic("Deleted").unwrap();
+    let store = reopen_stopped(store);
+    let queues = store.options().consume_queue_dir.clone();
+    std::fs::remove_dir_all(&queues).unwrap();
+    let store = reopen_killed(&dir, store);
+    // That start got no further than the first message.
+    std::fs::remove_dir_all(queues.join("B")).unwrap();
+    assert_eq!(queue_bodies(&reopen_killed(&dir, store), "B", 0), ["m"]);
+}
