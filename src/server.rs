@@ -270,6 +270,7 @@ impl Server {
             grpc_port: sockets.grpc.as_ref().map(local).transpose()?.map(|address| address.port()),
             clock: clock.clone(),
             access,
+            slave_link: crate::store::SlaveLink::default(),
             progress,
         };
         let slots = build_brokers(&shared, &sockets.brokers, &faults).await?;

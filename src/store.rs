@@ -52,6 +52,7 @@ mod receipt;
 mod recover;
 mod replica;
 mod retention;
+mod slave_link;
 mod sleeper;
 pub(crate) mod temporary;
 pub mod timer;
@@ -90,6 +91,7 @@ pub use read::RecordFilter;
 pub use receipt::Receipt;
 pub use replica::ReplicaError;
 pub(crate) use retention::LogHolder;
+pub(crate) use slave_link::SlaveLink;
 pub use types::*;
 
 use crate::clock::Clock;
@@ -136,6 +138,7 @@ pub struct MessageStore {
     /// Held while such a call updates the checkpoint. A stop waits only for this part.
     checkpointing: Mutex<()>,
     put_failures: AtomicU64,
+    link: std::sync::OnceLock<slave_link::LinkEnd>,
     reads: ReadCounters,
     memory_bytes: u64,
     /// Holds the lock on the directory.
@@ -360,6 +363,9 @@ impl MessageStore {
         // Under SYNC_FLUSH some of its messages may not be flushed yet, and so not dispatched.
         dispatcher.deleted_until = self.log.written();
         self.lmqs.delete_parent(topic, self.log.written());
+        if let Err(cause) = self.delete_on_slave(topic, DeletionKind::Topic) {
+            tracing::error!(topic, "the slave keeps the deleted messages until its next start: {cause}");
+        }
         self.queues.delete_topic(topic)
     }
 

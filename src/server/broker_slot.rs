@@ -47,6 +47,7 @@ pub(super) struct Shared {
     pub(super) grpc_port: Option<u16>,
     pub(super) clock: Clock,
     pub(super) access: SharedAccess,
+    pub(super) slave_link: store::SlaveLink,
     /// Receives the progress of a store's recovery.
     pub(super) progress: Arc<StartProgress>,
 }
@@ -77,6 +78,7 @@ pub(super) struct BrokerSlot {
 /// A broker that runs.
 pub(super) struct Running {
     pub(super) broker: Arc<Broker>,
+    slave_link: store::SlaveLink,
     /// When it was built, by [`Clock::elapsed_ns`].
     pub(super) built_ns: u64,
     /// Whether its tasks were started, so that it must be ended.
@@ -266,7 +268,7 @@ impl BrokerSlot {
     }
 
     fn build_blocking(&self) -> Result<Running, StartError> {
-        let (Shared { settings, name_server, console, grpc_port, clock, progress, .. }, mut keys) =
+        let (Shared { settings, name_server, console, grpc_port, clock, progress, slave_link, .. }, mut keys) =
             (&self.shared, self.keys());
         let bound = self.bound[0];
         keys.listen_port = bound.port().into();
@@ -293,12 +295,15 @@ impl BrokerSlot {
             (member.store().clone(), Some(Arc::new(member)))
         } else {
             raft::check_directory(&options, None)?;
-            (MessageStore::open_telling(options, clock.clone(), self.faults.clone(), &listener)?, None)
+            let open =
+                || MessageStore::open_telling(options.clone(), clock.clone(), self.faults.clone(), &listener);
+            let store = if keys.store_root() == settings.broker.store_root() {
+                open().inspect(|master| slave_link.attach_master(master))?
+            } else {
+                slave_link.open_slave(&broker::store_options(&settings.broker, bound), &open)?
+            };
+            (store, None)
         };
-        if member.is_none() && keys.store_root() != settings.broker.store_root() {
-            // The slave beside the master, which may have been stopped or behind at a reset.
-            store.hide_cleared_by(&broker::store_options(&settings.broker, bound))?;
-        }
         let in_role =
             if member.is_some() { broker::dledger::requests::of_a_member } else { std::convert::identity };
         let options = BrokerOptions {
@@ -330,6 +335,7 @@ impl BrokerSlot {
                 Arc::new(routes.console_at(console.clone()).with_tls(broker.tls().clone()))
             }),
             broker,
+            slave_link: slave_link.clone(),
             built_ns: clock.elapsed_ns(),
             begun: AtomicBool::new(false),
             front: Lifecycle::new(),
@@ -387,11 +393,12 @@ impl Running {
         if !self.back.stop(DRAIN_LIMIT).await {
             tracing::warn!("timed out waiting for broker tasks to stop");
         }
-        let (broker, back) = (self.broker.clone(), self.back.clone());
+        let (broker, back, slave_link) = (self.broker.clone(), self.back.clone(), self.slave_link.clone());
         let stopped = spawn_blocking(move || {
             // Only now that no more requests are accepted, so that this last write holds everything that a client was
             // told is kept.
             broker.stop_saving();
+            slave_link.detach(broker.store());
             broker.store().stop();
             back.join_threads();
         });

@@ -26,7 +26,7 @@ use crate::lifecycle::{Lifecycle, spawn_blocking};
 use crate::namesrv::{FirstSight, Neighbour, Requester};
 use crate::raft::{ELECTION_LIMIT, Status};
 use crate::remoting::{Peer, Purpose, Refusal, Routes};
-use crate::store::{self, Leftovers};
+use crate::store::{self, DeletionKind, Leftovers};
 use crate::web::{self, ClockAdvanceReport, Control, Outcome, Which, no_broker};
 use crate::wire::command::Command;
 
@@ -247,6 +247,7 @@ impl BrokerSlots {
         self.slave_has_all()
             .await
             .map_err(|cause| coded!("nothing-deleted", "{cause}, so nothing was deleted", cause))?;
+        let on_slave = topic.clone();
         let emptied = move |broker: &Broker| {
             // Under SYNC_FLUSH a committed transaction or a due delay is acknowledged before it is in its queue.
             if broker.member().is_none() {
@@ -259,9 +260,12 @@ impl BrokerSlots {
         };
         let (messages, committed) = self.of_master(emptied).await?;
         committed.await.map_err(|refusal| refusal.remark)?;
-        if messages > 0 {
+        if messages > 0 && self.of(Which::Slave).is_some() {
             self.slave_has_all().await?;
-            self.clear_slave().await?;
+            let repeat = move |master: &Broker| {
+                master.store().delete_on_slave(&on_slave, DeletionKind::Messages).map_err(slave_not_cleared)
+            };
+            self.of_master(repeat).await?;
         }
         Ok(messages)
     }
@@ -294,13 +298,7 @@ impl BrokerSlots {
         };
         let done = slave.clear_like(&master.store().options()).await;
         self.slave_connected().await;
-        done.map_err(|cause| {
-            coded!(
-                "slave-not-cleared",
-                "the slave still has the old messages: {cause}",
-                cause = CodedText::of_error(cause)
-            )
-        })
+        done.map_err(slave_not_cleared)
     }
 
     async fn start_now(&self, which: Which) -> Result<(), CodedText> {
@@ -325,6 +323,14 @@ impl BrokerSlots {
 /// Runs `work` on a thread that may block.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     spawn_blocking(work).await.unwrap_or_else(|panicked| std::panic::resume_unwind(panicked.into_panic()))
+}
+
+fn slave_not_cleared(cause: impl std::fmt::Display) -> CodedText {
+    coded!(
+        "slave-not-cleared",
+        "the slave still has the old messages: {cause}",
+        cause = CodedText::of_error(cause)
+    )
 }
 
 fn unchanged(cause: CodedText) -> CodedText {

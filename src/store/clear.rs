@@ -77,19 +77,10 @@ impl MessageStore {
         self.queues.empty_topic(topic)
     }
 
-    /// Hides what the `master` of this slave has cleared, also the part that the slave has yet to receive.
-    pub(crate) fn hide_cleared_by(&self, master: &StoreOptions) -> Result<(), Error> {
-        let end = DeletedTopics::load(master).cleared();
-        let mut dispatcher = self.hold_dispatch();
-        // Only while the slave's own mark was cut back to the end of its log.
-        if end <= self.log.written() || self.cleared.load(Ordering::Relaxed) < self.log.written() {
-            return Ok(());
-        }
-        dispatcher.deleted_until = end;
-        self.cleared.store(end, Ordering::Relaxed);
-        let mut deleted = self.deleted();
-        deleted.clear(end);
-        deleted.write(&*self.disk)
+    /// Hides a topic's dispatched messages from before this byte. The caller holds the dispatcher's lock.
+    pub(super) fn hide_emptied(&self, topic: &str, before: i64) -> Result<(), Error> {
+        self.lmqs.empty_parent(topic, before);
+        self.queues.begin_behind(topic, before)
     }
 
     /// Says whether this topic was deleted, emptied or cleared while the log still has messages from before.

@@ -17,7 +17,7 @@ use super::{Error, StoreOptions};
 
 const FORMAT: &str = "rmq-lite deleted topics 1";
 /// Stands for every topic; no topic can have this name.
-const ALL: &str = "*";
+pub(super) const ALL: &str = "*";
 /// Stands behind the byte of a topic that was emptied.
 const EMPTIED: &str = " emptied";
 
@@ -108,6 +108,12 @@ impl DeletedTopics {
         self.ends.retain(|_, end| *end > log_end);
         self.emptied.clear();
         self.ends.insert(ALL.to_owned(), log_end);
+    }
+
+    /// Adds a line; [`DeletedTopics::write`] must follow.
+    pub(super) fn insert(&mut self, Deletion { topic, before, kind }: &Deletion) {
+        let ends = if *kind == DeletionKind::Topic { &mut self.ends } else { &mut self.emptied };
+        ends.insert(topic.clone(), *before);
     }
 
     /// Notes that a topic was emptied of its messages before `end`; returns once that is on the disk. Blocks.

@@ -496,6 +496,7 @@ impl MessageStore {
             if dispatcher.at >= end {
                 break;
             }
+            let from = dispatcher.at;
             while dispatcher.at < end && dispatcher.arrivals.len() < ARRIVALS_MAX && !stuck {
                 targets.likely = likely(dispatcher.at);
                 if let Err(error) = dispatcher.step(&targets, until) {
@@ -511,6 +512,9 @@ impl MessageStore {
                     });
                     stuck = true;
                 }
+            }
+            if let Some(deleted) = targets.deleted {
+                self.hide_late_arrivals(deleted, from..dispatcher.at);
             }
             if let Some(listener) = &*listener
                 && !dispatcher.arrivals.is_empty()

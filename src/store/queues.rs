@@ -389,14 +389,12 @@ impl Queues {
         self.for_each_of_topic(topic, |queue| queue.clear())
     }
 
-    /// Lets the queues of topics that were emptied begin where the log ended then.
-    pub(crate) fn begin_behind(&self, emptied: &BTreeMap<String, i64>) -> Result<(), Error> {
-        emptied.keys().try_for_each(|topic| self.load_topic(topic))?;
-        let queues: Vec<_> = self.table.pin().values().cloned().collect();
+    /// Lets the queues of a topic that was emptied begin where the log ended then.
+    pub(crate) fn begin_behind(&self, topic: &str, end: i64) -> Result<(), Error> {
+        self.load_topic(topic)?;
+        let queues = self.by_topic().get(topic).cloned().unwrap_or_default();
         for queue in queues {
-            if let Some(end) = emptied.get(&*queue.topic) {
-                queue.correct_min(&self.space, *end)?;
-            }
+            queue.correct_min(&self.space, end)?;
         }
         Ok(())
     }

@@ -258,8 +258,7 @@ impl MessageStore {
             if before > self.deleted().end_of(topic).max(log_min) {
                 self.deleted().empty(&*self.disk, topic, log_min, before)?;
             }
-            self.lmqs.empty_parent(topic, before);
-            return self.queues.begin_behind(&BTreeMap::from([(topic.clone(), before)]));
+            return self.hide_emptied(topic, before);
         }
         let _tail = self.lock_tail()?;
         if before > log_min && !self.deleted().covers(topic, before - 1) {
@@ -269,7 +268,9 @@ impl MessageStore {
             self.deleted().add(&*self.disk, topic, log_min, before)?;
             dispatcher.deleted_until = dispatcher.deleted_until.max(before);
         }
-        if let Some(term) = &mut *self.quorum().term() {
+        if let Some(quorum) = &self.quorum
+            && let Some(term) = &mut *quorum.term()
+        {
             term.closed.retain(|closed, since| closed != topic || *since > before);
         }
         Ok(())

@@ -184,7 +184,7 @@ pub(crate) fn open(
     let (lmqs, must_save_lmqs) = lmqs.finish(queues.space(), &deleted, clock.now_ms());
     // What is dispatched later may be of a deleted topic.
     dispatcher.deleted_until = walked.end;
-    queues.begin_behind(deleted.emptied())?;
+    deleted.emptied().iter().try_for_each(|(topic, end)| queues.begin_behind(topic, *end))?;
     if dispatched < from {
         // The checkpoint guarantees these entries already.
         index.flush()?;
@@ -237,6 +237,7 @@ pub(crate) fn open(
         put_failures: AtomicU64::new(0),
         reads: ReadCounters::default(),
         memory_bytes: memory_bytes(),
+        link: std::sync::OnceLock::new(),
         _lock: lock,
     });
     if must_save_lmqs && let Err(error) = store.save_lmqs() {

@@ -142,8 +142,7 @@ impl MessageStore {
         let file_bytes = self.log.files().file_bytes() as i64;
         if self.log.files().files().is_empty() {
             // There is something left if this failed when the log was put aside.
-            let _dispatcher = self.hold_dispatch();
-            self.forget_messages().map_err(PutError::CreateMappedFile)?;
+            self.forget_messages(&mut self.hold_dispatch()).map_err(PutError::CreateMappedFile)?;
         }
         let mut tail = self.log.lock()?;
         // Checked under the lock, because a stop takes it before it reads the log's end.
@@ -205,16 +204,15 @@ impl MessageStore {
         }
         (dispatcher.at, dispatcher.last_record) = (0, -1);
         self.dispatched.publish(&dispatcher);
-        if let Err(error) = self.forget_messages() {
+        if let Err(error) = self.forget_messages(&mut dispatcher) {
             tracing::warn!(%error, "cannot delete the queues of the replaced commit log; retrying before the next message");
         }
         keep_two_aside(&*self.disk, aside.parent().unwrap_or(Path::new(".")), &prefix);
         moved.map(|()| aside)
     }
 
-    /// Deletes the queues and the index of a log that is gone, and what the checkpoint guarantees of it. The caller
-    /// stops dispatch.
-    fn forget_messages(&self) -> Result<(), Error> {
+    /// Deletes the queues and the index of a log that is gone, and what the checkpoint guarantees of it.
+    fn forget_messages(&self, dispatcher: &mut super::dispatch::Dispatcher) -> Result<(), Error> {
         self.queues.delete_all()?;
         self.lmqs.delete_all(&self.checkpoint)?;
         self.index.delete_all()?;
@@ -222,7 +220,9 @@ impl MessageStore {
         self.checkpoint.distrust_queues();
         self.checkpoint.set_whole(0);
         self.checkpoint.flush(&*self.disk)?;
-        self.deleted.lock().unwrap_or_else(PoisonError::into_inner).log_ends_at(&*self.disk, 0)
+        self.cleared.store(0, Ordering::Relaxed);
+        self.deleted().log_ends_at(&*self.disk, 0)?;
+        self.copy_deletions(dispatcher)
     }
 }
 

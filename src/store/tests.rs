@@ -7,6 +7,7 @@ mod deferred;
 mod flushing;
 pub(crate) mod fragile;
 mod keeper;
+mod linked_slave;
 mod lmq;
 mod lost_queues;
 mod model;

@@ -72,6 +72,7 @@ mod security;
 mod selection;
 #[cfg(unix)]
 mod signals;
+mod slave_deletions;
 mod store;
 mod strict;
 mod surfaces;

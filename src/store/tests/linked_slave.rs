@@ -1,0 +1,90 @@
+//! A master's deletions on the slave in the same process.
+
+use super::*;
+
+struct Pair {
+    link: SlaveLink,
+    master: Arc<MessageStore>,
+    dirs: [TempDir; 2],
+}
+
+impl Pair {
+    fn new() -> Self {
+        let ((dir, master), link) = (fresh(), SlaveLink::default());
+        link.attach_master(&master);
+        Self { link, master, dirs: [dir, tempfile::tempdir().unwrap()] }
+    }
+
+    fn unlinked_slave(&self) -> Arc<MessageStore> {
+        open(options(self.dirs[1].path()))
+    }
+
+    fn slave(&self) -> Arc<MessageStore> {
+        self.link.open_slave(&self.master.options(), &|| Ok(self.unlinked_slave())).unwrap()
+    }
+
+    fn replicate(&self, slave: &MessageStore) {
+        while slave.max_physical_offset() < self.master.max_physical_offset() {
+            let at = slave.max_physical_offset().0;
+            slave.append_replica(at, &self.master.log_slice(at, usize::MAX).unwrap()).unwrap();
+        }
+    }
+
+    fn assert_equal(&self, slave: &MessageStore) {
+        self.replicate(slave);
+        for (topic, queue_id) in [("T", 0), ("T", 1), ("U", 0), ("U", 1)] {
+            assert_eq!(queue_bodies(slave, topic, queue_id), queue_bodies(&self.master, topic, queue_id));
+        }
+    }
+}
+
+#[test]
+fn the_slave_has_the_masters_messages_however_late_it_gets_them() {
+    let seed = fastrand::u64(..);
+    println!("seed {seed}");
+    let (mut random, pair) = (fastrand::Rng::with_seed(seed), Pair::new());
+    let (master, mut slave) = (&pair.master, None::<Arc<MessageStore>>);
+    for step in 0..400 {
+        let topic = ["T", "U"][random.usize(..2)];
+        match (random.u8(..16), &slave) {
+            (0, _) => master.delete_topic(topic).unwrap(),
+            (1, running) => {
+                running.iter().for_each(|slave| pair.replicate(slave));
+                master.empty_topic(topic).unwrap();
+                master.delete_on_slave(topic, DeletionKind::Messages).unwrap();
+            }
+            (2, None) => master.clear(&|other| other == topic).unwrap().delete(),
+            (3..8, None) => slave = Some(pair.slave()),
+            (2, Some(killed)) => {
+                abort_file::mark_in_use(&Disk, &killed.options().abort_file).unwrap();
+                slave = None;
+            }
+            (3, Some(_)) => slave.take().unwrap().stop(),
+            (4, Some(slave)) if step % 4 == 0 => _ = std::fs::remove_dir_all(slave.begin_again().unwrap()),
+            (5..8, Some(slave)) => pair.assert_equal(slave),
+            _ => _ = put(master, topic, random.i32(0..2), &step.to_string()),
+        }
+    }
+}
+
+#[test]
+fn an_empty_slave_hides_what_came_before_a_reset() {
+    let pair = Pair::new();
+    put(&pair.master, "T", 0, "old");
+    pair.master.clear(&|_| false).unwrap().delete();
+    pair.assert_equal(&pair.slave());
+}
+
+/// As the slave of an earlier release did.
+#[test]
+fn a_slave_that_replicated_past_a_deletion_rebuilds_its_queues() {
+    let pair = Pair::new();
+    put(&pair.master, "U", 0, "kept");
+    put(&pair.master, "T", 0, "old");
+    pair.master.delete_topic("T").unwrap();
+    put(&pair.master, "T", 1, "new");
+    let slave = pair.unlinked_slave();
+    pair.replicate(&slave);
+    assert_eq!(queue_bodies(&reopen_stopped(slave), "T", 0), ["old"]);
+    pair.assert_equal(&pair.slave());
+}
