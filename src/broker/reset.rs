@@ -103,6 +103,15 @@ impl Broker {
         Ok(leftovers)
     }
 
+    /// Completes the reset of a slave whose store was cleared with its master's.
+    pub(crate) async fn follow_reset(&self) {
+        self.events.clear();
+        if let Some(slave) = self.slave() {
+            slave.copy_now().await;
+        }
+        self.compaction.reschedule();
+    }
+
     /// Returns the topics of which a connected consumer may know a queue offset.
     pub(super) fn topics_in_use(&self) -> HashSet<String> {
         let mut topics = HashSet::new();

@@ -453,8 +453,11 @@ async fn take_offsets(
     }
     slave.copied.lock().offsets.clone_from(&masters);
     // What the master has deleted would look like progress made here at the next copy, and be sent back to it.
-    let deleted = before.keys().filter(|key| !masters.contains_key(*key));
-    for (topic, group) in deleted.filter_map(|key| split_key(key)) {
+    // A row that lacks a queue was deleted and created again.
+    let deleted = before.iter().filter(|(key, queues)| {
+        masters.get(*key).is_none_or(|now| queues.keys().any(|id| !now.contains_key(id)))
+    });
+    for (topic, group) in deleted.filter_map(|(key, _)| split_key(key)) {
         broker.offsets.remove(group, topic);
     }
     let here = broker.offsets.snapshot().offset_table;
@@ -663,6 +666,18 @@ mod tests {
         }
         slave.broker.offsets.commit("g", "T", 0, QueueOffset(2));
         copied_until(&slave, has_masters).await;
+    }
+
+    #[tokio::test]
+    async fn a_topic_that_is_created_again_keeps_no_old_offset() {
+        let (master, slave) = (Kit::start(&[]).await, slave().await);
+        let is_copied = |queue_id| slave.committed_offset("g", "T", queue_id).is_some();
+        master.broker.offsets.commit("g", "T", 1, QueueOffset(5));
+        follow(&slave, &master);
+        copied_until(&slave, || is_copied(1)).await;
+        master.broker.offsets.replace(offsets(&[("T@g", 0, 1)]));
+        copied_until(&slave, || is_copied(0)).await;
+        assert!(!is_copied(1));
     }
 
     fn offsets(rows: &[(&str, i32, i64)]) -> Offsets {

@@ -139,7 +139,8 @@ impl BrokerSlots {
     /// Completes a reset, restore or seed during which the former process ended. Call before the brokers serve.
     pub(super) async fn complete_interrupted_restore(&self) -> Result<(), StartError> {
         let Some(broker) = self.broker_of(Which::Master).filter(|_| !self.is_group) else { return Ok(()) };
-        for leftovers in broker.store().earlier_leftovers() {
+        let running = self.all.iter().filter_map(|slot| slot.running());
+        for leftovers in running.flat_map(|running| running.broker.store().earlier_leftovers()) {
             self.delete(leftovers);
         }
         let failed = |cause: CodedText| {
@@ -195,13 +196,23 @@ impl BrokerSlots {
             )
         };
         let broker = self.broker_of(Which::Master).ok_or_else(stopped)?;
+        // Only a slave that has caught up can be cleared without a restart.
+        let slave_follows = self.slave_has_all().await.is_ok();
         let (master, applied) = (broker.clone(), replacement.clone());
         let (messages, leftovers) =
             blocking(move || master.apply_replacement(&applied)).await.map_err(CodedText::of_error)?;
+        let cleared_slave = self.broker_of(Which::Slave).filter(|_| leftovers.includes_slave());
         self.delete(leftovers);
-        // A slave that is behind hides the former messages as they arrive.
-        let _ = self.slave_has_all().await;
-        let slave_cleared = self.clear_slave().await;
+        if slave_follows {
+            // A slave that is behind hides the former messages as they arrive.
+            let _ = self.slave_has_all().await;
+        }
+        let slave_cleared = if let Some(slave) = cleared_slave {
+            slave.follow_reset().await;
+            Ok(())
+        } else {
+            self.clear_slave().await
+        };
         let has_topics = replacement.snapshot.is_some();
         let master = broker.clone();
         blocking(move || master.end_replacement(&replacement)).await.map_err(CodedText::from)?;
@@ -287,11 +298,12 @@ impl BrokerSlots {
                 slave.store().dispatched_end_moved(at).await;
             }
         };
-        let come = tokio::time::timeout(SLAVE_LIMIT, come).await;
+        let is_held_back = master.is_replication_paused() && slave.store().max_physical_offset() < end;
+        let come = tokio::time::timeout(if is_held_back { Duration::ZERO } else { SLAVE_LIMIT }, come).await;
         come.map_err(|_| coded!("slave-lagging", "the slave has not replicated all messages yet"))
     }
 
-    /// Deletes what was deleted from the master's store, also from the slave's.
+    /// Restarts the slave without the messages that were deleted from the master's store.
     async fn clear_slave(&self) -> Result<(), CodedText> {
         let (Some(master), Some(slave)) = (self.broker_of(Which::Master), self.of(Which::Slave)) else {
             return Ok(());

@@ -17,16 +17,26 @@ const AWAY: &str = "consumequeue.deleted";
 /// Files of queues that are no more.
 #[derive(Debug)]
 #[must_use = "the files use disk space until they are deleted"]
-pub struct Leftovers(PathBuf);
+pub struct Leftovers {
+    own: PathBuf,
+    of_slave: Option<PathBuf>,
+}
 
 impl Leftovers {
     /// Deletes them. Blocks, for seconds if there were thousands of queues.
     pub fn delete(self) {
-        if let Err(error) = std::fs::remove_dir_all(&self.0)
-            && error.kind() != std::io::ErrorKind::NotFound
-        {
-            tracing::warn!(%error, path = %self.0.display(), "cannot delete the files of old queues");
+        for path in [self.own].into_iter().chain(self.of_slave) {
+            if let Err(error) = std::fs::remove_dir_all(&path)
+                && error.kind() != std::io::ErrorKind::NotFound
+            {
+                tracing::warn!(%error, path = %path.display(), "cannot delete the files of old queues");
+            }
         }
+    }
+
+    /// Says whether the slave in this process was cleared, too. Otherwise it needs [`clear_like`].
+    pub(crate) fn includes_slave(&self) -> bool {
+        self.of_slave.is_some()
     }
 }
 
@@ -57,11 +67,12 @@ impl MessageStore {
         self.deleted().clear(end);
         let cleared = self.queues.clear(&away, goes);
         self.lmqs.clear(end, goes);
+        let of_slave = self.clear_slave(end, goes).map(|leftovers| leftovers.own);
         drop(tail);
         drop(dispatcher);
         let written = self.deleted().write(&*self.disk);
         // Only their table says which LMQs go on with their offsets.
-        cleared.and(written).and_then(|()| self.save_lmqs()).map(|()| Leftovers(away))
+        cleared.and(written).and_then(|()| self.save_lmqs()).map(|()| Leftovers { own: away, of_slave })
     }
 
     /// Hides every message of one topic that could be read so far. Its queues go on with the next offset, so that readers need
@@ -92,7 +103,7 @@ impl MessageStore {
     pub(crate) fn earlier_leftovers(&self) -> Vec<Leftovers> {
         let away = self.options.load().consume_queue_dir.with_file_name(AWAY);
         let names = super::disk::list_dirs(&away).unwrap_or_default();
-        names.into_iter().map(|name| Leftovers(away.join(name))).collect()
+        names.into_iter().map(|name| Leftovers { own: away.join(name), of_slave: None }).collect()
     }
 
     pub(super) fn deleted(&self) -> MutexGuard<'_, DeletedTopics> {

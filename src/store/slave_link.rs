@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use super::deleted::{ALL, DeletedTopics};
 use super::dispatch::Dispatcher;
-use super::{Deletion, DeletionKind, Error, MessageStore, StoreOptions};
+use super::{Deletion, DeletionKind, Error, Leftovers, MessageStore, StoreOptions};
 
 /// Connects the two stores while either is stopped and opened again. Locked after the master's locks and before the slave's.
 #[derive(Clone, Default)]
@@ -66,6 +66,16 @@ impl MessageStore {
         let deletion = Deletion { topic: topic.to_owned(), before: self.deleted().end_of(topic), kind };
         let attached = link.0.lock();
         attached.upgrade().map_or(Ok(()), |slave| slave.apply_deletion(&deletion))
+    }
+
+    /// Clears the running slave too, if its queues have the whole log up to `end`. The caller holds the put lock.
+    pub(super) fn clear_slave(&self, end: i64, goes: &dyn Fn(&str) -> bool) -> Option<Leftovers> {
+        let Some(LinkEnd::Master(link)) = self.link.get() else { return None };
+        let attached = link.0.lock();
+        let slave = attached
+            .upgrade()
+            .filter(|slave| slave.log.written() == end && slave.dispatched_end().0 == end)?;
+        slave.clear(goes).inspect_err(|cause| tracing::warn!("cannot clear the running slave: {cause}")).ok()
     }
 
     /// Hides the messages of emptied topics in a range that was just dispatched. Dispatch itself skips only deleted topics.

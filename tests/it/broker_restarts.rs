@@ -43,8 +43,11 @@ async fn a_reset_reports_no_damage_on_the_slave() {
     let home = Home::new();
     let server = home.start(&["--slave", "--slave-port", "0", "--set", "brokerRole=SYNC_MASTER"]);
     home.says("rmq-lite send T m");
+    // A slave that misses the reset rebuilds its queues.
+    home.says("rmq-lite replication stop slave");
     let address = server.text("web").strip_prefix("http://").unwrap();
     assert_eq!(http(address, "POST", "reset", &json!({})).await.0, 200);
+    home.says("rmq-lite replication start slave");
     let (_, _, log) = server.terminate();
     assert!(!log.contains("are missing"), "{log}");
 }

@@ -1,4 +1,4 @@
-//! Deleting and emptying a topic with `--slave`.
+//! Deleting a topic, emptying it and resetting the server with `--slave`.
 
 use rmq_lite::wire::code::{request as code, response};
 use serde_json::json;
@@ -28,6 +28,12 @@ async fn the_slave_drops_the_messages_and_keeps_its_clients() {
         let pull = || pull_request("T", 0, 1, "*", 0);
         let found = ha::until("the next message", &slave, pull, |it| it.code == response::SUCCESS).await;
         assert_eq!(ha::bodies(&found), ["kept"]);
+
+        web::join(&rig, "g", "T").await;
+        post_ok(&rig, "reset", json!({})).await;
+        for code in [code::GET_MIN_OFFSET, code::GET_MAX_OFFSET] {
+            assert_eq!(offset(code, "0").await, "2", "a consumer's offset stays valid with {flush}");
+        }
         rig.server.stop().await;
     }
 }

@@ -54,6 +54,12 @@ fn the_slave_has_the_masters_messages_however_late_it_gets_them() {
                 master.delete_on_slave(topic, DeletionKind::Messages).unwrap();
             }
             (2, None) => master.clear(&|other| other == topic).unwrap().delete(),
+            (8, Some(slave)) => {
+                pair.replicate(slave);
+                let leftovers = master.clear(&|other| other == topic).unwrap();
+                assert!(leftovers.includes_slave());
+                leftovers.delete();
+            }
             (3..8, None) => slave = Some(pair.slave()),
             (2, Some(killed)) => {
                 abort_file::mark_in_use(&Disk, &killed.options().abort_file).unwrap();

@@ -106,7 +106,7 @@ fn an_old_inventory_says_nothing() {
     assert!(!store.has_queue("T1", 0) && store.has_queue("T0", 0));
 }
 
-/// A slave builds its queues again after each reset, which must not take longer with all that earlier tests have sent.
+/// A slave that was behind at a reset builds its queues again, which must not take longer with all that earlier tests have sent.
 #[test]
 fn the_log_before_a_reset_is_not_read_again() {
     for restored in [&[][..], &["one", "two"]] {
