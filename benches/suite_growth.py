@@ -6,7 +6,7 @@ A scenario runs several operations in order on one new server, so the memory aft
 import contextlib
 import functools
 import statistics
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from . import overview, remoting, shared_server
@@ -15,7 +15,7 @@ from .lab import Lab, Load
 from .results import Figures
 from .rows import GrowthRow
 from .servers import RmqLite
-from .system import Failure, anonymous_kib, cpu_us, until
+from .system import Failure, Word, anonymous_kib, cpu_us, until
 
 FACTORS = (1, 10)
 
@@ -163,7 +163,9 @@ def tests(run: Scenario) -> None:
         run.record(operation, statistics.median(values), anonymous_kib(server.pids))
 
 
-def load(name: str, scenario: Callable[[Scenario], None], usual: int, scaled: str, units: dict[str, str]) -> Load:
+def load(
+    name: str, scenario: Callable[[Scenario], None], usual: int, scaled: str, units: dict[str, str], flags: Sequence[Word] = ()
+) -> Load:
     def turn(lab: Lab, start: Callable[[], RmqLite]) -> Figures:
         figures: Figures = {}
         for factor in FACTORS:
@@ -172,7 +174,7 @@ def load(name: str, scenario: Callable[[Scenario], None], usual: int, scaled: st
         return figures
 
     def measure(lab: Lab) -> None:
-        lab.alternate({store: functools.partial(turn, lab, start) for store, start in lab.stores().items()}, limit=60)
+        lab.alternate({store: functools.partial(turn, lab, start) for store, start in lab.stores(*flags).items()}, limit=60)
 
     return Load(f"growth-{name}", measure, [GrowthRow(operation, unit, scaled) for operation, unit in units.items()])
 

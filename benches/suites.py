@@ -2,10 +2,10 @@
 
 from collections.abc import Sequence
 
-from . import suite_growth, suite_main, suite_more
+from . import suite_background, suite_growth, suite_main, suite_more
 from .lab import Load
 
-SUITES = {"main": suite_main.LOADS, "more": suite_more.LOADS, "growth": suite_growth.LOADS}
+SUITES = {"main": suite_main.LOADS, "more": suite_more.LOADS, "growth": suite_growth.LOADS, "background": suite_background.LOADS}
 ALL = [load for loads in SUITES.values() for load in loads]
 NAMES = ["all", *SUITES, *(load.name for load in ALL)]
 
