@@ -89,6 +89,8 @@ pub(crate) struct Slave {
     master: watch::Sender<Option<String>>,
     /// Whether the last call to the master was answered.
     hears_master: AtomicBool,
+    /// Whether there is a connection for copies, including an unfinished first one.
+    is_connected: AtomicBool,
     copied: Mutex<Copied>,
     /// Held from the request for the master's offsets until they are taken over.
     taking_offsets: tokio::sync::Mutex<()>,
@@ -142,6 +144,7 @@ impl Slave {
             fixed,
             master: watch::Sender::new(None),
             hears_master: AtomicBool::new(false),
+            is_connected: AtomicBool::new(false),
             copied: Mutex::default(),
             taking_offsets: tokio::sync::Mutex::default(),
             // Without a NameServer there is no master to ask.
@@ -153,7 +156,7 @@ impl Slave {
 
     /// Copies the tables at once, if the master can be reached.
     pub(super) async fn copy_now(&self) {
-        if !self.hears_master() {
+        if !self.is_connected.load(Ordering::SeqCst) {
             return;
         }
         self.requested.send_modify(|number| *number += 1);
@@ -262,6 +265,7 @@ async fn run(broker: Arc<Broker>, slave: Arc<Slave>, life: Lifecycle) {
         let mut users = UserCopy::new(options.credentials.as_ref().map(|own| own.access_key.clone()));
         let failure = match connect(&broker, &master, &life).await {
             Ok(client) => {
+                slave.is_connected.store(true, Ordering::SeqCst);
                 let (mut first, mut tables) = (true, KnownTables::default());
                 loop {
                     if slave.master.borrow().as_ref() != Some(&master) {
@@ -292,6 +296,8 @@ async fn run(broker: Arc<Broker>, slave: Arc<Slave>, life: Lifecycle) {
             }
             Err(why) => why.into(),
         };
+        slave.is_connected.store(false, Ordering::SeqCst);
+        slave.served.send_replace(*slave.requested.borrow());
         let is_unprotected = !broker.acl().is_enforcing();
         let was_withheld = *slave.clearance.borrow() == Clearance::Withheld;
         let is_withheld = is_unprotected && (was_withheld || matches!(failure, Failure::Denied(_)));
@@ -678,6 +684,20 @@ mod tests {
         master.broker.offsets.replace(offsets(&[("T@g", 0, 1)]));
         copied_until(&slave, || is_copied(0)).await;
         assert!(!is_copied(1));
+    }
+
+    #[tokio::test]
+    async fn a_copy_can_be_requested_during_the_first_one() {
+        let (master, slave) = (Kit::start(&[]).await, slave().await);
+        let state = slave.broker.slave().unwrap();
+        let unfinished = state.taking_offsets.lock().await;
+        follow(&slave, &master);
+        state.clearance.subscribe().wait_for(|now| *now == Clearance::Granted).await.unwrap();
+        master.broker.topics.create_in_send("TBW102", "T", 1).unwrap();
+        drop(unfinished);
+        state.copy_now().await;
+        assert_eq!(*state.requested.borrow(), 1);
+        copied_until(&slave, || slave.broker.topics.get("T").is_some()).await;
     }
 
     fn offsets(rows: &[(&str, i32, i64)]) -> Offsets {
