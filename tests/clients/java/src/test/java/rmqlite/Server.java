@@ -343,6 +343,11 @@ final class Server implements AutoCloseable {
         return field("namesrv");
     }
 
+    /** Where the slave of {@code --slave} listens. */
+    String ownSlave() {
+        return field("slave");
+    }
+
     /** Whether this is Apache's own server, with which the tests prove themselves. */
     boolean isApache() {
         return ports.contains("\"oracle\"");

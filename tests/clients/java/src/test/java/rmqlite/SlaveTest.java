@@ -70,6 +70,27 @@ class SlaveTest extends ClientTest {
         late.awaitAll(List.of("after"), SOON.plusSeconds(45));
     }
 
+    @Test
+    void theSlaveServesNothingThatWasResetOrDeleted() throws Exception {
+        Server both = closing(Server.own("--slave", "--slave-port", "0", "--set", "brokerRole=SYNC_MASTER"));
+        both.needsWeb();
+        DefaultMQProducer producer = producer(both);
+        String topic = Names.unique("again");
+        send(producer, topic, "reset", 8);
+        both.post("/api/v1/reset", "{}", 200);
+        send(producer, topic, "deleted", 8);
+        both.delete("/api/v1/topics/" + topic);
+        List<String> kept = send(producer, topic, "kept", 1);
+        Until.holds("the slave has the topic", SOON, () -> Raw.once(both.ownSlave(), Raw.GET_TOPIC_CONFIG, "topic", topic).getCode() == 0);
+        var consumer = pullConsumer(both, Names.unique("g"));
+        both.post("/api/v1/replication", "{\"stop\": \"master\"}", 200);
+        List<String> found = new ArrayList<>();
+        for (var queue : consumer.fetchSubscribeMessageQueues(topic)) {
+            read(consumer, queue, 0).forEach(message -> found.add(text(message)));
+        }
+        assertEquals(kept, found);
+    }
+
     private static long served(Server broker) throws Exception {
         return Long.parseLong(Admin.of(broker).api.fetchBrokerRuntimeStats(broker.broker()).getTable().get("msgGetTotalTodayNow"));
     }
