@@ -96,7 +96,9 @@ impl Broker {
             let mut gone: HashSet<_> = self.groups.names().into_iter().collect();
             gone.retain(|group| !is_system_group(group) && !online(group));
             // In a topic that stays, they would count as lag.
-            gone.iter().for_each(|group| self.offsets.remove_group(group));
+            for group in &gone {
+                self.offsets.remove_group(group);
+            }
             self.stats.forget_groups(&|group| gone.contains(group));
             self.groups.forget(&|group| !gone.contains(group));
         }

@@ -122,7 +122,7 @@ mod tests {
                 8 => offsets.put_all(table),
                 9 => offsets.reset(group, topic, queue_id, offset),
                 10..25 => {
-                    _ = offsets.pull(group, topic, queue_id, offset, random.bool().then_some(offset), None)
+                    _ = offsets.pull(group, topic, queue_id, offset, random.bool().then_some(offset), None);
                 }
                 _ => _ = offsets.commit(group, topic, queue_id, offset),
             }

@@ -49,7 +49,9 @@ fn the_slave_has_the_masters_messages_however_late_it_gets_them() {
         match (random.u8(..16), &slave) {
             (0, _) => master.delete_topic(topic).unwrap(),
             (1, running) => {
-                running.iter().for_each(|slave| pair.replicate(slave));
+                if let Some(slave) = running {
+                    pair.replicate(slave);
+                }
                 master.empty_topic(topic).unwrap();
                 master.delete_on_slave(topic, DeletionKind::Messages).unwrap();
             }
