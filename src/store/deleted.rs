@@ -79,6 +79,12 @@ impl DeletedTopics {
             && (physical < self.cleared() || self.ends.get(topic).is_some_and(|end| physical < *end))
     }
 
+    /// Says whether this topic's queues were removed when the log ended at `end`, or later. A reset at that very byte does not
+    /// count, because it may have kept them.
+    pub(super) fn has_removed(&self, topic: &str, end: i64) -> bool {
+        end < self.cleared() || self.ends.get(topic).is_some_and(|own| end <= *own)
+    }
+
     /// Returns where the log ended when this topic was deleted or emptied last; 0 if it never was.
     pub(crate) fn end_of(&self, topic: &str) -> i64 {
         let own = [&self.ends, &self.emptied].map(|ends| ends.get(topic).copied().unwrap_or(0));

@@ -261,7 +261,7 @@ impl MessageStore {
             return self.hide_emptied(topic, before);
         }
         let _tail = self.lock_tail()?;
-        if before > log_min && !self.deleted().covers(topic, before - 1) {
+        if before > log_min && !self.deleted().has_removed(topic, before) {
             // Noted last, so that it is done again after a crash in between.
             self.queues.delete_topic(topic)?;
             self.lmqs.delete_parent(topic, before);

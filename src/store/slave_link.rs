@@ -92,7 +92,7 @@ impl MessageStore {
     fn missed_deletions(&self, master: &StoreOptions) -> Vec<Deletion> {
         let (masters, own) = (DeletedTopics::load(master), self.deleted());
         let is_applied = |deletion: &Deletion| match deletion.kind {
-            DeletionKind::Topic => own.covers(&deletion.topic, deletion.before - 1),
+            DeletionKind::Topic => own.has_removed(&deletion.topic, deletion.before),
             DeletionKind::Messages => own.end_of(&deletion.topic) >= deletion.before,
         };
         masters.all().filter(|deletion| deletion.before > self.log.min() && !is_applied(deletion)).collect()

@@ -83,6 +83,18 @@ fn an_empty_slave_hides_what_came_before_a_reset() {
     pair.assert_equal(&pair.slave());
 }
 
+#[test]
+fn a_topic_that_a_reset_has_kept_is_deleted_next() {
+    let pair = Pair::new();
+    let slave = pair.slave();
+    put(&pair.master, "T", 0, "old");
+    pair.replicate(&slave);
+    pair.master.clear(&|_| false).unwrap().delete();
+    pair.master.delete_topic("T").unwrap();
+    put(&pair.master, "T", 0, "new");
+    pair.assert_equal(&slave);
+}
+
 /// As the slave of an earlier release did.
 #[test]
 fn a_slave_that_replicated_past_a_deletion_rebuilds_its_queues() {
