@@ -44,6 +44,8 @@ pub(super) struct Compaction {
     is_copy_wanted: AtomicBool,
     /// Whether the log says that the last copies could not be made.
     is_copy_failure_logged: AtomicBool,
+    /// The compacted topics of the last pass.
+    followed: parking_lot::Mutex<Vec<Arc<TopicConfig>>>,
     alarm: Alarm,
 }
 
@@ -150,6 +152,17 @@ impl Broker {
     /// Does what is due; returns when the next compaction is.
     fn compact_due_topics(&self) -> i64 {
         let topics = self.compacted_topics();
+        let mut former = std::mem::replace(&mut *self.compaction.followed.lock(), topics.clone());
+        // A replica gets messages before tables, so it may have compacted an ordinary topic that replaced one of these.
+        former.retain(|config| {
+            self.topics.get(&config.topic_name).is_none_or(|now| !is_compacted(&now.attributes))
+        });
+        for config in &former {
+            for queue_id in queue_ids(config) {
+                // It fails only for a queue that is not loaded, and so has no gaps.
+                let _ = self.store.compact_queue(&config.topic_name, queue_id, 0);
+            }
+        }
         for config in &topics {
             self.follow_compaction(config);
         }
@@ -245,6 +258,27 @@ impl Broker {
                 "messages of this compacted topic have expired from the commit log, and rmq-lite does not read \
                  Apache's copies of them; consume them from Apache and send them again"
             );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broker::tests::kit::Kit;
+
+    #[tokio::test]
+    async fn a_topic_that_turns_out_to_be_ordinary_shows_all_messages() {
+        let kit = Kit::start(&[]).await;
+        let (broker, ordinary) = (&kit.broker, TopicConfig::new("T", 1, 6));
+        let mut compacted = ordinary.clone();
+        compacted.attributes.insert("cleanup.policy".to_owned(), "COMPACTION".to_owned());
+        kit.put("T", 0, &["a", "b"], "KEYS\u{1}k\u{2}");
+        broker.offsets.commit(COMPACTION_GROUP, "T", 0, QueueOffset(2));
+        for (config, is_hidden) in [(compacted, true), (ordinary, false)] {
+            broker.topics.put_all([Arc::new(config)]);
+            broker.compact_due_topics();
+            assert_eq!(broker.store.is_compacted_away("T", 0, 0), is_hidden);
         }
     }
 }
