@@ -114,9 +114,10 @@ impl Broker {
         self.compaction.reschedule();
     }
 
-    /// Returns the topics of which a connected consumer may know a queue offset.
+    /// Returns the topics of which a consumer of this broker or its slave may know a queue offset.
     pub(super) fn topics_in_use(&self) -> HashSet<String> {
-        let mut topics = HashSet::new();
+        let slave = self.siblings().slave.lock().upgrade().filter(|_| !self.is_slave());
+        let mut topics = slave.map(|slave| slave.topics_in_use()).unwrap_or_default();
         for group in self.consumers.names() {
             let subscribed = self
                 .consumers

@@ -164,6 +164,27 @@ impl Slave {
         let _ = tokio::time::timeout(CALL_LIMIT, served.wait_for(|served| *served >= number)).await;
     }
 
+    /// Makes the offsets those of the master after its reset. One that was committed here would otherwise go back to it.
+    pub(crate) async fn reset_offsets(&self, broker: &Broker, master: &Broker) {
+        let _alone = self.taking_offsets.lock().await;
+        let masters = master.offsets.snapshot().offset_table;
+        if broker.offsets.snapshot().offset_table != masters {
+            self.adopt_offsets(broker, masters);
+        }
+    }
+
+    /// Makes the master's offsets the only ones, also on the disk. The caller holds `taking_offsets`.
+    fn adopt_offsets(&self, broker: &Broker, masters: Offsets) {
+        broker.offsets.replace(masters.clone());
+        let file = broker.config_dir.join(super::OFFSETS_FILE);
+        if blocking(|| broker.offsets.save(&file, &broker.store)).is_err() {
+            // That logs the failure and tries again.
+            broker.saving.soon();
+        }
+        self.copied.lock().offsets.clone_from(&masters);
+        keep(&broker.config_dir.join(MASTERS_OFFSETS_FILE), masters);
+    }
+
     /// Checks a request to a slave that has no access control.
     pub(super) fn check_unprotected(&self, code: i32) -> Result<(), Refusal> {
         if READS.contains(&code) && *self.clearance.borrow() == Clearance::Withheld {
@@ -220,6 +241,7 @@ impl Slave {
 
     /// Starts following the log and copying the tables.
     pub(super) fn start(self: &Arc<Self>, broker: &Arc<Broker>, life: &Lifecycle) {
+        *broker.siblings().slave.lock() = Arc::downgrade(broker);
         broker.siblings().copy_to_slave();
         life.spawn_until_cancelled("follow the master", follow(broker.clone(), self.clone(), life.clone()));
         life.spawn_until_cancelled("copy from the master", run(broker.clone(), self.clone(), life.clone()));

@@ -293,6 +293,11 @@ pub(super) fn delete(broker: &Arc<Broker>, topic: &str) -> Result<(), CodedRefus
             broker.discard_pops(&topic);
             broker.lite.forget_topic(&topic);
             broker.offsets.remove_topic(&topic);
+            // Its next copy would come too late for a topic that is created again.
+            if let Some(slave) = broker.siblings().slave.lock().upgrade() {
+                slave.offsets.remove_topic(&topic);
+                slave.saving.soon();
+            }
             broker.events.forget_topic(&topic);
             if broker.keys().auto_delete_unused_stats {
                 broker.stats.forget_topic(&topic);

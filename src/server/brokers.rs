@@ -201,7 +201,13 @@ impl BrokerSlots {
         let (master, applied) = (broker.clone(), replacement.clone());
         let (messages, leftovers) =
             blocking(move || master.apply_replacement(&applied)).await.map_err(CodedText::of_error)?;
-        let cleared_slave = self.broker_of(Which::Slave).filter(|_| leftovers.includes_slave());
+        let slave = self.broker_of(Which::Slave);
+        if let Some(slave) = &slave
+            && let Some(state) = slave.slave()
+        {
+            state.reset_offsets(slave, &broker).await;
+        }
+        let cleared_slave = slave.filter(|_| leftovers.includes_slave());
         self.delete(leftovers);
         if slave_follows {
             // A slave that is behind hides the former messages as they arrive.

@@ -3,7 +3,7 @@
 use rmq_lite::wire::code::{request as code, response};
 use serde_json::json;
 
-use crate::kit::{pull_request, request};
+use crate::kit::{pull_request, request, send_request};
 use crate::verdicts::post_ok;
 use crate::{ha, web};
 
@@ -36,4 +36,35 @@ async fn the_slave_drops_the_messages_and_keeps_its_clients() {
         }
         rig.server.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn offsets_committed_on_the_slave_go_with_the_messages() {
+    let rig = ha::pair(&[]).await;
+    let slave = rig.slave().await;
+    let fields = [("consumerGroup", "g"), ("topic", "T"), ("queueId", "0"), ("commitOffset", "77")];
+    for (method, path, body) in [("POST", "/api/v1/reset", "{}"), ("DELETE", "/api/v1/topics/T", "")] {
+        rig.send("T", 0, "m", "").await;
+        web::join(&rig, "g", "T").await;
+        // Makes the slave copy the topic now, and then not for three seconds.
+        post_ok(&rig, "reset", json!({})).await;
+        let commit = || request(code::UPDATE_CONSUMER_OFFSET, &fields);
+        ha::until("the commit", &slave, commit, |it| it.code == response::SUCCESS).await;
+        assert_eq!(web::change(&rig.server, method, path, body).await.0, 200);
+        let all = || request(code::GET_ALL_CONSUMER_OFFSET, &[]);
+        ha::until(path, &slave, all, |it| !String::from_utf8_lossy(&it.body).contains("{0:77}")).await;
+    }
+    rig.server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn queue_offsets_continue_for_a_consumer_of_the_slave() {
+    let mut rig = ha::pair(&[]).await;
+    rig.send("T", 0, "old", "").await;
+    rig.broker = rig.slave().await;
+    web::join(&rig, "g", "T").await;
+    post_ok(&rig, "reset", json!({})).await;
+    let sent = ha::call(&rig.client().await, send_request("T", 0, "").with_body("new")).await;
+    assert_eq!(sent.fields.get("queueOffset"), Some("1"));
+    rig.server.stop().await;
 }

@@ -1,7 +1,7 @@
 //! Access control between brokers: the other brokers of this process, the credentials for a master or a Raft peer, and the guards of
 //! the replication and Raft ports.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use rmq_lite_acl::user::LOCAL_USER;
 use rmq_lite_acl::{Acl, Credentials, Protection};
@@ -35,6 +35,8 @@ pub(crate) struct Siblings {
     /// The members of a Raft group, by the numbers in their names.
     group: OnceLock<Vec<Sibling>>,
     pub(in crate::broker) slave_connection: OwnConnection,
+    /// The slave that was started last.
+    pub(in crate::broker) slave: parking_lot::Mutex<Weak<Broker>>,
 }
 
 impl Siblings {

@@ -1,7 +1,7 @@
 //! A slave's checks and changes before it moves its log aside and copies its master's again.
 
-use super::{MASTERS_OFFSETS_FILE, Slave, ask, connect, keep};
-use crate::broker::{Broker, OFFSETS_FILE, persist};
+use super::{MASTERS_OFFSETS_FILE, Slave, ask, connect};
+use crate::broker::{Broker, persist};
 use crate::lifecycle::Lifecycle;
 use crate::wire::body::admin::HARuntimeInfo;
 use crate::wire::body::offset::ConsumerOffsetSerializeWrapper;
@@ -24,11 +24,7 @@ pub(super) async fn prepare(broker: &Broker, slave: &Slave, life: &Lifecycle) ->
     }
     let file = broker.config_dir.join(MASTERS_OFFSETS_FILE);
     if let Some(masters) = current.or_else(|| persist::load(&file).ok().flatten()) {
-        broker.offsets.replace(masters.offset_table.clone());
-        // A failure is logged, and the save is repeated.
-        let _ = broker.saving.now(&[OFFSETS_FILE]).await;
-        slave.copied.lock().offsets.clone_from(&masters.offset_table);
-        keep(&file, masters.offset_table);
+        slave.adopt_offsets(broker, masters.offset_table);
     }
     true
 }
