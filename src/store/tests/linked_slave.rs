@@ -40,7 +40,7 @@ impl Pair {
 
 #[test]
 fn the_slave_has_the_masters_messages_however_late_it_gets_them() {
-    let seed = fastrand::u64(..);
+    let seed = std::env::var("SEED").map_or_else(|_| fastrand::u64(..), |seed| seed.parse().unwrap());
     println!("seed {seed}");
     let (mut random, pair) = (fastrand::Rng::with_seed(seed), Pair::new());
     let (master, mut slave) = (&pair.master, None::<Arc<MessageStore>>);
@@ -55,7 +55,10 @@ fn the_slave_has_the_masters_messages_however_late_it_gets_them() {
                 master.empty_topic(topic).unwrap();
                 master.delete_on_slave(topic, DeletionKind::Messages).unwrap();
             }
-            (2, None) => master.clear(&|other| other == topic).unwrap().delete(),
+            (2, None) => {
+                master.clear(&|other| other == topic).unwrap().delete();
+                clear_like(&options(pair.dirs[1].path()), &master.options()).unwrap();
+            }
             (8, Some(slave)) => {
                 pair.replicate(slave);
                 let leftovers = master.clear(&|other| other == topic).unwrap();
