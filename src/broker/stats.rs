@@ -459,10 +459,16 @@ impl Stats {
 
     /// Forgets a deleted group on every topic; its counts stay in the totals.
     pub fn forget_group(&self, group: &str) {
-        self.forget_groups(&|other| other == group);
+        let mut broker = self.broker.lock();
+        for topic in self.topics.pin().values() {
+            let gone = topic.groups.write().remove(group);
+            if let Some(gone) = gone {
+                gone.add_to(&mut broker.retired, topic.system);
+            }
+        }
     }
 
-    /// As [`Stats::forget_group`] for many groups, in one pass.
+    /// As [`Stats::forget_group`] for many groups, in one pass over every topic's groups.
     pub(super) fn forget_groups(&self, goes: &dyn Fn(&str) -> bool) {
         let mut broker = self.broker.lock();
         for topic in self.topics.pin().values() {
