@@ -5,16 +5,14 @@
 //! Users and policies are copied by [`users`]. Flows out: those tables, as if they had been changed here. The log itself is copied by [`crate::ha::slave`]. Mirrors
 //! `SlaveSynchronize`, but copies for the first time as soon as the master is known, not after a minute.
 //!
-//! Offsets that groups committed here while the master was away are sent to the master when it is back, unless the
-//! group is further there, or the master has lost messages. Apache loses them.
-//!
 //! A slave that checks no requests itself, and that its master denies, copies no log and serves no messages.
 
 pub(super) mod metadata;
+mod progress;
 mod resync;
 mod users;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -24,10 +22,8 @@ use tokio::sync::watch;
 
 use self::users::UserCopy;
 use super::access::is_denial;
-use super::offset::split_key;
 use super::table_version::{Known, KnownTables};
 use super::{Broker, persist};
-use crate::collect::CollectTree as _;
 use crate::ha::slave::{Replica, dial};
 use crate::lifecycle::Lifecycle;
 use crate::lifecycle::blocking;
@@ -38,14 +34,12 @@ use crate::wire::body;
 use crate::wire::body::admin::HARuntimeInfo;
 use crate::wire::body::data_version::DataVersion;
 use crate::wire::body::group::SubscriptionGroupWrapper;
-use crate::wire::body::offset::{ConsumerOffsetSerializeWrapper, DelayOffsetSerializeWrapper};
+use crate::wire::body::offset::DelayOffsetSerializeWrapper;
 use crate::wire::body::pop::MessageRequestModeSerializeWrapper;
 use crate::wire::body::topic::TopicConfigSerializeWrapper;
 use crate::wire::code::{request, response};
 use crate::wire::command::{Command, Request};
 use crate::wire::fields::NoHeader;
-use crate::wire::header::group::GetSubscriptionGroupConfigRequestHeader;
-use crate::wire::header::offset::UpdateConsumerOffsetRequestHeader;
 
 /// Pause between two copies.
 const PERIOD: Duration = Duration::from_secs(3);
@@ -162,27 +156,6 @@ impl Slave {
         self.requested.send_modify(|number| *number += 1);
         let (number, mut served) = (*self.requested.borrow(), self.served.subscribe());
         let _ = tokio::time::timeout(CALL_LIMIT, served.wait_for(|served| *served >= number)).await;
-    }
-
-    /// Makes the offsets those of the master after its reset. One that was committed here would otherwise go back to it.
-    pub(crate) async fn reset_offsets(&self, broker: &Broker, master: &Broker) {
-        let _alone = self.taking_offsets.lock().await;
-        let masters = master.offsets.snapshot().offset_table;
-        if broker.offsets.snapshot().offset_table != masters {
-            self.adopt_offsets(broker, masters);
-        }
-    }
-
-    /// Makes the master's offsets the only ones, also on the disk. The caller holds `taking_offsets`.
-    fn adopt_offsets(&self, broker: &Broker, masters: Offsets) {
-        broker.offsets.replace(masters.clone());
-        let file = broker.config_dir.join(super::OFFSETS_FILE);
-        if blocking(|| broker.offsets.save(&file, &broker.store)).is_err() {
-            // That logs the failure and tries again.
-            broker.saving.soon();
-        }
-        self.copied.lock().offsets.clone_from(&masters);
-        keep(&broker.config_dir.join(MASTERS_OFFSETS_FILE), masters);
     }
 
     /// Checks a request to a slave that has no access control.
@@ -399,7 +372,7 @@ async fn copy(
         }
         slave.copied.lock().topics_at = here;
     }
-    take_offsets(broker, slave, client, known, first).await?;
+    progress::take_offsets(broker, slave, client, known, first).await?;
     if let Some(table) = ask::<DelayOffsetSerializeWrapper>(client, request::GET_ALL_DELAY_OFFSET).await? {
         let is_news = slave.copied.lock().delays.as_ref() != Some(&table);
         if is_news {
@@ -442,126 +415,6 @@ async fn copy(
     Ok(())
 }
 
-/// Takes over the master's offsets. Where a group went further here while the master was away, its offset is sent to
-/// the master. The group is requested first, because that makes the master create an unknown one, if it may.
-async fn take_offsets(
-    broker: &Broker,
-    slave: &Slave,
-    client: &Client,
-    known: &mut KnownTables,
-    first: bool,
-) -> Result<(), String> {
-    let _alone = slave.taking_offsets.lock().await;
-    let (code, version_here) = (request::GET_ALL_CONSUMER_OFFSET, broker.offsets.version());
-    let (copied, _) =
-        known.offsets.take().filter(|(_, version)| *version == version_here).unwrap_or_default();
-    let Some(response) = call(client, copied.request(code)).await? else { return Ok(()) };
-    if copied.is_current(&response) {
-        known.offsets = Some((copied, version_here));
-        return Ok(());
-    }
-    let Some(table) = decoded::<ConsumerOffsetSerializeWrapper>(code, &response) else { return Ok(()) };
-    let mut masters = table.offset_table;
-    let mut before = slave.copied.lock().offsets.clone();
-    let file = broker.config_dir.join(MASTERS_OFFSETS_FILE);
-    if first && before.is_empty() {
-        // A new process, perhaps in the directory of an earlier one.
-        match persist::load::<ConsumerOffsetSerializeWrapper>(&file) {
-            Ok(found) => before = found.map(|found| found.offset_table).unwrap_or_default(),
-            Err(cause) => tracing::warn!(
-                "cannot load the saved copy of the master's offsets, so progress made on this slave may \
-                 be lost: {cause}"
-            ),
-        }
-    }
-    // Written before the offsets are taken over: what is then further here than in this file was committed here.
-    if before != masters && !keep(&file, masters.clone()) {
-        slave.copied.lock().offsets = before;
-        return Ok(());
-    }
-    slave.copied.lock().offsets.clone_from(&masters);
-    // What the master has deleted would look like progress made here at the next copy, and be sent back to it.
-    // A row that lacks a queue was deleted and created again.
-    let deleted = before.iter().filter(|(key, queues)| {
-        masters.get(*key).is_none_or(|now| queues.keys().any(|id| !now.contains_key(id)))
-    });
-    for (topic, group) in deleted.filter_map(|(key, _)| split_key(key)) {
-        broker.offsets.remove(group, topic);
-    }
-    let here = broker.offsets.snapshot().offset_table;
-    let (taken, mut for_master) = split(&before, masters.clone(), &here);
-    broker.offsets.take_over(taken);
-    broker.saving.soon();
-    known.offsets = for_master.is_empty().then(|| (Known::of(&response), version_here));
-    // If the master has lost messages, these offsets would make groups skip its next ones.
-    if !slave.replica.is_confirmed() {
-        for_master.clear();
-    }
-    // An offset that the master refused is sent again only over a new connection.
-    let last_for_master = std::mem::replace(&mut slave.copied.lock().for_master, for_master.clone());
-    if !first {
-        for_master.retain(|offset| !last_for_master.contains(offset));
-    }
-    if for_master.is_empty() {
-        return Ok(());
-    }
-    let groups: BTreeSet<&str> = for_master.iter().map(|(_, group, ..)| group.as_str()).collect_tree();
-    for group in groups {
-        let header = GetSubscriptionGroupConfigRequestHeader { group: group.into() };
-        call(client, Request::new(request::GET_SUBSCRIPTIONGROUP_CONFIG, &header)).await?;
-    }
-    for (topic, group, queue_id, offset) in for_master {
-        let header = UpdateConsumerOffsetRequestHeader {
-            consumer_group: group.as_str().into(),
-            topic: topic.as_str().into(),
-            queue_id,
-            commit_offset: offset,
-        };
-        if call(client, Request::new(request::UPDATE_CONSUMER_OFFSET, &header)).await?.is_some() {
-            masters.entry(format!("{topic}@{group}")).or_default().insert(queue_id, offset);
-            slave.copied.lock().offsets.clone_from(&masters);
-        }
-    }
-    keep(&file, masters);
-    Ok(())
-}
-
-/// Saves the master's offsets; says whether that succeeded.
-fn keep(file: &std::path::Path, offset_table: Offsets) -> bool {
-    let table = ConsumerOffsetSerializeWrapper { offset_table, ..Default::default() };
-    let saved = blocking(|| persist::save(file, &table));
-    if let Err(cause) = &saved {
-        tracing::error!("cannot save the master's offsets: {cause}");
-    }
-    saved.is_ok()
-}
-
-/// Returns the offsets to take over from the master, and those to send to it. `before` is the master's table at the
-/// last copy, `here` the slave's. A slave that has never copied sends none.
-fn split(before: &Offsets, mut masters: Offsets, here: &Offsets) -> (Offsets, Vec<OffsetForMaster>) {
-    let at = |table: &Offsets, key: &str, queue_id: i32| table.get(key)?.get(&queue_id).copied();
-    let mut for_master = Vec::new();
-    for (key, queues) in here {
-        let Some((topic, group)) = split_key(key) else { continue };
-        for (&queue_id, &offset) in queues {
-            let (known, now) = (at(before, key, queue_id), at(&masters, key, queue_id));
-            let went_on_here = known.map_or(now.is_none() || !before.is_empty(), |known| offset > known);
-            // The master may have gone on since the last copy. If an offset went back or is gone there, that was
-            // intended.
-            let is_ahead = now.is_none_or(|now| offset > now);
-            if went_on_here && is_ahead && known <= now {
-                if let Some(queues) = masters.get_mut(key) {
-                    queues.remove(&queue_id);
-                }
-                if !before.is_empty() {
-                    for_master.push((topic.to_owned(), group.to_owned(), queue_id, offset));
-                }
-            }
-        }
-    }
-    (masters, for_master)
-}
-
 /// Asks the master for a table; `None` when it refuses or answers something else.
 async fn ask<T: serde::de::DeserializeOwned>(client: &Client, code: i32) -> Result<Option<T>, String> {
     Ok(call(client, Request::new(code, &NoHeader)).await?.and_then(|answer| decoded(code, &answer)))
@@ -590,6 +443,7 @@ fn accepted(code: i32, answer: Command) -> Option<Command> {
 
 #[cfg(test)]
 mod tests {
+    use super::progress::split;
     use super::*;
     use crate::broker::tests::kit::Kit;
     use crate::store::QueueOffset;
