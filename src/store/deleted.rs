@@ -7,19 +7,24 @@
 //! topic when the whole store was cleared. Behind the byte of a topic that was only emptied stands ` emptied`: its queues keep
 //! their entries, so that offsets go on, and begin behind them. A line is removed once the log begins behind its byte. Other
 //! brokers ignore the file.
+//!
+//! Most deletions append their line. So a later line replaces an earlier one, and a line without a line feed is incomplete.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
+use std::ops::Range;
 use std::path::PathBuf;
 
 use super::disk::{FileSystem, replace};
 use super::{Error, StoreOptions};
+use crate::os::FileExt as _;
 
 const FORMAT: &str = "rmq-lite deleted topics 1";
 /// Stands for every topic; no topic can have this name.
 pub(super) const ALL: &str = "*";
 /// Stands behind the byte of a topic that was emptied.
 const EMPTIED: &str = " emptied";
+/// Appended lines may double the file, or fill this many bytes.
+const ROOM_MIN: u64 = 4096;
 
 /// The deletion of a topic's messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +52,10 @@ pub struct DeletedTopics {
     path: PathBuf,
     ends: BTreeMap<String, i64>,
     emptied: BTreeMap<String, i64>,
+    /// Where the log began when expired lines were last removed.
+    log_min: i64,
+    /// The file's length, and the length at which it is rewritten. `None` unless this process wrote it and it is up to date.
+    room: Option<Range<u64>>,
 }
 
 /// Returns the place of the file.
@@ -60,14 +69,18 @@ impl DeletedTopics {
         let path = path(options);
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         let mut deleted = Self { path, ..Self::default() };
-        for line in text.strip_prefix(FORMAT).unwrap_or_default().lines() {
+        let (complete, _) = text.rsplit_once('\n').unwrap_or_default();
+        for line in complete.strip_prefix(FORMAT).unwrap_or_default().lines() {
             let Some((end, topic)) = line.split_once('\t') else { continue };
-            let (end, ends) = match end.strip_suffix(EMPTIED) {
-                Some(end) => (end, &mut deleted.emptied),
-                None => (end, &mut deleted.ends),
+            let (end, kind) = match end.strip_suffix(EMPTIED) {
+                Some(end) => (end, DeletionKind::Messages),
+                None => (end, DeletionKind::Topic),
             };
-            if let Some(end) = end.parse().ok().filter(|end| *end > 0) {
-                ends.insert(topic.to_owned(), end);
+            if let Some(before) = end.parse().ok().filter(|end| *end > 0) {
+                if kind == DeletionKind::Topic {
+                    deleted.emptied.remove(topic);
+                }
+                deleted.insert(&Deletion { topic: topic.to_owned(), before, kind });
             }
         }
         deleted
@@ -113,6 +126,7 @@ impl DeletedTopics {
     pub(crate) fn clear(&mut self, log_end: i64) {
         self.ends.retain(|_, end| *end > log_end);
         self.emptied.clear();
+        self.room = None;
         self.ends.insert(ALL.to_owned(), log_end);
     }
 
@@ -120,6 +134,7 @@ impl DeletedTopics {
     pub(super) fn insert(&mut self, Deletion { topic, before, kind }: &Deletion) {
         let ends = if *kind == DeletionKind::Topic { &mut self.ends } else { &mut self.emptied };
         ends.insert(topic.clone(), *before);
+        self.room = None;
     }
 
     /// Notes that a topic was emptied of its messages before `end`; returns once that is on the disk. Blocks.
@@ -130,13 +145,16 @@ impl DeletedTopics {
         log_min: i64,
         end: i64,
     ) -> Result<(), Error> {
-        let former = self.emptied.clone();
-        self.emptied.retain(|_, end| *end > log_min);
-        if end > log_min && !topic.contains('\n') {
-            self.emptied.insert(topic.to_owned(), end);
+        self.log_begins_at(log_min);
+        if end <= log_min || topic.contains('\n') {
+            return self.write(disk);
         }
+        let former = self.emptied.insert(topic.to_owned(), end);
         // What was refused must not happen with the next write.
-        self.write(disk).inspect_err(|_| self.emptied = former)
+        self.append(disk, &line(topic, end, DeletionKind::Messages)).inspect_err(|_| {
+            self.emptied.remove(topic);
+            self.emptied.extend(former.map(|end| (topic.to_owned(), end)));
+        })
     }
 
     /// Notes that a topic is deleted; returns once that is on the disk. Blocks.
@@ -147,12 +165,34 @@ impl DeletedTopics {
         log_min: i64,
         log_end: i64,
     ) -> Result<(), Error> {
-        self.ends.retain(|_, end| *end > log_min);
+        self.log_begins_at(log_min);
         self.emptied.remove(topic);
-        if log_end > log_min && !topic.contains('\n') {
-            self.ends.insert(topic.to_owned(), log_end);
+        if log_end <= log_min || topic.contains('\n') {
+            return self.write(disk);
         }
-        self.write(disk)
+        self.ends.insert(topic.to_owned(), log_end);
+        self.append(disk, &line(topic, log_end, DeletionKind::Topic))
+    }
+
+    fn log_begins_at(&mut self, log_min: i64) {
+        if std::mem::replace(&mut self.log_min, log_min) != log_min {
+            self.ends.retain(|_, end| *end > log_min);
+            self.emptied.retain(|_, end| *end > log_min);
+            self.room = None;
+        }
+    }
+
+    /// As [`DeletedTopics::write`], when this line is the only new one.
+    fn append(&mut self, disk: &dyn FileSystem, line: &str) -> Result<(), Error> {
+        let Some(room) = self.room.take().filter(|room| !room.is_empty()) else { return self.write(disk) };
+        let Ok(file) = disk.open(&self.path) else { return self.write(disk) };
+        if let Err(cause) = file.write_all_at(line.as_bytes(), room.start).and_then(|()| disk.sync(&file)) {
+            // Otherwise the next start would carry out the refused deletion.
+            let _ = file.set_len(room.start);
+            return Err(Error::io("write", &self.path)(cause));
+        }
+        self.room = Some(room.start + line.len() as u64..room.end);
+        Ok(())
     }
 
     /// Adapts to the end of the log after a recovery: messages that are written behind it from now on are not deleted.
@@ -167,19 +207,22 @@ impl DeletedTopics {
     }
 
     /// Returns once the file has every deletion. Blocks.
-    pub(crate) fn write(&self, disk: &dyn FileSystem) -> Result<(), Error> {
+    pub(crate) fn write(&mut self, disk: &dyn FileSystem) -> Result<(), Error> {
+        self.room = None;
         if self.ends.is_empty() && self.emptied.is_empty() && !self.path.exists() {
             return Ok(());
         }
         let mut text = FORMAT.to_owned() + "\n";
-        for (topic, end) in &self.ends {
-            let _ = writeln!(text, "{end}\t{topic}");
-        }
-        for (topic, end) in &self.emptied {
-            let _ = writeln!(text, "{end}{EMPTIED}\t{topic}");
-        }
-        replace(disk, &self.path, text.as_bytes(), None)
+        text.extend(self.all().map(|deletion| line(&deletion.topic, deletion.before, deletion.kind)));
+        replace(disk, &self.path, text.as_bytes(), None)?;
+        let bytes = text.len() as u64;
+        self.room = Some(bytes..ROOM_MIN.max(2 * bytes));
+        Ok(())
     }
+}
+
+fn line(topic: &str, end: i64, kind: DeletionKind) -> String {
+    format!("{end}{}\t{topic}\n", if kind == DeletionKind::Messages { EMPTIED } else { "" })
 }
 
 #[cfg(test)]
@@ -191,6 +234,32 @@ mod tests {
 
     fn load(path: &Path) -> DeletedTopics {
         DeletedTopics::load(&StoreOptions::at(path))
+    }
+
+    #[test]
+    fn deletions_are_appended_and_the_file_stays_bounded() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut deleted, mut previous, mut rewrites) = (load(dir.path()), String::new(), 0);
+        for end in 1..=200 {
+            let change = if end % 3 == 0 { DeletedTopics::empty } else { DeletedTopics::add };
+            change(&mut deleted, &Disk, &format!("{:040}", end % 5), 0, end).unwrap();
+            assert_eq!(Vec::from_iter(load(dir.path()).all()), Vec::from_iter(deleted.all()));
+            let text = std::fs::read_to_string(&deleted.path).unwrap();
+            assert!(text.len() as u64 <= ROOM_MIN + 60);
+            rewrites += usize::from(!text.starts_with(&previous));
+            previous = text;
+        }
+        assert_eq!(rewrites, 2);
+    }
+
+    #[test]
+    fn an_incomplete_line_deletes_nothing() {
+        let dir = tempfile::tempdir().unwrap();
+        for torn in ["200\torder", "200\torder\0\0", "\0\x0020\torders\n"] {
+            std::fs::write(dir.path().join("topics.deleted"), format!("{FORMAT}\n100\tA\n{torn}")).unwrap();
+            load(dir.path()).add(&Disk, "B", 0, 300).unwrap();
+            assert_eq!(Vec::from_iter(load(dir.path()).all().map(|it| it.topic)), ["A", "B"], "{torn:?}");
+        }
     }
 
     /// Deletions are read again, until the log begins behind them or ends before them; files in another format are
@@ -217,7 +286,7 @@ mod tests {
         deleted.write(&Disk).unwrap();
         let again = load(dir.path());
         assert!(again.covers("any", 219) && !again.covers("any", 220) && again.covers("D", 249));
-        for text in ["", "\0", "else 1\n100\tC", "rmq-lite deleted topics 1\nC\n-1\tC\nx\tC\n\tC"] {
+        for text in ["", "\0", "else 1\n100\tC\n", "rmq-lite deleted topics 1\nC\n-1\tC\nx\tC\n\tC\n"] {
             std::fs::write(dir.path().join("topics.deleted"), text).unwrap();
             assert!(!load(dir.path()).covers("C", 0), "{text:?}");
         }

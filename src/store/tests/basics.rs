@@ -557,6 +557,19 @@ fn a_topic_that_cannot_be_deleted() {
     assert_eq!(queue_bodies(&reopen_stopped(store), "T", 0), ["new"]);
 }
 
+#[test]
+fn a_refused_emptying_stays_undone_after_a_kill() {
+    let (dir, disk, store, _faults, _clock) = moody(|_| {});
+    put(&store, "first", 0, "gone");
+    put(&store, "T", 0, "kept");
+    store.delete_topic("first").unwrap();
+    disk.order(Call::Flush, "", EIO);
+    store.empty_topic("T").unwrap_err();
+    let store = reopen_killed(&dir, store);
+    assert_eq!(queue_bodies(&store, "T", 0), ["kept"]);
+    assert!(!store.has_queue("first", 0));
+}
+
 /// A queue file that cannot be read now is read later, and is not skipped; one that is gone is skipped.
 #[test]
 fn a_queue_file_that_cannot_be_read() {
