@@ -88,7 +88,7 @@ impl MessageStore {
 
     /// Says whether a topic has lite topics, including those whose first message is not dispatched yet.
     pub(crate) fn has_lite_topics(&self, parent: &str) -> bool {
-        self.lmqs.table().rows().any(|row| parent_of(&row.name) == Some(parent))
+        !self.lmqs.table().lite_topics(parent).is_empty()
     }
 
     /// Deletes LMQs by a record in the log, and returns its offset in [`DELETIONS_TOPIC`]. The caller holds

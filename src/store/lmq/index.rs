@@ -157,7 +157,10 @@ impl LmqIndex {
 
     /// Removes the lite topics of a parent that was deleted when the log ended at `end`.
     pub(crate) fn delete_parent(&self, parent: &str, end: i64) {
-        self.table().retain(&mut |row| row.last_physical >= end || parent_of(&row.name) != Some(parent));
+        let mut table = self.table();
+        if !table.lite_topics(parent).is_empty() {
+            table.retain(&mut |row| row.last_physical >= end || parent_of(&row.name) != Some(parent));
+        }
     }
 
     /// Hides the messages before `end` in the lite topics of a parent.

@@ -13,7 +13,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use super::entries::{NONE, Tail};
-use super::name::{LmqDeletion, parent_of};
+use super::name::{LmqDeletion, lite_prefix, parent_of};
 use crate::store::mapped_queue::MappedQueue;
 use crate::store::{Error, QueueEntry};
 
@@ -280,9 +280,18 @@ impl Table {
             LmqDeletion::Names(names) => {
                 names.split(',').filter_map(|name| Some(Arc::clone(&self.rows.get(name)?.name))).collect()
             }
-            LmqDeletion::Parent(parent) => {
-                self.rows.keys().filter(|name| parent_of(name) == Some(parent)).cloned().collect()
-            }
+            LmqDeletion::Parent(parent) => self.lite_topics(parent),
+        }
+    }
+
+    /// Returns the full names of a parent's lite topics, visible or not.
+    pub(super) fn lite_topics(&self, parent: &str) -> Vec<Arc<str>> {
+        let is_child = |name: &&Arc<str>| parent_of(name) == Some(parent);
+        // Rows are invisible only until their dispatch.
+        if self.names.len() == self.rows.len() {
+            self.names(&lite_prefix(parent), None).filter(is_child).cloned().collect()
+        } else {
+            self.rows.keys().filter(is_child).cloned().collect()
         }
     }
 
