@@ -6,7 +6,7 @@ mod cached;
 
 use std::collections::BTreeSet;
 
-use foldhash::HashMap;
+use foldhash::{HashMap, HashSet};
 use smallvec::SmallVec;
 
 use self::cached::Cached;
@@ -22,8 +22,8 @@ struct Point {
     offsets: SmallVec<[i64; 8]>,
     /// Bit by place in `offsets`.
     acked: u64,
-    /// When what is left is revived; `None` once that is done or nothing is left.
-    due_ms: Option<i64>,
+    /// When what is left is revived.
+    due_ms: i64,
     /// Where the check point is in the log, once it is there.
     logged: Option<i64>,
     /// Whether it is from before the start, so that acknowledgements may still be on their way.
@@ -60,7 +60,7 @@ struct Total {
 
 fn totals(points: &HashMap<Key, Point>) -> Vec<Total> {
     let mut totals = HashMap::default();
-    for (key, point) in points.iter().filter(|(_, point)| point.due_ms.is_some()) {
+    for (key, point) in points {
         let total =
             totals.entry((&key.group, &key.topic, key.queue_id, point.put_off)).or_insert_with(|| Total {
                 key: key.clone(),
@@ -90,6 +90,8 @@ pub(super) enum Met {
 #[derive(Default)]
 pub(super) struct Points {
     points: Cached<HashMap<Key, Point>, Vec<Total>>,
+    /// Settled check points that the log has yet to bring. They far outnumber the open ones, so nothing iterates over them.
+    settled: HashSet<Key>,
     due: BTreeSet<(i64, Key)>,
     /// Places in the log of check points that are not settled.
     logged: BTreeSet<i64>,
@@ -118,7 +120,7 @@ impl Points {
         let point = Point {
             offsets: offsets.into(),
             acked: 0,
-            due_ms: Some(due_ms),
+            due_ms,
             logged: None,
             restored: false,
             put_off: false,
@@ -129,24 +131,25 @@ impl Points {
 
     /// Forgets a check point that the log did not take.
     pub(super) fn remove(&mut self, key: &Key) {
-        if let Some(point) = self.points.remove(key) {
-            self.forget(key, &point);
+        if self.remove_open(key).is_none() {
+            self.settled.remove(key);
         }
     }
 
-    fn forget(&mut self, key: &Key, point: &Point) {
-        if let Some(due_ms) = point.due_ms {
-            self.due.remove(&(due_ms, key.clone()));
-        }
+    fn remove_open(&mut self, key: &Key) -> Option<(Key, Point)> {
+        let (key, point) = self.points.remove_entry(key)?;
+        let due = (point.due_ms, key);
+        self.due.remove(&due);
         if let Some(offset) = point.logged {
             self.logged.remove(&offset);
         }
+        Some((due.1, point))
     }
 
     /// Adds a check point that has come into the log; one from before the start waits until `due_ms`.
     pub(super) fn log(&mut self, key: Key, offsets: &[i64], due_ms: i64, offset: i64) {
         match self.points.get_mut(&key) {
-            Some(point) if point.due_ms.is_none() => self.remove(&key),
+            None if self.settled.remove(&key) => {}
             Some(point) => {
                 point.logged = Some(offset);
                 self.logged.insert(offset);
@@ -164,7 +167,7 @@ impl Points {
 
     /// Adds a check point from before the start that is not in the log yet, unless it is known.
     pub(super) fn add_earlier(&mut self, key: &Key, offsets: &[i64], due_ms: i64) {
-        if self.points.contains_key(key) {
+        if self.points.contains_key(key) || self.settled.contains(key) {
             return;
         }
         self.add(key.clone(), offsets, due_ms);
@@ -177,10 +180,10 @@ impl Points {
     /// Says what an acknowledgement would meet.
     pub(super) fn meets(&self, key: &Key, offset: i64) -> Met {
         let Some(point) = self.points.get(key) else {
-            return if self.knows_all { Met::Settled } else { Met::Unknown };
+            return if self.knows_all || self.settled.contains(key) { Met::Settled } else { Met::Unknown };
         };
         let Some(at) = point.offsets.iter().position(|known| *known == offset) else { return Met::Settled };
-        if point.due_ms.is_none() || point.acked >> at & 1 == 1 { Met::Settled } else { Met::Open }
+        if point.acked >> at & 1 == 1 { Met::Settled } else { Met::Open }
     }
 
     /// Marks a message as acknowledged.
@@ -202,12 +205,8 @@ impl Points {
 
     /// Marks a check point as done; it stays known until the log has brought it.
     fn complete(&mut self, key: &Key) {
-        let Some(point) = self.points.get_mut(key) else { return };
-        if let Some(due_ms) = point.due_ms.take() {
-            self.due.remove(&(due_ms, key.clone()));
-        }
-        if point.logged.is_some() {
-            self.remove(key);
+        if let Some((key, Point { logged: None, .. })) = self.remove_open(key) {
+            self.settled.insert(key);
         }
     }
 
@@ -238,9 +237,6 @@ impl Points {
     /// Notes that what was taken has been revived, or with a time, that the rest is to be tried again then.
     pub(super) fn revived(&mut self, key: &Key, rest: &[i64], again_ms: i64) {
         if rest.is_empty() {
-            if let Some(point) = self.points.get_mut(key) {
-                point.due_ms = None;
-            }
             self.complete(key);
         } else if let Some(point) = self.points.get_mut(key) {
             for (at, offset) in point.offsets.iter().enumerate() {
@@ -248,7 +244,7 @@ impl Points {
                     point.acked |= 1 << at;
                 }
             }
-            point.due_ms = Some(again_ms);
+            point.due_ms = again_ms;
             self.due.insert((again_ms, key.clone()));
         }
     }
@@ -278,14 +274,13 @@ impl Points {
 
     /// Returns the unacknowledged messages of each check point.
     pub(super) fn all_out(&self) -> Vec<(Key, Vec<i64>)> {
-        let open = self.points.iter().filter(|(_, point)| point.due_ms.is_some());
-        open.map(|(key, point)| (key.clone(), point.unacked())).collect()
+        self.points.iter().map(|(key, point)| (key.clone(), point.unacked())).collect()
     }
 
     /// Returns the same for one topic, with the time at which each is due.
     pub(super) fn out_of_topic(&self, topic: &str) -> Vec<(Key, Vec<i64>, i64)> {
         let of_topic = self.points.iter().filter(|(key, _)| *key.topic == *topic);
-        of_topic.filter_map(|(key, point)| Some((key.clone(), point.unacked(), point.due_ms?))).collect()
+        of_topic.map(|(key, point)| (key.clone(), point.unacked(), point.due_ms)).collect()
     }
 
     /// Calls `each` with a key that names a group's queue, a number of unacknowledged messages there, and the first of
@@ -303,7 +298,7 @@ impl Points {
 
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
-        self.points.len()
+        self.points.len() + self.settled.len()
     }
 }
 

@@ -127,3 +127,14 @@ fn waits_for_acknowledgements_from_before_the_start() {
     points.add(key(1), &[5], 100);
     assert_eq!(points.take_due(100, false), Some((key(1), vec![5])));
 }
+
+#[test]
+fn an_acknowledged_pop_stays_known_outside_the_scanned_table() {
+    let mut points = Points::default();
+    points.add(key(0), &[0], 10);
+    points.ack(&key(0), 0);
+    points.add_earlier(&key(0), &[0], 10);
+    assert_eq!((points.points.len(), points.meets(&key(0), 0)), (0, Met::Settled));
+    points.log(key(0), &[0], 10, 0);
+    assert_eq!((points.len(), points.next_due_ms()), (0, None));
+}
