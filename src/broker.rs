@@ -61,6 +61,7 @@ mod lmq;
 pub mod message;
 mod moved;
 pub mod name;
+mod name_index;
 pub mod offset;
 pub mod outstanding;
 mod paging;

@@ -19,6 +19,11 @@ impl ChangedNames {
         }
     }
 
+    /// Says whether [`ChangedNames::insert`] has an effect, for callers that must build the name first.
+    pub(crate) fn is_tracking(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Records that any name may have changed.
     pub(crate) fn insert_all(&mut self) {
         self.0 = None;

@@ -23,7 +23,6 @@ use crate::wire::header::group::{
 };
 use crate::wire::{body, fastjson};
 
-mod file;
 mod table;
 #[cfg(test)]
 mod tests;

@@ -122,9 +122,7 @@ impl Broker {
 
     fn forget_lmq_offsets(&self, deletion: LmqDeletion<'_>) {
         match deletion {
-            LmqDeletion::Parent(parent) => {
-                self.offsets.remove_lite_topics(&|name| parent_of(name) == Some(parent));
-            }
+            LmqDeletion::Parent(parent) => self.offsets.remove_lite_topics(parent),
             LmqDeletion::Names(names) => {
                 for name in names.split(',') {
                     self.offsets.remove_topic(name);

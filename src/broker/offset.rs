@@ -4,6 +4,7 @@
 mod changes;
 pub(crate) mod file;
 mod lite;
+mod remove;
 pub(super) mod requests;
 
 pub(crate) use rmq_lite_protocol::extension::commit;
@@ -20,6 +21,7 @@ use smallvec::{SmallVec, smallvec};
 
 use self::changes::{ChangedRows, Marks, Reader};
 use self::lite::LiteOffsets;
+use super::name_index::NameIndex;
 use super::persist::PersistError;
 use super::table_file::TableFile;
 use super::{OFFSETS_FILE, name};
@@ -50,6 +52,7 @@ pub(super) struct GroupProgress {
 }
 
 type ProgressByTopic = HashMap<CompactString, GroupProgress>;
+type ProgressByGroup = HashMap<CompactString, ProgressByTopic>;
 
 /// Where a group is in one queue.
 #[derive(Clone, Copy, Debug, Default)]
@@ -80,9 +83,9 @@ pub enum Moved {
 #[derive(Default)]
 pub struct ConsumerOffsets {
     /// Group, then topic.
-    groups: Mutex<HashMap<CompactString, ProgressByTopic>>,
+    groups: Mutex<ProgressByGroup>,
     /// The groups of each topic in `groups`, and used under its lock. Built when needed.
-    by_topic: Mutex<Option<HashMap<CompactString, Vec<String>>>>,
+    by_topic: Mutex<Option<NameIndex>>,
     /// The offsets in lite topics, which have only queue 0. Never locked together with `groups`.
     lite: Mutex<LiteOffsets>,
     version: AtomicU64,
@@ -109,11 +112,6 @@ impl ConsumerOffsets {
         self.version.fetch_add(1, Ordering::Release);
     }
 
-    fn removed(&self) {
-        self.mark_all();
-        self.changed();
-    }
-
     fn with<R>(&self, group: &str, topic: &str, change: impl FnOnce(&mut GroupProgress) -> R) -> R {
         let mut groups = self.groups.lock();
         // The names are copied only the first time.
@@ -122,7 +120,7 @@ impl ConsumerOffsets {
             return change(progress);
         }
         if let Some(by_topic) = &mut *self.by_topic.lock() {
-            by_topic.entry(topic.into()).or_default().push(group.to_owned());
+            by_topic.insert(topic, group);
         }
         let progress = groups.entry(group.into()).or_default().entry(topic.into()).or_default();
         self.mark(group, topic, progress);
@@ -130,7 +128,7 @@ impl ConsumerOffsets {
     }
 
     /// Locks the table for a caller that adds or removes rows without updating `by_topic` or marking them.
-    fn restructure(&self) -> MutexGuard<'_, HashMap<CompactString, ProgressByTopic>> {
+    fn restructure(&self) -> MutexGuard<'_, ProgressByGroup> {
         let groups = self.groups.lock();
         *self.by_topic.lock() = None;
         self.mark_all();
@@ -367,21 +365,27 @@ impl ConsumerOffsets {
                 .collect();
         }
         let groups = self.groups.lock();
+        let has_committed = |group: &str| {
+            groups.get(group).and_then(|topics| topics.get(topic)).is_some_and(|it| !it.committed.is_empty())
+        };
+        let mut readers = self.readers(&groups, topic);
+        readers.retain(|group| has_committed(group) && group != name::COMPACTION_GROUP);
+        readers
+    }
+
+    /// Returns the groups that have a row for a topic.
+    fn readers(&self, groups: &ProgressByGroup, topic: &str) -> Vec<String> {
         let mut by_topic = self.by_topic.lock();
         let by_topic = by_topic.get_or_insert_with(|| {
-            let mut all = HashMap::<_, Vec<_>>::default();
-            for (group, topics) in &*groups {
+            let mut all = NameIndex::default();
+            for (group, topics) in groups {
                 for topic in topics.keys() {
-                    all.entry(topic.clone()).or_default().push(group.to_string());
+                    all.insert(topic, group);
                 }
             }
             all
         });
-        let has_committed = |group: &str| {
-            groups.get(group).and_then(|topics| topics.get(topic)).is_some_and(|it| !it.committed.is_empty())
-        };
-        let readers = by_topic.get(topic).into_iter().flatten();
-        readers.filter(|group| has_committed(group) && *group != name::COMPACTION_GROUP).cloned().collect()
+        by_topic.get(topic).map(str::to_owned).collect()
     }
 
     /// Returns a group's offsets in the lite topics whose full names begin with `prefix`, unsorted.
@@ -396,11 +400,6 @@ impl ConsumerOffsets {
         self.lite.lock().len()
     }
 
-    /// Forgets every group's offset in the lite topics for which `goes` is true.
-    pub(super) fn remove_lite_topics(&self, goes: &dyn Fn(&str) -> bool) {
-        self.update_lite(&|name, offset| (!goes(name)).then_some(offset));
-    }
-
     /// Moves offsets in lite topics back to their end, so that no group skips the next messages.
     pub(super) fn trim_lite_topics(&self, store: &MessageStore) {
         self.update_lite(&|name, offset| Some(offset.min(store.max_offset_in_queue(name, 0).0)));
@@ -408,60 +407,8 @@ impl ConsumerOffsets {
 
     fn update_lite(&self, new: &dyn Fn(&str, i64) -> Option<i64>) {
         if self.lite.lock().update(new) {
-            self.removed();
+            self.changed();
         }
-    }
-
-    /// Forgets a group.
-    pub fn remove_group(&self, group: &str) {
-        let mut groups = self.groups.lock();
-        for topic in groups.remove(group).unwrap_or_default().keys() {
-            if let Some(by_topic) = &mut *self.by_topic.lock()
-                && let Some(readers) = by_topic.get_mut(topic)
-            {
-                readers.retain(|reader| reader != group);
-                if readers.is_empty() {
-                    by_topic.remove(topic);
-                }
-            }
-        }
-        drop(groups);
-        self.lite.lock().remove_group(group);
-        self.removed();
-    }
-
-    /// Forgets a group's progress in one topic.
-    pub(super) fn remove(&self, group: &str, topic: &str) {
-        if is_lite(topic) {
-            if self.lite.lock().remove(Some(group), topic) {
-                self.removed();
-            }
-            return;
-        }
-        if let Some(topics) = self.restructure().get_mut(group) {
-            topics.remove(topic);
-        }
-        self.changed();
-    }
-
-    /// Forgets every group's progress in a topic.
-    pub fn remove_topic(&self, topic: &str) {
-        if is_lite(topic) {
-            if self.lite.lock().remove(None, topic) {
-                self.removed();
-            }
-            return;
-        }
-        let mut groups = self.groups.lock();
-        groups.retain(|_, topics| {
-            topics.remove(topic);
-            !topics.is_empty()
-        });
-        if let Some(by_topic) = &mut *self.by_topic.lock() {
-            by_topic.remove(topic);
-        }
-        drop(groups);
-        self.removed();
     }
 
     /// Runs `fill`, which stores the messages of a restore, and then sets these offsets by group, topic and queue; the
@@ -527,7 +474,7 @@ impl ConsumerOffsets {
             }
             !topics.is_empty()
         });
-        self.removed();
+        self.changed();
     }
 
     /// Gives one group the committed offsets of another in a topic.
@@ -540,7 +487,7 @@ impl ConsumerOffsets {
         }
         let offsets = self.committed(source, topic);
         self.with(target, topic, |progress| progress.committed = offsets);
-        self.removed();
+        self.changed();
     }
 
     /// Returns the content for `consumerOffset.json`.
@@ -588,10 +535,10 @@ impl ConsumerOffsets {
         }
         let rows = self.take_marked(Reader::File).unwrap_or_else(|| {
             *printed = TableFile::default();
-            self.ordinary_rows().offset_table.into_iter().collect()
+            self.ordinary_rows().offset_table.into_iter().map(|(key, row)| (key, Some(row))).collect()
         });
         let lite = self.lite_rows();
-        printed.put_all(&rows);
+        printed.apply(&rows);
         store.flush_all()?;
         file::save(file, printed.print(&ConsumerOffsetSerializeWrapper::default()), &lite)?;
         self.saved.store(version, Ordering::Relaxed);
@@ -629,8 +576,11 @@ impl ConsumerOffsets {
 }
 
 impl ConsumerOffsets {
-    /// Replaces these rows; the others stay.
-    pub(super) fn put_all(&self, offset_table: BTreeMap<String, BTreeMap<i32, i64>>) {
+    /// Replaces these rows and removes those with the keys in `removed`, as one change.
+    pub(super) fn update(&self, offset_table: BTreeMap<String, BTreeMap<i32, i64>>, removed: &[&str]) {
+        for (topic, group) in removed.iter().filter_map(|key| split_key(key)) {
+            self.remove_uncounted(group, topic);
+        }
         self.restore(ConsumerOffsetSerializeWrapper { offset_table, ..Default::default() });
         self.changed();
     }
@@ -641,7 +591,7 @@ impl ConsumerOffsets {
         fresh.take_over(offset_table);
         std::mem::swap(&mut *self.restructure(), &mut *fresh.groups.lock());
         *self.lite.lock() = fresh.lite.into_inner();
-        self.removed();
+        self.changed();
     }
 
     /// Takes over a master's offsets, queue by queue; the others stay.

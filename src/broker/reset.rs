@@ -95,11 +95,11 @@ impl Broker {
             let online = |group: &str| self.consumers.with_group(group, |_| ()).is_some();
             let mut gone: HashSet<_> = self.groups.names().into_iter().collect();
             gone.retain(|group| !is_system_group(group) && !online(group));
-            // In a topic that stays, they would count as lag.
             for group in &gone {
+                // In a topic that stays, they would count as lag.
                 self.offsets.remove_group(group);
+                self.stats.forget_group(group);
             }
-            self.stats.forget_groups(&|group| gone.contains(group));
             self.groups.forget(&|group| !gone.contains(group));
         }
         Ok(leftovers)

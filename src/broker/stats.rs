@@ -20,6 +20,7 @@ use self::history::{History, NAMES};
 pub use self::latency::PutLatency;
 use self::latency::PutTimes;
 use super::name;
+use super::name_index::NameIndex;
 use crate::collect::CollectTree as _;
 
 mod history;
@@ -30,6 +31,8 @@ mod tests;
 /// The figures of one broker.
 pub struct Stats {
     topics: papaya::HashMap<CompactString, Arc<TopicStats>, foldhash::fast::RandomState>,
+    /// Shared with each topic. Locked last.
+    topics_by_group: Arc<Mutex<NameIndex>>,
     /// Key of the figures that belong to no topic.
     cluster: String,
     /// Topics that the system owns on this broker only.
@@ -45,6 +48,8 @@ pub struct Stats {
 
 /// What was stored in a topic, and what groups got from it.
 pub struct TopicStats {
+    name: CompactString,
+    topics_by_group: Arc<Mutex<NameIndex>>,
     system: bool,
     put_calls: AtomicU64,
     put_messages: AtomicU64,
@@ -160,8 +165,10 @@ impl TopicStats {
         crate::os::prefetch(&self.put_bytes);
     }
 
-    fn new(system: bool) -> Self {
+    fn new(name: &str, system: bool, topics_by_group: Arc<Mutex<NameIndex>>) -> Self {
         Self {
+            name: name.into(),
+            topics_by_group,
             system,
             put_calls: AtomicU64::new(0),
             put_messages: AtomicU64::new(0),
@@ -203,6 +210,7 @@ impl TopicStats {
             return known;
         }
         let mut groups = self.groups.write();
+        self.topics_by_group.lock().insert(group, &self.name);
         groups.entry(Arc::from(group)).or_default().clone()
     }
 
@@ -343,6 +351,7 @@ impl Stats {
         let morning = Mornings { next_ms: next_midnight_ms(boot_ms), ..Mornings::default() };
         Self {
             topics: papaya::HashMap::default(),
+            topics_by_group: Arc::default(),
             cluster: cluster.to_owned(),
             own_topics: name::own_topics(cluster, broker_name).into(),
             boot_ms,
@@ -423,7 +432,8 @@ impl Stats {
             return known.clone();
         }
         let system = name::is_system_topic(topic) || self.own_topics.iter().any(|own| own == topic);
-        topics.get_or_insert_with(topic.into(), || Arc::new(TopicStats::new(system))).clone()
+        let new = || Arc::new(TopicStats::new(topic, system, self.topics_by_group.clone()));
+        topics.get_or_insert_with(topic.into(), new).clone()
     }
 
     /// Returns the figures of a topic, if it has any.
@@ -452,7 +462,12 @@ impl Stats {
     pub fn forget_topic(&self, topic: &str) {
         // Locked so that no sum is computed between the two steps.
         let mut broker = self.broker.lock();
-        if let Some(gone) = self.topics.pin().remove(topic) {
+        let topics = self.topics.pin();
+        // First, because a new topic of this name has the same entries.
+        if let Some(stats) = topics.get(topic) {
+            stats.groups.read().keys().for_each(|group| self.topics_by_group.lock().remove(group, topic));
+        }
+        if let Some(gone) = topics.remove(topic) {
             gone.add_to(&mut broker.retired);
         }
     }
@@ -460,19 +475,10 @@ impl Stats {
     /// Forgets a deleted group on every topic; its counts stay in the totals.
     pub fn forget_group(&self, group: &str) {
         let mut broker = self.broker.lock();
-        for topic in self.topics.pin().values() {
+        let names = self.topics_by_group.lock().take(group);
+        for topic in names.iter().filter_map(|topic| self.find_topic(topic)) {
             let gone = topic.groups.write().remove(group);
             if let Some(gone) = gone {
-                gone.add_to(&mut broker.retired, topic.system);
-            }
-        }
-    }
-
-    /// As [`Stats::forget_group`] for many groups, in one pass over every topic's groups.
-    pub(super) fn forget_groups(&self, goes: &dyn Fn(&str) -> bool) {
-        let mut broker = self.broker.lock();
-        for topic in self.topics.pin().values() {
-            for (_, gone) in topic.groups.write().extract_if(.., |group, _| goes(group)) {
                 gone.add_to(&mut broker.retired, topic.system);
             }
         }

@@ -62,9 +62,9 @@ impl TableFile {
         self.release_surplus();
     }
 
-    /// Adds or replaces rows.
-    pub(super) fn put_all<T: Serialize>(&mut self, rows: &[(String, T)]) {
-        self.update(&rows.iter().map(|(name, value)| (&**name, Some(value))).collect_tree());
+    /// As [`TableFile::update`], for changes in any order.
+    pub(super) fn apply<T: Serialize>(&mut self, changes: &[(String, Option<T>)]) {
+        self.update(&changes.iter().map(|(name, value)| (&**name, value.as_ref())).collect_tree());
     }
 
     /// Frees the memory that a much larger table has left behind.

@@ -202,7 +202,7 @@ impl View for BrokerView {
     }
 
     fn members(&self, group: &str) -> Vec<GroupMember> {
-        let reads = self.broker.reads_of(group);
+        let reads = std::cell::LazyCell::new(|| self.broker.reads_of(group));
         let describe = |member: Member| {
             let reads = reads.get(&member.peer.address()).cloned().unwrap_or_default();
             GroupMember {

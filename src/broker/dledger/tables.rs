@@ -75,13 +75,13 @@ impl Tables for Published {
         let is_first = self.versions.offsets.is_none();
         if is_new(&mut self.versions.offsets, broker.offsets.version()) {
             match broker.offsets.take_changed().filter(|_| !is_first) {
-                Some(changed) => self.put(OFFSETS, changed),
+                Some(changed) => self.update(OFFSETS, changed),
                 None => self.replace(OFFSETS, broker.offsets.snapshot().offset_table),
             }
         }
         if is_new(&mut self.versions.orders, broker.pop.orders.version()) {
             match broker.pop.orders.take_changed().filter(|_| !is_first) {
-                Some(changed) => self.put(ORDERS, changed),
+                Some(changed) => self.update(ORDERS, changed),
                 None => self.replace(ORDERS, broker.pop.orders.snapshot().table),
             }
         }
@@ -104,7 +104,7 @@ impl Tables for Published {
         self.publish_topics(&broker);
         if is_new(&mut self.versions.groups, broker.groups.data_version()) {
             if let Some(changed) = broker.groups.take_changed().filter(|_| !is_first) {
-                self.put(GROUPS, changed.iter().map(|config| (config.group_name.clone(), &**config)));
+                self.update(GROUPS, changed.iter().map(|(group, config)| (group.clone(), config.as_deref())));
             } else {
                 let groups = broker.groups.snapshot();
                 self.replace(GROUPS, groups.subscription_group_table);
@@ -192,6 +192,16 @@ impl Published {
         }
     }
 
+    /// Like [`Published::put`], and removes the rows without a value.
+    fn update<T: Serialize>(&mut self, table: &str, rows: impl IntoIterator<Item = (String, Option<T>)>) {
+        for (name, value) in rows {
+            match value {
+                Some(value) => self.put(table, [(name, value)]),
+                None => self.remove(format!("{table}{name}")),
+            }
+        }
+    }
+
     fn put_text(&mut self, key: String, value: String) {
         if self.rows.get(&key) != Some(&value) {
             self.rows.insert(key.clone(), value.clone());
@@ -273,11 +283,15 @@ mod tests {
         groups.set_forbidden("a", "T2", true);
         assert_eq!(replicate(&mut published), ["forbidden/a"]);
         assert!(follower.broker.groups.is_forbidden("a", "T2"));
+        let copies = &follower.broker;
+        copies.groups.take_changed();
+        published.rows.remove("group/a").unwrap();
         topics.delete("T1").unwrap();
         topics.create_in_send("TBW102", "T3", 1).unwrap();
         groups.delete("b").unwrap();
         let mut keys = replicate(&mut published);
         keys.sort();
         assert_eq!(keys, ["group/b", "topic/T1", "topic/T3"]);
+        assert_eq!(copies.groups.take_changed().unwrap(), [("b".to_owned(), None)]);
     }
 }

@@ -15,6 +15,7 @@ use super::spans::Spans;
 use crate::broker::filter::Filter;
 use crate::broker::filter::tag::asks_for;
 use crate::broker::name::GROUP_BYTES_MAX;
+use crate::broker::name_index::NameIndex;
 use crate::wire::message::{MessageRecord, property_name};
 
 /// Ranges in all queues together; past that, queues with many of them lose their older half.
@@ -170,6 +171,7 @@ type Queues = BTreeMap<i32, QueueLedger>;
 pub(super) struct Ledger {
     /// By topic, then by group.
     topics: HashMap<Box<str>, BTreeMap<Arc<str>, Queues>>,
+    topics_by_group: NameIndex,
     queue_count: usize,
     /// Whether a queue was left out because of [`QUEUES_MAX`].
     has_overflowed: bool,
@@ -194,6 +196,7 @@ impl Default for Ledger {
     fn default() -> Self {
         Self {
             topics: HashMap::default(),
+            topics_by_group: NameIndex::default(),
             queue_count: 0,
             has_overflowed: false,
             span_count: 0,
@@ -353,16 +356,17 @@ impl Ledger {
     }
 
     pub(super) fn forget_topic(&mut self, topic: &str) {
-        for queues in self.topics.remove(topic).into_iter().flat_map(BTreeMap::into_values) {
+        for (group, queues) in self.topics.remove(topic).into_iter().flatten() {
+            self.topics_by_group.remove(&group, topic);
             self.uncount(&queues);
         }
     }
 
     pub(super) fn forget_group(&mut self, group: &str) {
-        let removed: Vec<Queues> =
-            self.topics.values_mut().filter_map(|groups| groups.remove(group)).collect();
-        for queues in &removed {
-            self.uncount(queues);
+        for topic in self.topics_by_group.take(group) {
+            if let Some(queues) = self.topics.get_mut(&*topic).and_then(|groups| groups.remove(group)) {
+                self.uncount(&queues);
+            }
         }
     }
 
@@ -388,6 +392,7 @@ impl Ledger {
             }
             None => {
                 self.queue_count += 1;
+                self.topics_by_group.insert(group, topic);
                 let queues = self.topics.entry(topic.into()).or_default().entry(group.into()).or_default();
                 queues.entry(queue_id).or_insert(QueueLedger {
                     spans: Spans::default(),
@@ -513,5 +518,8 @@ mod tests {
         assert!(matches!(ledger.entry(PLACE, 0).filter, ReadFilter::Unrecorded));
         ledger.forget_group("g");
         assert_eq!((ledger.span_count, ledger.queue_count), (0, 0));
+        ledger.failed(PLACE, 0, false);
+        ledger.forget_topic("T");
+        assert_eq!((ledger.queue_count, ledger.topics_by_group.len()), (0, 0));
     }
 }

@@ -15,10 +15,10 @@ use parking_lot::Mutex;
 
 use rmq_lite_protocol::group_attributes as attributes;
 
-use super::file::GroupsFile;
 use crate::broker::name;
 use crate::broker::name::case::{self, Spellings};
 use crate::broker::persist::{self, PersistError};
+use crate::broker::table_file::TableFile;
 use crate::broker::topic::QUEUES_MAX;
 use crate::changed_names::ChangedNames;
 use crate::clock::Clock;
@@ -51,13 +51,16 @@ pub struct SubscriptionGroupTable {
     forbids: AtomicBool,
     /// Number of changes, and how many of them the file has.
     changes: AtomicU64,
-    saving: Mutex<(u64, GroupsFile)>,
+    saving: Mutex<(u64, TableFile)>,
     listener: OnceLock<Box<dyn Fn() + Send + Sync>>,
     admission: OnceLock<Admission>,
 }
 
 /// Checks a group's name; the flag says that a client creates the group, not an administrator.
 type Admission = Box<dyn Fn(&str, bool) -> Result<(), CodedText> + Send + Sync>;
+
+/// A group's name, and its configuration unless it is deleted.
+type Row = (String, Option<Arc<SubscriptionGroupConfig>>);
 
 #[derive(Default)]
 struct State {
@@ -68,6 +71,8 @@ struct State {
     complaints: HashSet<String>,
     /// Groups that have changed since a Raft leader last replicated them.
     unpublished: ChangedNames,
+    /// The same since they were last printed for the file.
+    unprinted: ChangedNames,
     /// The groups' names, if the store's volume ignores case.
     spellings: Option<Spellings>,
     /// The lite groups of each parent topic; a cache that changes drop.
@@ -136,7 +141,7 @@ impl SubscriptionGroupTable {
 
     fn insert(&self, state: &mut State, config: Arc<SubscriptionGroupConfig>) {
         let groups = self.groups.pin();
-        state.unpublished.insert(&config.group_name);
+        state.mark_changed(&config.group_name);
         if let Some(spellings) = &mut state.spellings {
             spellings.prune(groups.len(), |group| groups.contains_key(group));
             spellings.insert(&config.group_name);
@@ -164,10 +169,15 @@ impl SubscriptionGroupTable {
         other.map_or(Ok(()), |other| Err(case::conflict("group", group, other)))
     }
 
-    /// Returns the groups that were created or changed since the last call; `None` if anything else has changed, too.
-    pub(crate) fn take_changed(&self) -> Option<Vec<Arc<SubscriptionGroupConfig>>> {
+    /// Returns the groups that have changed since the last call; `None` if any may have, or the forbidden topics have.
+    pub(crate) fn take_changed(&self) -> Option<Vec<Row>> {
         let mut state = self.state.lock();
-        state.unpublished.take()?.iter().map(|group| self.get(group)).collect()
+        Some(self.rows(&state.unpublished.take()?))
+    }
+
+    fn rows(&self, names: &HashSet<String>) -> Vec<Row> {
+        let groups = self.groups.pin();
+        names.iter().map(|group| (group.clone(), groups.get(&**group).cloned())).collect()
     }
 
     /// Returns a group. One that is named like an LMQ always exists, and is stored only if it is configured.
@@ -361,13 +371,27 @@ impl SubscriptionGroupTable {
     pub fn delete(&self, group: &str) -> Option<Arc<SubscriptionGroupConfig>> {
         let mut state = self.state.lock();
         let gone = self.get(group)?;
-        self.groups.pin().remove(group);
-        state.unpublished.insert_all();
-        state.forbidden.remove(group);
-        self.forbids.store(!state.forbidden.is_empty(), Ordering::Relaxed);
-        self.count_change(&mut state);
+        self.remove(&mut state, group);
         tracing::info!(group, "consumer group deleted");
         Some(gone)
+    }
+
+    /// Removes the groups that a Raft leader has deleted.
+    pub(crate) fn remove_all(&self, groups: &[&str]) {
+        let mut state = self.state.lock();
+        for group in groups {
+            self.remove(&mut state, group);
+        }
+    }
+
+    fn remove(&self, state: &mut State, group: &str) {
+        self.groups.pin().remove(group);
+        state.mark_changed(group);
+        if state.forbidden.remove(group).is_some() {
+            state.unpublished.insert_all();
+            self.forbids.store(!state.forbidden.is_empty(), Ordering::Relaxed);
+        }
+        self.count_change(state);
     }
 
     /// Puts these groups into the table as they are.
@@ -397,6 +421,7 @@ impl SubscriptionGroupTable {
         let mut state = self.state.lock();
         self.groups.pin().retain(|group, _| table.subscription_group_table.contains_key(&**group));
         state.unpublished.insert_all();
+        state.unprinted.insert_all();
         self.take(&mut state, table.subscription_group_table);
         self.count_change(&mut state);
         state.version = table.data_version;
@@ -440,15 +465,19 @@ impl SubscriptionGroupTable {
         if changes == *saved {
             return Ok(false);
         }
-        let state = self.state.lock();
+        let mut state = self.state.lock();
         let frame = SubscriptionGroupWrapper {
             data_version: state.version,
             forbidden_table: state.forbidden.clone(),
             subscription_group_table: BTreeMap::new(),
         };
-        let groups = self.groups.pin().values().cloned().collect();
+        let rows = self.rows(&state.unprinted.take().unwrap_or_else(|| {
+            *file = TableFile::default();
+            self.names().into_iter().collect()
+        }));
         drop(state);
-        file.save(&self.path, &frame, groups)?;
+        file.update(&rows.iter().map(|(group, config)| (&**group, config.as_deref())).collect_tree());
+        persist::save_text(&self.path, file.print(&frame))?;
         *saved = changes;
         Ok(true)
     }
@@ -464,6 +493,11 @@ impl SubscriptionGroupTable {
 }
 
 impl State {
+    fn mark_changed(&mut self, group: &str) {
+        self.unpublished.insert(group);
+        self.unprinted.insert(group);
+    }
+
     fn forbids(&self, group: &str, topic: &str) -> i32 {
         self.forbidden.get(group).and_then(|topics| topics.get(topic)).copied().unwrap_or_default()
     }

@@ -6,6 +6,9 @@ use compact_str::CompactString;
 
 use super::{ConsumerOffsets, GroupProgress};
 
+/// Most changed rows that are listed, for a reader that has stopped asking.
+const ROWS_MAX: usize = 100_000;
+
 /// A copy of the table that is kept up to date.
 #[derive(Clone, Copy)]
 pub(super) enum Reader {
@@ -19,8 +22,8 @@ pub(super) type Marks = [bool; 2];
 /// For each [`Reader`], the group and topic of the rows that it must read again; `None` for the whole table.
 pub(super) type ChangedRows = [Option<Vec<(CompactString, CompactString)>>; 2];
 
-/// `topic@group`, and the committed offsets by queue.
-pub(super) type Row = (String, BTreeMap<i32, i64>);
+/// `topic@group`, and the committed offsets by queue; `None` if there are none.
+pub(super) type Row = (String, Option<BTreeMap<i32, i64>>);
 
 impl ConsumerOffsets {
     /// Records that a row may have changed. The caller holds the table's lock.
@@ -34,6 +37,7 @@ impl ConsumerOffsets {
     #[cold]
     fn add_changed(&self, group: &str, topic: &str, marks: &mut Marks) {
         for (is_marked, rows) in marks.iter_mut().zip(&mut *self.changed_rows.lock()) {
+            rows.take_if(|rows| rows.len() >= ROWS_MAX);
             if !std::mem::replace(is_marked, true)
                 && let Some(rows) = rows
             {
@@ -57,11 +61,12 @@ impl ConsumerOffsets {
             }
             return None;
         };
-        let rows = names.into_iter().filter_map(|(group, topic)| {
-            let progress = groups.get_mut(&group)?.get_mut(&topic)?;
+        let mut committed = |group: &str, topic: &str| {
+            let progress = groups.get_mut(group)?.get_mut(topic)?;
             progress.marks[reader as usize] = false;
-            (!progress.committed.is_empty()).then(|| (format!("{topic}@{group}"), progress.committed.clone()))
-        });
+            (!progress.committed.is_empty()).then(|| progress.committed.clone())
+        };
+        let rows = names.iter().map(|(group, topic)| (format!("{topic}@{group}"), committed(group, topic)));
         Some(rows.collect())
     }
 
@@ -69,7 +74,8 @@ impl ConsumerOffsets {
     pub(in crate::broker) fn take_changed(&self) -> Option<Vec<Row>> {
         let mut rows = self.take_marked(Reader::Raft);
         let lite = self.lite.lock().take_changed()?;
-        rows.as_mut()?.extend(lite.into_iter().map(|(key, offset)| (key, BTreeMap::from([(0, offset)]))));
+        rows.as_mut()?
+            .extend(lite.into_iter().map(|(key, offset)| (key, offset.map(|at| BTreeMap::from([(0, at)])))));
         rows
     }
 }
@@ -91,9 +97,40 @@ mod tests {
             offsets.commit("g", "T", 0, QueueOffset(offset));
         }
         for reader in readers {
-            assert_eq!(offsets.take_marked(reader).unwrap(), [("T@g".to_owned(), BTreeMap::from([(0, 2)]))]);
+            assert_eq!(
+                offsets.take_marked(reader).unwrap(),
+                [("T@g".to_owned(), Some(BTreeMap::from([(0, 2)])))]
+            );
             assert_eq!(offsets.take_marked(reader).unwrap(), []);
         }
+    }
+
+    #[test]
+    fn a_removal_changes_only_its_own_rows() {
+        let offsets = ConsumerOffsets::default();
+        for group in ["a", "b"] {
+            for topic in ["T", "U", "%LMQ%$P$x", "%LMQ%$P$y", "%LMQ%$Q$x"] {
+                offsets.commit(group, topic, 0, QueueOffset(1));
+            }
+        }
+        offsets.take_changed();
+        let removed = || {
+            let rows = BTreeMap::from_iter(offsets.take_changed().unwrap());
+            assert!(rows.values().all(Option::is_none));
+            Vec::from_iter(rows.into_keys())
+        };
+        offsets.remove_topic("T");
+        assert_eq!(removed(), ["T@a", "T@b"]);
+        offsets.remove_topic("%LMQ%$P$x");
+        assert_eq!(removed(), ["%LMQ%$P$x@a", "%LMQ%$P$x@b"]);
+        offsets.remove_lite_topics("P");
+        assert_eq!(removed(), ["%LMQ%$P$y@a", "%LMQ%$P$y@b"]);
+        offsets.remove_group("a");
+        assert_eq!(removed(), ["%LMQ%$Q$x@a", "U@a"]);
+        let version = offsets.version();
+        offsets.remove_topic("T");
+        offsets.remove_group("a");
+        assert_eq!(offsets.version(), version, "nothing is left to save");
     }
 
     #[tokio::test]
@@ -119,7 +156,7 @@ mod tests {
                 5 => offsets.place_after::<()>(&[(group, topic, queue_id, offset)], || Ok(())).unwrap(),
                 6 => offsets.replace(table),
                 7 => offsets.take_over(table),
-                8 => offsets.put_all(table),
+                8 => offsets.update(table, &["T@a"]),
                 9 => offsets.reset(group, topic, queue_id, offset),
                 10..25 => {
                     _ = offsets.pull(group, topic, queue_id, offset, random.bool().then_some(offset), None);
@@ -133,7 +170,10 @@ mod tests {
             }
             if random.bool() {
                 match offsets.take_changed() {
-                    Some(rows) => published.extend(rows),
+                    Some(rows) => {
+                        published.retain(|key, _| rows.iter().all(|(changed, _)| changed != key));
+                        published.extend(rows.into_iter().filter_map(|(key, row)| Some((key, row?))));
+                    }
                     None => published.clone_from(&expected.offset_table),
                 }
                 assert_eq!(published, expected.offset_table);

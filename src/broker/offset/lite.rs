@@ -4,22 +4,27 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use super::split_key;
+use crate::broker::name_index::NameIndex;
+use crate::changed_names::ChangedNames;
+use crate::store::lmq::parent_of;
+
 /// One group's offsets.
 #[derive(Default)]
 struct Group {
     committed: HashMap<Arc<str>, i64>,
     /// Lite topics whose offset was reset; the group's next read takes that over.
     resets: HashSet<Arc<str>>,
-    /// Lite topics whose offset has changed since [`LiteOffsets::take_changed`].
-    changed: HashSet<Arc<str>>,
 }
 
 /// The offsets by group and full name of the lite topic.
 #[derive(Default)]
 pub(super) struct LiteOffsets {
     groups: HashMap<String, Group>,
-    /// Whether anybody asks for the changes.
-    is_watched: bool,
+    /// The groups that have, or have had, offsets in each parent's lite topics.
+    by_parent: NameIndex,
+    /// The `topic@group` of the rows that were set or removed since [`LiteOffsets::take_changed`].
+    changed: ChangedNames,
 }
 
 impl LiteOffsets {
@@ -29,19 +34,26 @@ impl LiteOffsets {
 
     /// Sets an offset, and says whether that changed it.
     pub(super) fn set(&mut self, group: &str, name: &str, offset: i64) -> bool {
-        let group = match self.groups.get_mut(group) {
-            Some(group) => group,
+        let offsets = match self.groups.get_mut(group) {
+            Some(offsets) => offsets,
             None => self.groups.entry(group.to_owned()).or_default(),
         };
-        match group.committed.get_mut(name) {
+        match offsets.committed.get_mut(name) {
             Some(known) if *known == offset => return false,
             Some(known) => *known = offset,
-            None => _ = group.committed.insert(name.into(), offset),
+            None => {
+                offsets.committed.insert(name.into(), offset);
+                self.by_parent.insert(parent(name), group);
+            }
         }
-        if self.is_watched {
-            group.changed.extend(group.committed.get_key_value(name).map(|(name, _)| Arc::clone(name)));
-        }
+        self.mark(group, name);
         true
+    }
+
+    fn mark(&mut self, group: &str, name: &str) {
+        if self.changed.is_tracking() {
+            self.changed.insert(&format!("{name}@{group}"));
+        }
     }
 
     /// Sets an offset that no commit changes before [`LiteOffsets::take_reset`].
@@ -75,51 +87,84 @@ impl LiteOffsets {
         self.groups.keys().map(String::as_str)
     }
 
-    pub(super) fn remove_group(&mut self, group: &str) {
-        self.groups.remove(group);
+    /// Removes a group's offsets; says whether there were any.
+    pub(super) fn remove_group(&mut self, group: &str) -> bool {
+        let Some(offsets) = self.groups.remove(group) else { return false };
+        for name in offsets.committed.keys() {
+            self.by_parent.remove(parent(name), group);
+            self.mark(group, name);
+        }
+        true
     }
 
-    /// Removes the offset in a lite topic of one group, or of all; says whether there was one.
-    pub(super) fn remove(&mut self, only: Option<&str>, name: &str) -> bool {
-        let mut was_there = false;
-        self.groups.retain(|group_name, group| {
-            if only.is_none_or(|only| only == group_name) {
-                was_there |= group.committed.remove(name).is_some();
-                group.resets.remove(name);
-            }
-            !group.committed.is_empty()
-        });
-        was_there
+    /// Removes a group's offset in a lite topic; says whether there was one.
+    pub(super) fn remove(&mut self, group: &str, name: &str) -> bool {
+        let Some(offsets) = self.groups.get_mut(group) else { return false };
+        if offsets.committed.remove(name).is_none() {
+            return false;
+        }
+        offsets.resets.remove(name);
+        if offsets.committed.is_empty() {
+            self.groups.remove(group);
+            self.by_parent.remove(parent(name), group);
+        }
+        self.mark(group, name);
+        true
     }
 
-    /// Replaces each offset by what `new` returns for its lite topic, or removes it; says whether any has changed. The
-    /// changes are not noted for [`LiteOffsets::take_changed`].
-    pub(super) fn update(&mut self, new: &dyn Fn(&str, i64) -> Option<i64>) -> bool {
-        let mut has_changed = false;
-        self.groups.retain(|_, group| {
-            group.committed.retain(|name, offset| {
-                let new = new(name, *offset);
-                if new != Some(*offset) {
-                    has_changed = true;
-                    group.resets.remove(name);
-                }
-                new.inspect(|new| *offset = *new).is_some()
-            });
-            !group.committed.is_empty()
-        });
-        has_changed
+    /// Removes every group's offset in a lite topic; says whether there was one.
+    pub(super) fn remove_lite_topic(&mut self, name: &str) -> bool {
+        let mut has_removed = false;
+        for group in self.by_parent.get(parent(name)).map(str::to_owned).collect::<Vec<_>>() {
+            has_removed |= self.remove(&group, name);
+        }
+        has_removed
     }
 
-    /// Returns `topic@group` and the offset of the rows that were set since the last call; `None` at the first call.
-    pub(super) fn take_changed(&mut self) -> Option<Vec<(String, i64)>> {
-        let mut rows = Vec::new();
-        for (group_name, group) in &mut self.groups {
-            for name in std::mem::take(&mut group.changed) {
-                rows.extend(
-                    group.committed.get(&name).map(|offset| (format!("{name}@{group_name}"), *offset)),
-                );
+    /// Does the same for all lite topics of a parent.
+    pub(super) fn remove_parent(&mut self, topic: &str) -> bool {
+        let mut has_removed = false;
+        for group in self.by_parent.take(topic) {
+            let names = self.of_group(&group).map(|(name, _)| name).filter(|name| parent(name) == topic);
+            for name in names.cloned().collect::<Vec<_>>() {
+                has_removed |= self.remove(&group, &name);
             }
         }
-        (std::mem::replace(&mut self.is_watched, true) || self.groups.is_empty()).then_some(rows)
+        has_removed
     }
+
+    /// Replaces each offset by what `new` returns for its lite topic, or removes it; says whether any has changed.
+    pub(super) fn update(&mut self, new: &dyn Fn(&str, i64) -> Option<i64>) -> bool {
+        let mut changes = Vec::new();
+        for (group, offsets) in &mut self.groups {
+            for (name, offset) in &offsets.committed {
+                let new = new(name, *offset);
+                if new != Some(*offset) {
+                    offsets.resets.remove(name);
+                    changes.push((group.clone(), Arc::clone(name), new));
+                }
+            }
+        }
+        for (group, name, new) in &changes {
+            match new {
+                Some(offset) => self.set(group, name, *offset),
+                None => self.remove(group, name),
+            };
+        }
+        !changes.is_empty()
+    }
+
+    /// Returns `topic@group` and the offset, if any is left, of the rows that changed since the last call; `None` if any may
+    /// have.
+    pub(super) fn take_changed(&mut self) -> Option<Vec<(String, Option<i64>)>> {
+        let rows = self.changed.take()?.into_iter().map(|key| {
+            let offset = split_key(&key).and_then(|(name, group)| self.get(group, name));
+            (key, offset)
+        });
+        Some(rows.collect())
+    }
+}
+
+fn parent(name: &str) -> &str {
+    parent_of(name).unwrap_or_default()
 }

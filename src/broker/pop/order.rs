@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 
 use crate::broker::ORDERS_FILE;
+use crate::broker::offset::split_key;
 use crate::broker::persist::{self, PersistError};
 use crate::broker::table_file::TableFile;
 use crate::changed_names::ChangedNames;
@@ -44,8 +45,8 @@ struct State {
     unprinted: ChangedNames,
 }
 
-/// `topic@group`, and the pops by queue.
-type Row = (String, BTreeMap<i32, OrderInfo>);
+/// `topic@group`, and the pops by queue; `None` if the row is gone.
+type Row = (String, Option<BTreeMap<i32, OrderInfo>>);
 
 impl State {
     fn changed(&mut self, queue: GroupQueue<'_>) {
@@ -63,9 +64,14 @@ impl State {
         self.unprinted.insert_all();
     }
 
-    /// Copies these rows; `None` if one is gone.
-    fn rows(&self, keys: HashSet<String>) -> Option<Vec<Row>> {
-        keys.into_iter().map(|key| self.content.table.get(&key).map(|row| (key, row.clone()))).collect()
+    fn remove(&mut self, key: &str) {
+        if self.content.table.remove(key).is_some() {
+            self.mark(key);
+        }
+    }
+
+    fn rows(&self, keys: &HashSet<String>) -> Vec<Row> {
+        keys.iter().map(|key| (key.clone(), self.content.table.get(key).cloned())).collect()
     }
 }
 
@@ -289,13 +295,14 @@ impl OrderTable {
     /// Frees the queues of a topic for every group.
     pub(super) fn clear_topic(&self, topic: &str) {
         let mut state = self.state.lock();
-        let before = state.content.table.len();
-        state.content.table.retain(|key, _| key.split_once('@').is_none_or(|(own, _)| own != topic));
-        let has_changed = state.content.table.len() != before;
-        state.changes += u64::from(has_changed);
-        state.has_dropped_pops |= has_changed;
-        if has_changed {
-            state.mark_all();
+        let prefix = format!("{topic}@");
+        let from = state.content.table.range(prefix.clone()..).map(|(key, _)| key);
+        let of_topic = from
+            .take_while(|key| key.starts_with(&prefix))
+            .filter(|key| split_key(key).is_some_and(|(own, _)| own == topic));
+        for key in of_topic.cloned().collect::<Vec<_>>() {
+            state.remove(&key);
+            state.has_dropped_pops = true;
         }
     }
 
@@ -318,16 +325,19 @@ impl OrderTable {
         self.state.lock().content.clone()
     }
 
-    /// Returns the rows of [`OrderTable::snapshot`] that changed since the last call; `None` if some may be gone.
+    /// Returns the rows of [`OrderTable::snapshot`] that changed since the last call; `None` if any may have.
     pub(crate) fn take_changed(&self) -> Option<Vec<Row>> {
         let mut state = self.state.lock();
         let keys = state.unpublished.take()?;
-        state.rows(keys)
+        Some(state.rows(&keys))
     }
 
-    /// Replaces these rows; the others stay.
-    pub(crate) fn put_all(&self, rows: BTreeMap<String, BTreeMap<i32, OrderInfo>>) {
+    /// Replaces these rows and removes those with the keys in `removed`.
+    pub(crate) fn update(&self, rows: BTreeMap<String, BTreeMap<i32, OrderInfo>>, removed: &[&str]) {
         let mut state = self.state.lock();
+        for key in removed {
+            state.remove(key);
+        }
         for (key, row) in rows {
             state.mark(&key);
             state.content.table.insert(key, row);
@@ -359,13 +369,14 @@ impl OrderTable {
         if has_removed {
             state.mark_all();
         }
-        let rows = state.unprinted.take().and_then(|keys| state.rows(keys)).unwrap_or_else(|| {
+        let keys = state.unprinted.take().unwrap_or_else(|| {
             *printed = TableFile::default();
-            state.content.table.clone().into_iter().collect()
+            state.content.table.keys().cloned().collect()
         });
+        let rows = state.rows(&keys);
         let changes = state.changes;
         drop(state);
-        printed.put_all(&rows);
+        printed.apply(&rows);
         persist::save_text(&self.path, printed.print(&ConsumerOrderInfoTable::default()))?;
         self.state.lock().saved = changes;
         Ok(true)
@@ -447,7 +458,10 @@ mod tests {
         let mut copied = || {
             let (changed, table) = (orders.take_changed(), orders.snapshot().table);
             match changed.clone() {
-                Some(rows) => copy.extend(rows),
+                Some(rows) => {
+                    copy.retain(|key, _| rows.iter().all(|(changed, _)| changed != key));
+                    copy.extend(rows.into_iter().filter_map(|(key, row)| Some((key, row?))));
+                }
                 None => copy.clone_from(&table),
             }
             assert_eq!(copy, table);
@@ -465,7 +479,7 @@ mod tests {
         assert_eq!(copied(), Some(1));
         orders.set_visible(a, 1, 1, 50);
         assert_eq!(copied(), Some(1));
-        orders.put_all(orders.snapshot().table.split_off("c"));
+        orders.update(orders.snapshot().table.split_off("c"), &[]);
         assert_eq!(copied(), Some(1));
         orders.acked(c, 0, 2);
         orders.save(KEPT_MS + 1).unwrap();
@@ -474,7 +488,7 @@ mod tests {
         assert_eq!(copied(), Some(1));
         assert_eq!(copied(), None, "the save has dropped the empty row");
         orders.clear_topic("c");
-        assert_eq!(copied(), None);
+        assert_eq!(copied(), Some(1));
         orders.clear_all();
         assert_eq!(copied(), None);
     }

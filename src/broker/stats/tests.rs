@@ -133,3 +133,19 @@ fn days_change() {
     stats.sample(START_MS + 50 * 3_600_000);
     assert_eq!((stats.mornings().put_yesterday, stats.mornings().put_today), (5, 6));
 }
+
+#[test]
+fn deleted_topics_and_groups_leave_only_their_totals() {
+    let stats = stats();
+    let pairs = [("a", "T"), ("a", "U"), ("b", "T"), ("b", "U")];
+    for (group, topic) in pairs {
+        stats.got(group, topic, 1, 10, 0);
+    }
+    stats.forget_group("a");
+    stats.forget_topic("T");
+    assert_eq!(
+        pairs.map(|(group, topic)| stats.known_group(group, topic).is_some()),
+        [false, false, false, true]
+    );
+    assert_eq!((stats.topics_by_group.lock().len(), stats.totals().get_messages), (1, 4));
+}

@@ -506,7 +506,7 @@ impl TopicTable {
     ///
     /// Attributes come without signs here, as they are stored.
     pub fn replace(&self, table: TopicConfigSerializeWrapper) {
-        let mut state = self.state.lock();
+        let state = self.state.lock();
         let (mut put, mut gone) = (Vec::new(), Vec::new());
         for (topic, mut config) in table.topic_config_table {
             if name::validate_kept_topic(&topic).is_ok() {
@@ -519,13 +519,29 @@ impl TopicTable {
             gone.push(topic.to_string());
         }
         put.retain(|config| self.get(&config.topic_name).is_none_or(|known| known != *config));
+        self.copy_locked(state, put, gone, Some(table.data_version));
+    }
+
+    /// Takes over a Raft leader's changes. Topics of the system stay, because the configuration here may ask for them.
+    pub(crate) fn copy(&self, put: Vec<Arc<TopicConfig>>, removed: &[&str]) {
+        let gone = removed.iter().filter(|topic| !self.is_system(topic)).map(ToString::to_string).collect();
+        self.copy_locked(self.state.lock(), put, gone, None);
+    }
+
+    fn copy_locked(
+        &self,
+        mut state: MutexGuard<'_, State>,
+        put: Vec<Arc<TopicConfig>>,
+        gone: Vec<String>,
+        version: Option<DataVersion>,
+    ) {
         for topic in &gone {
             self.topics.pin().remove(&**topic);
             state.provisional.remove(topic);
             state.mark_changed(topic);
         }
         self.put_locked(&mut state, &put);
-        state.version = table.data_version;
+        state.version = version.unwrap_or(state.version);
         drop(state);
         put.into_iter()
             .map(Change::Put)

@@ -1,6 +1,6 @@
 //! Applies the group's committed rows to a member's tables.
 //!
-//! New and changed rows are applied one by one. A table that has lost a row is replaced as a whole.
+//! The rows of topics, groups, offsets and ordered pops are applied one by one. The small tables are replaced as a whole.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,8 +36,10 @@ impl Followed {
                 for RowChange { key, value } in changes {
                     if let Some(value) = value {
                         self.rows.insert(key.clone(), value.clone());
+                        delta.removed.remove(&key);
                         delta.put.insert(key, value);
                     } else {
+                        delta.put.remove(&key);
                         delta.removed.extend(self.rows.remove_entry(&key));
                     }
                 }
@@ -63,12 +65,12 @@ struct Delta {
 }
 
 impl Delta {
-    fn replaces(&self, table: &str) -> bool {
-        self.is_all || of_table(&self.removed, table).next().is_some()
+    fn removed<'a>(&'a self, table: &'a str) -> Vec<&'a str> {
+        of_table(&self.removed, table).map(|(name, _)| name).collect()
     }
 
     fn touches(&self, table: &str) -> bool {
-        self.replaces(table) || of_table(&self.put, table).next().is_some()
+        self.is_all || of_table(&self.put, table).chain(of_table(&self.removed, table)).next().is_some()
     }
 }
 
@@ -87,7 +89,7 @@ fn apply(broker: &Broker, rows: &Rows, delta: &Delta) {
         take_over_users(broker, rows);
     }
     let now_ms = broker.clock.now_ms();
-    if delta.replaces(TOPICS) {
+    if delta.is_all {
         // The configuration here may ask for topics of the system that the leader's does not.
         let TopicConfigSerializeWrapper { data_version, mut topic_config_table } = broker.topics.snapshot();
         topic_config_table.retain(|topic, _| broker.topics.is_system(topic));
@@ -98,29 +100,29 @@ fn apply(broker: &Broker, rows: &Rows, delta: &Delta) {
         });
     } else if delta.touches(TOPICS) {
         let topics = read::<TopicConfig>(&delta.put, TOPICS).into_values();
-        broker
-            .topics
-            .put_all(topics.filter(|it| name::validate_kept_topic(&it.topic_name).is_ok()).map(Arc::new));
+        let valid = topics.filter(|it| name::validate_kept_topic(&it.topic_name).is_ok());
+        broker.topics.copy(valid.map(Arc::new).collect(), &delta.removed(TOPICS));
     }
-    if delta.replaces(GROUPS) || delta.touches(FORBIDDEN) {
+    if delta.is_all || delta.touches(FORBIDDEN) {
         broker.groups.replace(SubscriptionGroupWrapper {
             data_version: broker.groups.data_version().next(now_ms),
             forbidden_table: read(rows, FORBIDDEN),
             subscription_group_table: read(rows, GROUPS),
         });
     } else if delta.touches(GROUPS) {
+        broker.groups.remove_all(&delta.removed(GROUPS));
         let groups = read::<SubscriptionGroupConfig>(&delta.put, GROUPS).into_values();
         broker.groups.put_all(groups.filter(|it| name::validate_group(&it.group_name).is_ok()).map(Arc::new));
     }
-    if delta.replaces(OFFSETS) || delta.has_own_offsets {
+    if delta.is_all || delta.has_own_offsets {
         broker.offsets.replace(read(rows, OFFSETS));
     } else if delta.touches(OFFSETS) {
-        broker.offsets.put_all(read(&delta.put, OFFSETS));
+        broker.offsets.update(read(&delta.put, OFFSETS), &delta.removed(OFFSETS));
     }
-    if delta.replaces(ORDERS) {
+    if delta.is_all {
         broker.pop.orders.replace(read(rows, ORDERS));
     } else if delta.touches(ORDERS) {
-        broker.pop.orders.put_all(read(&delta.put, ORDERS));
+        broker.pop.orders.update(read(&delta.put, ORDERS), &delta.removed(ORDERS));
     }
     if delta.touches(REQUEST_MODES) {
         broker.pop.modes.replace(read(rows, REQUEST_MODES));
@@ -185,6 +187,13 @@ mod tests {
         offsets.commit("a", "T", 0, QueueOffset(9));
         assert_eq!(follow("b", Some(3)), ([Some(1), Some(3)], None));
         assert_eq!(follow("b", Some(0)), ([Some(1), Some(0)], Some(1)));
-        assert_eq!(follow("a", None), ([None, Some(0)], None));
+        assert_eq!(follow("a", None), ([None, Some(0)], Some(1)));
+
+        let changes =
+            [("a", Some("{0:5}")), ("a", None), ("b", None), ("b", Some("{0:6}"))].map(|(group, value)| {
+                RowChange { key: format!("offset/T@{group}"), value: value.map(Into::into) }
+            });
+        followed.update(&kit.broker, RowsUpdate::Changes(changes.into()));
+        assert_eq!(["a", "b"].map(|group| offsets.query(group, "T", 0)), [None, Some(QueueOffset(6))]);
     }
 }
