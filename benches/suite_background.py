@@ -7,6 +7,7 @@ import functools
 import time
 
 from . import remoting, shared_server
+from .servers import Api
 from .suite_growth import Scenario, load
 from .system import Word, anonymous_kib, cpu_us
 
@@ -19,6 +20,8 @@ SETUPS: dict[str, tuple[str, list[Word]]] = {
 SECONDS = 6
 # Messages per second. Idle comes first, because changes cause work afterwards.
 RATES = {"Stay idle": 0, "Send and commit 20 messages a second": 20}
+TEARDOWN = "Create, use and delete a topic and a group"
+TEARDOWNS = 200
 
 
 def steady(setup: str, run: Scenario) -> None:
@@ -38,6 +41,15 @@ def steady(setup: str, run: Scenario) -> None:
                 connection.call(remoting.frame(remoting.UPDATE_OFFSET, queue | {"commitOffset": offset + 1}))
             time.sleep(max(0, began + seconds - time.monotonic()))
             run.record(f"{operation} {setup}", (cpu_us(server.pids) - before) / seconds, anonymous_kib(server.pids))
+    api, count, before = Api(server.web), run.lab.size(TEARDOWNS), cpu_us(server.pids)
+    for number in range(run.size, run.size + count):
+        with remoting.Connection(leader) as connection:
+            connection.call(remoting.send_frame(f"test-{number}", number))
+            remoting.pop_and_acknowledge(connection, f"test-{number}", f"test-{number}", 1)
+        api.call("DELETE", f"topics/test-{number}")
+        api.call("DELETE", f"groups/test-{number}")
+    api.close()
+    run.record(f"{TEARDOWN} {setup}", (cpu_us(server.pids) - before) / count, anonymous_kib(server.pids))
 
 
 LOADS = [
@@ -46,7 +58,7 @@ LOADS = [
         functools.partial(steady, setup),
         200,
         "earlier tests",
-        {f"{operation} {setup}": "second" for operation in RATES},
+        {f"{operation} {setup}": "second" for operation in RATES} | {f"{TEARDOWN} {setup}": "test"},
         flags,
     )
     for name, (setup, flags) in SETUPS.items()
