@@ -232,7 +232,7 @@ async fn neither_a_reset_nor_a_frozen_clock_uses_up_the_provisional_topics() {
     table.put_all((0..1_000).map(|number| Arc::new(TopicConfig::new(format!("old{number}"), 1, 6))));
     table.forget(&|topic| !topic.starts_with("old"));
     clock.set_pace(0.0);
-    assert_eq!((0..1_001).filter_map(|number| table.provisional(&format!("new{number}"), 1)).count(), 1_000);
+    assert_eq!((0..1_001).filter_map(|number| table.provisional(&format!("new{number}"), 1)).count(), 1_001);
     tokio::time::advance(Duration::from_mins(1)).await;
     assert_eq!(table.expire_provisional().len(), 2_000);
 }
@@ -256,7 +256,7 @@ async fn provisional_topics_become_real() {
     }
 }
 
-/// Asking for a topic does not create deleted, system or illegal ones, nor more than a certain number.
+/// Asking for a topic does not create deleted, system or illegal ones. Beyond a certain number, the oldest unused ones go.
 #[tokio::test]
 async fn names_that_asking_does_not_create() {
     let folder = tempfile::tempdir().unwrap();
@@ -269,10 +269,14 @@ async fn names_that_asking_does_not_create() {
     }
     clock.travel(Duration::from_secs(301));
     assert!(table.provisional("Gone", 4).is_some(), "minutes later it is a name like any other");
-    for number in 0..2_000 {
-        table.provisional(&format!("t{number}"), 4);
+    let names: Vec<String> = (0..1_002).map(|number| format!("t{number}")).collect();
+    let held = table.provisional(&names[0], 4);
+    for topic in &names {
+        clock.travel(Duration::from_millis(1));
+        assert!(table.provisional(topic, 4).is_some(), "{topic}");
     }
-    assert_eq!(table.provisional("one-too-many", 4), None);
+    assert_eq!(names.iter().filter(|topic| table.get(topic).is_none()).collect::<Vec<_>>(), ["t1", "t2"]);
+    drop(held);
     table.set_auto_create(false);
     assert_eq!(table.provisional("Strict", 4), None);
     assert!(table.provisional(name::BENCHMARK_TOPIC, 4).is_some(), "what exists is found");

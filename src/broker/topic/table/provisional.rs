@@ -9,7 +9,7 @@ use super::{Change, TOPICS_MAX, Topic, TopicTable};
 use crate::broker::name;
 use crate::wire::body::topic::{TopicConfig, perm};
 
-/// Most provisional topics that clients have asked for. Resets leave at most as many again.
+/// Most provisional topics that clients have asked for; a further one replaces the oldest. Resets leave at most as many again.
 pub(super) const PROVISIONAL_MAX: usize = 1_000;
 /// How long a provisional topic waits for its first use.
 const PROVISIONAL_MS: i64 = 60_000;
@@ -46,12 +46,17 @@ impl TopicTable {
             return Some(known);
         }
         let deleted = state.deleted.get(topic).is_some_and(|deleted_ms| now_ms - deleted_ms < DELETED_MS);
-        let requested = || state.provisional.values().filter(|it| it.is_requested).count();
-        let is_full = state.provisional.len() >= PROVISIONAL_MAX && requested() >= PROVISIONAL_MAX;
-        if deleted || is_full || self.topics.len() >= TOPICS_MAX {
+        if deleted || self.topics.len() >= TOPICS_MAX {
             return None;
         }
         self.check_case_locked(&state, topic).ok()?;
+        let requested = || state.provisional.iter().filter(|(_, it)| it.is_requested);
+        if state.provisional.len() >= PROVISIONAL_MAX && requested().count() >= PROVISIONAL_MAX {
+            let unused = requested().filter(|(topic, _)| !self.is_about_to_be_used(topic));
+            let oldest = unused.min_by_key(|(_, it)| it.since_ms)?.0.clone();
+            state.provisional.remove(&oldest);
+            self.topics.pin().remove(&*oldest);
+        }
         self.record_spelling(&mut state, topic);
         let config = Arc::new(config);
         state
@@ -60,6 +65,11 @@ impl TopicTable {
         self.provisional.store(state.provisional.len(), Ordering::Release);
         self.topics.pin().insert(topic.into(), Topic::on_first_use(config.clone()));
         Some(config)
+    }
+
+    /// Says whether a caller holds a reference to the topic's configuration.
+    fn is_about_to_be_used(&self, topic: &str) -> bool {
+        self.topics.pin().get(topic).is_some_and(|topic| Arc::strong_count(&topic.config) > 1)
     }
 
     /// Says whether a topic has only been asked for so far.
@@ -100,9 +110,7 @@ impl TopicTable {
         state.deleted.retain(|_, deleted_ms| now_ms - *deleted_ms < DELETED_MS);
         let topics = self.topics.pin();
         let old = |topic: &str, since_ms: i64| {
-            // A caller that holds a reference is about to use the topic.
-            let held = topics.get(topic).is_some_and(|topic| Arc::strong_count(&topic.config) > 1);
-            self.clock.interval_ms() - since_ms >= PROVISIONAL_MS && !held
+            self.clock.interval_ms() - since_ms >= PROVISIONAL_MS && !self.is_about_to_be_used(topic)
         };
         let gone: Vec<String> = state
             .provisional
