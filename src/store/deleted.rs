@@ -243,7 +243,7 @@ mod tests {
         for end in 1..=200 {
             let change = if end % 3 == 0 { DeletedTopics::empty } else { DeletedTopics::add };
             change(&mut deleted, &Disk, &format!("{:040}", end % 5), 0, end).unwrap();
-            assert_eq!(Vec::from_iter(load(dir.path()).all()), Vec::from_iter(deleted.all()));
+            assert_eq!(load(dir.path()).all().collect::<Vec<_>>(), deleted.all().collect::<Vec<_>>());
             let text = std::fs::read_to_string(&deleted.path).unwrap();
             assert!(text.len() as u64 <= ROOM_MIN + 60);
             rewrites += usize::from(!text.starts_with(&previous));
@@ -258,7 +258,7 @@ mod tests {
         for torn in ["200\torder", "200\torder\0\0", "\0\x0020\torders\n"] {
             std::fs::write(dir.path().join("topics.deleted"), format!("{FORMAT}\n100\tA\n{torn}")).unwrap();
             load(dir.path()).add(&Disk, "B", 0, 300).unwrap();
-            assert_eq!(Vec::from_iter(load(dir.path()).all().map(|it| it.topic)), ["A", "B"], "{torn:?}");
+            assert_eq!(load(dir.path()).all().map(|it| it.topic).collect::<Vec<_>>(), ["A", "B"], "{torn:?}");
         }
     }
 

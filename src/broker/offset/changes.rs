@@ -117,7 +117,7 @@ mod tests {
         let removed = || {
             let rows = BTreeMap::from_iter(offsets.take_changed().unwrap());
             assert!(rows.values().all(Option::is_none));
-            Vec::from_iter(rows.into_keys())
+            rows.into_keys().collect::<Vec<_>>()
         };
         offsets.remove_topic("T");
         assert_eq!(removed(), ["T@a", "T@b"]);
