@@ -91,7 +91,7 @@ export const topics = {
   'Injected fault "{0}".': '已注入故障“{0}”。',
   'Inspect the consumer': '查看消费者',
   'Invalid JSON: {0}': '不是有效的 JSON：{0}',
-  'Its offsets will be deleted. If its consumers reconnect, they start as a new group.': '其位点将被删除。消费者再次连接时，将作为新的消费者组开始消费。',
+  'Its offsets and retries will be deleted. If its consumers reconnect, they start as a new group.': '其位点和重试消息将被删除。消费者再次连接时，将作为新的消费者组开始消费。',
   'Its page has the offsets in each lite topic.': '各个 Lite Topic 的位点见该主题的页面。',
   'Lag': '堆积量',
   'Last heartbeat': '最近心跳',

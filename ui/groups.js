@@ -97,7 +97,7 @@ export function GroupPage({name, live: {overview, now}}) {
     ${dialog.open === 'clone' && html`<${CloneGroup} group=${name} onClose=${close} />`}
     ${dialog.open === 'delete' && html`<${Sure} title=${say`Delete group "${name}"?`} does=${say`Delete group`} onClose=${close}
       work=${() => api.deleteGroup(name).then(() => { location.hash = to('groups'); })} done=${say`Deleted group "${name}".`}>
-      <p>${say`Its offsets will be deleted. If its consumers reconnect, they start as a new group.`} ${say`This cannot be undone.`}</p><//>`}
+      <p>${say`Its offsets and retries will be deleted. If its consumers reconnect, they start as a new group.`} ${say`This cannot be undone.`}</p><//>`}
     ${dialog.open === 'client' && client && html`<${Consumer} group=${name} client=${client} isRemote=${isRemote} onClose=${close} />`}
     ${undo && html`<p class="banner good" role="status">${say`The offsets of group "${name}" in topic "${undo.topic}" were reset.`}${' '}
       <button type="button" class="plain" disabled=${busy} onClick=${() => restore(undo)}>${say`Undo`}</button></p>`}

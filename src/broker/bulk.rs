@@ -53,7 +53,9 @@ pub(super) fn delete_group_list(broker: &Arc<Broker>, call: Call<NoHeader>) -> C
         Ok(_) if broker.is_slave() => CodedOutcome::Now(Ok(Reply::success())),
         Ok((groups, clean_offset)) => {
             for name in &groups {
-                group::delete_group(broker, name, clean_offset);
+                if let Err(refusal) = group::delete_group(broker, name, clean_offset) {
+                    return CodedOutcome::Now(Err(refusal));
+                }
             }
             broker.reply_when_saved(&[GROUPS_FILE, OFFSETS_FILE], Reply::success())
         }

@@ -305,6 +305,7 @@ impl Broker {
     /// Moves a group to these offsets of a topic, by queue. Its consumers go on there with their next pull; held ones are woken.
     pub(crate) fn reset_offsets(&self, group: &str, topic: &str, offsets: &BTreeMap<i32, i64>) {
         tracing::info!(group, topic, ?offsets, "consumer offsets reset");
+        self.pop.times.advance();
         for (queue_id, offset) in offsets {
             self.record_reset(group, topic, *queue_id, *offset);
             self.offsets.reset(group, topic, *queue_id, QueueOffset(*offset));

@@ -11,7 +11,8 @@ use super::refusal::needed;
 use super::strict::ApacheVersion;
 use super::table_version::{self, Conditional};
 use super::topic::{refuse_on_slave, validate_topic};
-use super::{Broker, GROUPS_FILE, OFFSETS_FILE};
+use super::{Broker, GROUPS_FILE, OFFSETS_FILE, name};
+use crate::lifecycle::blocking;
 use crate::remoting::{Answer, Call, CodedOutcome, CodedRefusal, Outcome, Refusal};
 use crate::wire::body::group::{GroupForbidden, SubscriptionGroupConfig, SubscriptionGroupList};
 use crate::wire::code::response;
@@ -135,12 +136,18 @@ pub(crate) fn delete_subscription_group(
     if broker.is_slave() {
         return CodedOutcome::Now(Ok(Reply::success()));
     }
-    delete_group(broker, &call.header.group_name, call.header.clean_offset);
-    broker.reply_when_saved(&[GROUPS_FILE, OFFSETS_FILE], Reply::success())
+    match delete_group(broker, &call.header.group_name, call.header.clean_offset) {
+        Ok(()) => broker.reply_when_saved(&[GROUPS_FILE, OFFSETS_FILE], Reply::success()),
+        Err(refusal) => CodedOutcome::Now(Err(refusal)),
+    }
 }
 
 /// Deletes a group. A lite group always loses its offsets, as on Apache.
-pub(super) fn delete_group(broker: &Broker, group: &str, clean_offset: bool) {
+pub(super) fn delete_group(
+    broker: &Arc<Broker>,
+    group: &str,
+    clean_offset: bool,
+) -> Result<(), CodedRefusal> {
     let was_lite =
         broker.groups.delete(group).is_some_and(|gone| attributes::lite_bind_topic(&gone).is_some());
     broker.lite.forget_group(group);
@@ -148,10 +155,31 @@ pub(super) fn delete_group(broker: &Broker, group: &str, clean_offset: bool) {
         broker.stats.forget_group(group);
     }
     if clean_offset || was_lite {
+        let topics = broker.offsets.read_by(group);
+        broker.discard_pops_of_group(group, &topics);
+        delete_retries(broker, group, &topics)?;
         broker.offsets.remove_group(group);
         broker.events.forget_group(group);
-        broker.pop.log.forget_group(group);
     }
+    Ok(())
+}
+
+/// Deletes a group's retries among the topics that it has read. Without the offsets, its successor would get all of them again.
+fn delete_retries(broker: &Arc<Broker>, group: &str, read: &[String]) -> Result<(), CodedRefusal> {
+    for topic in read.iter().filter(|topic| topic.starts_with(name::RETRY_PREFIX)) {
+        // `%RETRY%a_b_c` can belong to the groups `a`, `a_b` and `a_b_c`.
+        if broker.offsets.groups_of_topic(topic).iter().any(|reader| reader != group) {
+            continue;
+        }
+        if name::normal_topic(topic, group) != topic {
+            blocking(|| super::topic::delete(broker, topic))?;
+        } else if *topic == name::retry_topic(group)
+            && broker.topics.get(topic).is_some_and(|config| broker.message_count(&config) > 0)
+        {
+            blocking(|| broker.delete_messages(topic))?;
+        }
+    }
+    Ok(())
 }
 
 /// UPDATE_AND_GET_GROUP_FORBIDDEN (353): whether a group may read a topic, after a change if the request asks for one.

@@ -56,7 +56,7 @@ impl Broker {
     /// Adds the pending messages of the groups in a scope to `work`.
     pub(crate) fn with_work_of_groups(&self, mut work: UnfinishedWork, scope: &IdleScope) -> UnfinishedWork {
         // After a kill, a new group may exist only in its pop checkpoints.
-        let popped = self.popped();
+        let popped = scope.group.as_deref().map_or_else(|| self.popped(), |group| self.popped_by(&[group]));
         let mut names = if let Some(group) = &scope.group {
             vec![group.clone()]
         } else {

@@ -206,6 +206,12 @@ impl Broker {
         self.pop.log.out()
     }
 
+    /// As [`Broker::popped`], for these groups only.
+    pub(super) fn popped_by(&self, groups: &[&str]) -> InvisibleMessages {
+        self.pop.log.load_earlier_pops(self);
+        self.pop.log.out_of(&groups.iter().copied().collect())
+    }
+
     /// Returns how far a group is in each queue of a topic. Before its first commit it is where it began to pull, and before
     /// that at the first message, as in `mqadmin consumerProgress`.
     pub fn queue_lags(

@@ -116,7 +116,7 @@ impl Broker {
         if groups.is_empty() {
             return;
         }
-        let popped = self.popped();
+        let popped = self.popped_by(groups);
         let retry_topics: Vec<String> = groups.iter().map(|group| name::retry_topic(group)).collect();
         let delayed = self
             .level_counts

@@ -26,6 +26,7 @@ use self::receipt::{ORDERLY, PopHandle, ReceiptHandle, TopicKind};
 use self::retries::Retries;
 use self::revive::{ReviveLog, check_point};
 use self::scan::Scan;
+use self::times::{PopTime, PopTimes};
 use super::event::QueueRead;
 use super::filter::{Filter, is_tag};
 use super::persist::PersistError;
@@ -62,6 +63,7 @@ pub(crate) mod receipt;
 pub(crate) mod retries;
 pub(crate) mod revive;
 mod scan;
+mod times;
 
 #[cfg(test)]
 mod tests;
@@ -90,6 +92,7 @@ pub struct Pop {
     pub(crate) retries: Retries,
     pub(crate) orders: OrderTable,
     pub(super) modes: RequestModes,
+    pub(super) times: PopTimes,
     acks: joined_acks::JoinedAcks,
     locks: [Mutex<()>; LOCKS],
     hasher: RandomState,
@@ -103,6 +106,7 @@ impl Pop {
             retries: Retries::default(),
             orders: OrderTable::load(config_dir)?,
             modes: RequestModes::load(config_dir)?,
+            times: PopTimes::default(),
             acks: joined_acks::JoinedAcks::default(),
             locks: [const { Mutex::new(()) }; LOCKS],
             hasher: RandomState::default(),
@@ -116,6 +120,7 @@ impl Pop {
 
     /// Forgets every check point and what orderly groups hold.
     pub(super) fn clear(&self) {
+        self.times.advance();
         self.log.reset();
         self.orders.clear_all();
     }
@@ -264,7 +269,7 @@ impl Request {
 /// What one pop gives out.
 #[derive(Default)]
 struct Popped {
-    pop_time_ms: i64,
+    time: PopTime,
     /// Queue of the revive log for what is not taken in order.
     revive_queue_id: i32,
     taken: Vec<Taken>,
@@ -584,7 +589,7 @@ impl Request {
         };
         let mut popped = Popped {
             queue_order,
-            pop_time_ms: broker.clock.now_ms(),
+            time: broker.pop.times.next(&broker.clock, None),
             revive_queue_id: broker.pop.log.next_queue(),
             ..Popped::default()
         };
@@ -632,7 +637,7 @@ impl Request {
         let _lock = broker.pop.lock(queue);
         let mut offset = broker.pop_offset(queue, self.init_mode, true);
         if in_order {
-            let (attempt, now_ms) = (self.attempt.as_deref(), popped.pop_time_ms);
+            let (attempt, now_ms) = (self.attempt.as_deref(), popped.time.clock_ms);
             if broker.pop.orders.blocked_until_ms(queue, attempt, now_ms).is_some() {
                 return;
             }
@@ -694,17 +699,18 @@ impl Request {
             let read = read();
             let receipt = ReceiptHandle {
                 start_offset: offset.0,
-                pop_time_ms: popped.pop_time_ms,
+                pop_time_ms: popped.time.receipt_ms,
                 invisible_ms: self.invisible_ms,
                 revive_queue_id: if in_order { ORDERLY } else { popped.revive_queue_id },
             };
             let counts = if in_order {
-                let (attempt, time_ms) = (self.attempt.as_deref(), popped.pop_time_ms);
-                let counts = broker.pop.orders.popped(queue, attempt, time_ms, self.invisible_ms, &offsets);
+                let (attempt, time_ms) = (self.attempt.as_deref(), popped.time.receipt_ms);
+                let invisible_ms = popped.time.clock_ms + self.invisible_ms - time_ms;
+                let counts = broker.pop.orders.popped(queue, attempt, time_ms, invisible_ms, &offsets);
                 broker.events.popped_in_order(&read, &offsets);
                 broker.saving.soon();
                 Some(counts)
-            } else if leave_check_point(broker, queue, &receipt, &offsets) {
+            } else if leave_check_point(broker, queue, &receipt, &offsets, popped.time.clock_ms) {
                 broker.events.popped(&read, &offsets);
                 broker.pop_committed(queue, next);
                 None
@@ -762,9 +768,10 @@ fn leave_check_point(
     queue: GroupQueue<'_>,
     receipt: &ReceiptHandle,
     offsets: &[i64],
+    now_ms: i64,
 ) -> bool {
     let key = Key::new(queue, receipt);
-    if let Err(refusal) = check_point(broker, receipt, &key, offsets, Redelivery::Counted) {
+    if let Err(refusal) = check_point(broker, receipt, &key, offsets, Redelivery::Counted, now_ms) {
         let (topic, group) = (queue.topic, queue.group);
         tracing::warn!(
             topic,
@@ -809,7 +816,8 @@ impl Broker {
             // As on the reference a group that begins at the end gets the last message.
             QueueOffset((self.store.max_offset_in_queue(topic, queue_id).0 - 1).max(0))
         };
-        if init {
+        // A held request can outlive its topic.
+        if init && (lmq::is_lmq(topic) || self.topics.get(topic).is_some()) {
             self.pop_committed(queue, offset);
         }
         offset

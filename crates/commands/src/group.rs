@@ -64,7 +64,7 @@ pub enum GroupCommand {
         #[command(flatten)]
         settings: GroupFlags,
     },
-    /// Delete a group and its offsets
+    /// Delete a group with its offsets and retries
     Delete {
         /// Consumer group name
         group: String,

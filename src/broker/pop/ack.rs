@@ -13,7 +13,7 @@ use super::log_record::{Key, Redelivery};
 use super::order::{GroupQueue, Next};
 use super::points::Met;
 use super::receipt::{ORDERLY, ReceiptHandle, TopicKind};
-use super::revive::{acknowledge, check_point};
+use super::revive::{acknowledge, check_point, check_separators};
 use crate::broker::refusal::{client_body, needed, not_saved, topic_not_exist};
 use crate::broker::strict::Convenience;
 use crate::broker::{Broker, OFFSETS_FILE};
@@ -130,7 +130,8 @@ pub(super) fn check_position(
     offset: i64,
     client: SocketAddr,
 ) -> Result<(), Refusal> {
-    let GroupQueue { topic, queue_id, .. } = queue;
+    let GroupQueue { topic, group, queue_id } = queue;
+    check_separators(group)?;
     let config = broker.readable_topic(topic).ok_or_else(|| topic_not_exist(topic))?;
     if !(0..config.read_queue_nums).contains(&queue_id) {
         let remark = format!(
@@ -293,15 +294,15 @@ pub(super) fn change_invisible_time(
             return Err(Refusal::new(response::NO_MESSAGE, remark));
         }
         // The pop time must differ from the former one, or the two check points would have the same key.
-        let pop_time_ms = now_ms.max(receipt.pop_time_ms.saturating_add(1));
+        let time = broker.pop.times.next(&broker.clock, Some(receipt.pop_time_ms));
         let renewed = ReceiptHandle {
             start_offset: offset,
-            pop_time_ms,
+            pop_time_ms: time.receipt_ms,
             invisible_ms,
             revive_queue_id: receipt.revive_queue_id,
         };
         let key_now = Key::new(queue, &renewed);
-        check_point(broker, &renewed, &key_now, &[offset], redelivery)?;
+        check_point(broker, &renewed, &key_now, &[offset], redelivery, time.clock_ms)?;
         broker.pop.log.put_off(renewed.revive_queue_id, &key_now);
         if let Some(stats) = broker.stats.known_group(queue.group, queue.topic) {
             stats.check_pointed();
@@ -328,5 +329,5 @@ fn change_in_order(
     broker.saving.soon();
     // Pops that wait for this queue must now wait until another time.
     broker.hold.wake_pop(queue.topic, queue.group);
-    Changed::To(ReceiptHandle { invisible_ms: visible_ms - receipt.pop_time_ms, ..*receipt })
+    Changed::To(ReceiptHandle { invisible_ms: (visible_ms - receipt.pop_time_ms).max(0), ..*receipt })
 }

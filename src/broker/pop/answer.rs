@@ -40,7 +40,7 @@ impl Request {
         let revive_queue_id = if self.order { ORDERLY } else { popped.revive_queue_id };
         let reply = Reply::with_code(code)
             .remark(remark)
-            .field("popTime", popped.pop_time_ms)
+            .field("popTime", popped.time.receipt_ms)
             .field("invisibleTime", self.invisible_ms)
             .field("reviveQid", revive_queue_id)
             .field("restNum", popped.rest)

@@ -37,8 +37,6 @@ struct State {
     content: ConsumerOrderInfoTable,
     changes: u64,
     saved: u64,
-    /// Whether pops were dropped with their messages. Acknowledging an unknown pop could then skip other messages.
-    has_dropped_pops: bool,
     /// The rows that changed since [`OrderTable::take_changed`].
     unpublished: ChangedNames,
     /// The same since they were last printed.
@@ -80,7 +78,7 @@ impl State {
 pub(super) enum Next {
     /// The group goes on from this offset.
     Commit(i64),
-    /// It belongs to an earlier pop; nothing changes.
+    /// It belongs to an earlier or unknown pop; nothing changes.
     Stale,
     /// The pop did not give out this message.
     Illegal,
@@ -243,10 +241,9 @@ impl OrderTable {
     /// Marks a message as acknowledged.
     pub(super) fn acked(&self, queue: GroupQueue<'_>, offset: i64, pop_time_ms: i64) -> Next {
         let mut state = self.state.lock();
-        let unknown =
-            if state.has_dropped_pops { Next::Stale } else { Next::Commit(offset.saturating_add(1)) };
         let found = state.content.table.get_mut(&key(queue)).and_then(|it| it.get_mut(&queue.queue_id));
-        let Some(info) = found else { return unknown };
+        // Apache commits the next offset, which skips the unacknowledged messages before it.
+        let Some(info) = found else { return Next::Stale };
         if info.pop_time != pop_time_ms {
             return Next::Stale;
         }
@@ -302,7 +299,14 @@ impl OrderTable {
             .filter(|key| split_key(key).is_some_and(|(own, _)| own == topic));
         for key in of_topic.cloned().collect::<Vec<_>>() {
             state.remove(&key);
-            state.has_dropped_pops = true;
+        }
+    }
+
+    /// Frees a group's queues of these topics, and forgets its attempts.
+    pub(super) fn clear_group(&self, group: &str, topics: &[String]) {
+        let mut state = self.state.lock();
+        for topic in topics {
+            state.remove(&key(GroupQueue { topic, group, queue_id: 0 }));
         }
     }
 
@@ -311,7 +315,6 @@ impl OrderTable {
         let mut state = self.state.lock();
         state.content.table.clear();
         state.mark_all();
-        state.has_dropped_pops = true;
         state.changes += 1;
     }
 

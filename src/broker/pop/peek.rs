@@ -181,7 +181,7 @@ impl Request {
         }
         let of_topic = if self.queue_id < 0 { 0..self.queue_nums } else { self.queue_id..self.queue_id + 1 };
         queues.extend(of_topic.map(|queue_id| (&*self.topic, queue_id)));
-        let mut peeked = Popped { pop_time_ms: self.came_ms, ..Popped::default() };
+        let mut peeked = Popped { time: super::PopTime::at(self.came_ms), ..Popped::default() };
         let mut pieces = Vec::new();
         for (topic, queue_id) in queues {
             let queue = self.group_queue(topic, queue_id);

@@ -105,12 +105,14 @@ impl Points {
         Self { knows_all: true, ..Self::default() }
     }
 
-    /// Settles the check points of a group, without reviving their messages.
-    pub(super) fn settle_group(&mut self, group: &str) {
-        let void: Vec<Key> = self.points.keys().filter(|key| *key.group == *group).cloned().collect();
-        for key in &void {
-            self.complete(key);
-        }
+    /// Notes that every check point from before the start is in the table or settled.
+    pub(super) fn set_complete(&mut self) {
+        self.knows_all = true;
+    }
+
+    /// Says whether the log has brought an open check point.
+    pub(super) fn is_logged(&self, key: &Key) -> bool {
+        self.points.get(key).is_some_and(|point| point.logged.is_some())
     }
 
     /// Adds the check point of a pop.
@@ -277,10 +279,10 @@ impl Points {
         self.points.iter().map(|(key, point)| (key.clone(), point.unacked())).collect()
     }
 
-    /// Returns the same for one topic, with the time at which each is due.
-    pub(super) fn out_of_topic(&self, topic: &str) -> Vec<(Key, Vec<i64>, i64)> {
-        let of_topic = self.points.iter().filter(|(key, _)| *key.topic == *topic);
-        of_topic.map(|(key, point)| (key.clone(), point.unacked(), point.due_ms)).collect()
+    /// Returns the same for some of them, with the time at which each is due.
+    pub(super) fn out_where(&self, is_selected: &dyn Fn(&Key) -> bool) -> Vec<(Key, Vec<i64>, i64)> {
+        let selected = self.points.iter().filter(|(key, _)| is_selected(key));
+        selected.map(|(key, point)| (key.clone(), point.unacked(), point.due_ms)).collect()
     }
 
     /// Calls `each` with a key that names a group's queue, a number of unacknowledged messages there, and the first of

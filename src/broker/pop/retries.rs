@@ -113,7 +113,7 @@ pub(crate) fn end_wait(
         .map(|_| Some(()));
     }
     if deliver {
-        // A new check point would be due a millisecond after the former one was made: never, if the clock is frozen.
+        // A new check point would be revived only after this call.
         let _copying = broker.copying();
         revive(broker, key, *queue_offset)?;
     }

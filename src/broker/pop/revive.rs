@@ -7,7 +7,7 @@
 //! point a second before its time and the acknowledgements at it, and one task per queue of the log reads along.
 //! A check point that only the log knows is from before the start; it is given [`LOG_SLACK_MS`] for its
 //! acknowledgements to arrive, and longer while the timers are behind with them. Progress in the log is the offset of
-//! group `CID_RMQ_SYS_REVIVE_GROUP`: what was revived a moment before a crash may be revived again, and nothing is lost.
+//! group `CID_RMQ_SYS_REVIVE_GROUP`: it waits at the first open check point, so a revived message is acknowledged there too.
 //! Mirrors `PopReviveService` and `PopBufferMergeService`; unlike there nothing is revived late, and consumers that were
 //! switched to pulling get their retries where they read them.
 
@@ -15,6 +15,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicI64, Ordering};
 
+use foldhash::HashSet;
 use parking_lot::Mutex;
 
 use super::log_record::{ACK_TAG, BATCH_ACK_TAG, CHECK_POINT_TAG, Key, LogRecord, Redelivery, SUSPENDED};
@@ -33,6 +34,7 @@ use crate::wire::code::response;
 use crate::wire::fastjson;
 use crate::wire::message::{MessageRecord, append_property, property_name};
 
+mod discard;
 mod earlier;
 
 /// Group whose offsets are the progress in the revive log.
@@ -139,14 +141,6 @@ impl ReviveLog {
         }
     }
 
-    /// Settles the pops of a group that was deleted with its offsets.
-    pub(crate) fn forget_group(&self, group: &str) {
-        for queue in &self.queues {
-            queue.points.lock().settle_group(group);
-            queue.alarm.ring();
-        }
-    }
-
     /// Returns what is out: the messages of each check point that were not acknowledged.
     pub(crate) fn all_out(&self) -> Vec<(Key, Vec<i64>)> {
         self.queues.iter().flat_map(|queue| queue.points.lock().all_out()).collect()
@@ -185,20 +179,33 @@ impl ReviveLog {
 
     /// Returns what is out now; after a pop or an acknowledgement, takes time in proportion to it.
     pub(crate) fn out(&self) -> InvisibleMessages {
-        self.popped(true)
+        self.popped(true, None)
+    }
+
+    /// Returns the same for these groups only.
+    pub(crate) fn out_of(&self, groups: &HashSet<&str>) -> InvisibleMessages {
+        self.popped(true, Some(groups))
     }
 
     /// Returns what is out now and was not put off by the client.
     pub(crate) fn unanswered(&self) -> InvisibleMessages {
-        self.popped(false)
+        self.popped(false, None)
     }
 
-    fn popped(&self, also_put_off: bool) -> InvisibleMessages {
+    /// Returns the same for these groups only.
+    pub(crate) fn unanswered_of(&self, groups: &HashSet<&str>) -> InvisibleMessages {
+        self.popped(false, Some(groups))
+    }
+
+    fn popped(&self, also_put_off: bool, only: Option<&HashSet<&str>>) -> InvisibleMessages {
         #[cfg(test)]
         crate::store::tests::reads::count_one();
         let mut groups = HashMap::<Arc<str>, HashMap<Arc<str>, OutOfQueues>>::new();
         for queue in &self.queues {
             queue.points.lock().for_each_out(also_put_off, |key, count, first| {
+                if only.is_some_and(|only| !only.contains(&*key.group)) {
+                    return;
+                }
                 let topics = groups.entry(key.group.clone()).or_default();
                 let queues = topics.entry(key.topic.clone()).or_default();
                 let out = queues.entry(key.queue_id).or_insert(Out { messages: 0, first });
@@ -230,13 +237,15 @@ impl ReviveLog {
     }
 }
 
-/// Leaves a check point: in memory, and in the log for the next start. Refuses what the timer refuses.
+/// Leaves a check point: in memory, and in the log for the next start. The invisible time counts from `now_ms`.
+/// Refuses what the timer refuses.
 pub(super) fn check_point(
     broker: &Broker,
     receipt: &ReceiptHandle,
     key: &Key,
     offsets: &[i64],
     redelivery: Redelivery,
+    now_ms: i64,
 ) -> Result<(), Refusal> {
     let ReceiptHandle { revive_queue_id, invisible_ms, .. } = *receipt;
     let revive_time_ms = key.pop_time_ms.saturating_add(invisible_ms);
@@ -259,22 +268,16 @@ pub(super) fn check_point(
     let mut body = fastjson::to_string(&point);
     // The log must not bring the check point before it is known, and does so at once if its time is over.
     let mut points = queue.points.lock();
-    points.add(key.clone(), offsets, revive_time_ms);
+    let due_ms = now_ms.saturating_add(invisible_ms);
+    points.add(key.clone(), offsets, due_ms);
     if redelivery == Redelivery::Suspended {
         points.suspend(key);
         body.insert_str(body.len() - 1, &format!(",{SUSPENDED}"));
     }
-    let is_first = points.next_due_ms() == Some(revive_time_ms);
+    let is_first = points.next_due_ms() == Some(due_ms);
     drop(points);
     let unique_key = unique_key(key, key.start_offset, &point.broker_name, "ck");
-    let put = put(
-        broker,
-        revive_queue_id,
-        CHECK_POINT_TAG,
-        body,
-        &unique_key,
-        revive_time_ms - CHECK_POINT_AHEAD_MS,
-    );
+    let put = put(broker, revive_queue_id, CHECK_POINT_TAG, body, &unique_key, due_ms - CHECK_POINT_AHEAD_MS);
     if put.is_err() {
         queue.points.lock().remove(key);
     }
@@ -302,12 +305,22 @@ pub(super) fn acknowledge(
     };
     let open: Vec<i64> = offsets.iter().copied().filter(open).collect();
     drop(points);
-    if open.is_empty() {
-        return Ok(open);
-    }
-    let (tag, ack_offset, ack_offset_list) = match open[..] {
+    put_ack(broker, revive_queue_id, key, &open, revive_time_ms)?;
+    queue.points.lock().ack_all(key, &open);
+    Ok(open)
+}
+
+fn put_ack(
+    broker: &Broker,
+    queue_id: i32,
+    key: &Key,
+    offsets: &[i64],
+    deliver_ms: i64,
+) -> Result<(), Refusal> {
+    let (tag, ack_offset, ack_offset_list) = match *offsets {
+        [] => return Ok(()),
         [offset] => (ACK_TAG, offset, Vec::new()),
-        _ => (BATCH_ACK_TAG, -1, open.clone()),
+        _ => (BATCH_ACK_TAG, -1, offsets.to_vec()),
     };
     let ack = AckMsg {
         ack_offset,
@@ -320,38 +333,7 @@ pub(super) fn acknowledge(
         topic: key.topic.to_string(),
     };
     let unique_key = unique_key(key, ack_offset, &ack.broker_name, "ack");
-    put(broker, revive_queue_id, tag, fastjson::to_string(&ack), &unique_key, revive_time_ms)?;
-    queue.points.lock().ack_all(key, &open);
-    Ok(open)
-}
-
-impl Broker {
-    /// Ends the pops of a topic whose messages are gone. They would count as in flight, block FIFO queues, and revive
-    /// whichever messages have their offsets in a new topic of this name.
-    pub(crate) fn discard_pops(&self, topic: &str) {
-        self.pop.log.load_earlier_pops(self);
-        for (queue_id, queue) in (0..).zip(&self.pop.log.queues) {
-            let out = queue.points.lock().out_of_topic(topic);
-            for (key, mut offsets, due_ms) in out {
-                if self.topics.get(topic).is_some() {
-                    // An emptied topic may have a new message in flight already.
-                    let min = self.store.min_offset_in_queue(topic, key.queue_id).0;
-                    offsets.retain(|offset| *offset < min);
-                }
-                if let Err(refusal) = acknowledge(self, queue_id, &key, &offsets, due_ms) {
-                    tracing::warn!(
-                        topic,
-                        cause = refusal.remark,
-                        "cannot acknowledge deleted messages; they stay in flight until their invisible \
-                         time ends"
-                    );
-                    break;
-                }
-            }
-        }
-        self.pop.orders.clear_topic(topic);
-        self.saving.soon();
-    }
+    put(broker, queue_id, tag, fastjson::to_string(&ack), &unique_key, deliver_ms)
 }
 
 fn unique_key(key: &Key, offset: i64, broker_name: &str, tag: &str) -> String {
@@ -366,6 +348,15 @@ fn unique_key(key: &Key, offset: i64, broker_name: &str, tag: &str) -> String {
         .finish()
 }
 
+/// Refuses a group that would add properties to a record. Its name comes unchecked from an acknowledgement.
+pub(super) fn check_separators(text: &str) -> Result<(), Refusal> {
+    if memchr::memchr2(1, 2, text.as_bytes()).is_some() {
+        let remark = "a consumer group's name must not contain U+0001 or U+0002";
+        return Err(Refusal::new(response::MESSAGE_ILLEGAL, remark));
+    }
+    Ok(())
+}
+
 fn put(
     broker: &Broker,
     queue_id: i32,
@@ -374,11 +365,7 @@ fn put(
     unique_key: &str,
     deliver_ms: i64,
 ) -> Result<(), Refusal> {
-    // The group in the key comes unchecked from an acknowledgement, and must not add properties.
-    if memchr::memchr2(1, 2, unique_key.as_bytes()).is_some() {
-        let remark = "a consumer group's name must not contain U+0001 or U+0002";
-        return Err(Refusal::new(response::MESSAGE_ILLEGAL, remark));
-    }
+    check_separators(unique_key)?;
     let host = broker.store.options().store_host;
     let now_ms = broker.clock.now_ms();
     let mut message = InnerMessage::own(&broker.pop.log.topic, queue_id, host, now_ms, body.into());
@@ -403,7 +390,11 @@ pub(crate) async fn run(broker: Arc<Broker>, queue_id: i32) {
         // Asked before the log is read: if true, the read finds everything that the timers had to bring.
         let all_brought = broker.timers.has_delivered(&broker.store, now_ms);
         let came = follow(&broker, queue, queue_id, &mut read);
-        let revived = revive_due(&broker, queue, now_ms, all_brought && !came);
+        let all_read = all_brought && !came;
+        if all_read {
+            queue.points.lock().set_complete();
+        }
+        let revived = revive_due(&broker, queue, queue_id, now_ms, all_read);
         let settled = queue.points.lock().settled_before(read) - 1;
         if settled > written {
             written = settled;
@@ -467,11 +458,11 @@ fn restored_due_ms(visible_ms: i64, now_ms: i64) -> i64 {
 }
 
 /// Revives what is due now; says whether there may be more.
-fn revive_due(broker: &Broker, queue: &Queue, now_ms: i64, all_read: bool) -> bool {
+fn revive_due(broker: &Broker, queue: &Queue, queue_id: i32, now_ms: i64, all_read: bool) -> bool {
     for _ in 0..BATCH_MAX {
         let _copying = broker.copying();
-        let Some((key, mut offsets)) = queue.points.lock().take_due(now_ms, all_read) else { return false };
-        offsets.retain(|offset| match revive(broker, &key, *offset) {
+        let Some((key, offsets)) = queue.points.lock().take_due(now_ms, all_read) else { return false };
+        let (failed, revived): (Vec<i64>, Vec<i64>) = offsets.iter().partition(|&&offset| match revive(broker, &key, offset) {
             Ok(()) => false,
             Err(refusal) => {
                 let Key { topic, group, queue_id, .. } = &key;
@@ -479,7 +470,12 @@ fn revive_due(broker: &Broker, queue: &Queue, now_ms: i64, all_read: bool) -> bo
                 true
             }
         });
-        queue.points.lock().revived(&key, &offsets, now_ms + AGAIN_MS);
+        // It must follow its check point, so it takes the way through the timers while that is still there.
+        let delay_ms = if queue.points.lock().is_logged(&key) { 0 } else { CHECK_POINT_AHEAD_MS };
+        if let Err(refusal) = put_ack(broker, queue_id, &key, &revived, now_ms + delay_ms) {
+            tracing::warn!(cause = refusal.remark, "cannot record a POP retry; a restart may repeat it");
+        }
+        queue.points.lock().revived(&key, &failed, now_ms + AGAIN_MS);
     }
     true
 }

@@ -12,6 +12,7 @@ use crate::wire::command::Command;
 use crate::wire::message::{MessageRecord, property_name};
 
 mod retries;
+mod reused_offsets;
 mod revive_log;
 
 const RETRY: &str = "%RETRY%g_T";
@@ -523,7 +524,7 @@ async fn a_message_stored_during_a_pop_is_delivered_after_it_is_stored() {
         with_retries: false,
         stops_at_fifo: false,
     };
-    let mut popped = super::Popped { pop_time_ms: began_ms, ..Default::default() };
+    let mut popped = super::Popped { time: super::PopTime::at(began_ms), ..Default::default() };
     kit.clock.travel(Duration::from_secs(1));
     kit.put("T", 0, &["m"], "UNIQ_KEY\u{1}K1\u{2}");
     request.pop_queue(&kit.broker, "T", 0, &mut popped);

@@ -118,7 +118,7 @@ fn groups() -> Resource<()> {
         .on(
             Method::DELETE,
             "/groups/{group}",
-            "Deletes an offline group with its offsets",
+            "Deletes an offline group with its offsets and retries",
             async |admin: Interface, InPath(group): Name| admin.delete_group(&group).await.map(Json),
         )
         .on(
