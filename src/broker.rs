@@ -222,6 +222,7 @@ pub struct Broker {
     first_use: Arc<first_use::FirstUse>,
     unsupported: UnsupportedRequests,
     stopping: AtomicBool,
+    stopped_saving: AtomicBool,
     unique_key_prefix: [u8; 10],
     unique_key_counter: AtomicU16,
 }
@@ -325,6 +326,7 @@ impl Broker {
             console_port: std::sync::OnceLock::new(),
             strict_topics: options.strict_topics,
             stopping: AtomicBool::new(false),
+            stopped_saving: AtomicBool::new(false),
             unique_key_prefix,
             unique_key_counter: AtomicU16::new(0),
             clock,
@@ -515,8 +517,14 @@ impl Broker {
     /// Has the threads that write configuration files write once more and end. Call only after the last request is
     /// answered; a later wait for a write never returns.
     pub fn stop_saving(&self) {
+        self.stopped_saving.store(true, Ordering::SeqCst);
         self.topics_saving.stop();
         self.saving.stop();
+    }
+
+    /// Says whether a change of a table may come too late for its file.
+    pub(crate) fn has_stopped_saving(&self) -> bool {
+        self.stopped_saving.load(Ordering::SeqCst)
     }
 
     /// Says whether [`Broker::stop`] or [`Broker::abort`] was called.

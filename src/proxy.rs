@@ -100,6 +100,11 @@ pub struct Proxy {
     life: Lifecycle,
 }
 
+fn no_master() -> Failure {
+    let message = "no master broker is running; run `rmq-lite replication` to see why and to start one";
+    Failure::new(v2::Code::InternalServerError, message)
+}
+
 impl Proxy {
     /// Makes an endpoint whose tasks end with `life`.
     pub fn new(options: ProxyOptions, life: &Lifecycle) -> Arc<Self> {
@@ -130,8 +135,7 @@ impl Proxy {
     }
 
     fn broker(&self) -> Result<Arc<Broker>, Failure> {
-        let stopped = "no master broker is running; run `rmq-lite replication` to see why and to start one";
-        let broker = (self.broker)().ok_or_else(|| Failure::new(v2::Code::InternalServerError, stopped))?;
+        let broker = (self.broker)().filter(|broker| !broker.has_stopped_saving()).ok_or_else(no_master)?;
         if broker.has_lost_lease() {
             return Err(Failure::new(v2::Code::InternalServerError, broker.not_leader().remark));
         }
@@ -173,9 +177,13 @@ impl Proxy {
 
     /// Makes a call that stores something, and waits until a majority has that if the broker is in a Raft group.
     async fn committed<T>(&self, call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-        let broker = (self.broker)().filter(|broker| broker.member().is_some());
+        let broker = (self.broker)();
         let done = call.await?;
-        if let Some(broker) = broker {
+        // The endpoint outlives a broker, whose stop does not wait for its calls.
+        if broker.as_ref().is_some_and(|broker| broker.has_stopped_saving()) {
+            return Err(no_master());
+        }
+        if let Some(broker) = broker.filter(|broker| broker.member().is_some()) {
             Box::pin(broker.committed()).await?;
         }
         Ok(done)
