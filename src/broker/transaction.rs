@@ -590,6 +590,20 @@ impl Broker {
         }
     }
 
+    /// Checks the half messages that have waited because this producer could not be asked.
+    pub(crate) fn producer_reconnected(&self, peer: &Arc<Peer>) {
+        let mut groups = self.producers.groups_of_peer(peer.id());
+        let is_sender = |sender: &Weak<Peer>| sender.as_ptr() == Arc::as_ptr(peer);
+        let state = self.transactions.lock();
+        groups.extend(
+            state.senders.iter().filter(|(_, sender)| is_sender(sender)).map(|(group, _)| group.to_string()),
+        );
+        drop(state);
+        for group in groups {
+            self.producer_joined(&group);
+        }
+    }
+
     /// Checks the half messages that wait for a producer of this group.
     pub(super) fn producer_joined(&self, group: &str) {
         let mut state = self.transactions.lock();

@@ -2,8 +2,8 @@
 //!
 //! Used when the clock is moved forward, because an answer decides what is due next, such as a retry; [`Answers`] waits
 //! for them. A push consumer reports what it has consumed with its next pull, which it does not send while the last one
-//! is held; so held pulls are answered empty until the client has reported. Consumers that pull on demand, or that keep
-//! their offsets themselves, are not waited for.
+//! is held; so held pulls are answered empty until the client has reported. Consumers that pull on demand, keep
+//! their offsets themselves or have lost their connections are not waited for.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -107,7 +107,9 @@ impl Answers {
         let mut open = broker.open();
         let (mut heard_ns, mut least, mut pause) = (broker.clock.elapsed_ns(), i64::MAX, PAUSES.0);
         loop {
-            open.retain(|open| self.silent.get(&open.place) != Some(&open.first));
+            open.retain(|open| {
+                self.silent.get(&open.place) != Some(&open.first) && !broker.is_absent(&open.place.group)
+            });
             let checks = broker.open_checks();
             self.silent_checks = self.silent_checks.min(checks);
             let left = open.iter().map(|open| open.messages).sum::<i64>() + checks as i64;
@@ -128,7 +130,7 @@ impl Answers {
             }
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(PAUSES.1);
-            let popped = broker.pop.log.unanswered();
+            let popped = broker.pop.log.unanswered_of(&open.iter().map(|open| &*open.place.group).collect());
             let still = |open: Open| broker.open_at(open.place, open.until, &popped);
             open = open.into_iter().filter_map(still).collect();
         }
@@ -156,9 +158,10 @@ impl Broker {
     }
 
     fn open(&self) -> Vec<Open> {
-        let popped = self.pop.log.unanswered();
+        let groups = self.consumers.push_groups();
+        let popped = self.pop.log.unanswered_of(&groups.iter().map(String::as_str).collect());
         let mut open = Vec::new();
-        for group in self.consumers.push_groups() {
+        for group in groups {
             for read in self.topics_read_by(&group) {
                 let topic = &read.config.topic_name;
                 open.extend(queue_ids(&read.config).filter_map(|queue_id| {

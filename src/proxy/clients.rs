@@ -26,7 +26,7 @@ use crate::broker::group::attributes::lite_bind_topic;
 use crate::broker::strict::Convenience;
 use crate::broker::{Broker, client as members};
 use crate::config::endpoint_limits::EndpointLimits;
-use crate::remoting::peer::{Outbox, Outgoing};
+use crate::remoting::peer::{Outbox, Outgoing, Presence};
 use crate::remoting::{Call, Peer, Service as _};
 use crate::wire::body::heartbeat::{
     ConsumeType, ConsumerData, HeartbeatData, ProducerData, SubscriptionData,
@@ -92,6 +92,11 @@ pub(super) struct Clients {
 }
 
 impl Client {
+    fn heard(&self, now_ms: i64) {
+        self.heard_ms.store(now_ms, Ordering::Relaxed);
+        self.peer.update_presence(|old| if old == Presence::Absent { Presence::Calling } else { old });
+    }
+
     /// Makes a call of a handler of the broker.
     pub(super) fn call<H>(&self, code: i32, header: H) -> Call<H> {
         Call::inside(self.peer.clone(), self.language, code, header)
@@ -169,7 +174,7 @@ impl Proxy {
     pub(super) fn client(self: &Arc<Self>, caller: &Caller) -> Result<Arc<Client>, Failure> {
         let now_ms = self.clock.liveness_ms();
         if let Some(known) = self.clients.known(&caller.client_id) {
-            known.heard_ms.store(now_ms, Ordering::Relaxed);
+            known.heard(now_ms);
             return Ok(known);
         }
         let limits = self.limits(caller)?;
@@ -182,6 +187,7 @@ impl Proxy {
             return Err(Failure::new(Code::TooManyRequests, message));
         }
         let (peer, outbox) = Peer::grpc(caller.ends.remote, caller.ends.local, &self.clock);
+        peer.update_presence(|_| Presence::Calling);
         let client = Arc::new(Client {
             id: caller.client_id.clone(),
             language: caller.language,
@@ -230,7 +236,12 @@ impl Proxy {
         let number = self.clients.next_stream.fetch_add(1, Ordering::Relaxed);
         let mut state = client.state.lock();
         (state.stream, state.alone_since_ms) = (Some((number, commands)), None);
+        client.peer.update_presence(|_| Presence::Connected);
         client.command_taken.notify_waiters();
+        drop(state);
+        if let Ok(broker) = self.broker() {
+            broker.producer_reconnected(&client.peer);
+        }
         number
     }
 
@@ -239,6 +250,7 @@ impl Proxy {
         let mut state = client.state.lock();
         if state.stream.as_ref().is_some_and(|(newest, _)| *newest == number) {
             (state.stream, state.alone_since_ms) = (None, Some(self.clock.liveness_ms()));
+            client.peer.update_presence(|_| Presence::Absent);
             client.command_taken.notify_waiters();
         }
     }
@@ -335,7 +347,7 @@ pub(super) fn heartbeat(
     let (Some(client), Some(settings)) = (known, settings) else {
         return Err(unknown_client());
     };
-    client.heard_ms.store(proxy.clock.liveness_ms(), Ordering::Relaxed);
+    client.heard(proxy.clock.liveness_ms());
     join(&broker, &client, settings)
 }
 

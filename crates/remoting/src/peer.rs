@@ -40,6 +40,18 @@ pub enum Protocol {
     InProcess,
 }
 
+/// Whether a client is still there. Only a gRPC client outlives its connection.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Presence {
+    /// It gets our requests.
+    Connected,
+    /// It makes calls, but has no telemetry stream for our requests.
+    Calling,
+    /// It has made no call since its telemetry stream ended.
+    Absent,
+}
+
 /// The other end of a connection.
 pub struct Peer {
     id: u64,
@@ -48,6 +60,7 @@ pub struct Peer {
     forwarded_for: OnceLock<SocketAddr>,
     local: SocketAddr,
     protocol: Protocol,
+    presence: Mutex<Presence>,
     /// Not a channel, which takes a kilobyte also while it is empty.
     outbox: Mutex<Posted>,
     /// Whether the outbox has requests; saves every read of the connection a lock.
@@ -163,6 +176,7 @@ impl Peer {
             forwarded_for: OnceLock::new(),
             local,
             protocol,
+            presence: Mutex::new(Presence::Connected),
             outbox: Mutex::default(),
             has_outgoing: AtomicBool::new(false),
             is_gone: AtomicBool::new(false),
@@ -189,6 +203,19 @@ impl Peer {
     #[doc(hidden)]
     pub fn protocol(&self) -> Protocol {
         self.protocol
+    }
+
+    /// Returns whether the client is still there.
+    #[doc(hidden)]
+    pub fn presence(&self) -> Presence {
+        *self.presence.lock()
+    }
+
+    /// Changes [`Self::presence`] in one step.
+    #[doc(hidden)]
+    pub fn update_presence(&self, change: impl FnOnce(Presence) -> Presence) {
+        let mut presence = self.presence.lock();
+        *presence = change(*presence);
     }
 
     /// Says whether [`super::Service::end_burst`] follows the running handler. Meaningless outside the connection's task.

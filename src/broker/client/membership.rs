@@ -12,6 +12,7 @@ use crate::broker::Broker;
 use crate::broker::filter::is_tag;
 use crate::broker::refusal::needed_name;
 use crate::broker::strict::Convenience;
+use crate::remoting::peer::Presence;
 use crate::remoting::{Peer, Refusal};
 use crate::wire::body::heartbeat::{ConsumeType, ConsumerData, HeartbeatData};
 use crate::wire::code::{LanguageCode, request, response};
@@ -223,6 +224,21 @@ impl Broker {
         let mut peers = self.consumers.peers_to_notify(group);
         peers.retain(|peer| peer != except);
         notify_members(group, &peers);
+    }
+
+    /// Says whether all members of an online consumer group have lost their connections.
+    pub(in crate::broker) fn is_absent(&self, group: &str) -> bool {
+        let is_absent = |member: &Member| member.peer.presence() == Presence::Absent;
+        self.consumers.with_group(group, |group| group.members.values().all(is_absent)) == Some(true)
+    }
+
+    /// Takes the consumers that have lost their connections out of their groups. A heartbeat brings them back.
+    pub(in crate::broker) fn remove_absent_consumers(&self) {
+        for peer in self.consumers.silent_since(i64::MAX) {
+            if peer.presence() == Presence::Absent {
+                self.client_gone(&peer);
+            }
+        }
     }
 
     /// Closes connections of clients whose last heartbeat is too old.

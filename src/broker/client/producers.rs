@@ -72,6 +72,10 @@ impl Producers {
         latest.map(|(_, member)| member.peer.clone())
     }
 
+    pub(in crate::broker) fn groups_of_peer(&self, peer: u64) -> HashSet<String> {
+        self.groups.read().of_peer.get(&peer).cloned().unwrap_or_default()
+    }
+
     /// Returns the members of a group; empty when it is not online.
     pub fn members(&self, group: &str) -> Vec<Member> {
         let groups = self.groups.read();

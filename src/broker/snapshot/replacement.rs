@@ -116,6 +116,7 @@ impl Broker {
 
     /// Writes the journal: after a crash from now on, the next start completes the replacement.
     pub(crate) fn begin_replacement(&self, replacement: &mut Replacement) -> Result<(), store::Error> {
+        self.remove_absent_consumers();
         if !replacement.is_durable {
             return Ok(());
         }

@@ -26,6 +26,7 @@ use crate::broker::name::{
 use crate::broker::topic::perm;
 use crate::clock::NEVER_MS;
 use crate::config::keys::{BrokerKeys, Timings};
+use crate::remoting::peer::Presence;
 use crate::remoting::{Peer, Refusal};
 use crate::store::{PhysicalOffset, QueueOffset, Receipt};
 use crate::wire::code::request;
@@ -309,13 +310,14 @@ fn question(
 
 /// Returns the producers of a group that are connected; before the first heartbeat of any, the last sender.
 fn live_producers(broker: &Broker, state: &State, group: &str) -> Vec<Arc<Peer>> {
+    let can_be_asked = |peer: &Arc<Peer>| !peer.is_closed() && peer.presence() == Presence::Connected;
     let members = broker.producers.members(group).into_iter();
-    let live: Vec<_> = members.map(|member| member.peer).filter(|peer| !peer.is_closed()).collect();
+    let live: Vec<_> = members.map(|member| member.peer).filter(can_be_asked).collect();
     if !live.is_empty() {
         return live;
     }
     let sender = state.senders.get(group).and_then(Weak::upgrade);
-    sender.filter(|sender| !sender.is_closed()).into_iter().collect()
+    sender.filter(can_be_asked).into_iter().collect()
 }
 
 /// Asks one of the producers, another one each time; returns the number of the connection that took the question.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use tokio::sync::mpsc;
 
 use super::*;
@@ -129,4 +130,58 @@ async fn refused_settings() {
         let failure = telemetry::take_settings(&endpoint.proxy, &client, settings).unwrap_err();
         assert_eq!((failure.code, &*failure.message), (code, text));
     }
+}
+
+#[tokio::test]
+async fn a_disconnected_consumer_delays_no_advance_and_ends_with_a_reset() {
+    let endpoint = Endpoint::start(&[]).await;
+    let (broker, client, (commands, _written)) = (&endpoint.kit.broker, client(&endpoint), mpsc::channel(4));
+    let stream = endpoint.proxy.stream_opened(&client, commands);
+    telemetry::take_settings(&endpoint.proxy, &client, subscribing("g", "T")).unwrap();
+    endpoint.sent(vec![message("T", "1", "x")]).await;
+    assert_eq!(endpoint.bodies("T").await, ["x"]);
+    let is_awaited =
+        || crate::broker::unanswered::Answers::of(broker.clone()).come().now_or_never().is_none();
+    assert!(is_awaited());
+    endpoint.proxy.stream_ended(&client, stream);
+    assert!(!is_awaited());
+    assert_eq!(broker.unanswered().0.len(), 1, "its message is still reported");
+    broker.reset(&[]).unwrap().1.delete();
+    assert!(!endpoint.kit.is_member("g", "c"));
+
+    // The Go client goes on without a stream for minutes.
+    endpoint.proxy.heartbeat(call("c", v2::HeartbeatRequest::default())).await.unwrap();
+    broker.reset(&[]).unwrap().1.delete();
+    assert!(endpoint.kit.is_member("g", "c"));
+}
+
+#[tokio::test]
+async fn a_transaction_check_waits_for_a_telemetry_stream() {
+    for topics in [Vec::new(), Vec::from_iter(resource("T"))] {
+        let endpoint = Endpoint::start(&[]).await;
+        let producer = endpoint.proxy.client(&Caller::of(&call("p", ())).unwrap()).unwrap();
+        let stream = endpoint.proxy.stream_opened(&producer, mpsc::channel(4).0);
+        let publishing = v2::settings::PubSub::Publishing(v2::Publishing { topics, ..Default::default() });
+        let settings = v2::Settings { pub_sub: Some(publishing), ..Default::default() };
+        telemetry::take_settings(&endpoint.proxy, &producer, settings).unwrap();
+        endpoint.sent(vec![half(message("T", "1", "x"))]).await;
+        endpoint.proxy.stream_ended(&producer, stream);
+        endpoint.kit.clock.travel_in_order(Duration::from_secs(10)).await;
+        assert_eq!(endpoint.kit.broker.done_when_due().1, 0);
+        let (commands, mut written) = mpsc::channel(4);
+        endpoint.proxy.stream_opened(&producer, commands);
+        let command = written.recv().await.unwrap().unwrap().command.unwrap();
+        assert!(matches!(command, v2::telemetry_command::Command::RecoverOrphanedTransactionCommand(_)));
+    }
+}
+
+#[tokio::test]
+async fn no_acknowledgement_succeeds_after_the_last_save() {
+    let endpoint = Endpoint::start(&[]).await;
+    let overtaken = endpoint.proxy.committed(async {
+        endpoint.kit.broker.stop_saving();
+        Ok(())
+    });
+    assert_eq!(overtaken.await.unwrap_err().code, Code::InternalServerError);
+    assert!(endpoint.proxy.broker().is_err());
 }
