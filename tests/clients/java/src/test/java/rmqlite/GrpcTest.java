@@ -132,6 +132,28 @@ class GrpcTest extends ClientTest {
         assertEquals(17, new TreeSet<>(attempts).last());
     }
 
+    /** A new group of the same name inherits no retry, no attempt and no blocked queue. */
+    @Test
+    void aDeletedGroupStartsAnew() throws Exception {
+        Duration hour = Duration.ofHours(1);
+        for (boolean ordered : List.of(false, true)) {
+            String topic = Names.unique("again");
+            String group = Names.unique("g");
+            MessageBuilder message = to(topic, "once");
+            grpcProducer(server, topic).send((ordered ? message.setMessageGroup("order") : message).build());
+            for (int life = 0; life < 2; life++) {
+                try (SimpleConsumer consumer = simple(group, topic, FilterExpression.SUB_ALL)) {
+                    List<MessageView> got = consumer.receive(32, hour);
+                    assertEquals(List.of(1, 1), List.of(got.size(), got.get(0).getDeliveryAttempt()));
+                    consumer.changeInvisibleDuration(got.get(0), Duration.ZERO);
+                    Until.holds("it came again", SOON, () -> !consumer.receive(32, hour).isEmpty());
+                }
+                Until.holds("the group is offline", SOON, () -> server.get("/api/v1/groups/" + group).contains("\"online\":false"));
+                server.delete("/api/v1/groups/" + group);
+            }
+        }
+    }
+
     /** Ordered faults strike this client, too: it tries again by itself after what may pass, and can be lied to. */
     @Test
     void faultsStrikeItsCalls() throws Exception {
