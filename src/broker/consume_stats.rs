@@ -309,6 +309,8 @@ impl Broker {
         for (queue_id, offset) in offsets {
             self.record_reset(group, topic, *queue_id, *offset);
             self.offsets.reset(group, topic, *queue_id, QueueOffset(*offset));
+            // The next pop does this too, but not after a restart.
+            self.pop.orders.clear(super::pop::order::GroupQueue { topic, group, queue_id: *queue_id });
         }
         self.lite_offset_was_reset(group, topic);
         self.hold.wake_topic(topic);

@@ -511,6 +511,10 @@ impl Request {
             }
         });
         waited.await;
+        if !popped.taken.is_empty() {
+            // A reset may have removed the group meanwhile, and a missing group gets no retries.
+            broker.groups.get_or_create(&self.group, broker.keys().auto_create_subscription_group);
+        }
         popped
     }
 

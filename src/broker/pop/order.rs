@@ -280,7 +280,7 @@ impl OrderTable {
     }
 
     /// Frees a queue, because the group's offset was reset.
-    pub(super) fn clear(&self, queue: GroupQueue<'_>) {
+    pub(crate) fn clear(&self, queue: GroupQueue<'_>) {
         let mut state = self.state.lock();
         if let Some(queues) = state.content.table.get_mut(&key(queue))
             && queues.remove(&queue.queue_id).is_some()

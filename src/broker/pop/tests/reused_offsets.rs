@@ -112,12 +112,39 @@ async fn a_deleted_group_leaves_neither_retries_nor_pops() {
 #[tokio::test]
 async fn a_held_pop_gives_a_deleted_topic_no_offsets() {
     let (kit, mut client) = with_messages(&[]).await;
-    let opaque = send_pop(&mut client, "30000", &[]).await;
-    while kit.broker.hold.pops("T", "g", -1) == 0 {
-        tokio::task::yield_now().await;
-    }
+    let opaque = hold_pop(&kit, &mut client).await;
     topic::delete(&kit.broker, "T").unwrap();
     kit.broker.abort();
     client.answer(opaque).await;
     assert_eq!(kit.broker.offsets.query("g", "T", 0), None);
+}
+
+async fn hold_pop(kit: &Kit, client: &mut RawClient) -> i32 {
+    let opaque = send_pop(client, "30000", &[]).await;
+    while kit.broker.hold.pops("T", "g", -1) == 0 {
+        tokio::task::yield_now().await;
+    }
+    opaque
+}
+
+#[tokio::test]
+async fn a_pop_held_across_a_reset_is_retried() {
+    let (kit, mut client) = with_messages(&[]).await;
+    let opaque = hold_pop(&kit, &mut client).await;
+    kit.broker.reset(&[]).unwrap().1.delete();
+    fill(&kit, &["a"]);
+    assert_eq!(bodies(&got(&client.answer(opaque).await)), ["a"]);
+    kit.clock.travel(Duration::from_mins(1));
+    assert_eq!(kit.records(RETRY, 0, 1).await.len(), 1);
+}
+
+#[tokio::test]
+async fn an_ordered_receipt_does_not_undo_a_rewind_after_a_restart() {
+    let (kit, mut client) = with_messages(&["a"]).await;
+    let old = pop(&mut client, ORDERED).await;
+    kit.broker.reset_offsets("g", "T", &BTreeMap::from([(0, 0)]));
+    let kit = kit.restart(&[]).await;
+    let mut client = kit.client().await;
+    ack(&mut client, &old[0]).await;
+    assert_eq!(bodies(&pop(&mut client, ORDERED).await), ["a"]);
 }
