@@ -40,6 +40,8 @@ pub(super) struct Leading {
     tables: Option<Box<dyn Tables>>,
     /// Where the commit log ended at the last batch.
     seen: i64,
+    /// Where the commit log began when obsolete deletions were last removed.
+    pruned_at: i64,
     /// Whether the tables are to be looked at although nothing was put.
     is_due: bool,
     /// Who waits for the next batch.
@@ -89,6 +91,7 @@ impl Node {
                 lease_ns: 0,
                 tables: None,
                 seen: self.log().log_end(),
+                pruned_at: 0,
                 is_due: true,
                 waiting: Vec::new(),
                 batches: VecDeque::new(),
@@ -191,15 +194,17 @@ impl Node {
 
     fn propose_batch(&mut self) -> Result<(), Error> {
         let (store, now_ns) = (self.context.store.clone(), self.now_ns());
-        let Some(Leading { tables: Some(tables), .. }) = &mut self.leading else { return Ok(()) };
+        let is_all_applied = self.log().state().index == self.log().last().1;
+        let Some(Leading { tables: Some(tables), pruned_at, .. }) = &mut self.leading else { return Ok(()) };
         // Taken first, so that the batch has all messages that they delete.
         let deletions = store.take_deletions();
         let (log_end, mut rows) = tables.changes();
         if !deletions.is_empty() {
-            let mut obsolete = self.log().state().deletions();
-            obsolete.retain(|deletion| deletion.before <= store.min_physical_offset().0);
-            // A row of an entry that is not applied yet may have replaced one of them.
-            if self.log().state().index == self.log().last().1 {
+            let log_min = store.min_physical_offset().0;
+            // A row of an entry that is not applied yet may have replaced an obsolete one.
+            if is_all_applied && std::mem::replace(pruned_at, log_min) != log_min {
+                let mut obsolete = self.log().state().deletions();
+                obsolete.retain(|deletion| deletion.before <= log_min);
                 rows.extend(
                     obsolete.iter().map(|deletion| RowChange { key: row_of(deletion).0, value: None }),
                 );
