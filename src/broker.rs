@@ -515,7 +515,7 @@ impl Broker {
     }
 
     /// Has the threads that write configuration files write once more and end. Call only after the last request is
-    /// answered; a later wait for a write never returns.
+    /// answered; a later wait for a write fails.
     pub fn stop_saving(&self) {
         self.stopped_saving.store(true, Ordering::SeqCst);
         self.topics_saving.stop();

@@ -142,7 +142,7 @@ impl Saving {
     }
 
     /// Asks for a prompt write. The returned future resolves after the attempt, and fails with the reason if one of
-    /// these files could not be written. After [`Saving::run`] has returned it does not resolve. In a Raft group a change
+    /// these files could not be written. It also fails after [`Saving::stop`]. In a Raft group a change
     /// counts as saved only when a majority has it, too.
     pub fn now(
         &self,
@@ -160,7 +160,7 @@ impl Saving {
         let mut state = self.shared.state.lock();
         let was_scheduled = self.is_deferred && std::mem::replace(&mut state.soon, true);
         state.asked += u64::from(!self.is_deferred);
-        let asked = state.asked;
+        let (asked, is_too_late) = (state.asked, state.stopped);
         if !was_scheduled {
             self.shared.wake.notify_one();
         }
@@ -172,9 +172,9 @@ impl Saving {
                     coded!("change-not-confirmed", "a majority of the Raft group did not confirm the change, so the group may still commit it or discard it")
                 })?;
             }
-            let round = last.wait_for(|round| round.served >= asked).await;
-            round.map_or_else(
-                |_| Err(coded!("broker-ended", "the broker has stopped")),
+            let round = last.wait_for(|round| is_too_late || round.served >= asked).await;
+            round.ok().filter(|_| !is_too_late).map_or_else(
+                || Err(coded!("broker-ended", "the broker has stopped")),
                 |round| round.check(files).map_err(CodedText::of_error),
             )
         }
@@ -330,5 +330,16 @@ mod tests {
         assert_eq!(saving.check(&["a"]), Ok(()));
         saving.stop();
         thread.join().unwrap();
+    }
+
+    #[test]
+    fn a_wait_after_the_stop_fails_at_once() {
+        use futures_util::FutureExt as _;
+        for is_deferred in [false, true] {
+            let saving = Saving::new(None).deferred(is_deferred);
+            saving.stop();
+            saving.run(|_| Unsaved::new());
+            assert_eq!(saving.now(&[]).now_or_never(), Some(Err("the broker has stopped".to_owned())));
+        }
     }
 }
