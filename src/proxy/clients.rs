@@ -238,10 +238,6 @@ impl Proxy {
         (state.stream, state.alone_since_ms) = (Some((number, commands)), None);
         client.peer.update_presence(|_| Presence::Connected);
         client.command_taken.notify_waiters();
-        drop(state);
-        if let Ok(broker) = self.broker() {
-            broker.producer_reconnected(&client.peer);
-        }
         number
     }
 

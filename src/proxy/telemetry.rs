@@ -159,6 +159,7 @@ pub(super) fn take_settings(
     match &joined {
         Ok(()) => {
             client.send_settings(answered(&broker, &client.limits, v2::Settings::clone(&settings)));
+            broker.producer_reconnected(&client.peer);
         }
         Err(_) if client.gone.is_cancelled() => {}
         Err(failure) => broker.settings_rejected(clients::group_of(&settings), &client.id, &failure.message),
