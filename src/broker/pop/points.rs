@@ -110,6 +110,10 @@ impl Points {
         self.knows_all = true;
     }
 
+    pub(super) fn is_complete(&self) -> bool {
+        self.knows_all
+    }
+
     /// Says whether the log has brought an open check point.
     pub(super) fn is_logged(&self, key: &Key) -> bool {
         self.points.get(key).is_some_and(|point| point.logged.is_some())

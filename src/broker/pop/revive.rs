@@ -420,6 +420,7 @@ fn follow(broker: &Broker, queue: &Queue, queue_id: i32, read: &mut i64) -> bool
     let found = broker.store.read(topic, queue_id, QueueOffset(*read), &limits, &|_| true, None);
     let now_ms = broker.clock.now_ms();
     let mut points = queue.points.lock();
+    let mut earlier_pops = Vec::new();
     for bytes in &found.records {
         for record in MessageRecord::decode_all(bytes).flatten() {
             match LogRecord::decode(&record) {
@@ -433,7 +434,10 @@ fn follow(broker: &Broker, queue: &Queue, queue_id: i32, read: &mut i64) -> bool
                         }
                     }
                 }
-                Some(LogRecord::Ack { key, offsets }) => points.ack_all(&key, &offsets),
+                Some(LogRecord::Ack { key, offsets }) => {
+                    points.ack_all(&key, &offsets);
+                    earlier_pops.extend((!points.is_complete()).then_some(key));
+                }
                 None => tracing::warn!(
                     queue_id,
                     offset = record.queue_offset,
@@ -445,6 +449,10 @@ fn follow(broker: &Broker, queue: &Queue, queue_id: i32, read: &mut i64) -> bool
     let before = *read;
     *read = found.next_begin_offset.0.max(*read);
     queue.followed.store(*read, Ordering::Relaxed);
+    drop(points);
+    for key in &earlier_pops {
+        earlier::restore_retry_topics(broker, key);
+    }
     *read > before
 }
 

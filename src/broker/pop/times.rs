@@ -53,6 +53,15 @@ impl PopTimes {
         PopTime { receipt_ms, clock_ms }
     }
 
+    /// Dates further pops after one of an earlier master, whose clock may have been frozen at the same time.
+    pub(super) fn advance_past(&self, pop_time_ms: i64, now_ms: i64) {
+        if (now_ms..now_ms.saturating_add(AHEAD_MS_MAX)).contains(&pop_time_ms) {
+            let mut state = self.0.lock();
+            state.latest_ms = state.latest_ms.max(pop_time_ms);
+            state.earliest_ms = state.latest_ms + 1;
+        }
+    }
+
     /// Dates further pops after all earlier ones, because offsets are about to be read again.
     pub(crate) fn advance(&self) {
         let mut state = self.0.lock();

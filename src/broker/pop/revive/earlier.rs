@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
-use super::{Points, ReviveLog, is_valid, restored_due_ms};
-use crate::broker::Broker;
+use super::{Key, Points, ReviveLog, is_valid, restored_due_ms};
 use crate::broker::name::TIMER_TOPIC;
 use crate::broker::pop::log_record::{CHECK_POINT_TAG, LogRecord};
+use crate::broker::{Broker, name, retry};
 use crate::lifecycle::blocking;
 use crate::store::QueueOffset;
 use crate::wire::message::{MessageRecord, property_name};
@@ -68,6 +68,7 @@ impl ReviveLog {
                     LogRecord::decode(record)
                     && is_valid(&offsets)
                 {
+                    broker.pop.times.advance_past(key.pop_time_ms, now_ms);
                     points.add_earlier(&key, &offsets, restored_due_ms(visible_ms, now_ms));
                 }
             });
@@ -77,6 +78,7 @@ impl ReviveLog {
         for offset in acks.into_iter().chain(stored_since) {
             self.with_timer(broker, offset, |points, record| {
                 if let Some(LogRecord::Ack { key, offsets }) = LogRecord::decode(record) {
+                    broker.pop.times.advance_past(key.pop_time_ms, now_ms);
                     points.ack_all(&key, &offsets);
                 }
             });
@@ -103,5 +105,21 @@ impl ReviveLog {
                 apply(&mut points, &record);
             }
         }
+    }
+}
+
+/// Restores the retry topics and offsets of an earlier pop's group. A kill can lose them right after its first retry.
+pub(super) fn restore_retry_topics(broker: &Broker, key: &Key) {
+    let _no_reset = broker.copying();
+    if broker.groups.get(&key.group).is_none() {
+        return;
+    }
+    let has_messages = |topic: &str| {
+        let (min, max) = broker.queue_bounds(topic, 0);
+        min < max
+    };
+    let topics = name::retry_topics(name::normal_topic(&key.topic, &key.group), &key.group);
+    for topic in topics.iter().filter(|topic| has_messages(topic)) {
+        retry::begin(broker, &key.group, topic, 1);
     }
 }

@@ -148,3 +148,28 @@ async fn an_ordered_receipt_does_not_undo_a_rewind_after_a_restart() {
     ack(&mut client, &old[0]).await;
     assert_eq!(bodies(&pop(&mut client, ORDERED).await), ["a"]);
 }
+
+#[tokio::test]
+async fn the_next_master_repeats_no_receipt() {
+    let (kit, mut client) = with_messages(&["a"]).await;
+    pop(&mut client, &[]).await;
+    group::delete_group(&kit.broker, "g", true).unwrap();
+    let kit = kit.restart(&[]).await;
+    assert_eq!(in_flight(&kit).await, 0);
+    assert_eq!(bodies(&pop(&mut kit.client().await, &[]).await), ["a"]);
+    assert_eq!(in_flight(&kit.restart(&[]).await).await, 1);
+}
+
+#[tokio::test]
+async fn a_first_retry_outlives_unsaved_tables() {
+    let (kit, mut client) = with_messages(&["a"]).await;
+    pop(&mut client, &[("invisibleTime", "0")]).await;
+    kit.records(RETRY, 0, 1).await;
+    assert_eq!(in_flight(&kit).await, 0);
+    // As a kill does.
+    kit.broker.offsets.replace(BTreeMap::new());
+    kit.broker.topics.delete(RETRY).unwrap();
+    let kit = kit.restart(&[]).await;
+    assert_eq!(in_flight(&kit).await, 0);
+    assert_eq!(kit.broker.outstanding(&["g"])[0].messages, 1);
+}
