@@ -34,6 +34,8 @@ use crate::store::{self, MessageStore, PhysicalOffset, StoreOptions};
 /// Time between the heartbeats of a Raft group; and with Apache's timings, where a leader is missed after six seconds.
 const TICK: Duration = Duration::from_millis(50);
 const APACHE_TICK: Duration = Duration::from_millis(600);
+/// How often, and at which interval, a restart tries a locked store again.
+const LOCK_RETRIES: (u32, Duration) = (100, Duration::from_millis(20));
 
 /// What the brokers of a server share.
 #[derive(Clone)]
@@ -155,7 +157,7 @@ impl BrokerSlot {
     async fn start_in_turn(self: &Arc<Self>) -> Result<(), StartError> {
         let backlog = self.keys().server_socket_backlog;
         let sockets = BrokerSockets::bind_again(self.bound, backlog).await?;
-        let running = self.build().await?;
+        let running = once_unlocked(|| self.build()).await?;
         if let Err(cause) = self.serve(sockets) {
             running.farewell().await;
             running.drain().await;
@@ -404,6 +406,39 @@ impl Running {
         });
         if stopped.await.is_err() {
             tracing::error!("cannot shut down the store cleanly; the next start will recover it");
+        }
+    }
+}
+
+/// Repeats `open` for a while if the store is locked. An HTTP or gRPC call keeps a stopped broker's lock until it ends.
+async fn once_unlocked<T, F: Future<Output = Result<T, StartError>>>(
+    mut open: impl FnMut() -> F,
+) -> Result<T, StartError> {
+    let (retries, interval) = LOCK_RETRIES;
+    for _ in 0..retries {
+        match open().await {
+            Err(
+                StartError::Store(store::Error::Locked { .. })
+                | StartError::Raft(raft::Error::Store(store::Error::Locked { .. })),
+            ) => {}
+            opened => return opened,
+        }
+        tokio::time::sleep(interval).await;
+    }
+    open().await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_restart_waits_for_the_lock_but_not_forever() {
+        for (locked, opens) in [(3, true), (usize::MAX, false)] {
+            let mut errors =
+                (0..locked).map(|_| StartError::from(store::Error::Locked { path: "lock".into() }));
+            let opened = once_unlocked(|| std::future::ready(errors.next().map_or(Ok(()), Err))).await;
+            assert_eq!(opened.is_ok(), opens);
         }
     }
 }
