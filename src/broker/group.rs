@@ -167,8 +167,7 @@ pub(super) fn delete_group(
 /// Deletes a group's retries among the topics that it has read. Without the offsets, its successor would get all of them again.
 fn delete_retries(broker: &Arc<Broker>, group: &str, read: &[String]) -> Result<(), CodedRefusal> {
     for topic in read.iter().filter(|topic| topic.starts_with(name::RETRY_PREFIX)) {
-        // `%RETRY%a_b_c` can belong to the groups `a`, `a_b` and `a_b_c`.
-        if broker.offsets.groups_of_topic(topic).iter().any(|reader| reader != group) {
+        if is_shared(broker, topic, group) {
             continue;
         }
         if name::normal_topic(topic, group) != topic {
@@ -180,6 +179,17 @@ fn delete_retries(broker: &Arc<Broker>, group: &str, read: &[String]) -> Result<
         }
     }
     Ok(())
+}
+
+/// Says whether another group reads a retry topic, or may have retries there without an offset yet. `%RETRY%a_b_c` can
+/// belong to the groups `a`, `a_b` and `a_b_c`.
+fn is_shared(broker: &Broker, retry_topic: &str, group: &str) -> bool {
+    let names = retry_topic.strip_prefix(name::RETRY_PREFIX).unwrap_or_default();
+    let separators = names.match_indices(['_', '+']).map(|(at, _)| at);
+    let pop_groups =
+        separators.filter(|at| broker.readable_topic(&names[at + 1..]).is_some()).map(|at| &names[..at]);
+    pop_groups.chain([names]).any(|owner| owner != group && broker.groups.get(owner).is_some())
+        || broker.offsets.groups_of_topic(retry_topic).iter().any(|reader| reader != group)
 }
 
 /// UPDATE_AND_GET_GROUP_FORBIDDEN (353): whether a group may read a topic, after a change if the request asks for one.

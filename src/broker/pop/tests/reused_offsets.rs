@@ -173,3 +173,18 @@ async fn a_first_retry_outlives_unsaved_tables() {
     assert_eq!(in_flight(&kit).await, 0);
     assert_eq!(kit.broker.outstanding(&["g"])[0].messages, 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_group_leaves_the_retries_of_a_group_without_offsets() {
+    // In the last case `g` cannot own the retries, because no topic `U` exists.
+    for (deleted, other, topic, bounds) in
+        [("g", "g_T", RETRY, (0, 1)), ("g_T", "g", RETRY, (0, 1)), ("g_U", "g", "%RETRY%g_U", (1, 1))]
+    {
+        let (kit, _client) = with_messages(&["a"]).await;
+        kit.broker.groups.get_or_create(other, true).unwrap();
+        crate::broker::retry::begin(&kit.broker, deleted, topic, 1);
+        kit.put(topic, 0, &["retry"], "");
+        group::delete_group(&kit.broker, deleted, true).unwrap();
+        assert_eq!(kit.broker.queue_bounds(topic, 0), bounds, "{deleted}");
+    }
+}
