@@ -8,6 +8,7 @@
 //! A check point that only the log knows is from before the start; it is given [`LOG_SLACK_MS`] for its
 //! acknowledgements to arrive, and longer while the timers are behind with them. Progress in the log is the offset of
 //! group `CID_RMQ_SYS_REVIVE_GROUP`: it waits at the first open check point, so a revived message is acknowledged there too.
+//! A crash between a retry and that acknowledgement repeats the retry.
 //! Mirrors `PopReviveService` and `PopBufferMergeService`; unlike there nothing is revived late, and consumers that were
 //! switched to pulling get their retries where they read them.
 
@@ -305,8 +306,10 @@ pub(super) fn acknowledge(
     };
     let open: Vec<i64> = offsets.iter().copied().filter(open).collect();
     drop(points);
-    put_ack(broker, revive_queue_id, key, &open, revive_time_ms)?;
-    queue.points.lock().ack_all(key, &open);
+    if !open.is_empty() {
+        put_ack(broker, revive_queue_id, key, &open, revive_time_ms)?;
+        queue.points.lock().ack_all(key, &open);
+    }
     Ok(open)
 }
 
@@ -420,7 +423,7 @@ fn follow(broker: &Broker, queue: &Queue, queue_id: i32, read: &mut i64) -> bool
     let found = broker.store.read(topic, queue_id, QueueOffset(*read), &limits, &|_| true, None);
     let now_ms = broker.clock.now_ms();
     let mut points = queue.points.lock();
-    let mut earlier_pops = Vec::new();
+    let mut earlier_pops = HashSet::default();
     for bytes in &found.records {
         for record in MessageRecord::decode_all(bytes).flatten() {
             match LogRecord::decode(&record) {
@@ -436,7 +439,7 @@ fn follow(broker: &Broker, queue: &Queue, queue_id: i32, read: &mut i64) -> bool
                 }
                 Some(LogRecord::Ack { key, offsets }) => {
                     points.ack_all(&key, &offsets);
-                    earlier_pops.extend((!points.is_complete()).then_some(key));
+                    earlier_pops.extend((!points.is_complete()).then_some((key.group, key.topic)));
                 }
                 None => tracing::warn!(
                     queue_id,
@@ -450,8 +453,8 @@ fn follow(broker: &Broker, queue: &Queue, queue_id: i32, read: &mut i64) -> bool
     *read = found.next_begin_offset.0.max(*read);
     queue.followed.store(*read, Ordering::Relaxed);
     drop(points);
-    for key in &earlier_pops {
-        earlier::restore_retry_topics(broker, key);
+    for (group, topic) in &earlier_pops {
+        earlier::restore_retry_topics(broker, group, topic);
     }
     *read > before
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
-use super::{Key, Points, ReviveLog, is_valid, restored_due_ms};
+use super::{Points, ReviveLog, is_valid, restored_due_ms};
 use crate::broker::name::TIMER_TOPIC;
 use crate::broker::pop::log_record::{CHECK_POINT_TAG, LogRecord};
 use crate::broker::{Broker, name, retry};
@@ -109,17 +109,17 @@ impl ReviveLog {
 }
 
 /// Restores the retry topics and offsets of an earlier pop's group. A kill can lose them right after its first retry.
-pub(super) fn restore_retry_topics(broker: &Broker, key: &Key) {
+pub(super) fn restore_retry_topics(broker: &Broker, group: &str, popped_topic: &str) {
     let _no_reset = broker.copying();
-    if broker.groups.get(&key.group).is_none() {
+    if broker.groups.get(group).is_none() {
         return;
     }
     let has_messages = |topic: &str| {
         let (min, max) = broker.queue_bounds(topic, 0);
         min < max
     };
-    let topics = name::retry_topics(name::normal_topic(&key.topic, &key.group), &key.group);
+    let topics = name::retry_topics(name::normal_topic(popped_topic, group), group);
     for topic in topics.iter().filter(|topic| has_messages(topic)) {
-        retry::begin(broker, &key.group, topic, 1);
+        retry::begin(broker, group, topic, 1);
     }
 }
