@@ -9,7 +9,9 @@ use std::sync::Arc;
 use bytestring::ByteString;
 
 use super::answer::renamed;
-use super::{BATCH_BYTES_MAX, BATCH_MAX, Poll, Popped, Request, check_names, records};
+use super::check::check_names;
+use super::wait::Poll;
+use super::{BATCH_BYTES_MAX, BATCH_MAX, Popped, Request, records};
 use crate::broker::Broker;
 use crate::broker::filter::{Filter, is_tag};
 use crate::broker::refusal::subscription_parse_failed;
