@@ -117,6 +117,7 @@ verdicts:
 
 instructions: build
 	RMQ_LITE_BIN=$(BIN) BUILD_TARGET=$(BUILD_TARGET) python3 -m tests.instructions
+	RMQ_LITE_BIN=$(BIN) python3 -m unittest tests/static_build.py
 
 libraries: build
 	RMQ_LITE_BIN=$(BIN) ./clients/test.sh

@@ -15,6 +15,8 @@ mod prefetch;
 mod linux;
 #[cfg(target_os = "macos")]
 mod macos;
+#[cfg(all(target_os = "linux", target_arch = "x86_64", any(target_env = "musl", test)))]
+pub mod memory;
 #[cfg(unix)]
 mod unix;
 #[cfg(windows)]
