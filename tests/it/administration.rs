@@ -358,3 +358,19 @@ async fn disconnected_clients() {
     ask(&rig, "DELETE", "/groups/g/clients/d", &Value::Null, 404).await;
     rig.server.stop().await;
 }
+
+#[tokio::test]
+async fn a_deleted_group_takes_its_retry_topic_unless_another_group_reads_it() {
+    let rig = rig().await;
+    for (group, status) in [("alone", 404), ("shared", 200)] {
+        crate::web::join(&rig, group, "T").await;
+        if group == "shared" {
+            crate::web::join(&rig, "audit", "%RETRY%shared").await;
+        }
+        let leave = request(request::UNREGISTER_CLIENT, &[("clientID", "c@1"), ("consumerGroup", group)]);
+        assert_eq!(rig.ask(leave).await.code, response::SUCCESS);
+        ask(&rig, "DELETE", &format!("/groups/{group}"), &json!({}), 200).await;
+        assert_eq!(get(&rig.server, &format!("/api/v1/topics/%25RETRY%25{group}")).await.0, status);
+    }
+    rig.server.stop().await;
+}

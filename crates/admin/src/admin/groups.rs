@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use rmq_lite_protocol::lite::lmq_name;
-use rmq_lite_protocol::name::{RETRY_PREFIX, check_group, check_topic, is_system_group};
+use rmq_lite_protocol::name::{RETRY_PREFIX, check_group, check_topic, is_system_group, retry_topic};
 use rmq_lite_protocol::wire::fields::shorten;
 use rmq_lite_text::coded;
 
@@ -81,7 +81,19 @@ impl Admin {
             return Err(Problem::new(StatusCode::CONFLICT, text));
         }
         self.backend.delete_group(group).await?;
+        // The group is gone in any case, and the caller may have no right to delete topics.
+        let _ = self.delete_unused_topic(&retry_topic(group)).await;
         Ok(detail)
+    }
+
+    /// Deletes a topic if it is known to have neither messages nor readers.
+    async fn delete_unused_topic(&self, topic: &str) -> Result<(), Problem> {
+        let is_unused = self.read_named(Access::Change, topic, |view, topic| {
+            let queues = view.queues(topic);
+            let is_empty = queues.iter().all(|queue| queue.messages() == Some(0));
+            Ok(!queues.is_empty() && is_empty && view.readers(topic).is_empty())
+        });
+        if is_unused.await? { self.backend.delete_topic(topic).await } else { Ok(()) }
     }
 
     /// Creates a group with the settings and offsets of another one, but without its retries.
