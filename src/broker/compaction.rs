@@ -34,10 +34,12 @@ const FOLLOW_PERIOD: Duration = Duration::from_millis(250);
 pub(super) struct Compaction {
     /// Whether a compacted topic has existed since the start.
     is_used: AtomicBool,
-    /// Whether `idle` has a topic.
+    /// Whether a message of an `idle` topic needs a pass.
     is_watching: AtomicBool,
     /// The compacted topics without new messages, whose next message schedules a compaction.
     idle: ArcSwapOption<HashSet<String>>,
+    /// Whether a pass is scheduled, which then comes in time for new messages and topics too. A pass visits every topic.
+    is_scheduled: AtomicBool,
     /// Messages from before a start or a restore count as new at this time.
     since_ms: AtomicI64,
     /// Whether a cleanup waits for copies of the messages in the oldest log file.
@@ -53,7 +55,9 @@ impl Compaction {
     pub(super) fn topic_changed(&self, change: &Change) {
         if matches!(change, Change::Put(config) if is_compacted(&config.attributes)) {
             self.is_used.store(true, Ordering::SeqCst);
-            self.alarm.ring();
+            if !self.is_scheduled.load(Ordering::SeqCst) {
+                self.alarm.ring();
+            }
         }
     }
 
@@ -151,6 +155,7 @@ impl Broker {
 
     /// Does what is due; returns when the next compaction is.
     fn compact_due_topics(&self) -> i64 {
+        self.compaction.is_scheduled.store(false, Ordering::SeqCst);
         let topics = self.compacted_topics();
         let mut former = std::mem::replace(&mut *self.compaction.followed.lock(), topics.clone());
         // A replica gets messages before tables, so it may have compacted an ordinary topic that replaced one of these.
@@ -199,7 +204,10 @@ impl Broker {
         let idle = topics.iter().filter(|config| due_ms(config).is_none());
         self.compaction.watch(idle.map(|config| config.topic_name.clone()).collect());
         // Asked again, because a message that arrived before the watch began has rung no alarm.
-        topics.iter().filter_map(|config| due_ms(config)).min().unwrap_or(NEVER_MS)
+        let Some(next_ms) = topics.iter().filter_map(|config| due_ms(config)).min() else { return NEVER_MS };
+        self.compaction.is_scheduled.store(true, Ordering::SeqCst);
+        self.compaction.is_watching.store(false, Ordering::SeqCst);
+        next_ms
     }
 
     /// Returns when the first message was stored that no compaction has seen.
@@ -279,6 +287,25 @@ mod tests {
             broker.topics.put_all([Arc::new(config)]);
             broker.compact_due_topics();
             assert_eq!(broker.store.is_compacted_away("T", 0, 0), is_hidden);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_scheduled_pass_covers_later_topics() {
+        let kit = Kit::start(&[]).await;
+        // Lets the task begin, so that the clock waits for it.
+        tokio::task::yield_now().await;
+        for topic in ["T", "U"] {
+            let mut config = TopicConfig::new(topic, 1, 6);
+            config.attributes.insert("cleanup.policy".to_owned(), "COMPACTION".to_owned());
+            kit.broker.topics.put_all([Arc::new(config)]);
+            kit.put(topic, 0, &["a", "b"], "KEYS\u{1}k\u{2}");
+            kit.clock.travel_in_order(Duration::from_mins(5)).await;
+            assert_eq!(kit.broker.compaction.followed.lock().len(), 1);
+        }
+        for expected in [[true, false], [true, true]] {
+            kit.clock.travel_in_order(Duration::from_mins(6)).await;
+            assert_eq!(["T", "U"].map(|topic| kit.broker.store.is_compacted_away(topic, 0, 0)), expected);
         }
     }
 }
