@@ -109,10 +109,10 @@ impl RequestModes {
     /// Writes the file if it lacks a change; says whether it did. Blocks.
     pub fn save(&self) -> Result<bool, PersistError> {
         let state = self.state.lock();
-        let (content, changes) = (state.content.clone(), state.changes);
-        if changes == state.saved {
+        if state.changes == state.saved {
             return Ok(false);
         }
+        let (content, changes) = (state.content.clone(), state.changes);
         drop(state);
         persist::save(&self.path, &content)?;
         self.state.lock().saved = changes;
