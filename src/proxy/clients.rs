@@ -6,8 +6,8 @@
 //! groups, and the messages that were kept invisible for it are offered again. Mirrors `ClientActivity`, `GrpcChannelManager`
 //! and `GrpcClientChannel`; Apache notices a client that was killed after two minutes.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use foldhash::HashMap;
@@ -370,10 +370,28 @@ fn unknown_client() -> Failure {
     Failure::new(Code::UnrecognizedClientType, "cannot find client settings for this client")
 }
 
-/// Looks for clients that have gone without a word, for as long as the endpoint runs.
+/// Registers the connected clients at a new master. They notice no change, so their next heartbeat can take 10 s.
+fn rejoin(proxy: &Proxy, master: &mut Weak<Broker>) {
+    let current = proxy.broker().ok();
+    let former = std::mem::replace(master, current.as_ref().map_or_else(Weak::new, Arc::downgrade));
+    let Some(broker) = current.filter(|_| !former.ptr_eq(master)) else { return };
+    for client in proxy.clients.all() {
+        let state = client.state.lock();
+        if let (Some(settings), Some(_)) = (&state.settings, &state.stream)
+            && !client.gone.is_cancelled()
+        {
+            // Its next heartbeat gets the same refusal.
+            let _ = register(&broker, &client, settings);
+        }
+    }
+}
+
+/// Looks for a new master and for clients that have gone without a word, for as long as the endpoint runs.
 pub(super) async fn look_after(proxy: Arc<Proxy>) {
+    let mut master = proxy.broker().as_ref().map_or_else(|_| Weak::new(), Arc::downgrade);
     loop {
         tokio::time::sleep(LOOK).await;
+        rejoin(&proxy, &mut master);
         let now_ms = proxy.clock.liveness_ms();
         let is_strict = proxy.broker().is_ok_and(|broker| !broker.offers(Convenience::EarlyClientExpiry));
         let reconnect_ms = if is_strict { SILENT_MS } else { RECONNECT_MS };

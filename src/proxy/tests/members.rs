@@ -187,3 +187,27 @@ async fn no_acknowledgement_succeeds_after_the_last_save() {
     assert_eq!(overtaken.await.unwrap_err().code, Code::InternalServerError);
     assert!(endpoint.proxy.broker().is_err());
 }
+
+#[tokio::test]
+async fn a_new_master_gets_the_connected_clients_without_a_heartbeat() {
+    let (kit, next, life) = (Kit::start(&[]).await, Kit::start(&[]).await, Lifecycle::new());
+    let master = Arc::new(arc_swap::ArcSwapOption::new(Some(kit.broker.clone())));
+    let found = master.clone();
+    let options = ProxyOptions {
+        broker: Arc::new(move || found.load_full()),
+        advertised: None,
+        clock: kit.clock.clone(),
+    };
+    let endpoint = Endpoint { proxy: Proxy::new(options, &life), kit, life };
+    tokio::task::yield_now().await;
+    let (client, (commands, _stream)) = (client(&endpoint), mpsc::channel(4));
+    endpoint.proxy.stream_opened(&client, commands);
+    telemetry::take_settings(&endpoint.proxy, &client, subscribing("g", "T")).unwrap();
+    master.store(Some(next.broker.clone()));
+    let joined = async {
+        while !next.is_member("g", "c") {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), joined).await.expect("the client joins");
+}
