@@ -479,6 +479,17 @@ impl MessageStore {
         entries
     }
 
+    /// Returns the newest `max` candidates for a key since the last reset, also of deleted, emptied and compacted topics.
+    /// Some may only share the key's hash.
+    pub(crate) fn ever_indexed(&self, topic: &str, key: &str, max: usize) -> impl Iterator<Item = Bytes> {
+        let cleared = self.deleted().cleared();
+        let found = self.index.query(TopicHash::new(topic).key(key), max, 0, i64::MAX);
+        found.into_iter().filter(move |at| *at >= cleared).filter_map(|at| {
+            let size = self.log.at(at, |bytes| Some(MessageRecord::decode(bytes).ok()?.total_size))??;
+            self.log.record(at, size as usize)
+        })
+    }
+
     /// Finds messages by a key of their topic: the newest `max` of those stored in `begin_ms..=end_ms`, in log order.
     pub fn query_message(
         &self,

@@ -135,14 +135,14 @@ fn named_offsets(body: &[u8]) -> impl Iterator<Item = i64> + '_ {
     numbers.filter_map(|text| std::str::from_utf8(text).ok()?.parse().ok())
 }
 
-/// Says whether any copy of a half message was committed: its message is in the store, delivered or delayed.
+/// Says whether any copy of a half message was committed: its message is in the log, delivered, delayed or deleted.
 pub(super) fn is_committed(broker: &Broker, half: &MessageRecord<'_>, origin: i64) -> bool {
     let (Some(topic), Some(key)) = (half.property(REAL_TOPIC), half.property(UNIQ_KEY)) else { return false };
     [topic, SCHEDULE_TOPIC, TIMER_TOPIC].into_iter().any(|topic| {
-        let found = broker.store.query_message(topic, key, SAME_KEY_MAX, 0, i64::MAX);
-        found.records.iter().any(|bytes| {
-            MessageRecord::decode(bytes).is_ok_and(|message| {
-                sys_flag::transaction_type(message.sys_flag) == sys_flag::TRANSACTION_COMMIT
+        broker.store.ever_indexed(topic, key, 2 * SAME_KEY_MAX).any(|bytes| {
+            MessageRecord::decode(&bytes).is_ok_and(|message| {
+                message.property(UNIQ_KEY) == Some(key)
+                    && sys_flag::transaction_type(message.sys_flag) == sys_flag::TRANSACTION_COMMIT
                     && origin_of(broker, message.prepared_transaction_offset) == Some(origin)
             })
         })

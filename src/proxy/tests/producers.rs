@@ -306,3 +306,21 @@ async fn transactions() {
     assert_eq!(endpoint.end("later", TransactionResolution::Commit).await.0, Code::Ok);
     assert_eq!(endpoint.bodies("T").await, ["later"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_stays_committed_when_its_message_is_deleted() {
+    for is_emptied in [true, false] {
+        let endpoint = Endpoint::start(&[]).await;
+        endpoint.sent(vec![half(message("T", "1", "x"))]).await;
+        assert_eq!(endpoint.end("1", TransactionResolution::Commit).await.0, Code::Ok);
+        if is_emptied {
+            endpoint.kit.broker.delete_messages("T").unwrap();
+        } else {
+            let code = crate::wire::code::request::DELETE_TOPIC_IN_BROKER;
+            assert_eq!(endpoint.kit.client().await.call(code, &[("topic", "T")], "").await.code, 0);
+        }
+        let endpoint = endpoint.restart().await;
+        assert_eq!(endpoint.end("1", TransactionResolution::Commit).await.0, Code::Ok);
+        assert_eq!(endpoint.end("1", TransactionResolution::Rollback).await.0, Code::InvalidTransactionId);
+    }
+}
