@@ -30,6 +30,7 @@ pub(super) mod admin;
 mod batch;
 mod receive;
 pub(super) mod requests;
+mod reset;
 mod subscribe;
 mod table;
 pub(super) mod tasks;
@@ -96,7 +97,7 @@ impl Lite {
         self.table.lock().groups_mut().for_each(table::Group::drop_batches);
     }
 
-    /// Forgets the messages in flight of a deleted parent topic.
+    /// Forgets the messages in flight of a deleted or emptied parent topic.
     pub(super) fn forget_topic(&self, parent: &str) {
         self.table.lock().for_groups_of(parent, &mut table::Group::drop_batches);
     }

@@ -27,7 +27,7 @@ use super::table_file::TableFile;
 use super::{OFFSETS_FILE, name};
 use crate::collect::CollectTree as _;
 use crate::os;
-use crate::store::lmq::{is_lite, is_lmq, parent_of};
+use crate::store::lmq::{is_lite, is_lmq};
 use crate::store::{MessageStore, QueueOffset};
 use crate::wire::body::offset::ConsumerOffsetSerializeWrapper;
 
@@ -456,10 +456,10 @@ impl ConsumerOffsets {
         }
     }
 
-    /// Forgets the progress in every topic for which `stays` is false. In the others, groups go on at the beginning of each
+    /// Forgets the progress in every topic or LMQ for which `stays` is false. In the others, groups go on at the beginning of each
     /// queue that they have read, which `begin` returns; the system's own groups stay where they are.
     pub(super) fn clear(&self, stays: impl Fn(&str) -> bool, begin: impl Fn(&str, i32) -> QueueOffset) {
-        self.update_lite(&|name, _| stays(parent_of(name).unwrap_or(name)).then(|| begin(name, 0).0));
+        self.update_lite(&|name, _| stays(name).then(|| begin(name, 0).0));
         self.restructure().retain(|group, topics| {
             topics.retain(|topic, _| stays(topic));
             if !name::is_system_group(group) {

@@ -54,7 +54,7 @@ pub(crate) mod retries;
 pub(crate) mod revive;
 mod scan;
 mod take;
-mod times;
+pub(super) mod times;
 mod wait;
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use super::delay::timer;
 use super::name::{is_system_group, retry_topic, retry_topics};
 use super::pop::LOCKS;
 use super::{Broker, transaction};
+use crate::store::lmq::parent_of;
 use crate::store::{self, Leftovers};
 
 /// A part of the server that a reset can keep.
@@ -65,7 +66,12 @@ impl Broker {
         let (read, now_ms, store) = (self.topics_in_use(), self.clock.now_ms(), &self.store);
         let goes_on =
             |topic: &str| read.contains(topic) || were_in_use.contains(topic) || self.topics.is_system(topic);
-        let leftovers = store.clear(&|topic| !goes_on(topic))?;
+        let is_unused = self.unused_lite_topics();
+        let queues_stay = |name: &str| match parent_of(name) {
+            Some(parent) => goes_on(parent) && (goes_on(name) || !is_unused(name)),
+            None => goes_on(name),
+        };
+        let leftovers = store.clear_by_name(&|name| !queues_stay(name))?;
         self.transactions.clear(&mut still.transactions, store);
         self.schedule.clear(&mut still.delays, store, now_ms);
         self.timers.clear(&mut still.timers, store, now_ms);
@@ -77,7 +83,7 @@ impl Broker {
         self.compaction.restart(now_ms);
         self.faults.chaos().inspect(|chaos| chaos.reset());
         self.acl().audit().clear_denials();
-        self.offsets.clear(goes_on, |topic, queue_id| store.min_offset_in_queue(topic, queue_id));
+        self.offsets.clear(queues_stay, |topic, queue_id| store.min_offset_in_queue(topic, queue_id));
         if !kept.contains(&Kept::Topics) {
             for topic in self.topics.forget(&goes_on) {
                 self.stats.forget_topic(&topic);

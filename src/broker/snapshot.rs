@@ -308,7 +308,9 @@ impl Broker {
         }
         let groups: HashSet<&str> = snapshot.groups.iter().map(|config| &*config.group_name).collect();
         snapshot.unacknowledged = pops.finish();
-        snapshot.unacknowledged.retain(|queue| holds_topic(&queue.topic) && groups.contains(&*queue.group));
+        // The group of an LMQ exists without being listed.
+        let exists = |group: &str| groups.contains(group) || crate::store::lmq::is_lmq(group);
+        snapshot.unacknowledged.retain(|queue| holds_topic(&queue.topic) && exists(&queue.group));
         is_complete
             && ranges.iter().all(|(topic, queue_id, range)| {
                 let (min, max) = self.queue_bounds(topic, *queue_id);

@@ -291,7 +291,6 @@ pub(super) fn delete(broker: &Arc<Broker>, topic: &str) -> Result<(), CodedRefus
         let is_known = broker.topics.delete(&topic).is_some();
         if is_known {
             broker.discard_pops(&topic);
-            broker.lite.forget_topic(&topic);
             broker.offsets.remove_topic(&topic);
             // Its next copy would come too late for a topic that is created again.
             if let Some(slave) = broker.siblings().slave.lock().upgrade() {

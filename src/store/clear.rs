@@ -54,6 +54,11 @@ impl MessageStore {
     /// Hides every message that was put so far. Queues of topics for which `goes` is true begin again at offset 0; the others
     /// go on with the next offset, so that readers need not notice. Blocks for the disk once.
     pub fn clear(&self, goes: &dyn Fn(&str) -> bool) -> Result<Leftovers, Error> {
+        self.clear_by_name(&|name| goes(super::lmq::parent_of(name).unwrap_or(name)))
+    }
+
+    /// As [`MessageStore::clear`], but `goes` gets the name of each lite topic instead of its parent's.
+    pub(crate) fn clear_by_name(&self, goes: &dyn Fn(&str) -> bool) -> Result<Leftovers, Error> {
         let away = self.options.load().consume_queue_dir.with_file_name(AWAY);
         let away = away.join(self.clock.elapsed_ns().to_string());
         let mut dispatcher = self.hold_dispatch();

@@ -75,7 +75,10 @@ impl MessageStore {
         let slave = attached
             .upgrade()
             .filter(|slave| slave.log.written() == end && slave.dispatched_end().0 == end)?;
-        slave.clear(goes).inspect_err(|cause| tracing::warn!("cannot clear the running slave: {cause}")).ok()
+        slave
+            .clear_by_name(goes)
+            .inspect_err(|cause| tracing::warn!("cannot clear the running slave: {cause}"))
+            .ok()
     }
 
     /// Hides the messages of emptied topics in a range that was just dispatched. Dispatch itself skips only deleted topics.

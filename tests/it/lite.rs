@@ -24,6 +24,8 @@ use crate::kit::{LIMIT, pull_request, request, send_request};
 use crate::terminal::shell;
 use crate::web;
 
+mod between_tests;
+
 const PARENT: &str = "P";
 const GROUP: &str = "g";
 
@@ -175,6 +177,13 @@ impl Proxy {
 
     async fn sync(&self, client_id: &str, action: &str, names: &[&str]) {
         self.ok(sync(client_id, action, names, &Value::Null)).await;
+    }
+
+    async fn join(&self, group: &str) {
+        let consumer =
+            json!({"groupName": group, "subscriptionDataSet": [{"topic": PARENT, "subString": "*"}]});
+        let heartbeat = json!({"clientID": "c", "consumerDataSet": [consumer]});
+        self.ok(request(code::HEART_BEAT, &[]).with_body(heartbeat.to_string())).await;
     }
 
     /// Returns what a client can get now.
@@ -636,9 +645,7 @@ async fn deletions_and_resets_leave_nothing_blocked() {
 async fn a_restore_keeps_the_position_in_a_lite_topic_that_keeps_counting() {
     let (server, proxy) = start(&[], json!({})).await;
     // A connected group keeps the offsets of its topics from restarting at 0.
-    let consumer = json!({"groupName": GROUP, "subscriptionDataSet": [{"topic": PARENT, "subString": "*"}]});
-    let heartbeat = json!({"clientID": "c", "consumerDataSet": [consumer]});
-    proxy.ok(request(code::HEART_BEAT, &[]).with_body(heartbeat.to_string())).await;
+    proxy.join(GROUP).await;
     proxy.sync("c", "PARTIAL_ADD", &["a"]).await;
     proxy.send(&["a0"]).await;
     proxy.consume("c").await;

@@ -93,6 +93,18 @@ async fn pop_counts_in_the_lmq_and_retries_only_what_is_unacknowledged() {
 }
 
 #[tokio::test]
+async fn a_restore_retries_an_unacknowledged_message() {
+    let rig = web::rig().await;
+    rig.send("P", 0, "other", "").await;
+    rig.send("P", 0, "open", TO_LMQ).await;
+    assert_eq!(bodies(&rig.ask(pop(LMQ, "0")).await), ["open"]);
+    for route in ["/api/v1/snapshot", "/api/v1/restore"] {
+        assert_eq!(web::post(&rig.server, route, r#"{"name":"s"}"#).await.0, 200);
+    }
+    assert_eq!(bodies(&rig.ask(pop(LMQ, "0")).await), ["open"]);
+}
+
+#[tokio::test]
 async fn a_transaction_is_listed_once_when_it_is_committed() {
     let rig = web::rig().await;
     let half =

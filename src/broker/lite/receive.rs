@@ -17,6 +17,7 @@ use crate::broker::event::QueueRead;
 use crate::broker::filter::tag::asks_for;
 use crate::broker::group::attributes;
 use crate::broker::pop::receipt::{PopHandle, ReceiptHandle, TopicKind};
+use crate::broker::pop::times::PopTime;
 use crate::broker::pop::{self, PoppedMessage};
 use crate::broker::refusal::{needed_name, not_endless, not_saved, topic_not_exist};
 use crate::broker::topic::perm;
@@ -63,7 +64,7 @@ pub(crate) struct LiteMessage {
 struct Round {
     messages: Vec<LiteMessage>,
     bytes: usize,
-    pop_time_ms: i64,
+    time: PopTime,
     client_id: Arc<str>,
     attempt_id: Option<Arc<str>>,
     /// Set by a look that takes nothing.
@@ -84,7 +85,7 @@ impl Broker {
         pop::check_invisible(self, request.invisible_ms)?;
         let came_ms = self.clock.now_ms();
         let Some(round) = self.poll_lite(request).await? else { return Ok(Vec::new()) };
-        let waited_ms = (round.pop_time_ms - came_ms).max(0).unsigned_abs();
+        let waited_ms = (round.time.clock_ms - came_ms).max(0).unsigned_abs();
         self.stats.got(request.group, request.topic, round.messages.len(), round.bytes, waited_ms);
         Ok(round.messages)
     }
@@ -184,7 +185,7 @@ impl Broker {
         let mut round = Round {
             messages: Vec::new(),
             bytes: 0,
-            pop_time_ms: self.clock.now_ms(),
+            time: self.pop.times.next(&self.clock, None),
             client_id: self.enter_lite_client(config, request.client_id)?,
             attempt_id: request.attempt_id.filter(|id| !id.is_empty()).map(Arc::from),
             has_backlog: false,
@@ -195,7 +196,7 @@ impl Broker {
                 client.last_receive_ms = Some(liveness_ms);
             }
             let repeated = round.attempt_id.as_ref().map(|id| group.of_attempt(request.client_id, id));
-            (group.release_due(round.pop_time_ms), repeated.unwrap_or_default())
+            (group.release_due(round.time.clock_ms), repeated.unwrap_or_default())
         });
         if released > 0 {
             self.due.delivered();
@@ -230,7 +231,7 @@ impl Broker {
         // A message can be stored after the round began.
         let at_ms = self.clock.now_ms();
         let (end, first) = (found.next_begin_offset.0, round.messages.len());
-        let visible_ms = round.pop_time_ms.saturating_add(request.invisible_ms);
+        let visible_ms = round.time.clock_ms.saturating_add(request.invisible_ms);
         let has_gaps = end - from != found.message_count as i64;
         let lite_topic = Arc::<str>::from(split_lmq_name(lmq).unwrap_or_default().1);
         let mut messages = Vec::with_capacity(found.message_count);
@@ -251,7 +252,7 @@ impl Broker {
                 was_acknowledged: false,
             });
             let handle = PopHandle {
-                receipt: ReceiptHandle::orderly(round.pop_time_ms, request.invisible_ms),
+                receipt: ReceiptHandle::orderly(round.time.receipt_ms, request.invisible_ms),
                 kind: TopicKind::Normal,
                 queue_id: 0,
                 queue_offset: QueueOffset(offset),
@@ -289,7 +290,7 @@ impl Broker {
         let batch = Batch {
             client_id: round.client_id.clone(),
             attempt_id: round.attempt_id.clone(),
-            pop_time_ms: round.pop_time_ms,
+            pop_time_ms: round.time.receipt_ms,
             end,
             messages,
             due_ms: None,
@@ -495,7 +496,7 @@ mod tests {
         let mut round = Round {
             messages: Vec::new(),
             bytes: 0,
-            pop_time_ms: kit.clock.now_ms(),
+            time: PopTime::at(kit.clock.now_ms()),
             client_id: "c".into(),
             attempt_id: None,
             has_backlog: false,

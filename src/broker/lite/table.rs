@@ -95,6 +95,12 @@ impl Table {
         self.groups.values_mut()
     }
 
+    /// Returns the name and parent of each group that has subscribers.
+    pub(super) fn bindings(&self) -> Vec<(Arc<str>, Box<str>)> {
+        let groups = self.groups.iter().filter(|(_, group)| group.members > 0);
+        groups.map(|(name, group)| (name.clone(), group.parent.clone())).collect()
+    }
+
     /// Returns a group. One with another parent or kind starts anew, and its clients' next synchronization fills it.
     pub(super) fn ensure(&mut self, group: &str, parent: &str, is_wildcard: bool) -> &mut Group {
         let is_current = |known: &Group| *known.parent == *parent && known.is_wildcard() == is_wildcard;
@@ -462,6 +468,13 @@ impl Group {
         }
         self.prune(&lmq);
         Some((lmq, batch))
+    }
+
+    /// Returns the lite topics that have a subscriber by name, or a batch.
+    pub(super) fn used(&self) -> impl Iterator<Item = &Arc<str>> {
+        let used =
+            self.topics.iter().filter(|(_, entry)| entry.batch.is_some() || !entry.subscribers.is_empty());
+        used.map(|(lmq, _)| lmq)
     }
 
     /// Removes all batches. Their lite topics are offered, because new messages may have arrived behind them.

@@ -111,6 +111,7 @@ impl Broker {
     /// Drops what the groups have in flight of deleted lite topics. Subscriptions stay, and a new message may have arrived
     /// already.
     pub(in crate::broker) fn lite_topics_were_deleted(&self, groups: &[String], deleted: &[Arc<str>]) {
+        self.pop.times.advance();
         for group in groups {
             let _lock = self.lock_lite_group(group);
             for lmq in deleted {

@@ -23,21 +23,21 @@ struct State {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct PopTime {
+pub(crate) struct PopTime {
     /// The time in the receipt.
-    pub(super) receipt_ms: i64,
-    pub(super) clock_ms: i64,
+    pub(crate) receipt_ms: i64,
+    pub(crate) clock_ms: i64,
 }
 
 impl PopTime {
-    pub(super) fn at(clock_ms: i64) -> Self {
+    pub(crate) fn at(clock_ms: i64) -> Self {
         Self { receipt_ms: clock_ms, clock_ms }
     }
 }
 
 impl PopTimes {
     /// Dates a pop. It may replace one with the pop time `former_ms`.
-    pub(super) fn next(&self, clock: &Clock, former_ms: Option<i64>) -> PopTime {
+    pub(crate) fn next(&self, clock: &Clock, former_ms: Option<i64>) -> PopTime {
         let mut state = self.0.lock();
         // Read under the lock, so that an earlier time means that the clock was set back.
         let clock_ms = clock.now_ms();

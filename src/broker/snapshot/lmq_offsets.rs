@@ -1,4 +1,4 @@
-//! Translates a snapshot's consumer offsets in LMQs, such as lite topics, into those of the restored queues.
+//! Finds the offsets of a snapshot's messages in LMQs, such as lite topics.
 
 use std::collections::HashMap;
 
@@ -7,23 +7,17 @@ use rmq_lite_protocol::lite::lmq_name;
 use super::Snapshot;
 use crate::broker::offset::split_key;
 use crate::store::lmq::{entries_of, is_lmq};
-use crate::store::{MessageStore, QueueOffset};
 use crate::wire::message::property_name::{INNER_MULTI_DISPATCH, INNER_MULTI_QUEUE_OFFSET, LITE_TOPIC};
 
-/// Returns group, LMQ, queue and new offset of each. Call it before the messages are stored.
-pub(super) fn renumber<'a>(
-    snapshot: &'a Snapshot,
-    store: &MessageStore,
-) -> Vec<(&'a str, &'a str, i32, QueueOffset)> {
-    let progress = snapshot.progress.iter().filter(|(key, _)| is_lmq(key));
-    let progress: Vec<_> =
-        progress.filter_map(|(key, queues)| Some((split_key(key)?, *queues.get(&0)?))).collect();
-    if progress.is_empty() {
-        return Vec::new();
-    }
-    // The offsets that the snapshot's messages have in each LMQ, ascending.
+/// Returns them, ascending, for each LMQ in which a group has an offset or an unacknowledged message.
+pub(super) fn listed(snapshot: &Snapshot) -> HashMap<&str, Vec<i64>> {
+    let read = snapshot.progress.keys().filter_map(|key| Some(split_key(key)?.0));
+    let popped = snapshot.unacknowledged.iter().map(|queue| &*queue.topic);
     let mut listed: HashMap<&str, Vec<i64>> =
-        progress.iter().map(|((lmq, _), _)| (*lmq, Vec::new())).collect();
+        read.chain(popped).filter(|name| is_lmq(name)).map(|lmq| (lmq, Vec::new())).collect();
+    if listed.is_empty() {
+        return listed;
+    }
     let mut add = |lmq: &str, offset: Option<i64>| {
         if let Some(offsets) = listed.get_mut(lmq) {
             if offset.zip(offsets.last()).is_some_and(|(offset, last)| offset <= *last) {
@@ -44,10 +38,5 @@ pub(super) fn renumber<'a>(
             names.split(',').filter(|_| !is_waiting).for_each(|lmq| add(lmq, None));
         }
     }
-    let renumbered = progress.iter().filter_map(|&((lmq, group), offset)| {
-        let (first, offsets) = (store.max_offset_in_queue(lmq, 0).0, &listed[lmq]);
-        let consumed = offsets.partition_point(|other| *other < offset) as i64;
-        (first > 0 || !offsets.is_empty()).then_some((group, lmq, 0, QueueOffset(first + consumed)))
-    });
-    renumbered.collect()
+    listed
 }

@@ -13,10 +13,12 @@ use std::sync::atomic::Ordering;
 use super::{Replacement, RestoreError, Snapshot, journal};
 use crate::broker::Broker;
 use crate::broker::name::{case, is_system_group};
+use crate::broker::offset::split_key;
 use crate::broker::pop::log_record::Key;
 use crate::broker::pop::revive::revive;
 use crate::broker::reset::Kept;
 use crate::broker::topic::queue_ids;
+use crate::store::lmq::is_lmq;
 use crate::store::{self, Leftovers, NewMessage, PutError, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::{MessageRecord, property_name};
@@ -158,6 +160,7 @@ impl Broker {
                 self.restore_users(snapshot);
                 self.restore_configuration(snapshot, &replacement.kept);
                 self.restore_messages(snapshot)?;
+                self.rebind_lite_groups();
                 self.events.observe_from(self.store.max_physical_offset());
                 self.load_transactions_locked(&mut still.transactions);
             }
@@ -256,11 +259,21 @@ impl Broker {
         for known in ordered.into_iter().filter_map(|topic| self.topics.message_groups(topic)) {
             known.get_or_init(Default::default).store(true, Ordering::Relaxed);
         }
-        let mut offsets = super::lmq_offsets::renumber(snapshot, &self.store);
+        for (lmq, listed) in super::lmq_offsets::listed(snapshot) {
+            let first = self.store.max_offset_in_queue(lmq, 0).0;
+            if first > 0 || !listed.is_empty() {
+                renumbering.queues.insert((lmq, 0), (first, listed));
+            }
+        }
+        let mut offsets = Vec::new();
         for (name, queues) in &snapshot.progress {
-            let Some((topic, group)) = name.split_once('@') else { continue };
-            let Some(config) = self.real_topic(topic) else { continue };
-            for (&queue_id, &offset) in queues.iter().filter(|(id, _)| queue_ids(&config).contains(*id)) {
+            let Some((topic, group)) = split_key(name) else { continue };
+            let ids = match self.real_topic(topic) {
+                Some(config) => queue_ids(&config),
+                None if is_lmq(topic) && renumbering.queues.contains_key(&(topic, 0)) => 0..1,
+                None => continue,
+            };
+            for (&queue_id, &offset) in queues.iter().filter(|(id, _)| ids.contains(*id)) {
                 offsets.push((
                     group,
                     topic,

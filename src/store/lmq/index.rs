@@ -168,12 +168,12 @@ impl LmqIndex {
         self.hide_before(&lite_prefix(parent), end, true);
     }
 
-    /// Removes the LMQs for which `goes` is true, and empties the others. A lite topic follows its parent.
+    /// Removes the LMQs for which `goes` is true, and empties the others.
     pub(crate) fn clear(&self, end: i64, goes: &dyn Fn(&str) -> bool) {
         let mut table = self.table();
         table.retain(&mut |row| {
             (row.min, row.is_cleared) = (row.max, true);
-            !row.is_being_deleted() && !goes(parent_of(&row.name).unwrap_or(&row.name))
+            !row.is_being_deleted() && !goes(&row.name)
         });
         table.floor = end;
         table.version += 1;

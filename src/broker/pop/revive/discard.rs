@@ -13,6 +13,7 @@ impl Broker {
             None => i64::MAX,
         });
         self.pop.orders.clear_topic(topic);
+        self.lite.forget_topic(topic);
         self.saving.soon();
     }
 
