@@ -90,10 +90,15 @@ impl Endpoint {
 
     /// Starts broker and endpoint again on the same data.
     async fn restart(self) -> Self {
+        Self::over(self.stopped().await.restart(&[]).await).await
+    }
+
+    /// Stops only the endpoint.
+    async fn stopped(self) -> Kit {
         let Self { kit, proxy, life } = self;
         assert!(life.stop(Duration::from_secs(30)).await, "every task ends");
         drop(proxy);
-        Self::over(kit.restart(&[]).await).await
+        kit
     }
 
     async fn send(&self, messages: Vec<v2::Message>) -> v2::SendMessageResponse {

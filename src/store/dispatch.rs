@@ -151,7 +151,14 @@ impl Dispatcher {
     fn record(&mut self, targets: &Targets<'_>, record: &MessageRecord<'_>) -> Result<(), Error> {
         if let Some(deleted) = targets.deleted.filter(|deleted| deleted.covers(record.topic, self.at)) {
             if self.at >= deleted.cleared() {
-                self.list(targets, record, &Wanted::of(record), true)?;
+                let wanted = Wanted::of(record);
+                self.list(targets, record, &wanted, true)?;
+                // Only this record tells a commit from a rollback. Queries skip it.
+                if let Some(index) = targets.index
+                    && sys_flag::transaction_type(record.sys_flag) == sys_flag::TRANSACTION_COMMIT
+                {
+                    index_record(targets, index, record, &wanted, self.at)?;
+                }
             } else {
                 self.last_record = self.at;
             }

@@ -309,7 +309,7 @@ async fn transactions() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_stays_committed_when_its_message_is_deleted() {
-    for is_emptied in [true, false] {
+    for (is_emptied, is_killed) in [(true, false), (false, false), (false, true)] {
         let endpoint = Endpoint::start(&[]).await;
         endpoint.sent(vec![half(message("T", "1", "x"))]).await;
         assert_eq!(endpoint.end("1", TransactionResolution::Commit).await.0, Code::Ok);
@@ -319,7 +319,11 @@ async fn a_transaction_stays_committed_when_its_message_is_deleted() {
             let code = crate::wire::code::request::DELETE_TOPIC_IN_BROKER;
             assert_eq!(endpoint.kit.client().await.call(code, &[("topic", "T")], "").await.code, 0);
         }
-        let endpoint = endpoint.restart().await;
+        let endpoint = if is_killed {
+            Endpoint::over(endpoint.stopped().await.killed().await).await
+        } else {
+            endpoint.restart().await
+        };
         assert_eq!(endpoint.end("1", TransactionResolution::Commit).await.0, Code::Ok);
         assert_eq!(endpoint.end("1", TransactionResolution::Rollback).await.0, Code::InvalidTransactionId);
     }
