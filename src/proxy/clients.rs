@@ -82,6 +82,15 @@ struct State {
     stream: Option<(u64, Commands)>,
     /// Since when a client that had a stream has none.
     alone_since_ms: Option<i64>,
+    /// The brokers that it has joined. A former Raft leader keeps its members.
+    joined: Vec<Weak<Broker>>,
+}
+
+impl State {
+    fn note_joined(&mut self, broker: &Arc<Broker>) {
+        self.joined.retain(|known| known.strong_count() > 0 && known.as_ptr() != Arc::as_ptr(broker));
+        self.joined.push(Arc::downgrade(broker));
+    }
 }
 
 /// Every client that is known.
@@ -224,8 +233,16 @@ impl Proxy {
         }
         drop(table);
         client.peer.close();
-        if let Ok(broker) = self.broker() {
+        let (master, mut state) = (self.broker().ok(), client.state.lock());
+        if let Some(master) = &master {
+            state.note_joined(master);
+        }
+        let joined = std::mem::take(&mut state.joined);
+        drop(state);
+        for broker in joined.iter().filter_map(Weak::upgrade) {
             broker.disconnected(&client.peer);
+        }
+        if let Some(broker) = master {
             client.in_flight.give_back(&broker, &client.peer, None);
         }
         tracing::debug!(client = client.id, "gRPC client disconnected");
@@ -264,6 +281,7 @@ pub(super) fn join(
         return Err(terminated_client());
     }
     register(broker, client, &settings)?;
+    state.note_joined(broker);
     state.settings = Some(settings);
     Ok(())
 }
@@ -376,12 +394,13 @@ fn rejoin(proxy: &Proxy, master: &mut Weak<Broker>) {
     let former = std::mem::replace(master, current.as_ref().map_or_else(Weak::new, Arc::downgrade));
     let Some(broker) = current.filter(|_| !former.ptr_eq(master)) else { return };
     for client in proxy.clients.all() {
-        let state = client.state.lock();
+        let mut state = client.state.lock();
+        // A client that is refused learns of it at its next heartbeat.
         if let (Some(settings), Some(_)) = (&state.settings, &state.stream)
             && !client.gone.is_cancelled()
+            && register(&broker, &client, settings).is_ok()
         {
-            // Its next heartbeat gets the same refusal.
-            let _ = register(&broker, &client, settings);
+            state.note_joined(&broker);
         }
     }
 }

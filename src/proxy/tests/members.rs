@@ -210,4 +210,6 @@ async fn a_new_master_gets_the_connected_clients_without_a_heartbeat() {
         }
     };
     tokio::time::timeout(Duration::from_secs(60), joined).await.expect("the client joins");
+    assert_eq!(endpoint.leave("c").await.0, Code::Ok);
+    assert_eq!([&endpoint.kit, &next].map(|kit| kit.is_member("g", "c")), [false; 2]);
 }
