@@ -95,10 +95,9 @@ impl Table {
         self.groups.values_mut()
     }
 
-    /// Returns the name and parent of each group that has subscribers.
-    pub(super) fn bindings(&self) -> Vec<(Arc<str>, Box<str>)> {
-        let groups = self.groups.iter().filter(|(_, group)| group.members > 0);
-        groups.map(|(name, group)| (name.clone(), group.parent.clone())).collect()
+    /// Returns the names of the groups that have subscribers.
+    pub(super) fn subscribed_groups(&self) -> Vec<Arc<str>> {
+        self.groups.iter().filter(|(_, group)| group.members > 0).map(|(name, _)| name.clone()).collect()
     }
 
     /// Returns a group. One with another parent or kind starts anew, and its clients' next synchronization fills it.

@@ -152,6 +152,7 @@ impl Broker {
         let counted = topics.iter().filter(|config| !self.topics.is_system(&config.topic_name));
         let messages = counted.map(|config| self.message_count(config)).sum();
         let mut change = || -> Result<Leftovers, RestoreError> {
+            let lite_groups = self.subscribed_lite_groups();
             let leftovers = self.forget(&mut still, &replacement.kept, &replacement.topics_in_use)?;
             if let Some(snapshot) = &replacement.snapshot {
                 if self.topics.ignores_case() {
@@ -160,10 +161,10 @@ impl Broker {
                 self.restore_users(snapshot);
                 self.restore_configuration(snapshot, &replacement.kept);
                 self.restore_messages(snapshot)?;
-                self.rebind_lite_groups();
                 self.events.observe_from(self.store.max_physical_offset());
                 self.load_transactions_locked(&mut still.transactions);
             }
+            self.rebind_lite_groups(&lite_groups);
             Ok(leftovers)
         };
         let leftovers = change().inspect_err(|cause| {

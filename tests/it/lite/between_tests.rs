@@ -40,10 +40,13 @@ async fn under_a_frozen_clock_an_old_receipt_misses_the_next_message() {
 
 #[tokio::test]
 async fn a_reset_keeps_only_the_lite_topics_that_clients_depend_on() {
-    for (group, expected) in [(GROUP, ["1", "0"]), ("pulling", ["1", "1"])] {
+    for (is_pulled, expected) in [(false, ["1", "0"]), (true, ["1", "1"])] {
         let (server, proxy) = start(&[], json!({})).await;
         proxy.join(GROUP).await;
-        proxy.join(group).await;
+        if is_pulled {
+            let heartbeat = json!({"clientID": "c", "consumerDataSet": [{"groupName": "unsubscribed"}]});
+            proxy.ok(request(code::HEART_BEAT, &[]).with_body(heartbeat.to_string())).await;
+        }
         proxy.sync("c", "PARTIAL_ADD", &["a", "b"]).await;
         proxy.send(&["a0", "b0"]).await;
         assert_eq!(proxy.consume("c").await, ["a0", "b0"]);
@@ -71,5 +74,17 @@ async fn idle_sees_a_backlog_after_a_restore_from_before_the_binding() {
     assert_eq!(web::post(&server, "/api/v1/idle", r#"{"timeout":"1ms"}"#).await.0, 408);
     assert_eq!(proxy.consume("c").await, ["a0"]);
     post(&server, "idle", "{}").await;
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_connected_wildcard_group_stays_one_after_a_reset() {
+    let (server, proxy) = start(&[], json!({"+lite.sub.wildcard": "true"})).await;
+    proxy.join(GROUP).await;
+    proxy.sync("c", "COMPLETE_ADD", &[]).await;
+    post(&server, "reset", "{}").await;
+    proxy.send(&["a0"]).await;
+    assert_eq!(web::post(&server, "/api/v1/idle", r#"{"timeout":"1ms"}"#).await.0, 408);
+    assert_eq!(proxy.consume("c").await, ["a0"]);
     server.stop().await;
 }
