@@ -145,6 +145,21 @@ async fn what_is_out_counts_as_lag() {
     assert_eq!(lags(&kit), [(RETRY.to_owned(), 2, 0, 2), ("T".to_owned(), 1, 0, 1)]);
 }
 
+#[tokio::test]
+async fn a_waiting_pop_counts_once_and_gets_a_retry() {
+    let (kit, mut client) = start(2).await;
+    kit.put("T", 1, &["a"], "");
+    assert_eq!(bodies(&pop(&mut client, &[]).await), ["a"]);
+    let opaque = send_pop(&mut client, "600000", &[]).await;
+    while kit.broker.held_pulls() == 0 {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(kit.broker.held_pulls(), 1);
+    kit.clock.travel(Duration::from_mins(1));
+    let retried = got(&client.answer(opaque).await);
+    assert_eq!((bodies(&retried), &*retried[0].topic), (vec!["a"], RETRY));
+}
+
 /// Check points and acknowledgements are in the broker's figures; those of a group that was given nothing are not.
 #[tokio::test]
 async fn pops_and_acknowledgements_are_counted() {

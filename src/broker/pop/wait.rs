@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Popped, Request, polling_max};
-use crate::broker::filter::Filter;
-use crate::broker::{Broker, name};
+use crate::broker::Broker;
 use crate::clock::NEVER_MS;
 use crate::wire::body::pop::MessageRequestMode;
 
@@ -80,7 +79,6 @@ impl Request {
         limit: Duration,
         mut look: impl FnMut(bool) -> Poll,
     ) {
-        let retry_topics = name::retry_topics(&self.topic, &self.group);
         let time_over = broker.clock.sleep(limit);
         tokio::pin!(time_over);
         let (mut is_over, mut was_woken) = (false, false);
@@ -97,9 +95,6 @@ impl Request {
                 return;
             }
             let mut held = broker.hold.hold_pop(&self.topic, &self.group, self.queue_id, self.filter.clone());
-            let [mut first, mut second] = retry_topics
-                .each_ref()
-                .map(|topic| broker.hold.hold_pop(topic, &self.group, -1, Arc::new(Filter::ALL)));
             // A message that arrived just before the wait began has woken no one, so look again here; unless the
             // broker has ceased to lead its group meanwhile.
             if broker.has_lost_lease() {
@@ -116,8 +111,6 @@ impl Request {
             let freed = broker.clock.appoint(self.free_ms(broker).unwrap_or(NEVER_MS));
             tokio::select! {
                 () = held.woken() => was_woken = true,
-                () = first.woken(), if self.with_retries => {}
-                () = second.woken(), if self.with_retries => {}
                 () = freed.come() => {}
                 () = broker.chaos_release() => {}
                 () = &mut time_over => is_over = true,

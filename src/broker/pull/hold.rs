@@ -3,9 +3,10 @@
 //! A pull that finds nothing registers here and awaits. An arrival that passes its tag filter wakes it. A pull that
 //! filters by SQL92 is woken by any arrival and reads the record itself, so that the sender's thread need not. Pulls
 //! that filter by tags are indexed by tag, so an arrival holds the lock only for the waiters that it wakes. Pops wait
-//! here too, for one queue of their topic or for any; an arrival wakes one of each group. The wait itself, with its
-//! time-out, is the request's own `await` (see [`crate::broker::pull`] and [`crate::broker::pop`]). Mirrors
-//! `PullRequestHoldService`, `ManyPullRequest` and `PopLongPollingService`, without their sweeps.
+//! here too, for one queue of their topic or for any; an arrival wakes one of each group. An arrival in a retry topic also
+//! wakes a pop of the group and topic in its name. The wait itself, with its time-out, is the request's own `await` (see
+//! [`crate::broker::pull`] and [`crate::broker::pop`]). Mirrors `PullRequestHoldService`, `ManyPullRequest` and
+//! `PopLongPollingService`, without their sweeps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use smallvec::SmallVec;
 use tokio::sync::oneshot;
 
 use crate::broker::filter::Filter;
+use crate::broker::name::RETRY_PREFIX;
 use crate::store::{Arrival, QueueOffset};
 
 /// Number of a waiter; later waiters have larger ones.
@@ -152,6 +154,9 @@ impl PullHold {
         let mut awake = Vec::new();
         let mut table = self.table.lock();
         for arrival in arrivals {
+            for (group, topic) in retry_owners(&arrival.topic) {
+                awake.extend(table.get_mut(topic).and_then(|topic| topic.pops.take_first(group)));
+            }
             let Some(topic) = table.get_mut(&arrival.topic) else { continue };
             if let Some(queue) = topic.queues.get_mut(&arrival.queue_id) {
                 queue.take_due(arrival, &mut awake);
@@ -172,13 +177,9 @@ impl PullHold {
         if self.held.load(Ordering::SeqCst) == 0 {
             return;
         }
-        let mut table = self.table.lock();
-        let Some(pops) = table.get_mut(topic).map(|topic| &mut topic.pops) else { return };
-        let first = pops.groups.get(group).and_then(|group| group.waiting.first()).copied();
-        let pop = first.and_then(|id| pops.take(id));
-        drop(table);
-        if let Some(pop) = pop {
-            let _ = pop.wake.send(());
+        let first = self.table.lock().get_mut(topic).and_then(|topic| topic.pops.take_first(group));
+        if let Some(wake) = first {
+            let _ = wake.send(());
         }
     }
 
@@ -195,10 +196,17 @@ impl PullHold {
         drop(table);
     }
 
-    /// Wakes the held pulls and pops of one topic, because something other than a message changed for them.
+    /// Wakes the held pulls and pops that read one topic, because something other than a message changed for them.
     pub fn wake_topic(&self, topic: &str) {
-        let waiting = self.table.lock().remove(topic);
-        drop(waiting);
+        let mut table = self.table.lock();
+        let (waiting, mut for_retries) = (table.remove(topic), Vec::new());
+        for (group, topic) in retry_owners(topic) {
+            if let Some(topic) = table.get_mut(topic) {
+                for_retries.extend(std::iter::from_fn(|| topic.pops.take_first(group)));
+            }
+        }
+        drop(table);
+        drop((waiting, for_retries));
     }
 
     /// Returns the number of held pulls and pops.
@@ -210,6 +218,12 @@ impl PullHold {
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
+}
+
+/// Returns each group and topic whose POP retries can be in `topic`. There may be several, because both names can contain `_`.
+fn retry_owners(topic: &str) -> impl Iterator<Item = (&str, &str)> {
+    let names = topic.strip_prefix(RETRY_PREFIX).unwrap_or_default();
+    names.match_indices(['_', '+']).map(|(at, _)| (&names[..at], &names[at + 1..]))
 }
 
 impl Pulls {
@@ -297,6 +311,12 @@ impl Pops {
         for (_, id) in found {
             due.extend(self.take(id).map(|pop| pop.wake));
         }
+    }
+
+    /// Removes the pop of a group that has waited longest.
+    fn take_first(&mut self, group: &str) -> Option<oneshot::Sender<()>> {
+        let first = *self.groups.get(group)?.waiting.first()?;
+        self.take(first).map(|pop| pop.wake)
     }
 
     fn take(&mut self, id: Id) -> Option<Pop> {
@@ -468,6 +488,36 @@ mod tests {
         pops[0].woken().await;
         drop(pops);
         assert!(hold.is_empty() && hold.table.lock().is_empty());
+    }
+
+    /// A retry wakes one pop of each group that can own it, whatever its queue and filter. A reset of their offsets in the
+    /// retry topic wakes all of them.
+    #[tokio::test]
+    async fn a_retry_topic_wakes_the_pops_of_its_groups() {
+        for (retry_topic, by_arrival, by_reset) in [
+            ("%RETRY%a_b_c", [true, false, true, false], [true, true, true, false]),
+            ("%RETRY%a+b_c", [true, false, false, false], [true, true, false, false]),
+            ("%RETRY%a", [false; 4], [false; 4]),
+            ("a_b_c", [false; 4], [false; 4]),
+        ] {
+            let hold = Arc::new(PullHold::default());
+            let filter = Arc::new(Filter::compile("TAG", "x").unwrap());
+            let mut pops = [("a", "b_c"), ("a", "b_c"), ("a_b", "c"), ("a", "c")]
+                .map(|(group, topic)| hold.hold_pop(topic, group, 3, filter.clone()));
+            let mut is_woken = [false; 4];
+            let mut woken = || {
+                for (pop, is_woken) in pops.iter_mut().zip(&mut is_woken) {
+                    *is_woken = *is_woken || futures_util::FutureExt::now_or_never(pop.woken()).is_some();
+                }
+                is_woken
+            };
+            hold.arrived(&[Arrival { topic: retry_topic.into(), ..arrival(0, 1, 0) }]);
+            assert_eq!(woken(), by_arrival, "{retry_topic}");
+            hold.wake_topic(retry_topic);
+            assert_eq!(woken(), by_reset, "{retry_topic}");
+            drop(pops);
+            assert!(hold.is_empty() && hold.table.lock().is_empty());
+        }
     }
 
     /// Dropping a held pull, as the end of its connection does, removes it from the table; waking all ends every wait.
