@@ -258,6 +258,26 @@ impl ConsumerOffsets {
         all
     }
 
+    /// Returns a group's committed offsets in the first `count` queues of a topic, with one look-up for all of them. A queue
+    /// has none while a reset waits, or if it is a lite topic.
+    pub(super) fn committed_without_reset(
+        &self,
+        group: &str,
+        topic: &str,
+        count: usize,
+    ) -> SmallVec<[Option<i64>; 8]> {
+        let mut all: SmallVec<[Option<i64>; 8]> = smallvec![None; count];
+        self.look(group, topic, |progress| {
+            for (queue_id, offset) in &progress.committed {
+                if let Some(committed) = all.get_mut(*queue_id as usize) {
+                    *committed = (!progress.resets.contains_key(queue_id)).then_some(*offset);
+                }
+            }
+            Some(())
+        });
+        all
+    }
+
     /// Returns where the group's last pull of a queue ended.
     pub fn last_pulled(&self, group: &str, topic: &str, queue_id: i32) -> Option<QueueOffset> {
         self.look(group, topic, |progress| progress.pulled.get(&queue_id).copied()).map(QueueOffset)

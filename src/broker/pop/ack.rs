@@ -140,8 +140,7 @@ pub(super) fn check_position(
         );
         return Err(Refusal::new(response::MESSAGE_ILLEGAL, remark));
     }
-    let min = broker.store.min_offset_in_queue(topic, queue_id).0;
-    let max = broker.store.max_offset_in_queue(topic, queue_id).0;
+    let (min, max) = broker.queue_bounds(topic, queue_id);
     if !(min..max).contains(&offset) {
         let remark = format!("offset is illegal, key:{topic}@{queue_id}, commit:{offset}, store:{min}~{max}");
         return Err(Refusal::new(response::NO_MESSAGE, remark));

@@ -52,7 +52,12 @@ impl Request {
         popped
     }
 
+    /// Pops from the queues of a topic, but locks and reads only those that can yield a message.
     fn pop_queues(&self, broker: &Broker, topic: &str, queue_nums: i32, from: i32, popped: &mut Popped) {
+        let Ok(count @ 1..) = usize::try_from(queue_nums) else { return };
+        // Offsets first: a queue that ends at its offset afterwards had no backlog when they were read.
+        let committed = broker.offsets.committed_without_reset(&self.group, topic, count);
+        let bounds = broker.store.topic_bounds(topic, count);
         let is_meant = |queue_id: &i32| {
             *topic != *self.topic
                 || self.queues.as_ref().is_none_or(|queues| queues.binary_search(queue_id).is_ok())
@@ -60,8 +65,18 @@ impl Request {
         let is_downwards = broker.keys().priority_order_asc;
         let places = (0..queue_nums).map(|at| if is_downwards { queue_nums - 1 - at } else { at });
         for queue_id in places.map(|at| (from + at) % queue_nums).filter(is_meant) {
-            self.pop_queue(broker, topic, queue_id, popped);
+            match committed[queue_id as usize].map(|offset| bounds[queue_id as usize].max - offset) {
+                Some(0) => {}
+                // An ordered pop counts only queues that are not blocked.
+                Some(backlog) if self.is_full(popped) && !self.order => popped.rest += backlog.max(0),
+                _ => self.pop_queue(broker, topic, queue_id, popped),
+            }
         }
+    }
+
+    /// Says whether the pop reads no further queue.
+    fn is_full(&self, popped: &Popped) -> bool {
+        popped.count == self.max || popped.bytes >= BATCH_BYTES_MAX || popped.is_closed
     }
 
     pub(super) fn pop_queue(&self, broker: &Broker, topic: &str, queue_id: i32, popped: &mut Popped) {
@@ -75,11 +90,11 @@ impl Request {
                 return;
             }
         }
-        let left = self.max - popped.count;
-        if left == 0 || popped.bytes >= BATCH_BYTES_MAX || popped.is_closed {
+        if self.is_full(popped) {
             popped.rest += (broker.store.max_offset_in_queue(topic, queue_id).0 - offset.0).max(0);
             return;
         }
+        let left = self.max - popped.count;
         let mut found = self.read(broker, queue, offset, left);
         if matches!(
             found.status,

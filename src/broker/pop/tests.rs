@@ -11,6 +11,7 @@ use crate::wire::code::{request, response};
 use crate::wire::command::Command;
 use crate::wire::message::{MessageRecord, property_name};
 
+mod many_queues;
 mod retries;
 mod reused_offsets;
 mod revive_log;
