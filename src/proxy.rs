@@ -32,6 +32,7 @@ mod checks;
 mod clients;
 mod codec;
 mod direct;
+mod executor;
 mod expansion;
 mod handle;
 mod health;

@@ -15,14 +15,12 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
-use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use rmq_lite_tls::{Protocol, ServerTls};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::coop;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_util::sync::CancellationToken;
@@ -36,6 +34,7 @@ use super::admission::{Rejection, RequestReader, StreamResponse};
 use super::batched::Batched;
 use super::caller::Ends;
 use super::direct::DirectCall;
+use super::executor::{InConnection, WithCalls};
 use super::health::EndpointHealth;
 use super::opening::{Begun, OPENING_LIMIT, first_bytes};
 use super::repoll::Repolled;
@@ -312,23 +311,8 @@ fn tls_config() -> io::Result<Arc<ServerConfig>> {
     Ok(CONFIG.get_or_init(|| Arc::new(config)).clone())
 }
 
-/// Runs a call in the task of its connection as far as it gets without waiting. Most calls end there, so their answers need
-/// no second task and leave together. A call that waits becomes a task of its own.
-#[derive(Clone, Copy)]
-struct InConnection;
-
-impl<F: Future<Output = ()> + Send + 'static> Executor<F> for InConnection {
-    fn execute(&self, call: F) {
-        let mut call = Box::pin(call);
-        // Tokio lets a task do only so much at a time. Then further calls get tasks of their own, and others their turn.
-        if coop::cooperative(&mut call).now_or_never().is_none() {
-            TokioExecutor::new().execute(call);
-        }
-    }
-}
-
-fn http2_settings() -> http2::Builder<InConnection> {
-    let mut builder = http2::Builder::new(InConnection);
+fn http2_settings(executor: InConnection) -> http2::Builder<InConnection> {
+    let mut builder = http2::Builder::new(executor);
     builder
         .timer(TokioTimer::new())
         .auto_date_header(false)
@@ -364,7 +348,9 @@ where
     });
     // In a box, or the task of a connection would have room for it several times.
     let mut connection = Batched::new(stream, |stream| {
-        Repolled::new(Box::pin(http2_settings().serve_connection(TokioIo::new(stream), service)))
+        Repolled::new(WithCalls::new(|executor| {
+            Box::pin(http2_settings(executor).serve_connection(TokioIo::new(stream), service))
+        }))
     });
     tokio::select! {
         ended = &mut connection => return ended,
@@ -373,7 +359,7 @@ where
     if unsent.is_too_slow() {
         tracing::warn!(peer = %ends.remote, "closed a gRPC connection: the client is not reading its responses");
     } else if life.token().is_cancelled() {
-        connection.inner.future.as_mut().graceful_shutdown();
+        connection.inner.future.connection.as_mut().graceful_shutdown();
         return tokio::time::timeout(GOODBYE, connection).await.unwrap_or(Ok(()));
     }
     Ok(())

@@ -65,7 +65,7 @@ async fn accept(listener: TcpListener, floor: &'static Floor) -> Result<(), Fail
     }
 }
 
-/// Gives a call its own task only if it has to wait, as rmq-lite does.
+/// Gives a call its own task only if it has to wait.
 #[derive(Clone, Copy)]
 struct InConnection;
 
