@@ -16,10 +16,10 @@ use hyper_util::rt::TokioExecutor;
 use parking_lot::Mutex;
 use tokio::task::coop;
 
-/// Calls that wait in the connection's task. It limits the work of one poll.
-const WAITING_MAX: usize = 64;
+/// Calls that wait in the connection's task. Each can scan a queue in every poll, which delays the others.
+const WAITING_MAX: usize = 16;
 
-/// Only the connection's task takes this lock.
+/// Locked while the calls are polled. hyper lets a call start another one, which then gets its own task.
 type Waiting = Mutex<FuturesUnordered<BoxFuture<'static, ()>>>;
 
 /// Starts calls. The reference is weak because each call holds a copy of it.
@@ -35,7 +35,7 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for InConnection {
         // Tokio lets a task do only so much at a time, so that other tasks get their turn.
         if coop::has_budget_remaining()
             && let Some(waiting) = self.0.upgrade()
-            && let waiting = waiting.lock()
+            && let Some(waiting) = waiting.try_lock()
             && waiting.len() < WAITING_MAX
         {
             waiting.push(call);
