@@ -90,7 +90,8 @@ struct PopGroup {
     by_queue: HashMap<i32, usize>,
 }
 
-/// One held pull or pop; dropping it removes it from the table.
+/// One held pull or pop; dropping it removes it from the table. A pop passes a wake-up that it has not awaited to the next pop
+/// of its group.
 pub struct Held {
     hold: Arc<PullHold>,
     topic: Arc<str>,
@@ -100,10 +101,9 @@ pub struct Held {
 }
 
 /// Where a waiter is in the table.
-#[derive(Clone, Copy)]
 enum Place {
     Queue(i32, QueueOffset),
-    Pops,
+    Pops { group: Arc<str> },
 }
 
 impl PullHold {
@@ -124,7 +124,8 @@ impl PullHold {
 
     /// Holds a pop of a group, for one queue or, with -1, for any. The caller must read once more afterwards.
     pub fn hold_pop(self: &Arc<Self>, topic: &str, group: &str, queue_id: i32, filter: Arc<Filter>) -> Held {
-        self.add(topic, Place::Pops, |topic, id, wake| {
+        let group = Arc::<str>::from(group);
+        self.add(topic, Place::Pops { group: group.clone() }, |topic, id, wake| {
             topic.pops.add(id, group, queue_id.max(-1), filter, wake);
         })
     }
@@ -271,9 +272,14 @@ impl Pulls {
 }
 
 impl Pops {
-    fn add(&mut self, id: Id, group: &str, queue_id: i32, filter: Arc<Filter>, wake: oneshot::Sender<()>) {
-        let group =
-            self.groups.get_key_value(group).map_or_else(|| Arc::from(group), |(known, _)| known.clone());
+    fn add(
+        &mut self,
+        id: Id,
+        group: Arc<str>,
+        queue_id: i32,
+        filter: Arc<Filter>,
+        wake: oneshot::Sender<()>,
+    ) {
         let of_group = self.groups.entry(group.clone()).or_insert_with(|| PopGroup {
             number: id,
             waiting: BTreeSet::new(),
@@ -359,8 +365,13 @@ impl Drop for Held {
         self.hold.held.fetch_sub(1, Ordering::SeqCst);
         let mut table = self.hold.table.lock();
         let Some(topic) = table.get_mut(&self.topic) else { return };
+        let mut next = None;
         match self.place {
-            Place::Pops => drop(topic.pops.take(self.id)),
+            Place::Pops { ref group } => {
+                if topic.pops.take(self.id).is_none() && !self.woken.is_terminated() {
+                    next = topic.pops.take_first(group);
+                }
+            }
             Place::Queue(queue_id, offset) => {
                 let Some(queue) = topic.queues.get_mut(&queue_id) else { return };
                 queue.take(offset, self.id);
@@ -372,6 +383,8 @@ impl Drop for Held {
         if topic.queues.is_empty() && topic.pops.waiting.is_empty() {
             table.remove(&self.topic);
         }
+        drop(table);
+        drop(next);
     }
 }
 
@@ -488,6 +501,28 @@ mod tests {
         pops[0].woken().await;
         drop(pops);
         assert!(hold.is_empty() && hold.table.lock().is_empty());
+    }
+
+    /// A pop can be cancelled, or end with other messages, between an arrival and its own next read.
+    #[tokio::test]
+    async fn an_unused_wake_up_goes_to_the_next_pop() {
+        for (arrives, is_awaited, is_passed_on) in
+            [(true, false, true), (true, true, false), (false, false, false)]
+        {
+            let hold = Arc::new(PullHold::default());
+            let [mut first, mut second] =
+                [(); 2].map(|()| hold.hold_pop("T", "g", -1, Arc::new(Filter::ALL)));
+            if arrives {
+                hold.arrived(&[arrival(1, 1, 0)]);
+            }
+            if is_awaited {
+                first.woken().await;
+            }
+            drop(first);
+            assert_eq!(futures_util::FutureExt::now_or_never(second.woken()).is_some(), is_passed_on);
+            drop(second);
+            assert!(hold.is_empty() && hold.table.lock().is_empty());
+        }
     }
 
     /// A retry wakes one pop of each group that can own it, whatever its queue and filter. A reset of their offsets in the
