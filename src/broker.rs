@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::{Mutex, RwLock};
+use tokio::sync::Notify;
 
 use crate::clock::Clock;
 use crate::collect::CollectTree as _;
@@ -223,6 +224,8 @@ pub struct Broker {
     unsupported: UnsupportedRequests,
     stopping: AtomicBool,
     stopped_saving: AtomicBool,
+    /// Notified when `stopped_saving` is set.
+    saving_stopped: Notify,
     unique_key_prefix: [u8; 10],
     unique_key_counter: AtomicU16,
 }
@@ -327,6 +330,7 @@ impl Broker {
             strict_topics: options.strict_topics,
             stopping: AtomicBool::new(false),
             stopped_saving: AtomicBool::new(false),
+            saving_stopped: Notify::new(),
             unique_key_prefix,
             unique_key_counter: AtomicU16::new(0),
             clock,
@@ -518,6 +522,7 @@ impl Broker {
     /// answered; a later wait for a write fails.
     pub fn stop_saving(&self) {
         self.stopped_saving.store(true, Ordering::SeqCst);
+        self.saving_stopped.notify_waiters();
         self.topics_saving.stop();
         self.saving.stop();
     }
@@ -525,6 +530,14 @@ impl Broker {
     /// Says whether a change of a table may come too late for its file.
     pub(crate) fn has_stopped_saving(&self) -> bool {
         self.stopped_saving.load(Ordering::SeqCst)
+    }
+
+    /// Returns once [`Broker::stop_saving`] was called.
+    pub(crate) async fn until_stopped_saving(&self) {
+        let stopped = self.saving_stopped.notified();
+        if !self.has_stopped_saving() {
+            stopped.await;
+        }
     }
 
     /// Says whether [`Broker::stop`] or [`Broker::abort`] was called.

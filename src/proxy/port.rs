@@ -39,6 +39,7 @@ use super::health::EndpointHealth;
 use super::opening::{Begun, OPENING_LIMIT, first_bytes};
 use super::repoll::Repolled;
 use super::schema::{DESCRIBED, SEND_BYTES_MAX};
+use super::status::Failure;
 use super::unfinished::{Counted, PREFIX_BYTES};
 use super::unsent::{Answer, Unsent};
 use super::v2::messaging_service_server::MessagingServiceServer;
@@ -106,19 +107,42 @@ struct Connection {
 type Response = http::Response<tonic::body::Body>;
 
 impl Connection {
+    /// Serves a call until its broker stops. A call that outlived the broker would keep the store locked against a restart.
+    async fn call(&self, head: http::request::Parts, body: Incoming) -> Response {
+        let broker = self.services.proxy.broker();
+        let stopped = async {
+            match &broker {
+                Ok(broker) => broker.until_stopped_saving().await,
+                Err(_) => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            response = self.serve(&broker, head, body) => response,
+            () = stopped => {
+                tonic::Status::unavailable("the broker stopped during the call, which may have taken effect").into_http()
+            }
+        }
+    }
+
     /// Serves a call; those of clients without a search in a table of routes.
-    async fn call(&self, mut head: http::request::Parts, body: Incoming) -> Response {
+    async fn serve(
+        &self,
+        broker: &Result<Arc<Broker>, Failure>,
+        mut head: http::request::Parts,
+        body: Incoming,
+    ) -> Response {
         let proxy = &self.services.proxy;
         let service = head.uri.path().strip_prefix('/').and_then(|path| path.split_once('/'));
         let service_name = <MessagingServiceServer<Arc<Proxy>> as NamedService>::NAME;
         let name = service.filter(|(service, _)| *service == service_name).map(|(_, name)| name);
-        let (is_messaging, broker) = (name.is_some(), proxy.broker());
+        let is_messaging = name.is_some();
         if is_messaging && broker.is_err() && (proxy.broker)().is_some_and(|broker| broker.is_slave()) {
             // The client connects again, and `mqproxy` leads it to the member that leads now.
             self.closing.cancel();
         }
         let method = proxy.schema.method(head.uri.path());
-        let admitted = match (&broker, name) {
+        let admitted = match (broker, name) {
             (Ok(broker), Some(name)) if broker.acl().is_active() => {
                 Admitted::new(broker.acl(), name, &head.headers, self.ends).map(Some)
             }
@@ -142,17 +166,17 @@ impl Connection {
             Err(Rejection::Failure(failure)) => return intercept::failed(failure),
         };
         let message = || framed.slice(PREFIX_BYTES..);
-        let checked = admitted.and_then(|admitted| match (admitted, &broker) {
+        let checked = admitted.and_then(|admitted| match (admitted, broker) {
             (Some(admitted), Ok(broker)) => admitted.check(broker, message()),
             _ => Ok(()),
         });
         if let Err(failure) = checked {
             return intercept::rejected(head.uri.path(), message(), failure);
         }
-        let intercepted = broker.ok().filter(|it| !it.faults().none_ordered() || it.has_listeners());
+        let intercepted = broker.as_ref().ok().filter(|it| !it.faults().none_ordered() || it.has_listeners());
         match direct.filter(|_| intercepted.is_none()) {
             Some(direct) => direct.serve(proxy, &head.headers, self.ends, message()).await,
-            None => self.call_service(head, framed, intercepted).await,
+            None => self.call_service(head, framed, intercepted.cloned()).await,
         }
     }
 

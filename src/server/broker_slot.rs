@@ -410,7 +410,8 @@ impl Running {
     }
 }
 
-/// Repeats `open` for a while if the store is locked. An HTTP or gRPC call keeps a stopped broker's lock until it ends.
+/// Repeats `open` for a while if the store is locked. An HTTP or gRPC call keeps a stopped broker's lock until it notices the
+/// stop.
 async fn once_unlocked<T, F: Future<Output = Result<T, StartError>>>(
     mut open: impl FnMut() -> F,
 ) -> Result<T, StartError> {

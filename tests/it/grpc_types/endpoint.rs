@@ -1,13 +1,18 @@
-//! The port itself: health, calls that expire during a pause, and the port in a route.
+//! The port itself: health, calls that outlive the master or expire during a pause, and the port in a route.
 
+use std::io;
+
+use axum::body::Body;
+use futures_util::stream;
 use prost::Message as _;
+use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use super::{route, start};
-use crate::grpc_limits::client::{Error, Grpc, Responses, framed, v2};
+use crate::grpc_limits::client::{Error, Grpc, Responses, framed, message, v2};
 use crate::kit::LIMIT;
 
 const SERVICE: &str = "apache.rocketmq.v2.MessagingService";
@@ -40,6 +45,43 @@ async fn health_knows_the_service_and_follows_the_master() {
     assert!(stopped.status.success(), "{}", String::from_utf8_lossy(&stopped.stderr));
     assert_eq!(next_status(&mut watch).await, ServingStatus::NotServing);
     assert_eq!([first("Check", "").await, first("Check", SERVICE).await], [ServingStatus::NotServing; 2]);
+    server.stop().await;
+}
+
+/// One call has only its headers, and a fault withholds the response of another.
+#[tokio::test]
+async fn waiting_calls_end_with_the_master_and_let_it_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let (server, grpc) = start(dir.path(), &[]).await;
+    let web = server.endpoints().web.as_ref().unwrap().strip_prefix("http://").unwrap();
+    let post = async |path, body| {
+        let (status, response) = crate::figures::http(web, "POST", path, &body).await;
+        assert!(status < 300, "{path}: {response:?}");
+    };
+    route(&grpc, "T", None).await;
+    let at = json!({"request": "SEND_MESSAGE"});
+    post("faults", json!({"name": "f", "at": at, "when": {"times": 1}, "then": {"no_answer": true}})).await;
+    let (path, endless) = (format!("/{SERVICE}/SendMessage"), stream::pending::<io::Result<Vec<u8>>>());
+    let stored =
+        || (0..8).map(|queue_id| server.broker().unwrap().queue_bounds("T", queue_id).1).sum::<i64>();
+    let restart = async {
+        while stored() == 0 {
+            tokio::task::yield_now().await;
+        }
+        post("replication", json!({"stop": "master"})).await;
+        post("replication", json!({"start": "master"})).await;
+    };
+    let (unfinished, unanswered, ()) = tokio::join!(
+        biased;
+        grpc.open(&path, Body::from_stream(endless)),
+        grpc.send(message("T", "first", "first")),
+        restart
+    );
+    for error in [unfinished.err(), unanswered.err()] {
+        assert!(matches!(error, Some(Error::Grpc(tonic::Code::Unavailable, _))), "{error:?}");
+    }
+    grpc.send(message("T", "second", "second")).await.unwrap();
+    assert_eq!(stored(), 2);
     server.stop().await;
 }
 
