@@ -184,11 +184,10 @@ fn delete_retries(broker: &Arc<Broker>, group: &str, read: &[String]) -> Result<
 /// Says whether another group reads a retry topic, or may have retries there without an offset yet. `%RETRY%a_b_c` can
 /// belong to the groups `a`, `a_b` and `a_b_c`.
 fn is_shared(broker: &Broker, retry_topic: &str, group: &str) -> bool {
-    let names = retry_topic.strip_prefix(name::RETRY_PREFIX).unwrap_or_default();
-    let separators = names.match_indices(['_', '+']).map(|(at, _)| at);
-    let pop_groups =
-        separators.filter(|at| broker.readable_topic(&names[at + 1..]).is_some()).map(|at| &names[..at]);
-    pop_groups.chain([names]).any(|owner| owner != group && broker.groups.get(owner).is_some())
+    let pull_group = retry_topic.strip_prefix(name::RETRY_PREFIX);
+    let pop_groups = name::retry_owners(retry_topic)
+        .filter_map(|(owner, topic)| broker.readable_topic(topic).is_some().then_some(owner));
+    pop_groups.chain(pull_group).any(|owner| owner != group && broker.groups.get(owner).is_some())
         || broker.offsets.groups_of_topic(retry_topic).iter().any(|reader| reader != group)
 }
 

@@ -18,7 +18,7 @@ use smallvec::SmallVec;
 use tokio::sync::oneshot;
 
 use crate::broker::filter::Filter;
-use crate::broker::name::RETRY_PREFIX;
+use crate::broker::name::retry_owners;
 use crate::store::{Arrival, QueueOffset};
 
 /// Number of a waiter; later waiters have larger ones.
@@ -219,12 +219,6 @@ impl PullHold {
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
-}
-
-/// Returns each group and topic whose POP retries can be in `topic`. There may be several, because both names can contain `_`.
-fn retry_owners(topic: &str) -> impl Iterator<Item = (&str, &str)> {
-    let names = topic.strip_prefix(RETRY_PREFIX).unwrap_or_default();
-    names.match_indices(['_', '+']).map(|(at, _)| (&names[..at], &names[at + 1..]))
 }
 
 impl Pulls {
