@@ -19,6 +19,7 @@ import org.apache.rocketmq.client.consumer.PullStatus;
 import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
+import org.apache.rocketmq.client.producer.SendStatus;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
@@ -128,6 +129,25 @@ abstract class ClientTest {
     Received consume(Server server, String group, String topic, String tags) throws MQClientException {
         DefaultMQPushConsumer consumer = newPushConsumer(server, group);
         consumer.subscribe(topic, tags);
+        Received received = new Received(consumer);
+        consumer.start();
+        return received;
+    }
+
+    /**
+     * Starts a producer although one of its NameServers is dead, sends "first", and starts a consumer in the same client.
+     *
+     * <p>A new 5.x client begins with a random NameServer, and a consumer that meets the dead one does not start. After a
+     * failure the client takes the next address and keeps it, so the send leaves it with the one that answers.
+     */
+    Received startDespiteDeadNameServer(Server server, DefaultMQProducer producer, String topic) throws MQClientException {
+        // The consumer skips its first heartbeat if the client is sending one, and the next would come after 30 s.
+        producer.setHeartbeatBrokerInterval(1_000);
+        producer.start();
+        Until.holds("a new producer sends", SOON, () -> producer.send(message(topic, "first")).getSendStatus() == SendStatus.SEND_OK);
+        DefaultMQPushConsumer consumer = newPushConsumer(server, Names.unique("g"));
+        consumer.setInstanceName(producer.getInstanceName());
+        consumer.subscribe(topic, "*");
         Received received = new Received(consumer);
         consumer.start();
         return received;

@@ -17,7 +17,6 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
-import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.LockSupport;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
@@ -240,22 +239,15 @@ class FailoverTest extends ClientTest {
         for (Server namesrv : servers.namesrvs) {
             namesrv.kill9();
             String fresh = createTopic(servers);
-            // A client asks one NameServer at a time, so its first question may meet the dead one, and then it does not start.
-            AtomicReference<Received> starting = new AtomicReference<>();
-            Until.holds("a new consumer starts", SOON, () -> {
-                starting.set(consume(servers, Names.unique("g"), fresh));
-                return true;
-            });
-            Received started = starting.get();
-            DefaultMQProducer other = producer(servers.masterA);
-            Until.holds("a new producer sends", SOON, () -> other.send(message(fresh, "first")).getSendStatus() == SendStatus.SEND_OK);
+            DefaultMQProducer other = newProducer(servers.masterA);
+            Received started = startDespiteDeadNameServer(servers.masterA, other, fresh);
             for (int i = 0; i < 20; i++) {
                 sent.add("m" + sent.size());
                 assertEquals(SendStatus.SEND_OK, producer.send(message(topic, sent.get(sent.size() - 1))).getSendStatus());
                 assertEquals(SendStatus.SEND_OK, other.send(message(fresh, "fresh" + i)).getSendStatus());
             }
             received.awaitAll(sent, SOON.plusSeconds(20));
-            started.awaitAll(Set.of("fresh0", "fresh19"), SOON.plusSeconds(20));
+            started.awaitAll(Set.of("first", "fresh0", "fresh19"), SOON.plusSeconds(20));
             namesrv.startAgain();
             Until.holds("all brokers are at the NameServer again", SOON, () -> servers.brokersAt(namesrv) == 4);
         }

@@ -262,30 +262,12 @@ class SendTest extends ClientTest {
         assertEquals(Set.of("vip"), readAll(server, topic));
     }
 
-    /**
-     * With two NameServer addresses, one of them dead, clients send and receive. A 5.x client tries one address for each
-     * question and goes to the next for the next one, so its first may fail.
-     */
+    /** With two NameServer addresses, one of them dead, clients send and receive. */
     @Test
     void deadNameServerInTheListDoesNoHarm() throws Exception {
-        String both = Server.deadAddress() + ";" + server.namesrv();
-        String topic = Names.unique("two_ns");
         DefaultMQProducer producer = newProducer(server);
-        producer.setNamesrvAddr(both);
-        producer.start();
-        Until.holds("a send is acknowledged", SOON,
-            () -> producer.send(message(topic, "m")).getSendStatus() == SendStatus.SEND_OK);
-        AtomicReference<Received> received = new AtomicReference<>();
-        // Each new client begins with either address, and gives the dead one three seconds.
-        Until.holds("a consumer starts", Duration.ofSeconds(60), () -> {
-            DefaultMQPushConsumer consumer = newPushConsumer(server, Names.unique("g"));
-            consumer.setNamesrvAddr(both);
-            consumer.subscribe(topic, "*");
-            received.set(new Received(consumer));
-            consumer.start();
-            return true;
-        });
-        received.get().awaitAll(List.of("m"), Duration.ofSeconds(45));
+        producer.setNamesrvAddr(Server.deadAddress() + ";" + server.namesrv());
+        startDespiteDeadNameServer(server, producer, Names.unique("two_ns")).awaitAll(List.of("first"), Duration.ofSeconds(45));
     }
 
     /** Two producers of one group in one process both work, and a producer that was shut down sends no more. */
