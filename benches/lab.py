@@ -38,7 +38,8 @@ QUICK_DIVISOR = 50
 FLOOR_REPEATS = 3
 # A JVM is warm when its compilers take at most this share of its CPU time in two turns in a row.
 COMPILING_SHARE_MAX = 0.05
-WARM_UP_TURNS_MAX = 30
+# The gRPC latency needs the most turns, because each has only 500 messages.
+WARM_UP_TURNS_MAX = 150
 # The program in tools/bench and the arguments of each floor.
 FLOOR_COMMANDS = {
     FLOOR: ["floor"],
