@@ -166,13 +166,15 @@ async fn a_transaction_check_waits_for_a_telemetry_stream() {
         telemetry::take_settings(&endpoint.proxy, &producer, settings.clone()).unwrap();
         endpoint.sent(vec![half(message("T", "1", "x"))]).await;
         endpoint.proxy.stream_ended(&producer, stream);
-        endpoint.kit.clock.travel_in_order(Duration::from_secs(10)).await;
+        // Past the broker's first round of checks, which comes after 30 s.
+        endpoint.kit.clock.travel_in_order(Duration::from_secs(31)).await;
         assert_eq!(endpoint.kit.broker.done_when_due().1, 0);
         let (commands, mut written) = mpsc::channel(4);
         endpoint.proxy.stream_opened(&producer, commands);
         telemetry::take_settings(&endpoint.proxy, &producer, settings).unwrap();
         let _settings = written.recv().await;
-        let command = written.recv().await.unwrap().unwrap().command.unwrap();
+        let check = tokio::time::timeout(Duration::from_secs(60), written.recv()).await;
+        let command = check.expect("the producer is asked").unwrap().unwrap().command.unwrap();
         assert!(matches!(command, v2::telemetry_command::Command::RecoverOrphanedTransactionCommand(_)));
     }
 }
