@@ -115,8 +115,7 @@ fn batch_ack(broker: &Broker, one: &BatchAck, client: SocketAddr) -> Result<(), 
     if broker.readable_topic(&topic).is_none() {
         return Err(topic_not_exist(&topic).into());
     }
-    let min = broker.store.min_offset_in_queue(&topic, one.queue_id).0;
-    let max = broker.store.max_offset_in_queue(&topic, one.queue_id).0;
+    let (min, max) = broker.queue_bounds(&topic, one.queue_id);
     let offsets = bits.into_iter().map(|bit| one.start_offset.saturating_add(bit));
     let offsets: Vec<i64> = offsets.filter(|offset| (min..max).contains(offset)).collect();
     let queue = GroupQueue { topic: &topic, group: &one.consumer_group, queue_id: one.queue_id };
