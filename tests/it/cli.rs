@@ -122,8 +122,7 @@ impl Started {
     pub fn terminate(mut self) -> (Option<i32>, String, String) {
         #[cfg(unix)]
         signal(self.child.id(), "TERM");
-        #[cfg(windows)]
-        {
+        if cfg!(windows) {
             let stopped = Home::new().run(&["stop", "--data-dir", self.text("data_dir")]);
             assert!(stopped.status.success(), "{}", err(&stopped));
         }
@@ -282,8 +281,9 @@ fn a_stranger_is_not_stopped() {
         let process = WaitId::Pid(Pid::from_child(&server.child));
         waitid(process, WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).unwrap();
     }
-    #[cfg(not(unix))]
-    server.child.wait().unwrap();
+    if cfg!(not(unix)) {
+        server.child.wait().unwrap();
+    }
     let file = home.path("data/server.json");
     let mut left: Value = serde_json::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();
     for words in [["stop", "--data-dir", "data"], ["status", "--data-dir", "data"]] {
@@ -943,8 +943,9 @@ fn watching_everything() {
     assert!(lines.next().unwrap().ends_with("  two"));
     #[cfg(unix)]
     signal(tail.id(), "TERM");
-    #[cfg(windows)]
-    tail.kill().unwrap();
+    if cfg!(windows) {
+        tail.kill().unwrap();
+    }
     let _ = tail.wait();
 }
 

@@ -33,11 +33,11 @@ pub struct Terminal {
 
 impl Terminal {
     pub fn run(line: &str, columns: u16) -> Self {
+        let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY;
         #[cfg(target_os = "linux")]
-        let master = pty::openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC).unwrap();
-        #[cfg(not(target_os = "linux"))]
-        let master = pty::openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
-        #[cfg(not(target_os = "linux"))]
+        let flags = flags | OpenptFlags::CLOEXEC;
+        let master = pty::openpt(flags).unwrap();
+        // For macOS, whose `openpt` lacks this flag.
         rustix::io::fcntl_setfd(&master, rustix::io::FdFlags::CLOEXEC).unwrap();
         pty::grantpt(&master).and_then(|()| pty::unlockpt(&master)).unwrap();
         let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Type-checks and lints the code for Windows and macOS, tests included, on Linux. Nothing is linked.
+# Type-checks the code for Windows and macOS, tests included, on Linux. Nothing is linked.
+# Clippy sees only crates/system, because `make lints` covers every line of the other crates.
 # The C parts of TLS are still compiled: by mingw for Windows, and by Zig from PyPI for macOS.
 # STRICT=1: a missing tool is a failure; otherwise it is named and the check is left out.
 set -euo pipefail
@@ -10,11 +11,17 @@ for tool in rustup python3 x86_64-w64-mingw32-gcc; do
     [ "${STRICT:-0}" != 1 ]
     exit
 done
+if grep -rnE --include='*.rs' --exclude-dir=system \
+    'cfg_select!|cfg\(.*(windows|macos|apple|not\((any\()?(unix|target_os))' src crates tests/it tools/bench/{src,examples}; then
+    echo "Linux does not compile this code; move it to crates/system, or use \`if cfg!(...)\`" >&2
+    exit 1
+fi
 rustup --quiet target add x86_64-pc-windows-gnu aarch64-apple-darwin
 zig=$PWD/target/zigbuild
 [ -x "$zig/bin/pip" ] || python3 -m venv "$zig"
 "$zig/bin/pip" install -q --disable-pip-version-check cargo-zigbuild==0.24.1 ziglang==0.17.1
 
-cargo clippy --quiet --all-targets --target x86_64-pc-windows-gnu -- -D warnings
-PATH=$zig/bin:$PATH cargo-zigbuild clippy --quiet --all-targets --target aarch64-apple-darwin -- -D warnings
+export RUSTC_WORKSPACE_WRAPPER=$PWD/tests/platforms/lint-crate.sh
+cargo check --quiet --all-targets --target x86_64-pc-windows-gnu
+PATH=$zig/bin:$PATH cargo-zigbuild check --quiet --all-targets --target aarch64-apple-darwin
 echo "lints: Windows and macOS ok"
