@@ -1,5 +1,5 @@
 #!/bin/bash
 # Cargo's RUSTC_WORKSPACE_WRAPPER for lint.sh; the arguments are the compiler's command line.
 # A second cargo command for one crate would check its dependencies again, with other features.
-[ "${CARGO_PKG_NAME:-}" != rmq-lite-system ] || exec clippy-driver "$@" -D warnings
+[[ ${CARGO_MANIFEST_DIR:-} != */crates/system ]] || exec clippy-driver "$@" -D warnings
 exec "$@" -D warnings

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Type-checks the code for Windows and macOS, tests included, on Linux. Nothing is linked.
-# Clippy sees only crates/system, because `make lints` covers every line of the other crates.
+# Clippy sees only crates/system, because the other crates have no code for these systems alone.
 # The C parts of TLS are still compiled: by mingw for Windows, and by Zig from PyPI for macOS.
 # STRICT=1: a missing tool is a failure; otherwise it is named and the check is left out.
 set -euo pipefail
@@ -11,8 +11,9 @@ for tool in rustup python3 x86_64-w64-mingw32-gcc; do
     [ "${STRICT:-0}" != 1 ]
     exit
 done
-if grep -rnE --include='*.rs' --exclude-dir=system \
-    'cfg_select!|cfg\(.*(windows|macos|apple|not\((any\()?(unix|target_os))' src crates tests/it tools/bench/{src,examples}; then
+conditions=$(grep -rnE --include='*.rs' --exclude-dir=system \
+    'cfg_select!|cfg\($|cfg\(.*(unix|windows|target_)|cfg_attr\(.*path =' build.rs src crates tests/it tools/bench)
+if grep -vE 'cfg\((unix|target_os = "linux"|all\(test, unix\))\)|cfg\((all\()?target_env = "musl"' <<< "$conditions"; then
     echo "Linux does not compile this code; move it to crates/system, or use \`if cfg!(...)\`" >&2
     exit 1
 fi
