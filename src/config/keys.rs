@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use super::strict::ApacheVersion;
 use crate::os;
@@ -240,8 +241,9 @@ struct Beside {
     timings: Timings,
     /// The version that `--strict` names.
     strict: Option<ApacheVersion>,
-    /// Values of the keys without a field; `None` is Java's null.
-    texts: BTreeMap<&'static str, Option<String>>,
+    /// Values of the keys without a field; `None` is Java's null. Shared, because there are hundreds and a start
+    /// clones the keys many times.
+    texts: Arc<BTreeMap<&'static str, Option<String>>>,
     /// Keys that the table does not know, kept because the reference reports them too.
     unknown: BTreeMap<String, String>,
     /// Origins of the keys that were set.

@@ -90,23 +90,21 @@ macro_rules! key_table {
                 $machine: &$crate::config::keys::Machine,
                 timings: $crate::config::keys::Timings,
             ) -> Self {
+                use $crate::config::keys::Value;
+                let texts = [
+                    $( ($named, <$named_type as Value>::to_text(&$named_default)), )*
+                    $( ($text, <$text_type as Value>::to_text(&$text_default)), )*
+                ];
+                let texts = std::sync::Arc::new(texts.into());
                 #[allow(unused_mut, reason = "a table without own fast defaults does not change it")]
                 let mut keys = Self {
                     $( $field: $default, )*
                     $( $( $inner: $inner_default, )* )?
-                    beside: $crate::config::keys::Beside { timings, ..Default::default() },
+                    beside: $crate::config::keys::Beside { timings, texts, ..Default::default() },
                 };
                 if timings == $crate::config::keys::Timings::Fast {
                     $( $( keys.$field = $fast; )? )*
                 }
-                $(
-                    let value: $named_type = $named_default;
-                    keys.beside.texts.insert($named, $crate::config::keys::Value::to_text(&value));
-                )*
-                $(
-                    let value: $text_type = $text_default;
-                    keys.beside.texts.insert($text, $crate::config::keys::Value::to_text(&value));
-                )*
                 keys
             }
 
@@ -160,7 +158,9 @@ macro_rules! key_table {
                         self.$inner = <$inner_type as $crate::config::keys::Value>::from_text(&text)
                             .expect("the kind of the key accepted this text");
                     } )* )?
-                    _ => { self.beside.texts.insert(known.name, Some(text.clone())); }
+                    _ => {
+                        std::sync::Arc::make_mut(&mut self.beside.texts).insert(known.name, Some(text.clone()));
+                    }
                 }
                 let alias = Self::ALIASES.iter().find(|alias| alias.0 == key);
                 let note = match (known.effect, alias) {
