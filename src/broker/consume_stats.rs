@@ -277,8 +277,7 @@ fn reset_here(broker: &Broker, header: &ResetOffsetRequestHeader) -> Result<Offs
         if queue_id >= queue_nums {
             return Err(failed(format!("queueId {queue_id} is illegal, the topic has {queue_nums} queues")));
         }
-        let min = broker.store.min_offset_in_queue(topic, queue_id).0;
-        let max = broker.store.max_offset_in_queue(topic, queue_id).0;
+        let (min, max) = broker.queue_bounds(topic, queue_id);
         let offset = match header.offset.filter(|offset| *offset != -1) {
             Some(offset) if offset < min || offset > max => {
                 let remark = format!("Target offset {offset} not in consume queue range [{min}-{max}]");

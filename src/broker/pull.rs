@@ -545,14 +545,13 @@ impl Pull {
 
     /// Answers that the client should continue elsewhere.
     fn moved_reply(&self, broker: &Broker, moved: Moved) -> Reply {
-        let min = broker.store.min_offset_in_queue(&self.topic, self.queue_id);
-        let max = broker.store.max_offset_in_queue(&self.topic, self.queue_id);
+        let (min, max) = broker.queue_bounds(&self.topic, self.queue_id);
         let (code, name, offset) = match moved {
             Moved::ByReset(offset) => (response::PULL_OFFSET_MOVED, "OFFSET_RESET", offset),
             // The first code would make a 4.x client pause for ten seconds.
             Moved::ByRestore(offset) => (response::PULL_RETRY_IMMEDIATELY, "NO_MATCHED_MESSAGE", offset),
         };
-        self.head(0, code, name, offset, min, max)
+        self.head(0, code, name, offset, QueueOffset(min), QueueOffset(max))
     }
 
     /// Returns the id of the broker that the client should pull from next.

@@ -31,7 +31,7 @@ use crate::broker::refusal::illegal;
 use crate::broker::{Broker, fit, name};
 use crate::clock::Alarm;
 use crate::remoting::CodedRefusal;
-use crate::store::{Arrival, MessageStore, NewMessage, QueueOffset, ReadLimits};
+use crate::store::{Arrival, MessageStore, NewMessage, QueueBounds, QueueOffset, ReadLimits};
 use crate::wire::body::data_version::DataVersion;
 use crate::wire::body::offset::DelayOffsetSerializeWrapper;
 use crate::wire::code::response;
@@ -181,8 +181,7 @@ impl Schedule {
         let mut offsets = saved.offset_table;
         offsets.retain(|&level, _| level > 0);
         for (level, offset) in &mut offsets {
-            let min = store.min_offset_in_queue(SCHEDULE_TOPIC, level - 1).0;
-            let max = store.max_offset_in_queue(SCHEDULE_TOPIC, level - 1).0.max(min);
+            let QueueBounds { min, max, .. } = store.queue_bounds(SCHEDULE_TOPIC, level - 1);
             if !(min..=max).contains(offset) {
                 let within = (*offset).clamp(min, max);
                 tracing::warn!(
@@ -237,10 +236,9 @@ impl Schedule {
     /// Does the same for a thread that has the lock.
     pub(crate) fn waiting_after(&self, progress: &DelayProgress, store: &MessageStore) -> Vec<LevelBacklog> {
         let waiting = (1..=self.level_max()).map(|level| {
-            let min = store.min_offset_in_queue(SCHEDULE_TOPIC, level - 1);
-            let end = store.max_offset_in_queue(SCHEDULE_TOPIC, level - 1);
-            let first = QueueOffset(progress.offsets.get(&level).copied().unwrap_or(0)).max(min);
-            LevelBacklog { level, first, end }
+            let QueueBounds { min, max, .. } = store.queue_bounds(SCHEDULE_TOPIC, level - 1);
+            let first = progress.offsets.get(&level).copied().unwrap_or(0).max(min);
+            LevelBacklog { level, first: QueueOffset(first), end: QueueOffset(max) }
         });
         waiting.filter(|backlog| backlog.first < backlog.end).collect()
     }

@@ -41,7 +41,7 @@ use crate::config::keys::BrokerKeys;
 use crate::os::FileExt as _;
 use crate::remoting::{CodedRefusal, Refusal};
 use crate::store::timer::{TimerCheckpoint, TimerFiles, TimerProgress, WaitingTimer};
-use crate::store::{Arrival, MessageStore, NewMessage, QueueOffset, ReadLimits};
+use crate::store::{Arrival, MessageStore, NewMessage, QueueBounds, QueueOffset, ReadLimits};
 use crate::wire::body::data_version::DataVersion;
 use crate::wire::code::response;
 use crate::wire::fastjson;
@@ -178,8 +178,7 @@ impl Timers {
     pub fn load(keys: &BrokerKeys, config_dir: &std::path::Path, store: &MessageStore) -> io::Result<Self> {
         let checkpoint_file = config_dir.join(TIMERS_FILE);
         let saved = TimerCheckpoint::load(&checkpoint_file)?;
-        let (min, max) =
-            (store.min_offset_in_queue(TIMER_TOPIC, 0).0, store.max_offset_in_queue(TIMER_TOPIC, 0).0);
+        let QueueBounds { min, max, .. } = store.queue_bounds(TIMER_TOPIC, 0);
         let precision_ms = slot_ms(keys.timer_precision_ms);
         let files = TimerFiles {
             root: keys.store_root().to_owned(),
@@ -203,7 +202,7 @@ impl Timers {
             metrics_file: config_dir.join("timermetrics"),
             files,
             state: Mutex::new(State {
-                waiting: Waiting::new(before, min, max.max(min), precision_ms),
+                waiting: Waiting::new(before, min, max, precision_ms),
                 version,
                 saved: None,
                 taken_over: None,
@@ -242,11 +241,9 @@ impl Timers {
 
     /// Goes on from the progress of a Raft group's leader; for a member that delivers nothing at the moment.
     pub(crate) fn replace(&self, progress: TimerProgress, store: &MessageStore, now_ms: i64) {
-        let (min, max) =
-            (store.min_offset_in_queue(TIMER_TOPIC, 0).0, store.max_offset_in_queue(TIMER_TOPIC, 0).0);
+        let QueueBounds { min, max, .. } = store.queue_bounds(TIMER_TOPIC, 0);
         let mut state = self.lock();
-        state.waiting =
-            Waiting::new(Before::Ours(progress, None), min, max.max(min), self.files.precision_ms);
+        state.waiting = Waiting::new(Before::Ours(progress, None), min, max, self.files.precision_ms);
         (state.taken_over, state.delivered_until, state.version) =
             (Some(progress), 0, state.version.next(now_ms));
     }

@@ -142,11 +142,10 @@ pub(crate) fn query_consume_queue(
         let remark = format!("{queue_id}@{} is not exist!", shorten(&topic));
         return Err(Refusal::new(response::SYSTEM_ERROR, remark));
     }
-    let min = broker.store.min_offset_in_queue(&topic, queue_id);
-    let max = broker.store.max_offset_in_queue(&topic, queue_id);
+    let (min, max) = broker.queue_bounds(&topic, queue_id);
     let mut body = QueryConsumeQueueResponseBody {
-        min_queue_index: min.0,
-        max_queue_index: max.0,
+        min_queue_index: min,
+        max_queue_index: max,
         ..QueryConsumeQueueResponseBody::default()
     };
     let mut filter = None;
@@ -159,9 +158,9 @@ pub(crate) fn query_consume_queue(
             body.filter_data = Some(offline);
         }
     }
-    let from = if index < 0 { max.0.saturating_add(index) } else { index };
+    let from = if index < 0 { max.saturating_add(index) } else { index };
     let mut reply = Reply::success();
-    if from >= max.0 || from < min.0 {
+    if !(min..max).contains(&from) {
         reply = reply.remark(format!("Index {index} of {queue_id}@{} is not exist!", shorten(&topic)));
     } else {
         let count = count.clamp(0, ENTRIES_MAX) as usize;

@@ -91,17 +91,16 @@ impl Broker {
 
     /// Returns the offset from which a queue is to be read: the saved one, within the queue's bounds.
     fn kept_offset(&self, topic: &str) -> i64 {
-        let min = self.store.min_offset_in_queue(topic, QUEUE_ID);
-        let max = self.store.max_offset_in_queue(topic, QUEUE_ID);
+        let (min, max) = self.queue_bounds(topic, QUEUE_ID);
         match self.offsets.query(GROUP, topic, QUEUE_ID) {
             // The saved offset can be past messages that never reached the disk.
-            Some(kept) if kept > max => {
-                self.offsets.commit(GROUP, topic, QUEUE_ID, max);
+            Some(kept) if kept.0 > max => {
+                self.offsets.commit(GROUP, topic, QUEUE_ID, QueueOffset(max));
                 self.saving.soon();
-                max.0
+                max
             }
-            Some(kept) => kept.max(min).0,
-            None => min.0,
+            Some(kept) => kept.0.max(min),
+            None => min,
         }
     }
 
