@@ -6,6 +6,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends musl-tools pyth
  && rustup target add "$(uname -m)-unknown-linux-musl"
 WORKDIR /src
 COPY Cargo.toml Cargo.lock build.rs LICENSE NOTICE ./
+COPY .cargo .cargo
 COPY crates crates
 COPY docs/doctor.md docs/
 COPY examples examples

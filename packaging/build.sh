@@ -4,7 +4,6 @@
 #   DIST_PROFILE      the cargo profile (default: dist)
 #   DIST_PGO          1 or 0: whether a Linux target that this machine links and runs itself is built twice, first to record a
 #                     profile of train.sh and then with that profile (default: for the cargo profile dist, where possible).
-#                     Such a build takes further compiler flags from RUSTFLAGS, but not from Cargo's configuration files.
 #   CARGO_TARGET_DIR  the build directory (default: target/ of the checkout)
 # Targets that this machine's C compiler cannot link are built with cargo-zigbuild, from PATH or else installed from PyPI.
 set -euo pipefail
@@ -37,16 +36,9 @@ need_zigbuild() {
 
 # compile DIRECTORY [RUSTC_FLAG]: builds $target with the command in $build
 compile() {
-    local flags=() separator=$'\x1f'
-    if [ $# = 2 ]; then
-        # Only this form of the variable allows a space in a path. It overrides RUSTFLAGS.
-        local words given=
-        read -r -a words <<< "${RUSTFLAGS:-}"
-        [ ${#words[@]} = 0 ] || given=$(IFS=$separator && echo "${words[*]}")
-        given=${CARGO_ENCODED_RUSTFLAGS:-$given}
-        flags=("CARGO_ENCODED_RUSTFLAGS=${given:+$given$separator}$2")
-    fi
-    env ${flags[@]+"${flags[@]}"} "${build[@]}" --locked --bin rmq-lite --profile "$profile" --target "$target" --target-dir "$1" 3>&-
+    local command=("${build[@]}" --locked --bin rmq-lite --profile "$profile" --target "$target" --target-dir "$1")
+    [ $# = 1 ] || command=(packaging/with-rustc-flag.sh "$2" "${command[@]}")
+    "${command[@]}" 3>&-
 }
 
 can_record_profile() {

@@ -1,6 +1,8 @@
-"""Checks that RMQ_LITE_BIN has neither of the two costs that a static Linux build gets by default (ADR 20)."""
+"""Checks that RMQ_LITE_BIN has none of the costs that a static Linux build gets by default (ADR 20 and ADR 21)."""
 
 import os
+import re
+import subprocess
 import sys
 import tempfile
 import unittest
@@ -11,6 +13,10 @@ from benches.servers import RmqLite
 BINARY = Path(os.environ["RMQ_LITE_BIN"]).absolute()
 # The binary has no symbols. This is `rep movsq` and the loop of single `movsb` after it.
 MUSL_MEMCPY = bytes.fromhex("f348a5 83e207 7405 a4")
+
+
+def readelf(flag):
+    return subprocess.check_output(["readelf", "--wide", flag, BINARY], text=True)
 
 
 class StaticBuild(unittest.TestCase):
@@ -24,3 +30,14 @@ class StaticBuild(unittest.TestCase):
         flags = {flag for line in lines if line.startswith("VmFlags:") for flag in line.split()}
         self.assertIn("rd", flags)
         self.assertNotIn("hg", flags)
+
+    @unittest.skipUnless(sys.platform == "linux", "reads an ELF file")
+    def test_calls_between_crates_are_direct(self):
+        # An indirect call needs 8 bytes there for its function, and there are tens of thousands.
+        size = re.search(r" \.got +PROGBITS +\w+ \w+ (\w+)", readelf("--sections"))[1]
+        self.assertLess(int(size, 16), 64 << 10, "was it built with RUSTFLAGS, which override .cargo/config.toml?")
+
+    @unittest.skipUnless(sys.platform == "linux", "reads an ELF file")
+    def test_relocated_addresses_are_read_only(self):
+        self.assertIn("GNU_RELRO", readelf("--segments"))
+        self.assertIn("BIND_NOW", readelf("--dynamic"))

@@ -13,15 +13,19 @@ expect 1 "train.sh failed" env TRAIN_MESSAGES=100 "$root/packaging/train.sh" "$R
 
 target=$("$root/packaging/host-target.sh")
 cd "$work"
-mkdir -p src packaging tools/examples
-cp "$root/packaging/build.sh" packaging
+mkdir -p .cargo src packaging tools/examples
+cp "$root"/packaging/{build,with-rustc-flag}.sh packaging
+echo "target.'cfg(unix)'.rustflags = ['--cfg', 'configured']" > .cargo/config.toml
 cat > Cargo.toml << 'END'
 workspace.members = ["tools"]
 package = { name = "rmq-lite", edition = "2024" }
 profile.dist.inherits = "release"
 END
 echo 'package = { name = "rmq-lite-bench-tools", edition = "2024" }' > tools/Cargo.toml
-echo 'fn main() {}' | tee src/main.rs > tools/examples/grpc.rs
+echo 'fn main() {}' > tools/examples/grpc.rs
+cat > src/main.rs << 'END'
+fn main() { assert!(cfg!(all(configured, quoted = "value\\"))); }
+END
 cat > packaging/train.sh << 'END'
 #!/bin/sh
 echo run >> trainings
@@ -30,7 +34,7 @@ END
 chmod +x packaging/train.sh
 cargo generate-lockfile --offline --quiet
 unset CARGO_TARGET_DIR DIST_PROFILE DIST_PGO CARGO_ENCODED_RUSTFLAGS
-export RUSTFLAGS='--emit=llvm-ir  --cfg quoted="value"' CARGO_BUILD_TARGET=$target TRAIN_MESSAGES=100
+export RUSTFLAGS='--emit=llvm-ir  --cfg quoted="value\\"' CARGO_BUILD_TARGET=$target TRAIN_MESSAGES=100
 
 # check <trainings so far> <whether the compiler knew that main runs three times>
 check() {

@@ -10,20 +10,10 @@ directory=$1 tools=$1/tools profile=${DIST_PROFILE:-dist} host=$(rustc --print h
 profdata=$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata
 built=$directory/build/$host/${profile/#dev/debug}/examples
 read -r -a cargo <<< "${CARGO:-cargo}"
+build=("${cargo[@]}" build --locked --profile "$profile" --package rmq-lite-bench-tools --target "$host" --target-dir "$directory/build")
 
-# build CARGO_FLAG...
-build() {
-    "${cargo[@]}" build --locked --profile "$profile" --package rmq-lite-bench-tools --target "$host" --target-dir "$directory/build" "$@"
-}
-
-# build_floor RUSTC_FLAG: adds it to the user's flags, in the only form that allows a space in a path
-build_floor() {
-    local flags
-    read -r -a flags <<< "${RUSTFLAGS:-}"
-    [ -z "${CARGO_ENCODED_RUSTFLAGS:-}" ] || flags=("$CARGO_ENCODED_RUSTFLAGS")
-    flags+=("$1")
-    CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${flags[*]}") build --example grpc_floor
-}
+# build_floor RUSTC_FLAG
+build_floor() { packaging/with-rustc-flag.sh "$1" "${build[@]}" --example grpc_floor; }
 
 # train FLOOR_FLAG...
 train() {
@@ -41,7 +31,7 @@ train() {
 }
 
 mkdir -p "$tools"
-build --examples
+"${build[@]}" --examples
 cp "$built"/{floor,grpc,grpc_floor,queue_files} "$tools"
 [[ ${DIST_PGO:-$([ "$profile" = dist ] && echo 1)} = 1 && -x $profdata ]] || exit 0
 
