@@ -10,8 +10,8 @@ prefix=$RUNNER_TEMP/rmq-lite-install
 sha256() { if command -v sha256sum > /dev/null; then sha256sum; else shasum -a 256; fi; }
 
 source_hash() {
-    local file
-    find Cargo.toml Cargo.lock build.rs crates src ui proto tools examples docs/doctor.md -type f | LC_ALL=C sort | while IFS= read -r file; do
+    local file sources=(.cargo Cargo.toml Cargo.lock build.rs crates src ui proto tools examples docs/doctor.md)
+    find "${sources[@]}" -type f | LC_ALL=C sort | while IFS= read -r file; do
         printf '%s\n' "$file"
         cat "$file"
     done | sha256 | cut -c 1-32

@@ -11,7 +11,7 @@ mkdir -p $releases tools checkout/{crates,src,ui,proto,tools,examples,docs}
 ln -s "$dist" $releases/v1.0.0
 tamper "$dist" "rmq-lite-$("$root/packaging/host-target.sh").tar.gz" $releases/v1.0.1
 serve "$work/site"
-cp -R "$root"/{packaging,Cargo.toml,Cargo.lock,build.rs} checkout
+cp -R "$root"/{.cargo,packaging,Cargo.toml,Cargo.lock,build.rs} checkout
 cp "$root/docs/doctor.md" checkout/docs
 cat > tools/cargo <<'END'
 #!/bin/bash
@@ -62,7 +62,10 @@ mkdir "$(output cache-path)/bin/rmq-lite"
 $action build
 [ -e job/builds ] || fail "a directory must not count as a restored binary"
 
-echo 'fn main() {}' > checkout/src/main.rs
-download main 0 'No release binary'
-[ "$(output cache-key)" != "$key" ] || fail "changed source must change the cache key"
+for file in src/main.rs .cargo/config.toml; do
+    echo >> "checkout/$file"
+    download main 0 'No release binary'
+    [ "$(output cache-key)" != "$key" ] || fail "a change of $file must change the cache key"
+    key=$(output cache-key)
+done
 echo "action: ok"
