@@ -40,4 +40,4 @@ class StaticBuild(unittest.TestCase):
     @unittest.skipUnless(sys.platform == "linux", "reads an ELF file")
     def test_relocated_addresses_are_read_only(self):
         self.assertIn("GNU_RELRO", readelf("--segments"))
-        self.assertIn("BIND_NOW", readelf("--dynamic"))
+        self.assertRegex(readelf("--dynamic"), "BIND_NOW|no dynamic section")
