@@ -160,7 +160,7 @@ pub(crate) fn query_consume_queue(
     }
     let from = if index < 0 { max.saturating_add(index) } else { index };
     let mut reply = Reply::success();
-    if !(min..max).contains(&from) {
+    if from >= max || from < min {
         reply = reply.remark(format!("Index {index} of {queue_id}@{} is not exist!", shorten(&topic)));
     } else {
         let count = count.clamp(0, ENTRIES_MAX) as usize;
