@@ -111,9 +111,21 @@ class Floor(Server):
         self.command: list[Word] = [program, *arguments]
 
     def start(self) -> None:
-        self.spawn("floor", self.command)
-        until("the floor", lambda: self.output("floor").endswith("\n"))
-        self.broker = self.grpc = port_of(self.output("floor"))
+        self.broker = self.grpc = self.start_process("floor")
+
+    def start_process(self, name: str, *arguments: Word) -> int:
+        """Returns the port of the new process."""
+        self.spawn(name, [*self.command, *arguments])
+        until(f"the {name}", lambda: self.output(name).endswith("\n"))
+        return port_of(self.output(name))
+
+
+class ReplicatedFloor(Floor):
+    """Three floors with a store each. The leader acknowledges a send when one follower has stored it too."""
+
+    def start(self) -> None:
+        followers = [f"{LOOPBACK}:{self.start_process(name, '--store', name)}" for name in ("first follower", "second follower")]
+        self.broker = self.start_process("leader", "--store", "leader", "--followers", *followers)
 
 
 class RmqLite(Server):

@@ -13,7 +13,7 @@ from pathlib import Path
 from . import fresh_pages, overview, remoting
 from .apache import Setup
 from .generator import metered
-from .lab import Lab, Load
+from .lab import FLOOR_REPEATS, Lab, Load
 from .raft_group import DLedgerGroup, Group, RaftGroup
 from .results import (
     BASELINE,
@@ -30,6 +30,7 @@ from .results import (
     PERSISTENT,
     QUEUE_FILES,
     RELAY,
+    REPLICATED_FLOOR,
     SAME_LOG_FLOOR,
     STORE_FLOOR,
     STORE_RELAY,
@@ -37,7 +38,7 @@ from .results import (
     apache_name,
 )
 from .rows import Row
-from .servers import Floor, RmqLite, Server
+from .servers import Floor, ReplicatedFloor, RmqLite, Server
 from .system import ENVIRONMENT, Failure, Word, await_quiet, cpu_us, elapsed_ms, kill, words
 
 BROKER, PROXY = Setup("broker"), Setup("proxy", proxy=True)
@@ -132,17 +133,24 @@ def grpc_latency(lab: Lab) -> None:
     compare_grpc(lab, turn, lambda server: turn(server, 2_000))
 
 
-def compare_groups(lab: Lab, turn: Callable[[Group], Figures], warm_up: bool = True, repeats: int = 1) -> None:
+def warm_up_group(lab: Lab, group: Server) -> None:
+    flags = ("--size", 256, "--messages", lab.size(300_000 if group.is_jvm else 20_000), "--duration", 15)
+    lab.generator.bench(group, "producer", *flags)
+
+
+def compare_groups(
+    lab: Lab, turn: Callable[[Group], Figures], warm_up: bool = True, repeats: int = 1, floor: Callable[[], None] | None = None
+) -> None:
     """Runs one group at a time, because idle DLedger members poll and would take CPU from the group under test.
 
     Each DLedger group runs all its rounds in a row, between two of rmq-lite's rounds. rmq-lite repeats each `repeats` times.
+    `floor` measures a floor after each of rmq-lite's rounds; those two then run further rounds without Apache.
     """
 
     def measure(name: str, unstarted: Callable[[], Group], turns: int) -> None:
         with lab.attempt(name), unstarted() as group:
             if warm_up:
-                flags = ("--size", 256, "--messages", lab.size(300_000 if group.is_jvm else 20_000), "--duration", 15)
-                lab.generator.bench(group, "producer", *flags)
+                warm_up_group(lab, group)
                 for _ in range(1 + group.is_jvm):
                     group.settle()
                     turn(group)
@@ -150,15 +158,27 @@ def compare_groups(lab: Lab, turn: Callable[[Group], Figures], warm_up: bool = T
                 group.settle()
                 lab.record(name, turn(group))
 
-    for index in range(max(lab.rounds, len(lab.versions))):
-        if index < lab.rounds:
+    rounds = lab.rounds * (1 + FLOOR_REPEATS if floor and not lab.quick else 1)
+    for index in range(max(rounds, len(lab.versions))):
+        if index < rounds:
             measure(PERSISTENT, functools.partial(RaftGroup, lab.work, lab.binary), repeats)
+            if floor:
+                floor()
         for version in lab.versions[index : index + 1]:
             measure(apache_name(version), functools.partial(DLedgerGroup, lab.work, version), lab.rounds)
 
 
 def raft(lab: Lab) -> None:
-    compare_groups(lab, lambda group: lab.generator.bench(group, "producer", *ONE_AT_A_TIME, "--duration", lab.generator.seconds))
+    def turn(group: Server) -> Figures:
+        return lab.generator.bench(group, "producer", *ONE_AT_A_TIME, "--duration", lab.generator.seconds)
+
+    def floor() -> None:
+        with lab.attempt(REPLICATED_FLOOR), ReplicatedFloor(lab.work, lab.tools / "floor") as group:
+            warm_up_group(lab, group)
+            turn(group)
+            lab.record(REPLICATED_FLOOR, turn(group))
+
+    compare_groups(lab, turn, floor=floor)
 
 
 def many_topics(lab: Lab) -> None:
@@ -388,7 +408,7 @@ LOADS = [
     Load(
         "grpc-latency", grpc_latency, [Row("gRPC send to waiting receive, p50 µs", "p50_us", 5, references=GRPC_FLOORS)], PROXY
     ),
-    Load("raft", raft, [Row("Raft, one send at a time, p50 µs", "p50_us", 15)]),
+    Load("raft", raft, [Row("Raft, one send at a time, p50 µs", "p50_us", 15, references=(REPLICATED_FLOOR,))]),
     Load(
         "many-topics",
         many_topics,

@@ -17,7 +17,10 @@
 //!
 //! With `--backlog` it serves each pull the records of its queue from a broker's commit log file LOG.
 //!
-//! `floor [--relay] [--store DIRECTORY] [--backlog LOG] [PORT [BODY_BYTES [FILE]]]` prints `floor listens on 127.0.0.1:PORT`.
+//! With `--followers` it passes each request on to two other floors, and responds when the first one has.
+//!
+//! `floor [--relay] [--store DIRECTORY] [--backlog LOG] [--followers ADDRESS ADDRESS] [PORT [BODY_BYTES [FILE]]]` prints
+//! `floor listens on 127.0.0.1:PORT`.
 
 use std::collections::VecDeque;
 use std::error::Error;
@@ -30,6 +33,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use memchr::memmem;
 use memmap2::Mmap;
 use rmq_lite_bench_tools::backlog::Backlog;
+use rmq_lite_bench_tools::followers::Followers;
 use rmq_lite_bench_tools::store::{Message, Store};
 
 /// A read buffer at first, and the size up to which it grows when a read fills it.
@@ -56,6 +60,12 @@ fn main() -> Result<(), Box<dyn Error>> {
         let backlog = Backlog::open(arguments.next().ok_or("--backlog needs a file")?.as_ref())?;
         BACKLOG.get_or_init(|| backlog);
     }
+    let mut followers = None;
+    if arguments.next_if_eq("--followers").is_some() {
+        let (first, second) =
+            arguments.next().zip(arguments.next()).ok_or("--followers needs two addresses")?;
+        followers = Some([first.parse()?, second.parse()?]);
+    }
     let port = arguments.next().map_or(Ok(0), |text| text.parse())?;
     let body_bytes = arguments.next().map_or(Ok(1_024), |text| text.parse())?;
     let mut prepared = Prepared::new(body_bytes);
@@ -67,9 +77,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("floor listens on {}", listener.local_addr()?);
     for (stream, number) in listener.incoming().zip(0..) {
         let (stream, prepared) = (stream?, Arc::clone(&prepared));
+        let followers = followers.map(Followers::connect).transpose()?;
         std::thread::spawn(move || {
             // A peer that goes away ends its thread; there is nobody to tell.
-            let _ = Connection::new(stream, prepared, number).and_then(Connection::serve);
+            let _ = Connection::new(stream, prepared, number).and_then(|it| it.serve(followers));
             Waiting::lock().pulls.retain(|(owner, ..)| *owner != number);
         });
     }
@@ -183,7 +194,7 @@ impl Connection {
         Ok(Self { stream: Arc::new(stream), prepared, number, answers: Vec::new(), batches: Vec::new() })
     }
 
-    fn serve(mut self) -> Result<(), Box<dyn Error>> {
+    fn serve(mut self, mut followers: Option<Followers>) -> Result<(), Box<dyn Error>> {
         let mut buffer = vec![0; READ_BYTES.0];
         let (mut start, mut end) = (0, 0);
         loop {
@@ -198,9 +209,14 @@ impl Connection {
             if end == buffer.len() && end < READ_BYTES.1 {
                 buffer.resize(end * 2, 0);
             }
+            let mut frames = 0;
             while let Some((header, body)) = frame(&buffer[start..end])? {
                 self.answer(header, body).ok_or("an incomplete header, or a full store")?;
                 start += 8 + header.len() + body.len();
+                frames += 1;
+            }
+            if let Some(followers) = &mut followers {
+                followers.replicate(&buffer[..start], frames)?;
             }
             buffer.copy_within(start..end, 0);
             (start, end) = (0, end - start);

@@ -3,6 +3,7 @@
 //! This package does not depend on the server, so building it never recompiles the server.
 
 pub mod backlog;
+pub mod followers;
 pub mod store;
 
 use bytes::Bytes;
