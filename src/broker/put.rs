@@ -19,8 +19,13 @@ use crate::wire::message::sys_flag;
 
 impl Broker {
     /// Stores a message and counts it.
-    pub(crate) fn put(&self, message: &NewMessage<'_>, keys: &BrokerKeys) -> Result<Receipt, CodedRefusal> {
-        self.put_admitting(message, keys, &|is_lite| self.admit_to_lmq(message.topic, is_lite))
+    pub(crate) fn put(
+        &self,
+        message: &NewMessage<'_>,
+        keys: &BrokerKeys,
+        announce: Announce,
+    ) -> Result<Receipt, CodedRefusal> {
+        self.put_admitting(message, keys, &|is_lite| self.admit_to_lmq(message.topic, is_lite), announce)
     }
 
     /// As [`Broker::put`], for a message that was accepted earlier. The quota of LMQs does not apply, because a refusal would
@@ -32,12 +37,12 @@ impl Broker {
         keys: &BrokerKeys,
     ) -> Result<Receipt, CodedRefusal> {
         let admit = |is_lite| self.admit_to_lmq(message.topic, is_lite).map(|_| usize::MAX);
-        self.put_admitting(message, keys, &admit).or_else(|refusal| {
+        self.put_admitting(message, keys, &admit, Announce::Now).or_else(|refusal| {
             let is_limit = matches!(refusal.code, response::LMQ_QUOTA_EXCEEDED | response::MESSAGE_ILLEGAL);
             if !is_limit || !names_lmqs(message) {
                 return Err(refusal);
             }
-            let receipt = self.put_admitting(message, keys, &|_| None)?;
+            let receipt = self.put_admitting(message, keys, &|_| None, Announce::Now)?;
             let cause = refusal.remark.as_str();
             tracing::warn!(topic = message.topic, cause, "stored a message without its LMQs");
             Ok(receipt)
@@ -49,10 +54,11 @@ impl Broker {
         message: &NewMessage<'_>,
         keys: &BrokerKeys,
         admit: Admit<'_>,
+        announce: Announce,
     ) -> Result<Receipt, CodedRefusal> {
         let receipt = self
             .store
-            .put_one(message, None, None, admit, Announce::Now)
+            .put_one(message, None, None, admit, announce)
             .map_err(|cause| put_refused(&self.store, &cause, keys.max_message_size as usize))?;
         self.keep_topic_of(message);
         self.stats.put(message.topic, 1, receipt.size);

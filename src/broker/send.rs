@@ -235,7 +235,7 @@ fn put_one<R>(
         broker.put_known(&message, known, &keys, announce)?
     } else {
         broker.start_saving_topics();
-        broker.put(&message, &keys)?
+        broker.put(&message, &keys, announce)?
     };
     if dlq.is_some() {
         retry::dead_letter_stored(broker, header);

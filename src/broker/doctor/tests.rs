@@ -15,7 +15,7 @@ use crate::broker::tests::kit::{Kit, RawClient};
 use crate::broker::topic::perm;
 use crate::namesrv::Neighbour as _;
 use crate::remoting::Peer;
-use crate::store::NewMessage;
+use crate::store::{Announce, NewMessage};
 use crate::wire::body::message_queue::MessageQueue;
 use crate::wire::code::request;
 
@@ -57,7 +57,7 @@ impl Kit {
             wait_store: false,
         };
         change(&mut message);
-        self.broker.put(&message, &self.broker.keys()).unwrap();
+        self.broker.put(&message, &self.broker.keys(), Announce::Now).unwrap();
     }
 }
 

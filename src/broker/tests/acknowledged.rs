@@ -1,6 +1,9 @@
 //! An acknowledged message can be read at once. The kit runs no flush thread, which would dispatch it sooner or later.
 
+use std::sync::Arc;
+
 use super::kit::Kit;
+use crate::broker::TOPICS_FILE;
 use crate::wire::code::{request, response};
 
 #[tokio::test]
@@ -30,4 +33,34 @@ async fn a_resent_dead_letter_is_in_its_queue_under_sync_flush() {
     store.dispatch_all().unwrap();
     assert_eq!(kit.broker.resend_dead_letters("g", 1, true).unwrap().unwrap().count, 1);
     assert_eq!(client.pull("%RETRY%g_T", 0, 0).await.code, response::SUCCESS);
+}
+
+/// The queues' files are created after all the topics, so that one write of `topics.json` runs beside them.
+#[tokio::test]
+async fn sends_that_create_topics_share_a_burst() {
+    let kit = Kit::start(&[]).await;
+    let (mut client, (sender, dispatches)) = (kit.client().await, std::sync::mpsc::channel());
+    kit.broker.store.on_arrival(Arc::new(move |arrivals| sender.send(arrivals.len()).unwrap()));
+    kit.broker.topics.provisional("T2", 4).unwrap();
+    for topic in ["T1", "T2"] {
+        let fields = [
+            ("a", "pg"),
+            ("b", topic),
+            ("c", "TBW102"),
+            ("d", "4"),
+            ("e", "0"),
+            ("f", "0"),
+            ("g", "5"),
+            ("h", "0"),
+        ];
+        client.queue(request::SEND_MESSAGE_V2, &fields, "m");
+    }
+    assert_eq!(client.send_message("T3", 0, "m", "").await.code, response::SUCCESS);
+    assert_eq!(dispatches.try_iter().collect::<Vec<_>>(), [3]);
+    // The file is missing for a moment during a write, but no change follows the last topic.
+    let saved = std::fs::read_to_string(kit.config_path(TOPICS_FILE)).unwrap();
+    for topic in ["T1", "T2", "T3"] {
+        assert!(saved.contains(&format!("\"topicName\":\"{topic}\"")), "{topic} is not in {saved}");
+        assert_eq!(client.pull(topic, 0, 0).await.code, response::SUCCESS);
+    }
 }

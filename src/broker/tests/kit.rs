@@ -18,7 +18,7 @@ use crate::faults::Faults;
 use crate::lifecycle::Lifecycle;
 use crate::os::FileExt as _;
 use crate::remoting::Listener;
-use crate::store::{Disk, FileSystem, MessageStore, NewMessage, QueueOffset};
+use crate::store::{Announce, Disk, FileSystem, MessageStore, NewMessage, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::code::request;
 use crate::wire::command::{Command, FRAME_BYTES_MAX, Reply, Request, frame_length};
@@ -242,7 +242,7 @@ impl Kit {
                 properties: &[properties],
                 wait_store: false,
             };
-            self.broker.put(&message, &self.broker.keys()).unwrap();
+            self.broker.put(&message, &self.broker.keys(), Announce::Now).unwrap();
         }
     }
 }
