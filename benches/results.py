@@ -15,7 +15,7 @@ SAME_LOG_FLOOR = "floor with rmq-lite's log"
 RELAY, STORE_RELAY = "relay", "relay with a store"
 REPLICATED_FLOOR = "replicated floor"
 QUEUE_FILES, FRESH_COPY, FLUSHED_COPIES = "queue files alone", "copy into fresh pages", "two flushed copies"
-FLUSHES = "flushes alone"
+FLUSHES, SENDS = "flushes alone", "sends alone"
 BASELINE, BASELINE_PERSISTENT = "baseline", "persistent baseline"
 
 # From this many rounds on, the range says more about disturbances than about a ratio.

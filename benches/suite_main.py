@@ -32,6 +32,7 @@ from .results import (
     RELAY,
     REPLICATED_FLOOR,
     SAME_LOG_FLOOR,
+    SENDS,
     STORE_FLOOR,
     STORE_RELAY,
     Figures,
@@ -216,8 +217,14 @@ def create_topics(lab: Lab) -> None:
         few, many = (create_and_remove(start, lab.size(topics)) for topics in (1_000, 10_000))
         return many | {key.replace("_ms", "_growth"): many[key] / few[key] / 10 for key in many}
 
+    def sends_turn() -> Figures:
+        """Sends as many messages in the same way, but to one topic of the floor with a store."""
+        with lab.floors(STORE_FLOOR)[STORE_FLOOR]() as floor:
+            flags = ("--queues", 8, "--connections", 1, "--in-flight", 32)
+            return {"create_ms": elapsed_ms(lambda: lab.generator.fill(floor, 8 * lab.size(10_000), *flags))}
+
     turns: dict[str, Callable[[], Figures]] = {store: functools.partial(turn, start) for store, start in lab.stores().items()}
-    lab.alternate(turns | {QUEUE_FILES: lab.queue_files}, rounds=min(lab.rounds, 3))
+    lab.alternate(turns | {SENDS: sends_turn, QUEUE_FILES: lab.queue_files}, rounds=min(lab.rounds, 3))
     # The baseline has one kind of store, which `--ephemeral` deletes on exit.
     with lab.attempt(BASELINE):
         lab.record(BASELINE, create_and_remove(lambda: RmqLite(lab.work, lab.baseline(), ephemeral=True), lab.size(10_000)))
@@ -356,7 +363,7 @@ def cpu_row(label: str, advantage: float, ephemeral: float | None = None, within
 def baseline_rows(label: str, figure: str) -> list[Row]:
     return [
         Row(label, figure, references=(BASELINE, QUEUE_FILES), within=0.1, only=PERSISTENT),
-        Row(label, figure, references=(BASELINE,), within=0.1, only=EPHEMERAL),
+        Row(label, figure, references=(BASELINE, SENDS), within=0.1, only=EPHEMERAL),
     ]
 
 
