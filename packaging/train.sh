@@ -110,6 +110,7 @@ stop
 for replication in --slave --raft=3; do
     start --ephemeral "$replication"
     remoting_loads
+    bench producer "$messages" --topic plain --connections 1 --in-flight 1
     stop
 done
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::io;
 use std::panic::AssertUnwindSafe;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -18,13 +18,14 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{MissedTickBehavior, Sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::frame::{Frame, Hello};
 use super::handshake::{Failure, Security};
 use super::link::{self, Connection, Link, Stream};
 use super::log::DiskWork;
+use super::node::batching::BATCH_DELAY;
 use super::node::flush_stalled;
 use super::node::{Job, Node, Output};
 use super::{Command, Context, Error, MEMBERS_MAX, Role, Status};
@@ -93,6 +94,8 @@ struct Driver<'a, H: Host> {
     context: &'a Context,
     security: Option<&'a Arc<Security>>,
     links: Vec<Link>,
+    /// Ends the batches of all links.
+    batch_timer: Option<Pin<Box<Sleep>>>,
     /// How many accepted connections are in their handshake, and what ends those.
     handshakes: (usize, CancellationToken),
     connecting: FuturesUnordered<BoxFuture<'static, Event<H::Stream>>>,
@@ -121,6 +124,7 @@ pub(super) async fn run<H: Host>(
                 context: &context,
                 security: security.as_ref(),
                 links: Vec::new(),
+                batch_timer: None,
                 handshakes: (0, CancellationToken::new()),
                 connecting: FuturesUnordered::new(),
                 dialing: BTreeSet::new(),
@@ -152,6 +156,11 @@ pub(super) async fn run<H: Host>(
         }
     }
     context.tell(|last| Status { role: Role::Away, leader: None, ..last.clone() });
+}
+
+/// Returns the connection with a member that carries this frame.
+fn link_for<'a>(links: &'a mut [Link], to: u64, frame: &Frame) -> Option<&'a mut Link> {
+    links.iter_mut().find(|link| link.id() == Some(to) && link.dialed.is_none() == frame.is_response())
 }
 
 fn unidentified() -> CodedText {
@@ -192,6 +201,9 @@ impl<H: Host> Driver<'_, H> {
             let (store, seen) = (&self.context.store, self.node.awaits_puts_past());
             let mut put = pin!(seen.map(|seen| store.written_past(seen)));
             poll_fn(|task| {
+                if self.batch_timer.take_if(|timer| timer.poll_unpin(task).is_ready()).is_some() {
+                    self.links.iter_mut().for_each(Link::end_batch);
+                }
                 let mut is_news = false;
                 for at in 0..self.links.len() {
                     if self.links[at].poll(task) {
@@ -228,23 +240,30 @@ impl<H: Host> Driver<'_, H> {
         for closed in self.links.extract_if(.., |link| link.is_closed) {
             closed.dialed.inspect(|id| self.node.disconnected(*id));
         }
-        for output in self.node.advance()? {
-            match output {
-                Output::Send(to, frame) => {
-                    let fits = |link: &&mut Link| {
-                        link.id() == Some(to) && link.dialed.is_none() == frame.is_response()
-                    };
-                    if let Some(link) = self.links.iter_mut().find(fits) {
-                        link.send(&frame);
+        self.node.advance(&mut |outputs| {
+            for output in outputs {
+                match output {
+                    Output::Send(to, frame) => {
+                        if let Some(link) = link_for(&mut self.links, to, &frame) {
+                            link.send(&frame);
+                        }
+                    }
+                    Output::SendBatched(to, frame) => {
+                        if link_for(&mut self.links, to, &frame).is_some_and(|link| link.send_batched(&frame))
+                        {
+                            self.batch_timer.get_or_insert_with(|| Box::pin(tokio::time::sleep(BATCH_DELAY)));
+                        }
+                    }
+                    Output::Disconnect(id) => {
+                        self.links.iter_mut().for_each(|link| link.is_closed |= link.id() == Some(id));
+                    }
+                    Output::Work(job, work) => {
+                        self.working.push(self.host.work(work).map(move |done| (job, done)).boxed());
                     }
                 }
-                Output::Disconnect(id) => self.close(|link| link.id() == Some(id)),
-                Output::Work(job, work) => {
-                    self.working.push(self.host.work(work).map(move |done| (job, done)).boxed());
-                }
             }
-        }
-        Ok(())
+            self.links.iter_mut().for_each(Link::write_now);
+        })
     }
 
     fn close(&mut self, goes: impl Fn(&Link) -> bool) {

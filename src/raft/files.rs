@@ -94,6 +94,8 @@ pub(super) struct Journal {
     file: Arc<File>,
     begin: i64,
     end: i64,
+    /// The records before `end` that the file does not have yet.
+    buffered: Vec<u8>,
     /// The file before, while it and the new name may not be on the disk.
     former: Option<Arc<File>>,
 }
@@ -197,7 +199,7 @@ impl Journal {
         let file = create(disk, &dir, position)?;
         disk.sync_dir(&dir)?;
         disk.sync_dir(raft_dir)?;
-        Ok(Self { dir, file, begin: position, end: position, former: None })
+        Ok(Self { dir, file, begin: position, end: position, buffered: Vec::new(), former: None })
     }
 
     /// Returns the position of the next record.
@@ -205,17 +207,21 @@ impl Journal {
         self.end
     }
 
-    /// Writes a record, without waiting for the disk.
-    pub(super) fn append(&mut self, record: &Record) -> Result<(), store::Error> {
-        let bytes = sealed(record);
-        let written = self.file.write_all_at(&bytes, (self.end - self.begin) as u64);
-        written.map_err(|cause| store::Error::io("write to", &self.dir)(cause))?;
-        self.end += bytes.len() as i64;
-        Ok(())
+    /// Adds a record in memory. [`Journal::write`] must follow before a sync or a roll.
+    pub(super) fn append(&mut self, record: &Record) {
+        self.end += push_sealed(&mut self.buffered, record) as i64;
+    }
+
+    /// Writes the added records with one system call, without waiting for the disk.
+    pub(super) fn write(&mut self) -> Result<(), store::Error> {
+        let bytes = std::mem::take(&mut self.buffered);
+        let written = self.file.write_all_at(&bytes, (self.end - self.begin) as u64 - bytes.len() as u64);
+        written.map_err(|cause| store::Error::io("write to", &self.dir)(cause))
     }
 
     /// Goes on in a new file, so that this one can be deleted later. Not again before [`Journal::rolled`].
     pub(super) fn roll(&mut self, disk: &dyn FileSystem) -> Result<(), store::Error> {
+        assert!(self.buffered.is_empty(), "records are written before a roll");
         if self.end > self.begin {
             let file = create(disk, &self.dir, self.end)?;
             (self.former, self.begin) = (Some(std::mem::replace(&mut self.file, file)), self.end);
@@ -230,6 +236,7 @@ impl Journal {
 
     /// Returns once every record is on the disk; a clone can do so on another thread.
     pub(super) fn sync(&self, disk: &dyn FileSystem) -> Result<(), store::Error> {
+        assert!(self.buffered.is_empty(), "records are written before a sync");
         for file in self.former.iter().chain([&self.file]) {
             disk.sync(file).map_err(store::Error::io("flush", &self.dir))?;
         }
@@ -263,8 +270,19 @@ fn load<T: Message + Default>(path: &Path) -> Result<T, Error> {
 }
 
 fn sealed(value: &impl Message) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    push_sealed(&mut bytes, value);
+    bytes
+}
+
+/// Appends a value with its length and checksum, and returns how many bytes that took.
+fn push_sealed(out: &mut Vec<u8>, value: &impl Message) -> usize {
     let body = value.encode_to_vec();
-    [&(body.len() as u32).to_be_bytes()[..], &crc32fast::hash(&body).to_be_bytes(), &body].concat()
+    out.reserve(HEAD_BYTES + body.len());
+    out.extend_from_slice(&(body.len() as u32).to_be_bytes());
+    out.extend_from_slice(&crc32fast::hash(&body).to_be_bytes());
+    out.extend_from_slice(&body);
+    HEAD_BYTES + body.len()
 }
 
 /// Returns the value with which `bytes` begin, and its length. No value is empty, so zeros are none.

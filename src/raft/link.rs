@@ -5,7 +5,7 @@
 
 use std::io;
 use std::pin::{Pin, pin};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use bytes::{Buf as _, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
@@ -17,6 +17,8 @@ use rmq_lite_text::{CodedText, coded};
 const READ_BYTES: usize = 64 << 10;
 /// Bytes that may wait for a member that does not read, beside the newest frame.
 const UNSENT_BYTES_MAX: usize = 128 << 20;
+/// Bytes of batched frames that are worth a write of their own.
+const BATCH_BYTES: usize = 32 << 10;
 
 /// A socket, perhaps with TLS, or a simulated one.
 pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
@@ -55,6 +57,8 @@ pub(super) struct Link {
     has_preface: bool,
     read: BytesMut,
     write: BytesMut,
+    /// Whether `write` has only batched frames, which wait for [`Link::end_batch`].
+    is_batching: bool,
 }
 
 impl Link {
@@ -73,6 +77,7 @@ impl Link {
             has_preface,
             read,
             write,
+            is_batching: false,
         }
     }
 
@@ -81,10 +86,32 @@ impl Link {
         self.other.as_ref().map(|other| other.id)
     }
 
+    /// Queues a frame, and ends a batch before it.
     pub(super) fn send(&mut self, frame: &Frame) {
+        self.end_batch();
         self.is_closed |= self.write.len() > UNSENT_BYTES_MAX;
         if !self.is_closed {
             frame.write_to(&mut self.write);
+        }
+    }
+
+    /// Queues a frame that may wait for further ones. Returns true if it does: then [`Link::end_batch`] must follow.
+    pub(super) fn send_batched(&mut self, frame: &Frame) -> bool {
+        let may_wait = self.is_batching || self.write.is_empty();
+        self.send(frame);
+        self.is_batching = may_wait && self.write.len() < BATCH_BYTES;
+        self.is_batching
+    }
+
+    /// Lets the next write take the batched frames.
+    pub(super) fn end_batch(&mut self) {
+        self.is_batching = false;
+    }
+
+    /// Writes what the socket takes now. [`Link::poll`] must follow, for the rest.
+    pub(super) fn write_now(&mut self) {
+        if !self.is_closed {
+            self.is_closed = self.write_queued(&mut Context::from_waker(Waker::noop())).is_err();
         }
     }
 
@@ -106,12 +133,18 @@ impl Link {
         true
     }
 
-    fn transfer(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
+    fn write_queued(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         while !self.write.is_empty()
+            && !self.is_batching
             && let Poll::Ready(written) = Pin::new(&mut self.stream).poll_write(context, &self.write)?
         {
             self.write.advance(written);
         }
+        Ok(())
+    }
+
+    fn transfer(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        self.write_queued(context)?;
         // TLS keeps what the socket did not take.
         let _ = Pin::new(&mut self.stream).poll_flush(context)?;
         if self.read.capacity() - self.read.len() < READ_BYTES / 2 {

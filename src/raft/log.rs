@@ -234,7 +234,7 @@ impl Log {
     }
 
     /// Appends an entry, in the place of those that have its index or a later one. A leader's own has its records in the commit
-    /// log already.
+    /// log already. The entry survives a kill only after [`Log::write_journal`].
     pub(super) fn append(&mut self, entry: &Entry, committed: u64) -> Result<(), Error> {
         if entry.index <= self.last().1 {
             self.truncate(entry.index - 1)?;
@@ -249,9 +249,14 @@ impl Log {
         self.noted = committed.min(entry.index);
         let record =
             Record { index: entry.index, term: entry.term, committed: self.noted, payload: Some(payload) };
-        self.journal.append(&record)?;
+        self.journal.append(&record);
         self.units.push_back(unit);
         Ok(())
+    }
+
+    /// Writes the appended entries to the journal's file.
+    pub(super) fn write_journal(&mut self) -> Result<(), Error> {
+        Ok(self.journal.write()?)
     }
 
     /// Removes the entries behind `last`, and returns once that is on the disk: only then other records may take the place of theirs.
@@ -275,7 +280,8 @@ impl Log {
 
     fn note(&mut self, committed: u64) -> Result<(), Error> {
         self.noted = committed;
-        Ok(self.journal.append(&Record { index: self.last().1, committed, ..Record::default() })?)
+        self.journal.append(&Record { index: self.last().1, committed, ..Record::default() });
+        self.write_journal()
     }
 
     /// Applies the next entry, which is committed; returns what it changes of the members.

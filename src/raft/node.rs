@@ -4,6 +4,7 @@
 //! for, and keeps from it what it cannot know: that a member may have lost entries, and that it promised a lease before a restart.
 //! What a leader does besides is in [`leader`], how a member gets a snapshot in [`catch_up`].
 
+pub(super) mod batching;
 mod catch_up;
 mod leader;
 
@@ -42,11 +43,16 @@ const UNSYNCED_MAX: usize = 10_000;
 pub(super) enum Output {
     /// Its records must be copied before the node is called again, which may cut them.
     Send(u64, Frame),
+    /// As [`Output::Send`], but the frame may wait a moment for further ones, because no majority depends on it.
+    SendBatched(u64, Frame),
     /// Close the connections with this member. A leader that connects again asks anew what the other one has.
     Disconnect(u64),
     /// Do it, and then call [`Node::worked`].
     Work(Job, DiskWork),
 }
+
+/// Carries out outputs while the node goes on working.
+pub(super) type OutputSink<'a> = &'a mut dyn FnMut(std::vec::Drain<'_, Output>);
 
 /// Tells which work has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,6 +79,7 @@ pub(super) struct Node {
     compacting: Option<Job>,
     jobs: u64,
     leading: Option<leader::Leading>,
+    last_commit: batching::LastCommit,
     catching_up: Option<catch_up::CatchUp>,
     /// The tick since which it is about to stop, and so stands for no election.
     retired: Option<u64>,
@@ -95,6 +102,7 @@ impl Node {
             compacting: None,
             jobs: 0,
             leading: None,
+            last_commit: batching::LastCommit::default(),
             catching_up: None,
             retired: None,
             context,
@@ -238,8 +246,12 @@ impl Node {
             _ => {}
         }
         self.heard_ns.entry(message.from).and_modify(|heard_ns| *heard_ns = now_ns);
+        let committed = self.raw.raft.raft_log.committed;
         // It refuses only answers of those that are no members any more.
         let _ = self.raw.step(message);
+        if self.raw.raft.state == StateRole::Leader && self.raw.raft.raft_log.committed > committed {
+            self.note_commit(now_ns);
+        }
         Ok(())
     }
 
@@ -307,12 +319,12 @@ impl Node {
         Ok(())
     }
 
-    /// Does all that follows from what has come in, and returns what is to be done outside.
-    pub(super) fn advance(&mut self) -> Result<Vec<Output>, Error> {
+    /// Does all that follows from what has come in, and passes each output to `sink` as early as is safe.
+    pub(super) fn advance(&mut self, sink: OutputSink<'_>) -> Result<(), Error> {
         loop {
             self.follow_role()?;
             while self.raw.has_ready() {
-                self.handle_ready()?;
+                self.handle_ready(sink)?;
             }
             self.lead()?;
             if !self.raw.has_ready() {
@@ -325,11 +337,18 @@ impl Node {
         if !self.unsynced.is_empty() {
             self.sync();
         }
-        Ok(std::mem::take(&mut self.outputs))
+        self.emit(sink);
+        Ok(())
+    }
+
+    fn emit(&mut self, sink: OutputSink<'_>) {
+        if !self.outputs.is_empty() {
+            sink(self.outputs.drain(..));
+        }
     }
 
     /// Does one round of the library: vote, entries, messages, and what is committed.
-    fn handle_ready(&mut self) -> Result<(), Error> {
+    fn handle_ready(&mut self, sink: OutputSink<'_>) -> Result<(), Error> {
         let mut ready = self.raw.ready();
         assert!(ready.snapshot().is_empty(), "a snapshot is installed before the library sees it");
         let (round, hard_state) = (ready.number(), self.raw.raft.hard_state());
@@ -345,6 +364,9 @@ impl Node {
         let (now, later) = ready.take_persisted_messages().into_iter().partition(is_heartbeat);
         self.send(ready.take_messages());
         self.send(now);
+        // Followers may store a leader's entries before it does.
+        self.emit(sink);
+        self.log_mut().write_journal()?;
         for confirmed in ready.take_read_states() {
             self.renew_lease(&confirmed.request_ctx);
         }
@@ -355,6 +377,8 @@ impl Node {
         } else {
             self.stored(round, later);
         }
+        // A leader need not wait while its follower dispatches earlier entries.
+        self.emit(sink);
         for _ in 0..committed {
             if let Some(change) = self.raw.mut_store().apply_next()? {
                 self.apply_member_change(&change)?;
@@ -378,7 +402,8 @@ impl Node {
             let is_current = self.raw.raft.state == StateRole::Leader && message.term == self.raw.raft.term;
             let records = |index| is_current.then(|| self.log().records(index))?;
             if let Some(frame) = RaftMessage::of(&message, records) {
-                self.outputs.push(Output::Send(message.to, Frame::Raft(frame)));
+                let output = if self.may_batch(&message) { Output::SendBatched } else { Output::Send };
+                self.outputs.push(output(message.to, Frame::Raft(frame)));
             }
         }
     }

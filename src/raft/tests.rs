@@ -1,7 +1,9 @@
 //! Tests of members with real stores, without brokers: by hand, one step at a time (`group`), after power cuts, and over a
 //! simulated network. The stores' threads do not run, so that nothing is flushed unless Raft asks for it.
 
+mod batching;
 mod group;
+mod in_memory;
 mod power_cut;
 mod simulation;
 mod storage;

@@ -78,7 +78,9 @@ impl Node {
             return Ok(self.raw.step(message)?);
         }
         self.raw.raft.become_follower(message.term, message.from);
-        self.outputs = self.advance()?;
+        let mut outputs = Vec::new();
+        self.advance(&mut |ready| outputs.extend(ready))?;
+        self.outputs = outputs;
         let log = self.raw.mut_store();
         log.save_vote(log.vote().with_floor((state.term, state.index)))?;
         // What was fetched for a former snapshot is committed, and stays.

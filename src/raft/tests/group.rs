@@ -19,6 +19,8 @@ pub(super) struct Group {
     pub random: Random,
     pub tap: Tap,
     pub loses_snapshots: bool,
+    /// The receivers of the frames that could have waited for a batch. They are delivered like any other.
+    pub batched: Vec<usize>,
     on_the_way: VecDeque<(usize, usize, BytesMut)>,
     puts: u64,
 }
@@ -65,6 +67,7 @@ impl Group {
             random: Random(seed),
             tap: Box::new(|_, _| ()),
             loses_snapshots: false,
+            batched: Vec::new(),
             on_the_way: VecDeque::new(),
             puts: 0,
         };
@@ -131,33 +134,37 @@ impl Group {
     pub(super) fn with(&mut self, at: usize, call: impl FnOnce(&mut Node) -> Result<(), Error>) {
         let place = &mut self.places[at];
         let (Some(node), Some(member)) = (&mut place.node, &place.member) else { return };
-        let outputs = match call(node).and_then(|()| node.advance()) {
-            Ok(outputs) => outputs,
-            Err(cause) => {
-                place.work.clear();
-                return (place.node, place.failure) = (None, Some(cause));
+        let mut disconnects = 0;
+        let mut carry_out = |output| {
+            if let Output::SendBatched(to, _) = output {
+                self.batched.push(to as usize - 1);
             }
-        };
-        let may_serve = member.watch().borrow().may_serve;
-        if let Some(term) = may_serve.filter(|term| place.served.replace(*term) != Some(*term)) {
-            node.serve(term, Box::new(LogEnd(member.store().clone(), 0)));
-        }
-        for output in outputs {
             match output {
                 Output::Send(_, Frame::Raft(message))
                     if self.loses_snapshots && !message.snapshot.is_empty() => {}
                 // A member that was added has no place here.
-                Output::Send(4.., _) => {}
-                Output::Send(to, frame) => {
+                Output::Send(4.., _) | Output::SendBatched(4.., _) => {}
+                Output::Send(to, frame) | Output::SendBatched(to, frame) => {
                     (self.tap)(at, &frame);
                     let mut bytes = BytesMut::new();
                     frame.write_to(&mut bytes);
                     self.on_the_way.push_back((at, to as usize - 1, bytes));
                 }
-                Output::Disconnect(_) => self.connect(at),
-                Output::Work(job, work) => self.places[at].work.push_back((job, work)),
+                Output::Disconnect(_) => disconnects += 1,
+                Output::Work(job, work) => place.work.push_back((job, work)),
             }
+        };
+        if let Err(cause) =
+            call(node).and_then(|()| node.advance(&mut |outputs| outputs.for_each(&mut carry_out)))
+        {
+            place.work.clear();
+            return (place.node, place.failure) = (None, Some(cause));
         }
+        let may_serve = member.watch().borrow().may_serve;
+        if let Some(term) = may_serve.filter(|term| place.served.replace(*term) != Some(*term)) {
+            node.serve(term, Box::new(LogEnd(member.store().clone(), 0)));
+        }
+        (0..disconnects).for_each(|_| self.connect(at));
     }
 
     /// Delivers and works until nothing is left, without any time passing.

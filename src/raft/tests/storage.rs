@@ -40,6 +40,7 @@ fn answers_as_the_librarys_own() {
                     let payload = Payload { rows, member, ..Payload::default() }.encode_to_vec();
                     let entry = entry(last + 1 - replaced, term, payload.into(), how == 7);
                     ours.append(&entry, applied).unwrap();
+                    ours.write_journal().unwrap();
                     model.wl().append(&[entry]).unwrap();
                 }
             }
