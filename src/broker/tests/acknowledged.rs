@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::kit::Kit;
+use super::kit::{Kit, RawClient};
 use crate::broker::TOPICS_FILE;
 use crate::wire::code::{request, response};
 
@@ -41,6 +41,27 @@ async fn sends_that_create_topics_share_a_burst() {
     let kit = Kit::start(&[]).await;
     let (mut client, (sender, dispatches)) = (kit.client().await, std::sync::mpsc::channel());
     kit.broker.store.on_arrival(Arc::new(move |arrivals| sender.send(arrivals.len()).unwrap()));
+    create_topics_in_one_burst(&kit, &mut client).await;
+    assert_eq!(dispatches.try_iter().collect::<Vec<_>>(), [3]);
+    for topic in ["T1", "T2", "T3"] {
+        assert_eq!(client.pull(topic, 0, 0).await.code, response::SUCCESS);
+    }
+}
+
+#[tokio::test]
+async fn the_topics_of_a_burst_are_saved_before_its_responses() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    create_topics_in_one_burst(&kit, &mut client).await;
+    // The file is missing for a moment during a write, but no change follows the last topic.
+    let saved = std::fs::read_to_string(kit.config_path(TOPICS_FILE)).unwrap();
+    for topic in ["T1", "T2", "T3"] {
+        assert!(saved.contains(&format!("\"topicName\":\"{topic}\"")), "{topic} is not in {saved}");
+    }
+}
+
+/// Sends to the new topics T1, T2 and T3 in one write, and waits for the last response. T2 is provisional before that.
+async fn create_topics_in_one_burst(kit: &Kit, client: &mut RawClient) {
     kit.broker.topics.provisional("T2", 4).unwrap();
     for topic in ["T1", "T2"] {
         let fields = [
@@ -56,11 +77,4 @@ async fn sends_that_create_topics_share_a_burst() {
         client.queue(request::SEND_MESSAGE_V2, &fields, "m");
     }
     assert_eq!(client.send_message("T3", 0, "m", "").await.code, response::SUCCESS);
-    assert_eq!(dispatches.try_iter().collect::<Vec<_>>(), [3]);
-    // The file is missing for a moment during a write, but no change follows the last topic.
-    let saved = std::fs::read_to_string(kit.config_path(TOPICS_FILE)).unwrap();
-    for topic in ["T1", "T2", "T3"] {
-        assert!(saved.contains(&format!("\"topicName\":\"{topic}\"")), "{topic} is not in {saved}");
-        assert_eq!(client.pull(topic, 0, 0).await.code, response::SUCCESS);
-    }
 }
