@@ -30,11 +30,12 @@ install_from() {
 cd "$root"
 repository=$(python3 -c 'import pathlib; print(pathlib.Path.cwd().as_uri())')
 # Cargo assumes that its checkouts never change, and reuses any earlier build of these crates. That is correct only if
-# `make build` has compiled HEAD.
-if [ -z "$(git status --porcelain)" ]; then
+# `make build` has compiled HEAD. It reads nothing from clients/ and tests/, where other tests may be writing files.
+changes=$(git status --porcelain -- . ':!clients' ':!tests')
+if [ -z "$changes" ]; then
     install_from git "$target_dir" --git "$repository"
 else
-    echo "HEAD is compiled from scratch, because there are uncommitted changes"
+    printf 'HEAD is compiled from scratch, because of these uncommitted changes:\n%s\n' "$changes"
     install_from git "$work/build" --git "$repository" "${unoptimised[@]}"
 fi
 
