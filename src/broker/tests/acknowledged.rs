@@ -63,18 +63,7 @@ async fn the_topics_of_a_burst_are_saved_before_its_responses() {
 /// Sends to the new topics T1, T2 and T3 in one write, and waits for the last response. T2 is provisional before that.
 async fn create_topics_in_one_burst(kit: &Kit, client: &mut RawClient) {
     kit.broker.topics.provisional("T2", 4).unwrap();
-    for topic in ["T1", "T2"] {
-        let fields = [
-            ("a", "pg"),
-            ("b", topic),
-            ("c", "TBW102"),
-            ("d", "4"),
-            ("e", "0"),
-            ("f", "0"),
-            ("g", "5"),
-            ("h", "0"),
-        ];
-        client.queue(request::SEND_MESSAGE_V2, &fields, "m");
-    }
+    client.queue_message("T1", 0, "m", "");
+    client.queue_message("T2", 0, "m", "");
     assert_eq!(client.send_message("T3", 0, "m", "").await.code, response::SUCCESS);
 }

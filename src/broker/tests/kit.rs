@@ -284,6 +284,13 @@ impl RawClient {
         body: &str,
         properties: &str,
     ) -> Command {
+        let opaque = self.queue_message(topic, queue_id, body, properties);
+        self.write_queued().await;
+        self.answer(opaque).await
+    }
+
+    /// Keeps such a message for the next send. Returns its request's number.
+    pub(crate) fn queue_message(&mut self, topic: &str, queue_id: i32, body: &str, properties: &str) -> i32 {
         let queue_id = queue_id.to_string();
         let fields = [
             ("a", "pg"),
@@ -296,7 +303,7 @@ impl RawClient {
             ("h", "0"),
             ("i", properties),
         ];
-        self.call(crate::wire::code::request::SEND_MESSAGE_V2, &fields, body.to_owned()).await
+        self.queue(request::SEND_MESSAGE_V2, &fields, body.to_owned())
     }
 
     /// Sends a request and returns its number.
@@ -307,8 +314,12 @@ impl RawClient {
         body: impl Into<Bytes>,
     ) -> i32 {
         let opaque = self.queue(code, fields, body);
-        self.stream.write_all(&self.queued.split()).await.unwrap();
+        self.write_queued().await;
         opaque
+    }
+
+    async fn write_queued(&mut self) {
+        self.stream.write_all(&self.queued.split()).await.unwrap();
     }
 
     /// Keeps a request for the next send, which writes all at once. Returns its number.
