@@ -82,8 +82,9 @@ class SlaveTest extends ClientTest {
         both.delete("/api/v1/topics/" + topic);
         List<String> kept = send(producer, topic, "kept", 1);
         Until.holds("the slave has the topic", SOON, () -> Raw.once(both.ownSlave(), Raw.GET_TOPIC_CONFIG, "topic", topic).getCode() == 0);
-        var consumer = pullConsumer(both, Names.unique("g"));
         both.post("/api/v1/replication", "{\"stop\": \"master\"}", 200);
+        // After the stop: a new 4.x client looks up TBW102 in the background, and would keep the master's address for 30 s.
+        var consumer = pullConsumer(both, Names.unique("g"));
         List<String> found = new ArrayList<>();
         for (var queue : consumer.fetchSubscribeMessageQueues(topic)) {
             read(consumer, queue, 0).forEach(message -> found.add(text(message)));
