@@ -68,6 +68,8 @@ struct Server {
     changed: Mutex<Changed>,
     /// The connection on which the broker registers, while there is one.
     client: Mutex<Weak<Client>>,
+    /// Held during a registration, which would undo an unregistration that overtook it.
+    registering: tokio::sync::Mutex<()>,
 }
 
 impl Registration {
@@ -78,6 +80,7 @@ impl Registration {
             done: watch::Sender::new(0),
             changed: Mutex::default(),
             client: Mutex::default(),
+            registering: tokio::sync::Mutex::default(),
         });
         Self { wanted: watch::Sender::new(1), servers: servers.collect() }
     }
@@ -105,7 +108,7 @@ impl Registration {
 
     /// Waits until some NameServer has heard of every change so far, at most `limit`; says whether one has.
     ///
-    /// True at once for a broker without NameServers.
+    /// True at once for a broker without NameServers. The changes of a stopping broker settle without being sent.
     pub async fn settled(&self, limit: Duration) -> bool {
         let wanted = *self.wanted.borrow();
         if self.servers.is_empty() {
@@ -187,6 +190,7 @@ impl Registration {
                     )
                     .await
                     {
+                        let _registering = server.registering.lock().await;
                         let _ = client.call(request, FAREWELL_LIMIT).await;
                     }
                 }
@@ -229,7 +233,7 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
         };
         // A topic may have gone with the change before its own.
         if (full || !topics.is_empty())
-            && let Err(why) = register(broker, client, version, topics).await
+            && let Err(why) = register(broker, server, client, version, topics).await
         {
             return why;
         }
@@ -252,13 +256,18 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
     }
 }
 
-/// Registers the broker with these topics, which are at least as new as the version.
+/// Registers the broker with these topics, which are at least as new as the version. Does nothing once it is stopping.
 async fn register(
     broker: &Broker,
+    server: &Server,
     client: &Client,
     mut data_version: DataVersion,
     topics: Vec<Arc<TopicConfig>>,
 ) -> Result<(), String> {
+    let _registering = server.registering.lock().await;
+    if broker.is_stopping() {
+        return Ok(());
+    }
     if broker.faults.strikes(FaultPoint::NameServerRegister, Event::default) {
         return Err("injected fault".to_owned());
     }

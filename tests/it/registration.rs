@@ -159,6 +159,26 @@ async fn several_name_servers() {
     other.stop().await;
 }
 
+/// A stopping broker still serves requests, and a change that they make must not put it back into the routes.
+#[tokio::test]
+async fn a_stopping_broker_does_not_register_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let namesrv = name_server(dir.path(), "one", 0).await;
+    let server = broker(dir.path(), "a", namesrv.namesrv()).await;
+    until(namesrv.namesrv(), "a", true).await;
+    let (stopping, life) = (server.broker().unwrap(), Lifecycle::new());
+    stopping.stop(&life).await;
+
+    let client =
+        Client::connect(server.endpoints().broker.as_ref().unwrap(), server.clock(), &life).await.unwrap();
+    let change = request(request::UPDATE_BROKER_CONFIG, &[]).with_body("brokerPermission=4");
+    assert_eq!(client.call(change, LIMIT).await.unwrap().code, response::SUCCESS);
+    assert!(stopping.registration_settled(LIMIT).await, "no request waits for a registration");
+    until(namesrv.namesrv(), "a", false).await;
+    server.stop().await;
+    namesrv.stop().await;
+}
+
 /// A NameServer that has lost a broker, for example by an administrator's request, knows it again after half a minute.
 #[tokio::test]
 async fn again_every_half_minute() {
