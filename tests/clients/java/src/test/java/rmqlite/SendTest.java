@@ -7,6 +7,8 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.net.InetSocketAddress;
+import java.net.Socket;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -265,8 +267,11 @@ class SendTest extends ClientTest {
     /** With two NameServer addresses, one of them dead, clients send and receive. */
     @Test
     void deadNameServerInTheListDoesNoHarm() throws Exception {
+        // Bound without listening, so that no other test's server gets the port.
+        Socket dead = closing(new Socket());
+        dead.bind(new InetSocketAddress("127.0.0.1", 0));
         DefaultMQProducer producer = newProducer(server);
-        producer.setNamesrvAddr(Server.deadAddress() + ";" + server.namesrv());
+        producer.setNamesrvAddr("127.0.0.1:" + dead.getLocalPort() + ";" + server.namesrv());
         startDespiteDeadNameServer(server, producer, Names.unique("two_ns")).awaitAll(List.of("first"), Duration.ofSeconds(45));
     }
 

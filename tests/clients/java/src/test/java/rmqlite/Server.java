@@ -1,8 +1,6 @@
 package rmqlite;
 
 import java.io.IOException;
-import java.net.InetAddress;
-import java.net.ServerSocket;
 import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
@@ -476,15 +474,6 @@ final class Server implements AutoCloseable {
 
     private static String port(String address) {
         return address.substring(address.lastIndexOf(':') + 1);
-    }
-
-    /** A loopback address on which nothing listens. */
-    static String deadAddress() {
-        try (ServerSocket any = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
-            return "127.0.0.1:" + any.getLocalPort();
-        } catch (IOException e) {
-            throw new IllegalStateException(e);
-        }
     }
 
     @Override
