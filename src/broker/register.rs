@@ -6,6 +6,7 @@
 
 pub mod address;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -59,6 +60,8 @@ pub struct Registration {
     /// Number of the latest change that NameServers must hear of.
     wanted: watch::Sender<u64>,
     servers: Vec<Server>,
+    /// Whether the broker has begun to unregister. It still serves requests then.
+    has_left: AtomicBool,
 }
 
 struct Server {
@@ -68,8 +71,6 @@ struct Server {
     changed: Mutex<Changed>,
     /// The connection on which the broker registers, while there is one.
     client: Mutex<Weak<Client>>,
-    /// Held during a registration, which would undo an unregistration that overtook it.
-    registering: tokio::sync::Mutex<()>,
 }
 
 impl Registration {
@@ -80,9 +81,8 @@ impl Registration {
             done: watch::Sender::new(0),
             changed: Mutex::default(),
             client: Mutex::default(),
-            registering: tokio::sync::Mutex::default(),
         });
-        Self { wanted: watch::Sender::new(1), servers: servers.collect() }
+        Self { wanted: watch::Sender::new(1), servers: servers.collect(), has_left: AtomicBool::new(false) }
     }
 
     /// Returns the NameServers' addresses.
@@ -172,29 +172,17 @@ impl Registration {
 
     /// Tells every NameServer that this broker goes; bounded by a short limit.
     pub async fn farewell(broker: &Broker, life: &Lifecycle) {
-        let header = UnRegisterBrokerRequestHeader {
-            broker_name: broker.name().into(),
-            broker_addr: broker.address().registered().into(),
-            cluster_name: broker.cluster().into(),
-            broker_id: broker.id(),
-        };
-        let each =
-            broker.registration.servers.iter().filter(|server| *server.done.borrow() > 0).map(|server| {
-                let request = Request::new(request::UNREGISTER_BROKER, &header);
-                async {
-                    if let Ok(client) = Client::connect_with(
-                        &server.address,
-                        &broker.name_server_client(),
-                        &broker.clock,
-                        life,
-                    )
-                    .await
-                    {
-                        let _registering = server.registering.lock().await;
-                        let _ = client.call(request, FAREWELL_LIMIT).await;
-                    }
+        broker.registration.has_left.store(true, Ordering::SeqCst);
+        let each = broker.registration.servers.iter().filter(|server| *server.done.borrow() > 0).map(
+            |server| async {
+                if let Ok(client) =
+                    Client::connect_with(&server.address, &broker.name_server_client(), &broker.clock, life)
+                        .await
+                {
+                    unregister(broker, &client).await;
                 }
-            });
+            },
+        );
         let _ = tokio::time::timeout(FAREWELL_LIMIT, futures_util::future::join_all(each)).await;
     }
 }
@@ -212,6 +200,7 @@ impl Server {
 /// Registers over one connection for as long as it lasts; returns why it does not any more.
 async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut bool) -> String {
     let mut wanted = broker.registration.wanted.subscribe();
+    let has_left = || broker.registration.has_left.load(Ordering::SeqCst);
     let mut next_full_ms = 0;
     loop {
         let number = *wanted.borrow_and_update();
@@ -232,10 +221,14 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
             changed.topics.iter().filter_map(|topic| broker.topics.get(topic)).collect()
         };
         // A topic may have gone with the change before its own.
-        if (full || !topics.is_empty())
-            && let Err(why) = register(broker, server, client, version, topics).await
-        {
-            return why;
+        if (full || !topics.is_empty()) && !has_left() {
+            if let Err(why) = register(broker, client, version, topics).await {
+                return why;
+            }
+            if has_left() {
+                // The first unregistration has its own connection, so it may have overtaken this registration.
+                unregister(broker, client).await;
+            }
         }
         if full {
             next_full_ms =
@@ -256,18 +249,23 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
     }
 }
 
-/// Registers the broker with these topics, which are at least as new as the version. Does nothing once it is stopping.
+async fn unregister(broker: &Broker, client: &Client) {
+    let header = UnRegisterBrokerRequestHeader {
+        broker_name: broker.name().into(),
+        broker_addr: broker.address().registered().into(),
+        cluster_name: broker.cluster().into(),
+        broker_id: broker.id(),
+    };
+    let _ = client.call(Request::new(request::UNREGISTER_BROKER, &header), FAREWELL_LIMIT).await;
+}
+
+/// Registers the broker with these topics, which are at least as new as the version.
 async fn register(
     broker: &Broker,
-    server: &Server,
     client: &Client,
     mut data_version: DataVersion,
     topics: Vec<Arc<TopicConfig>>,
 ) -> Result<(), String> {
-    let _registering = server.registering.lock().await;
-    if broker.is_stopping() {
-        return Ok(());
-    }
     if broker.faults.strikes(FaultPoint::NameServerRegister, Event::default) {
         return Err("injected fault".to_owned());
     }

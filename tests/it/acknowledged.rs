@@ -3,12 +3,11 @@
 use bytes::BytesMut;
 use futures_util::future::join_all;
 use rmq_lite::remoting::client::Client;
-use rmq_lite::wire::command::Command;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
 use crate::ha::{self, Group, bodies};
-use crate::kit::{LIMIT, pull_request, send_request};
+use crate::kit::{next_frame, pull_request, send_request};
 
 /// Sends to a queue that nobody else uses, and pulls each message without waiting.
 async fn send_and_pull(client: Client, topic: String) {
@@ -34,14 +33,6 @@ async fn a_pull_finds_the_message_that_was_just_acknowledged() {
     }
 }
 
-async fn next_response(stream: &mut TcpStream) -> Command {
-    let length = tokio::time::timeout(LIMIT, stream.read_u32()).await.unwrap().unwrap();
-    let mut frame = BytesMut::from(&length.to_be_bytes()[..]);
-    frame.resize(4 + length as usize, 0);
-    stream.read_exact(&mut frame[4..]).await.unwrap();
-    Command::decode(frame).unwrap()
-}
-
 /// Sends that arrive in one read are dispatched together, whatever follows them.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pull_finds_a_burst_of_sends() {
@@ -64,10 +55,10 @@ async fn a_pull_finds_a_burst_of_sends() {
         let mut stream = TcpStream::connect(master.endpoints().broker.clone().unwrap()).await.unwrap();
         stream.write_all(&frames).await.unwrap();
         for _ in BODIES {
-            assert_eq!(next_response(&mut stream).await.code, 0, "{ending}");
+            assert_eq!(next_frame(&mut stream).await.code, 0, "{ending}");
         }
         let found =
-            if ending == "pull" { next_response(&mut stream).await } else { ha::call(&reader, pull).await };
+            if ending == "pull" { next_frame(&mut stream).await } else { ha::call(&reader, pull).await };
         assert_eq!(bodies(&found), BODIES, "{ending}");
     }
     master.stop().await;

@@ -4,6 +4,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bytes::BytesMut;
 use rmq_lite::clock::Clock;
 use rmq_lite::config::Settings;
 use rmq_lite::lifecycle::Lifecycle;
@@ -12,6 +13,8 @@ use rmq_lite::server::Server;
 use rmq_lite::wire::code::request;
 use rmq_lite::wire::command::{Command, Request};
 use rmq_lite::wire::fields::{FieldList, FieldText};
+use tokio::io::AsyncReadExt as _;
+use tokio::net::TcpStream;
 
 /// Limit of one call; reached only when something is broken.
 pub const LIMIT: Duration = Duration::from_secs(20);
@@ -131,4 +134,13 @@ pub fn pull_request(topic: &str, queue_id: i32, offset: i64, expression: &str, s
             ("expressionType", "TAG"),
         ],
     )
+}
+
+/// Reads one request or response.
+pub async fn next_frame(stream: &mut TcpStream) -> Command {
+    let length = tokio::time::timeout(LIMIT, stream.read_u32()).await.unwrap().unwrap();
+    let mut frame = BytesMut::from(&length.to_be_bytes()[..]);
+    frame.resize(4 + length as usize, 0);
+    stream.read_exact(&mut frame[4..]).await.unwrap();
+    Command::decode(frame).unwrap()
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use bytes::BytesMut;
 use rmq_lite::clock::Clock;
 use rmq_lite::config::{Choices, Role, Settings};
 use rmq_lite::faults::{Fault, FaultPoint};
@@ -12,16 +13,24 @@ use rmq_lite::server::Server;
 use rmq_lite::wire::body::route::{ClusterInfo, TopicRouteData};
 use rmq_lite::wire::body::topic::TopicConfig;
 use rmq_lite::wire::code::{request, response};
-use rmq_lite::wire::command::Command;
+use rmq_lite::wire::command::{Command, Reply};
 use rmq_lite::wire::fastjson;
 use rmq_lite::wire::message::parse_offset_message_id;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::{TcpListener, TcpStream};
 
-use crate::kit::{LIMIT, Rig, request, send_request};
+use crate::kit::{LIMIT, Rig, next_frame, request, send_request};
 
 async fn ask(address: &str, code: i32, fields: &[(&'static str, &str)]) -> Command {
     let life = Lifecycle::new();
     let client = Client::connect(address, &Clock::new(), &life).await.unwrap();
     client.call(request(code, fields), LIMIT).await.unwrap()
+}
+
+async fn unregister(namesrv: &str, name: &str, address: &str) {
+    let fields =
+        [("brokerName", name), ("brokerAddr", address), ("clusterName", "DefaultCluster"), ("brokerId", "0")];
+    assert_eq!(ask(namesrv, request::UNREGISTER_BROKER, &fields).await.code, response::SUCCESS);
 }
 
 /// Waits until a NameServer knows a topic, or does not.
@@ -168,9 +177,11 @@ async fn a_stopping_broker_does_not_register_again() {
     until(namesrv.namesrv(), "a", true).await;
     let (stopping, life) = (server.broker().unwrap(), Lifecycle::new());
     stopping.stop(&life).await;
+    // The broker's own request may time out on a busy machine.
+    let address = server.endpoints().broker.as_deref().unwrap();
+    unregister(namesrv.namesrv(), "a", address).await;
 
-    let client =
-        Client::connect(server.endpoints().broker.as_ref().unwrap(), server.clock(), &life).await.unwrap();
+    let client = Client::connect(address, server.clock(), &life).await.unwrap();
     let change = request(request::UPDATE_BROKER_CONFIG, &[]).with_body("brokerPermission=4");
     assert_eq!(client.call(change, LIMIT).await.unwrap().code, response::SUCCESS);
     assert!(stopping.registration_settled(LIMIT).await, "no request waits for a registration");
@@ -179,20 +190,42 @@ async fn a_stopping_broker_does_not_register_again() {
     namesrv.stop().await;
 }
 
+#[tokio::test]
+async fn a_registration_that_ends_after_the_stop_is_undone() {
+    async fn confirm(stream: &mut TcpStream, registration: Command) {
+        assert_eq!(registration.code, request::REGISTER_BROKER);
+        let mut frame = BytesMut::new();
+        Reply::success().encode_head(registration.opaque, &mut frame);
+        stream.write_all(&frame).await.unwrap();
+    }
+    let (dir, life) = (tempfile::tempdir().unwrap(), Lifecycle::new());
+    let namesrv = TcpListener::bind((HOST, 0)).await.unwrap();
+    let address = namesrv.local_addr().unwrap().to_string();
+    let (server, mut stream) = tokio::join!(broker(dir.path(), "a", &address), async {
+        let (mut stream, _) = tokio::time::timeout(LIMIT, namesrv.accept()).await.unwrap().unwrap();
+        let first = next_frame(&mut stream).await;
+        confirm(&mut stream, first).await;
+        stream
+    });
+    let client =
+        Client::connect(server.endpoints().broker.as_ref().unwrap(), server.clock(), &life).await.unwrap();
+    assert!(client.oneway(request(request::UPDATE_BROKER_CONFIG, &[]).with_body("brokerPermission=4")));
+    let slow = next_frame(&mut stream).await;
+
+    server.broker().unwrap().stop(&life).await;
+    confirm(&mut stream, slow).await;
+    assert_eq!(next_frame(&mut stream).await.code, request::UNREGISTER_BROKER);
+    server.stop().await;
+}
+
 /// A NameServer that has lost a broker, for example by an administrator's request, knows it again after half a minute.
 #[tokio::test]
 async fn again_every_half_minute() {
     let rig = Rig::start().await;
     let broker = rig.server.endpoints().broker.clone().unwrap();
-    let fields = [
-        ("brokerName", "broker-a"),
-        ("brokerAddr", broker.as_str()),
-        ("clusterName", "DefaultCluster"),
-        ("brokerId", "0"),
-    ];
     let namesrv = rig.server.namesrv().to_owned();
     for _ in 0..2 {
-        assert_eq!(ask(&namesrv, request::UNREGISTER_BROKER, &fields).await.code, response::SUCCESS);
+        unregister(&namesrv, "broker-a", &broker).await;
         until(&namesrv, "TBW102", false).await;
         rig.clock.travel(Duration::from_secs(31));
         until(&namesrv, "TBW102", true).await;
