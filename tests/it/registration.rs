@@ -27,7 +27,7 @@ async fn ask(address: &str, code: i32, fields: &[(&'static str, &str)]) -> Comma
     client.call(request(code, fields), LIMIT).await.unwrap()
 }
 
-async fn unregister(namesrv: &str, name: &str, address: &str) {
+pub async fn unregister(namesrv: &str, name: &str, address: &str) {
     let fields =
         [("brokerName", name), ("brokerAddr", address), ("clusterName", "DefaultCluster"), ("brokerId", "0")];
     assert_eq!(ask(namesrv, request::UNREGISTER_BROKER, &fields).await.code, response::SUCCESS);
@@ -215,6 +215,11 @@ async fn a_registration_that_ends_after_the_stop_is_undone() {
     server.broker().unwrap().stop(&life).await;
     confirm(&mut stream, slow).await;
     assert_eq!(next_frame(&mut stream).await.code, request::UNREGISTER_BROKER);
+
+    // The NameServer responds no more, so a further registration would never settle.
+    let change = request(request::UPDATE_BROKER_CONFIG, &[]).with_body("brokerPermission=6");
+    assert_eq!(client.call(change, LIMIT).await.unwrap().code, response::SUCCESS);
+    assert!(server.broker().unwrap().registration_settled(LIMIT).await);
     server.stop().await;
 }
 

@@ -5,14 +5,12 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use prost::Message as _;
-use rmq_lite::wire::code::request;
 use rmq_lite_protocol::signature::Credentials;
 use rmq_lite_tls::Protocol;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
 use super::{Cluster, TOPIC, bounded, until};
-use crate::cli::ask;
 use crate::grpc_limits::client::v2::telemetry_command::Command;
 use crate::grpc_limits::client::{
     Code, Error, Grpc, MessageExt as _, Received, Responses, SERVICE, duration, framed, message, ok,
@@ -273,14 +271,7 @@ async fn sends_go_on_while_the_name_server_does_not_list_the_masters() {
         let client = proxy.client().await;
         until_route(&client, TOPIC, "abab").await;
         for name in ["a", "b"] {
-            let address = cluster.address(name);
-            let fields = [
-                ("clusterName", "DefaultCluster"),
-                ("brokerName", name),
-                ("brokerAddr", address),
-                ("brokerId", "0"),
-            ];
-            assert_eq!(ask(cluster.namesrv(), request::UNREGISTER_BROKER, &fields).await.code, 0);
+            crate::registration::unregister(cluster.namesrv(), name, cluster.address(name)).await;
         }
         for id in ["1", "2"] {
             until_route(&client, TOPIC, "abab").await;
