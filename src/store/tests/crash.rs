@@ -382,6 +382,48 @@ fn check(store: &MessageStore, puts: &[Put]) {
     }
 }
 
+/// Replaces the log from `cut` on with `garbage` and zeros. Checks that exactly the unchanged records survive a start, and
+/// that the store continues behind them.
+fn cut_and_check(dir: &TempDir, store: Arc<MessageStore>, puts: &[Put], cut: i64, garbage: &[u8]) {
+    // A cut may leave an old checkpoint: this one guarantees nothing.
+    store.checkpoint.set(checkpoint::Field::Physic, 0);
+    let (path, within) = log_file(&store, cut);
+    let before = std::fs::read(path).unwrap().split_off(within as usize);
+    let mut after = garbage.to_vec();
+    after.resize(before.len(), 0);
+    damage(&store, cut, &after);
+    // Files that were made after the cut never reached the disk.
+    for file in store.log.files().files().iter().filter(|file| file.offset() > cut) {
+        crate::os::remove_file(&log_file(&store, file.offset()).0).unwrap();
+    }
+    // A record without properties ends in two zeros, so a cut there can leave it whole.
+    let unchanged = before.iter().zip(&after).take_while(|(before, after)| before == after).count() as i64;
+    let survivors: Vec<_> = puts.iter().filter(|put| put.3 <= cut + unchanged).cloned().collect();
+    let store = reopen_cut(store);
+    check(&store, &survivors);
+    let receipt = put(&store, "T0", 0, "after");
+    assert_eq!(receipt.queue_offset.0 as usize, expected(&survivors, "T0", 0).len());
+    let store = reopen_killed(dir, store);
+    assert_eq!(bodies(&read(&store, "T0", 0, receipt.queue_offset.0, 1).records), ["after"]);
+}
+
+/// A random cut nearly always falls into a body; this one falls into every field.
+#[test]
+fn a_record_is_cut_at_every_byte() {
+    let record_bytes = put(&fresh().1, "T0", 0, "1").size as i64;
+    for garbage in [&[][..], &[0xFF]] {
+        for cut in record_bytes..=2 * record_bytes {
+            let (dir, store) = fresh();
+            let puts = ["1", "2", "3"].map(|body| {
+                let end = put(&store, "T0", 0, body).physical_offset.0 + record_bytes;
+                ("T0".to_owned(), 0, body.to_owned(), end)
+            });
+            println!("cut at {cut}, garbage {garbage:?}");
+            cut_and_check(&dir, store, &puts, cut, garbage);
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
@@ -391,7 +433,8 @@ proptest! {
     fn nothing_before_a_cut_is_lost(
         acts in acts(),
         cut in any::<proptest::sample::Index>(),
-        garbage in proptest::collection::vec(any::<u8>(), 0..64),
+        // No digits: they could turn one topic into another, and only the body has a checksum.
+        garbage in proptest::collection::vec(prop_oneof![..b'0', b':'..], 0..64),
     ) {
         let (dir, mut store) = fresh();
         let mut puts: Vec<Put> = Vec::new();
@@ -419,24 +462,7 @@ proptest! {
         check(&store, &puts);
         let end = store.max_physical_offset().0;
         if end > 0 {
-            let cut = cut.index(end as usize) as i64;
-            // A cut may leave an old checkpoint: this one guarantees nothing.
-            store.checkpoint.set(checkpoint::Field::Physic, 0);
-            let room = store.options().commit_log_file_bytes - cut as u64 % store.options().commit_log_file_bytes;
-            let mut bytes = garbage;
-            bytes.resize(room as usize, 0);
-            damage(&store, cut, &bytes);
-            // Files that were made after the cut never reached the disk.
-            for file in store.log.files().files().iter().filter(|file| file.offset() > cut) {
-                crate::os::remove_file(&log_file(&store, file.offset()).0).unwrap();
-            }
-            let survivors = puts.iter().filter(|put| put.3 <= cut).cloned().collect::<Vec<_>>();
-            store = reopen_cut(store);
-            check(&store, &survivors);
-            let receipt = put(&store, "T0", 0, "after");
-            prop_assert_eq!(receipt.queue_offset.0 as usize, expected(&survivors, "T0", 0).len());
-            store = reopen_killed(&dir, store);
-            prop_assert_eq!(bodies(&read(&store, "T0", 0, receipt.queue_offset.0, 1).records), ["after"]);
+            cut_and_check(&dir, store, &puts, cut.index(end as usize) as i64, &garbage);
         }
     }
 }
