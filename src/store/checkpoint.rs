@@ -98,7 +98,7 @@ impl Checkpoint {
 
     /// Returns the store timestamp before which everything is on the disk, with a margin.
     pub(crate) fn min_timestamp(&self) -> i64 {
-        (self.get(Field::Physic).min(self.get(Field::Logics)) - SAFETY_MS).max(0)
+        self.get(Field::Physic).min(self.get(Field::Logics)).saturating_sub(SAFETY_MS).max(0)
     }
 
     fn marked(&self, (at, mark): Mark, field: Field) -> Option<i64> {

@@ -386,7 +386,7 @@ impl ConsumeQueue {
             }
         }
         self.write(space, &mut files, index, &encode_unit(entry))?;
-        files.max_physical = entry.physical_offset.0 + i64::from(entry.size);
+        files.max_physical = entry.record_end();
         drop(files);
         self.max.store(index + 1, Ordering::Release);
         if self.next.load(Ordering::Relaxed) <= index {

@@ -278,7 +278,8 @@ fn entry_tags_code(record: &MessageRecord<'_>, wanted: &Wanted<'_>, delay_level_
     {
         let level = level.min(delay_level_ms.len() as i64);
         let delay_ms = delay_level_ms.get((level - 1) as usize);
-        return record.store_timestamp + delay_ms.map_or(UNKNOWN_LEVEL_DELAY_MS, |&delay_ms| delay_ms as i64);
+        let delay_ms = delay_ms.map_or(UNKNOWN_LEVEL_DELAY_MS, |&delay_ms| delay_ms as i64);
+        return record.store_timestamp.saturating_add(delay_ms);
     }
     std::str::from_utf8(wanted.tags).map_or(0, tags_code)
 }

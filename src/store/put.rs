@@ -402,7 +402,8 @@ impl MessageStore {
         // Another put may have read the clock later but locked first; then its time counts. A clock that was set back
         // is followed.
         let last_ms = self.log.last_timestamp();
-        let fresh_ms = if last_ms - now_ms < RACE_MS_MAX { now_ms.max(last_ms) } else { now_ms };
+        let fresh_ms =
+            if last_ms.saturating_sub(now_ms) < RACE_MS_MAX { now_ms.max(last_ms) } else { now_ms };
         let store_timestamp = stored_ms.unwrap_or(fresh_ms);
         let queue_offset = if queued { queue.next.load(Ordering::Relaxed) } else { 0 };
         let mut physical_offsets = PhysicalOffsets::new();

@@ -267,13 +267,15 @@ impl MessageStore {
                     } else {
                         (options.max_transfer_bytes_in_disk, options.max_transfer_count_in_disk)
                     };
+                    // A damaged entry can have a negative size.
+                    let size = usize::try_from(entry.size).unwrap_or(0);
                     let is_full = gathered.count >= limits.max_messages.min(count)
-                        || gathered.bytes + entry.size as usize > limits.max_bytes.min(bytes);
+                        || gathered.bytes + size > limits.max_bytes.min(bytes);
                     if gathered.count > 0 && is_full {
                         return (GetMessageStatus::Found, next);
                     }
                     if std::mem::take(&mut is_first) {
-                        let fitting = limits.max_bytes.min(bytes) / (entry.size as usize).max(1);
+                        let fitting = limits.max_bytes.min(bytes) / size.max(1);
                         let batch = limits.max_messages.min(fitting).min(BATCH_USUAL);
                         gathered.prefetch(at, entries.clone().take(batch.saturating_sub(1)));
                     }
@@ -281,7 +283,7 @@ impl MessageStore {
                         status = GetMessageStatus::MessageWasRemoving;
                     }
                     if record_filter.is_some() {
-                        filtered_bytes += entry.size as usize;
+                        filtered_bytes += size;
                         if filtered_bytes > FILTERED_BYTES_MAX {
                             next += 1;
                             break;

@@ -200,6 +200,14 @@ pub struct QueueEntry {
     pub tags_code: i64,
 }
 
+impl QueueEntry {
+    /// Returns where the record ends. Saturates, because a damaged entry can hold any number.
+    #[inline]
+    pub(super) fn record_end(&self) -> i64 {
+        self.physical_offset.0.saturating_add(self.size.into())
+    }
+}
+
 /// The event that a message has become visible in its queue.
 #[derive(Clone, Debug)]
 pub struct Arrival {

@@ -11,7 +11,9 @@ use crate::clock::Clock;
 use crate::faults::Faults;
 use crate::inspect::UNWATCHED;
 use crate::os::FileExt as _;
-use crate::store::{MessageStore, NewMessage, PutError, QueueOffset, ReadLimits, Receipt};
+use crate::store::{
+    Boundary, MessageStore, NewMessage, PutError, QueueOffset, ReadLimits, Receipt, RecordFilter,
+};
 
 const LOG_FILE: u64 = 16 << 10;
 const QUEUE_FILE: u64 = 400;
@@ -349,6 +351,68 @@ fn deleted_topics_are_no_damage() {
     noted("from before the topic was deleted and recreated");
 }
 
+/// Checks a damaged store and, if it opens, reads, searches and writes it. Any of that may fail, but not panic.
+fn use_damaged(options: &StoreOptions) {
+    check(options, UNWATCHED).unwrap();
+    if let Ok(store) = open(options) {
+        for (topic, ids) in store.topics_with_queues() {
+            for id in ids {
+                let min = store.min_offset_in_queue(&topic, id).0;
+                let end = store.max_offset_in_queue(&topic, id).0.min(min + 2_000);
+                for filter in [None, Some::<RecordFilter<'_>>(&|_| false)] {
+                    let mut at = min;
+                    while at < end {
+                        let limits = ReadLimits::messages(32);
+                        let read = store.read(&topic, id, QueueOffset(at), &limits, &|_| true, filter);
+                        at = read.next_begin_offset.0.max(at + 1);
+                    }
+                }
+                store.offset_by_time(&topic, id, 1, Boundary::Lower);
+                store.young_begin(&topic, id);
+            }
+        }
+        store.query_message("Orders", "key4", 10, 0, i64::MAX);
+        let _ = try_put(&store, "Orders", 0, 5);
+        store.stop();
+    }
+    check(options, UNWATCHED).unwrap();
+}
+
+/// Random bytes hardly ever make a number with which a sum overflows.
+#[test]
+fn extreme_numbers_never_panic() {
+    const STORE_TIMESTAMP_AT: u64 = 56;
+    let plain = NewMessage::plain("Orders", 0, "127.0.0.1:10911".parse().unwrap(), b"body");
+    let message = NewMessage { properties: &["__LITE_TOPIC\u{1}x\u{2}KEYS\u{1}key4\u{2}"], ..plain };
+    let three_messages = || {
+        let dir = tempfile::tempdir().unwrap();
+        let store = open(&options(dir.path())).unwrap();
+        let records = [(); 3].map(|()| store.put(&message).unwrap().physical_offset.0 as u64);
+        store.stop();
+        (dir, records)
+    };
+    let places: [(&str, Vec<u64>); 3] = [
+        ("checkpoint", (0..128).step_by(8).collect()),
+        ("consumequeue/Orders/0/00000000000000000000", vec![0, 8, 20, 28, 40, 48]),
+        ("commitlog/00000000000000000000", three_messages().1.map(|at| at + STORE_TIMESTAMP_AT).into()),
+    ];
+    for (name, at) in places.iter().flat_map(|(name, all)| all.iter().map(move |at| (name, *at))) {
+        // As a time, the last one is before the year 0.
+        for number in [i64::MAX, i64::MIN, -1, -1 << 48] {
+            for abort_file in [None, Some("4711")] {
+                println!("{number} at {at} of {name}, abort file {abort_file:?}");
+                let (dir, _) = three_messages();
+                let options = options(dir.path());
+                write_at(&file(&options, name), at, &number.to_be_bytes());
+                if let Some(text) = abort_file {
+                    fs::write(&options.abort_file, text).unwrap();
+                }
+                use_damaged(&options);
+            }
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 32, failure_persistence: None, ..ProptestConfig::default() })]
 
@@ -378,24 +442,6 @@ proptest! {
         if cut {
             fs::write(&options.abort_file, "1 another").unwrap();
         }
-        let _ = check(&options, UNWATCHED).unwrap();
-        if let Ok(store) = open(&options) {
-            for (topic, ids) in store.topics_with_queues() {
-                for id in ids {
-                    let mut at = store.min_offset_in_queue(&topic, id).0;
-                    let end = store.max_offset_in_queue(&topic, id).0.min(at + 2_000);
-                    while at < end {
-                        let limits = ReadLimits::messages(32);
-                        let read = store.read(&topic, id, QueueOffset(at), &limits, &|_| true, None);
-                        at = read.next_begin_offset.0.max(at + 1);
-                    }
-                }
-            }
-            store.query_message("Orders", "key4", 10, 0, i64::MAX);
-            // The put may be refused, but must not panic.
-            let _ = try_put(&store, "Orders", 0, 5);
-            store.stop();
-        }
-        let _ = check(&options, UNWATCHED).unwrap();
+        use_damaged(&options);
     }
 }

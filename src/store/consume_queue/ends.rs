@@ -33,7 +33,7 @@ impl ConsumeQueue {
         self.max.store(max, Ordering::Release);
         self.next.store(max, Ordering::Relaxed);
         let last = self.unit(space, max - 1)?.filter(|entry| !is_blank(entry));
-        self.files().max_physical = last.map_or(0, |entry| entry.physical_offset.0 + i64::from(entry.size));
+        self.files().max_physical = last.map_or(0, |entry| entry.record_end());
         Ok(())
     }
 
@@ -44,9 +44,8 @@ impl ConsumeQueue {
             return Ok(());
         }
         let first = self.files().first.unwrap_or(0) / UNIT_BYTES as i64;
-        let max = self.partition(space, (first, old), |entry| {
-            !is_blank(entry) && entry.physical_offset.0 + i64::from(entry.size) > log_end
-        })?;
+        let max =
+            self.partition(space, (first, old), |entry| !is_blank(entry) && entry.record_end() > log_end)?;
         tracing::warn!(topic = %self.topic, queue_id = self.queue_id, from = max, to = old, "dropped consume queue entries that have no message");
         {
             let mut files = self.files();

@@ -114,8 +114,11 @@ impl Table {
             header.begin_timestamp = store_timestamp;
             header.begin_physical = physical;
         }
-        let seconds =
-            if header.begin_timestamp > 0 { (store_timestamp - header.begin_timestamp) / 1_000 } else { 0 };
+        let seconds = if header.begin_timestamp > 0 {
+            store_timestamp.saturating_sub(header.begin_timestamp) / 1_000
+        } else {
+            0
+        };
         let at = self.entry_at(header.count);
         let entry = &mut self.map[at..at + ENTRY_BYTES];
         entry[..4].copy_from_slice(&hash.to_be_bytes());

@@ -83,7 +83,8 @@ impl Recovery {
             loaded
         } else {
             tracing::info!("building the index of the LMQs from the commit log");
-            let version = table.version.max(mark.map_or(0, |mark| mark.version)) + 1;
+            // The version in a damaged checkpoint must leave room to count up.
+            let version = table.version.max(mark.map_or(0, |mark| mark.version.min(i64::MAX / 2))) + 1;
             let mark = LmqMark { version: if is_import { IMPORTING } else { version }, replay_from: log_min };
             discard(&**disk, &dir, checkpoint, mark)?;
             table = beginnings(&table, log_min, log_end);
