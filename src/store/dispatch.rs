@@ -245,6 +245,12 @@ impl Dispatcher {
                     });
                 }
             }
+            Appended::Already
+                if record.queue_offset == queue.max()
+                    && queue.ignore_damaged_end(queues.space(), targets.log)? =>
+            {
+                return self.queue(targets, queues, record, wanted);
+            }
             Appended::Already => self.last_record = self.at,
             Appended::Impossible => {
                 self.failures += 1;

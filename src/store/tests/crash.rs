@@ -265,6 +265,30 @@ fn entries_without_a_message_are_dropped() {
     assert_eq!(queue_bodies(&store, "T", 0).len(), 31);
 }
 
+/// An entry that ends behind the log must not make new messages count as dispatched already.
+#[test]
+fn a_damaged_last_entry_hides_no_new_message() {
+    let damages: [(u64, &[u8]); 4] =
+        [(20, &[0x10]), (20, &i64::MAX.to_be_bytes()), (28, &[0x10]), (28, &200_i32.to_be_bytes())];
+    for (at, bytes) in damages {
+        let (dir, store) = fresh();
+        for (topic, body) in [("T", "1"), ("T", "2"), ("Other", "3")] {
+            put(&store, topic, 0, body);
+        }
+        let options = (*store.options()).clone();
+        flush::stop_within(&store, u64::MAX);
+        drop(store);
+        let path = options.consume_queue_dir.join("T/0/00000000000000000000");
+        File::options().write(true).open(path).unwrap().write_all_at(bytes, at).unwrap();
+        let store = open(options);
+        let offset = put(&store, "T", 0, "4").queue_offset.0;
+        put(&store, "T", 0, "5");
+        assert_eq!(bodies(&read(&store, "T", 0, offset, 9).records), ["4", "5"], "{bytes:?} at {at}");
+        let store = reopen_killed(&dir, store);
+        assert_eq!(bodies(&read(&store, "T", 0, offset, 9).records), ["4", "5"], "{bytes:?} at {at}");
+    }
+}
+
 /// When the commit log is lost, its queues are deleted: their entries would point to nothing.
 #[test]
 fn a_lost_log_takes_its_queues_along() {
