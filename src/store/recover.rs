@@ -343,9 +343,20 @@ impl OnDisk {
         }
         if self.last_exit == LastExit::Clean {
             self.queues.load_all()?;
-            let mut reached = self.log_min;
-            self.queues.for_each(|queue| reached = reached.max(queue.max_physical()));
+            let mut queues = Vec::new();
+            self.queues.for_each(|queue| queues.push((queue.max_physical(), Arc::clone(queue))));
+            queues.sort_unstable_by_key(|(end, _)| std::cmp::Reverse(*end));
+            let mut reached = queues.first().map_or(0, |(end, _)| *end).max(self.log_min);
             let from = file_start(&self.appenders, reached);
+            // Entries that point past the log will be dropped. If they are damaged, their messages are still there.
+            for (end, queue) in queues {
+                let mut size_at = |at| record_at(&mut self.appenders, at).map(|record| record.total_size);
+                let intact = queue.intact_until(self.queues.space(), &mut size_at)?.max(self.log_min);
+                if intact >= end {
+                    break;
+                }
+                reached = reached.min(intact);
+            }
             return Ok(Beginning { from, reached: self.indexed_until(reached, options), by_hint: false });
         }
         let mut from = abnormal_start(&mut self.appenders, &self.checkpoint, options.check_crc_on_recover);

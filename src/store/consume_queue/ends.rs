@@ -39,6 +39,23 @@ impl ConsumeQueue {
         Ok(())
     }
 
+    /// Returns where the record of the last intact entry ends, or 0. `size_at` returns the size of the record at an offset.
+    pub(crate) fn intact_until(
+        &self,
+        space: &QueueSpace,
+        size_at: &mut dyn FnMut(i64) -> Option<i32>,
+    ) -> Result<i64, Error> {
+        for index in (self.min()..self.max()).rev() {
+            if let Some(entry) = self.unit(space, index)?
+                && size_at(entry.physical_offset.0) == Some(entry.size)
+            {
+                return Ok(entry.record_end());
+            }
+        }
+        // A reset leaves entries before the queue's beginning.
+        Ok(if self.min() == self.max() { self.max_physical() } else { 0 })
+    }
+
     /// If the last entry does not point to its record, forgets how far into the log the queue reaches, and returns true.
     /// Otherwise every new record before that place would count as dispatched already.
     #[cold]

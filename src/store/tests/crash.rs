@@ -289,6 +289,33 @@ fn a_damaged_last_entry_hides_no_new_message() {
     }
 }
 
+/// The start reads the entry of the log's last message. If that points past the log, the message keeps its offset.
+#[test]
+fn damaged_entries_of_the_newest_messages_are_built_again() {
+    type Open = fn(StoreOptions) -> Arc<MessageStore>;
+    for reopen in [open as Open, |options| open_as_leader(options, Clock::new())] {
+        for first_damaged in 0..3 {
+            let (_dir, store) = fresh();
+            for body in ["1", "2", "3"] {
+                put(&store, "Other", 0, body);
+                store.put(&message("T", 0, body.as_bytes(), &["KEYS\u{1}k\u{2}"])).unwrap();
+            }
+            let options = (*store.options()).clone();
+            flush::stop_within(&store, u64::MAX);
+            drop(store);
+            let path = options.consume_queue_dir.join("T/0/00000000000000000000");
+            for entry in first_damaged..3 {
+                File::options().write(true).open(&path).unwrap().write_all_at(&[0x10], entry * 20).unwrap();
+            }
+            let store = reopen(options);
+            assert_eq!(queue_bodies(&store, "T", 0), ["1", "2", "3"]);
+            assert_eq!(queue_bodies(&store, "Other", 0), ["1", "2", "3"]);
+            assert_eq!(bodies(&store.query_message("T", "k", 9, 0, i64::MAX).records), ["1", "2", "3"]);
+            assert_eq!(put(&store, "T", 0, "4").queue_offset, QueueOffset(3));
+        }
+    }
+}
+
 /// When the commit log is lost, its queues are deleted: their entries would point to nothing.
 #[test]
 fn a_lost_log_takes_its_queues_along() {
