@@ -138,6 +138,11 @@ pub(super) fn run(args: &StoreArgs) -> ExitCode {
 impl StorePlace {
     /// Finds the selected stores, at least one.
     fn stores(&self) -> anyhow::Result<Vec<StoreOptions>> {
+        self.stores_with_members(1)
+    }
+
+    /// Does the same, with up to `members_max` stores of a Raft group.
+    fn stores_with_members(&self, members_max: usize) -> anyhow::Result<Vec<StoreOptions>> {
         let dir = match &self.dir {
             Some(dir) => std::path::absolute(dir)?,
             None => Instance { name: self.name.clone(), data_dir: None }.dir()?,
@@ -148,8 +153,13 @@ impl StorePlace {
                 dir.display()
             );
         }
-        let roots: Vec<_> =
-            ["broker", "slave"].map(|role| dir.join(role)).into_iter().filter(|dir| is_store(dir)).collect();
+        let members = (1..members_max).map(|number| dir.join(format!("broker-n{number}")));
+        let roots: Vec<_> = ["broker", "slave"]
+            .map(|role| dir.join(role))
+            .into_iter()
+            .chain(members)
+            .filter(|dir| is_store(dir))
+            .collect();
         if !is_store(&dir) && !roots.is_empty() {
             return roots.iter().map(|root| self.options(root)).collect();
         }
@@ -241,7 +251,7 @@ fn with_progress<T>(job: impl FnOnce(Listener<'_>) -> T) -> T {
 
 fn run_check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     let mut reports = Vec::new();
-    for options in args.place.stores()? {
+    for options in args.place.stores_with_members(crate::config::dledger::MEMBERS_MAX)? {
         let _held = hold(&options, args.repair)?;
         let report = with_progress(|listener| check::check(&options, listener))?;
         if !args.json {

@@ -64,6 +64,9 @@ struct Check<'a> {
     topics: Option<BTreeSet<String>>,
     checkpoint: Option<CheckpointFields>,
     unclean: bool,
+    is_raft_member: bool,
+    /// Messages at the end of a Raft member's log that it has not dispatched.
+    uncommitted: u64,
     log: Vec<DirFile>,
     last_keyed: Option<i64>,
     log_min: i64,
@@ -94,6 +97,8 @@ pub(crate) fn check(options: &StoreOptions, listener: super::Listener<'_>) -> Re
         topics: None,
         checkpoint: CheckpointFields::load(&options.checkpoint_file)?,
         unclean: options.abort_file.exists(),
+        is_raft_member: options.root.join(crate::raft::DIRECTORY).is_dir(),
+        uncommitted: 0,
         log: Vec::new(),
         last_keyed: None,
         log_min: 0,
@@ -202,6 +207,13 @@ impl Check<'_> {
                 }
             }
         }
+        if self.uncommitted > 0 {
+            let what = format!(
+                "{} messages at the end are not in a consume queue yet; the Raft group will commit or drop them",
+                self.uncommitted
+            );
+            self.report.note(dir, what);
+        }
         self.log_end = end;
         self.report.figures.log_ends = end;
         for (range, what, expected, found) in pending {
@@ -262,6 +274,10 @@ impl Check<'_> {
             *self.of_deleted.entry(record.topic.to_owned()).or_default() += 1;
             return Ok(());
         }
+        if self.awaits_commit(record)? {
+            self.uncommitted += 1;
+            return Ok(());
+        }
         if !index_hashes_of(record).is_empty() {
             self.last_keyed = Some(at);
         }
@@ -318,6 +334,22 @@ impl Check<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Says whether a Raft member has stored this message, but stopped before it dispatched it.
+    fn awaits_commit(&mut self, record: &MessageRecord<'_>) -> Result<bool, Error> {
+        // The checkpoint has 0 until a record is dispatched.
+        let last_dispatched = self.checkpoint.map(|checkpoint| checkpoint.confirm_phy_offset);
+        if !self.is_raft_member
+            || !last_dispatched.is_some_and(|last| last == 0 || record.physical_offset > last)
+        {
+            return Ok(false);
+        }
+        Ok(match self.queues.queues.get_mut(&(record.topic.to_owned(), record.queue_id)) {
+            _ if record.queue_offset < 0 => false,
+            Some(queue) => queue.entry(record.queue_offset)?.is_none_or(|entry| entry.is_unused()),
+            None => true,
+        })
     }
 
     fn checkpoint_file(&mut self) {
@@ -413,7 +445,7 @@ impl Check<'_> {
                     ),
                 }
             }
-            if tally.superseded > 0 {
+            if tally.superseded > 0 && tally.restarted_at.is_some() {
                 let text = format!("{} messages of {name}", tally.superseded);
                 self.report.note(&dir, format!("{text} are from before the topic was deleted and recreated"));
             }
@@ -500,7 +532,10 @@ impl Check<'_> {
                         self.report.differs(&path, Some(position), &what, expected, tell(&entry));
                     }
                 }
-                last = last.max(physical);
+                // `lost_entries` reports one past the log; those that follow it may be right.
+                if physical < self.log_end {
+                    last = last.max(physical);
+                }
                 live += u64::from(physical >= self.log_min);
             }
             index += 1;
@@ -511,6 +546,8 @@ impl Check<'_> {
     /// Reports the entries of a queue that point to no message of it.
     fn lost_entries(&mut self, queue: &mut QueueReader, looking: &mut LogReader) -> Result<(), Error> {
         let (mut lost, mut beyond, mut from) = (0, 0, queue.first());
+        let last_message =
+            self.tallies.get(&(queue.topic.clone(), queue.queue_id)).and_then(|tally| tally.last);
         while let Some((index, entry)) = queue.next_entry(from)? {
             from = index + 1;
             let physical = entry.physical_offset.0;
@@ -521,7 +558,8 @@ impl Check<'_> {
                         && message.queue_id == queue.queue_id
                         && message.queue_offset == index
                 });
-                if !fits && self.unclean && physical >= self.log_end {
+                let is_message_gone = last_message.is_none_or(|(last, _)| index > last);
+                if !fits && self.unclean && physical >= self.log_end && is_message_gone {
                     beyond += 1;
                 } else if !fits {
                     lost += 1;

@@ -52,7 +52,7 @@ fn open_on(disk: Arc<dyn FileSystem>, options: StoreOptions, clock: Clock) -> Ar
 }
 
 /// Opens the store of a Raft member that accepts puts.
-fn open_as_leader(options: StoreOptions, clock: Clock) -> Arc<MessageStore> {
+pub(crate) fn open_as_leader(options: StoreOptions, clock: Clock) -> Arc<MessageStore> {
     let bounds = |end| LogBounds { committed: end, end };
     let store =
         MessageStore::open_for_member(Arc::new(Disk), options, clock, Faults::default(), &|_| {}, &bounds)

@@ -303,7 +303,8 @@ fn the_kept_store_is_small_and_usable() {
         assert!(bytes < brokers * (11 << 20), "{flags}: {bytes} bytes");
 
         fs::rename(evidence(&home).join("data"), home.path("data")).unwrap();
-        assert!(home.says("rmq-lite store check data").contains("clean: "), "{flags}");
+        let report = home.says("rmq-lite store check data");
+        assert_eq!(report.matches("clean: ").count() as u64, brokers, "{flags}: {report}");
         let flags = if brokers > 1 { flags } else { "" };
         let again = Run::start(&home, &format!("--data-dir data --log warn {flags}"));
         let found = home.says("rmq-lite message list --data-dir data --topic orders --key k1");

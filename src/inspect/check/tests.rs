@@ -351,6 +351,43 @@ fn deleted_topics_are_no_damage() {
     noted("from before the topic was deleted and recreated");
 }
 
+/// After a crash, entries may point past the log, but not those whose messages are in it.
+#[test]
+fn an_entry_past_the_log_is_damage_while_its_message_is_there() {
+    let queue = "consumequeue/Orders/0/00000000000000001200";
+    for (entry, is_killed) in [(74, false), (74, true), (70, false), (70, true)] {
+        let (_dir, options) = made();
+        write_at(&file(&options, queue), entry * 20 - 1_200, &[0x10]);
+        if is_killed {
+            fs::write(&options.abort_file, "4711").unwrap();
+        }
+        let report = check(&options, UNWATCHED).unwrap();
+        assert_finds(&report, queue, &format!("entry {entry} points to"));
+        assert_eq!(damages(&report).len(), 1, "{:#?}", damages(&report));
+        assert!(report.findings.iter().all(|finding| !finding.what.contains("deleted")));
+    }
+}
+
+#[test]
+fn uncommitted_messages_of_a_raft_member_are_no_damage() {
+    let (_dir, options) = made();
+    fs::create_dir(file(&options, crate::raft::DIRECTORY)).unwrap();
+    let store = crate::store::tests::open_as_leader(options.clone(), Clock::new());
+    put(&store, "Orders", 0, 300);
+    put(&store, "Orders", 7, 301);
+    store.stop();
+    drop(store);
+    let report = check(&options, UNWATCHED).unwrap();
+    assert_eq!(damages(&report), Vec::<String>::new());
+    assert!(report.findings.iter().any(|finding| finding.what.starts_with("2 messages at the end")));
+    write_at(&file(&options, "consumequeue/Orders/0/00000000000000001200"), 280, &[0; 20]);
+    assert_finds(
+        &check(&options, UNWATCHED).unwrap(),
+        "consumequeue/Orders/0",
+        "have no consume queue entry",
+    );
+}
+
 /// Checks a damaged store and, if it opens, reads, searches and writes it. Any of that may fail, but not panic.
 fn use_damaged(options: &StoreOptions) {
     check(options, UNWATCHED).unwrap();
