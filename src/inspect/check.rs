@@ -65,7 +65,8 @@ struct Check<'a> {
     topics: Option<BTreeSet<String>>,
     checkpoint: Option<CheckpointFields>,
     unclean: bool,
-    is_raft_member: bool,
+    /// In a Raft member's store: where the last record begins that it is known to have dispatched.
+    member_dispatched: Option<i64>,
     /// Messages at the end of a Raft member's log that it has not dispatched.
     uncommitted: u64,
     log: Vec<DirFile>,
@@ -98,7 +99,7 @@ pub(crate) fn check(options: &StoreOptions, listener: super::Listener<'_>) -> Re
         topics: None,
         checkpoint: CheckpointFields::load(&options.checkpoint_file)?,
         unclean: options.abort_file.exists(),
-        is_raft_member: options.root.join(crate::raft::DIRECTORY).is_dir(),
+        member_dispatched: None,
         uncommitted: 0,
         log: Vec::new(),
         last_keyed: None,
@@ -108,6 +109,9 @@ pub(crate) fn check(options: &StoreOptions, listener: super::Listener<'_>) -> Re
     if check.unclean {
         let what = "the server did not shut down cleanly; the next start will recover the store";
         check.report.note(&options.abort_file, what);
+    }
+    if options.root.join(crate::raft::DIRECTORY).is_dir() {
+        check.member_dispatched = check.last_dispatched()?;
     }
     check.config()?;
     check.log()?;
@@ -337,13 +341,26 @@ impl Check<'_> {
         Ok(())
     }
 
+    /// Returns where the last dispatched record begins, by the checkpoint's hint or else by the queues; -1 if there is none.
+    fn last_dispatched(&mut self) -> Result<Option<i64>, Error> {
+        let hint = self.checkpoint.map(|checkpoint| checkpoint.confirm_phy_offset);
+        if hint != Some(0) {
+            return Ok(hint);
+        }
+        let mut last = -1;
+        for queue in self.queues.queues.values_mut() {
+            let mut from = queue.first();
+            while let Some((index, entry)) = queue.next_entry(from)? {
+                (from, last) = (index + 1, last.max(entry.physical_offset.0));
+            }
+            queue.forget();
+        }
+        Ok(Some(last))
+    }
+
     /// Says whether a Raft member has stored this message, but stopped before it dispatched it.
     fn awaits_commit(&mut self, record: &MessageRecord<'_>) -> Result<bool, Error> {
-        // The checkpoint has 0 until a record is dispatched.
-        let last_dispatched = self.checkpoint.map(|checkpoint| checkpoint.confirm_phy_offset);
-        if !self.is_raft_member
-            || !last_dispatched.is_some_and(|last| last == 0 || record.physical_offset > last)
-        {
+        if self.member_dispatched.is_none_or(|last| record.physical_offset <= last) {
             return Ok(false);
         }
         Ok(match self.queues.queues.get_mut(&(record.topic.to_owned(), record.queue_id)) {

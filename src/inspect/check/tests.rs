@@ -370,22 +370,27 @@ fn an_entry_past_the_log_is_damage_while_its_message_is_there() {
 
 #[test]
 fn uncommitted_messages_of_a_raft_member_are_no_damage() {
-    let (_dir, options) = made();
-    fs::create_dir(file(&options, crate::raft::DIRECTORY)).unwrap();
-    let store = crate::store::tests::open_as_leader(options.clone(), Clock::new());
-    put(&store, "Orders", 0, 300);
-    put(&store, "Orders", 7, 301);
-    store.stop();
-    drop(store);
-    let report = check(&options, UNWATCHED).unwrap();
-    assert_eq!(damages(&report), Vec::<String>::new());
-    assert!(report.findings.iter().any(|finding| finding.what.starts_with("2 messages at the end")));
-    write_at(&file(&options, "consumequeue/Orders/0/00000000000000001200"), 280, &[0; 20]);
-    assert_finds(
-        &check(&options, UNWATCHED).unwrap(),
-        "consumequeue/Orders/0",
-        "have no consume queue entry",
-    );
+    for has_hint in [true, false] {
+        let (_dir, options) = made();
+        fs::create_dir(file(&options, crate::raft::DIRECTORY)).unwrap();
+        let store = crate::store::tests::open_as_leader(options.clone(), Clock::new());
+        put(&store, "Orders", 0, 300);
+        put(&store, "Orders", 7, 301);
+        store.stop();
+        drop(store);
+        if !has_hint {
+            write_at(&options.checkpoint_file, 32, &[0; 8]);
+        }
+        let report = check(&options, UNWATCHED).unwrap();
+        assert_eq!(damages(&report), Vec::<String>::new());
+        assert!(report.findings.iter().any(|finding| finding.what.starts_with("2 messages at the end")));
+        write_at(&file(&options, "consumequeue/Orders/0/00000000000000001200"), 280, &[0; 20]);
+        assert_finds(
+            &check(&options, UNWATCHED).unwrap(),
+            "consumequeue/Orders/0",
+            "have no consume queue entry",
+        );
+    }
 }
 
 /// Checks a damaged store and, if it opens, reads, searches and writes it. Any of that may fail, but not panic.
