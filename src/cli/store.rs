@@ -251,13 +251,22 @@ fn with_progress<T>(job: impl FnOnce(Listener<'_>) -> T) -> T {
 
 fn run_check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     let mut reports = Vec::new();
-    for options in args.place.stores_with_members(crate::config::dledger::MEMBERS_MAX)? {
+    let stores = args.place.stores_with_members(crate::config::dledger::MEMBERS_MAX)?;
+    let is_member = |options: &StoreOptions| options.root.join(crate::raft::DIRECTORY).is_dir();
+    let is_group = stores.iter().filter(|options| is_member(options)).count() > 1;
+    for options in stores {
         let _held = hold(&options, args.repair)?;
         let report = with_progress(|listener| check::check(&options, listener))?;
         if !args.json {
             text::print_report(&report);
         }
-        if args.repair && !report.clean {
+        if args.repair && is_group && is_member(&options) && report.has_damage_in(&options.commit_log_dir) {
+            eprintln!(
+                "not repaired: {} would lose messages that the other Raft members may have; move it away, and it will \
+                 resync from them. To repair it anyway, pass that directory",
+                options.root.display()
+            );
+        } else if args.repair && !report.clean {
             let length_is_said = args.place.keys(&options.root)?.is_explicit(LOG_LENGTH);
             let done = with_progress(|listener| {
                 repair::repair(&options, &report, length_is_said, Clock::new().now_ms(), listener)

@@ -87,3 +87,24 @@ fn a_repair_keeps_lengths() {
     open(&made).unwrap().stop();
     std::fs::remove_dir_all(done.backup).unwrap();
 }
+
+/// Raft would not fill the hole that a repair leaves in one member's log.
+#[test]
+fn a_group_gets_its_queues_repaired_but_not_its_logs() {
+    let dir = tempfile::tempdir().unwrap();
+    let [whole, bad_queue, bad_log] = ["broker", "broker-n1", "broker-n2"].map(|name| {
+        let root = dir.path().join(name);
+        std::fs::rename(small().0.keep(), &root).unwrap();
+        std::fs::create_dir(root.join(crate::raft::DIRECTORY)).unwrap();
+        root
+    });
+    write_at(&bad_queue.join("consumequeue/Orders/0/00000000000000000000"), 0, b"?");
+    write_at(&bad_log.join("commitlog/00000000000000000000"), 88, b"?");
+    let repair = |root: &Path| {
+        let place = place(root, &[("maxHashSlotNum", "47"), ("maxIndexNum", "200")]);
+        assert_eq!(run_check(&CheckArgs { place, repair: true, json: true }).unwrap(), ExitCode::FAILURE);
+        [&whole, &bad_queue, &bad_log].map(|root| !root.join("consumequeue").exists())
+    };
+    assert_eq!(repair(dir.path()), [false, true, false]);
+    assert_eq!(repair(&bad_log), [false, true, true]);
+}

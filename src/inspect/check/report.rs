@@ -81,6 +81,13 @@ pub(crate) struct Report {
 }
 
 impl Report {
+    /// Says whether a file below `dir` is damaged.
+    pub(crate) fn has_damage_in(&self, dir: &Path) -> bool {
+        self.findings
+            .iter()
+            .any(|finding| finding.severity == Severity::Damage && finding.file.starts_with(dir))
+    }
+
     pub(super) fn add(
         &mut self,
         severity: Severity,
