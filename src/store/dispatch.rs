@@ -246,8 +246,7 @@ impl Dispatcher {
                 }
             }
             Appended::Already
-                if record.queue_offset == queue.max()
-                    && queue.ignore_damaged_end(queues.space(), targets.log)? =>
+                if record.queue_offset == queue.max() && ignore_damaged_end(queue, queues, targets.log)? =>
             {
                 return self.queue(targets, queues, record, wanted);
             }
@@ -265,6 +264,34 @@ impl Dispatcher {
         }
         Ok(())
     }
+}
+
+/// If the last entry does not point to its record, forgets how far into the log the queue reaches, and returns true.
+/// Otherwise every new record before that place would count as dispatched already.
+#[cold]
+fn ignore_damaged_end(queue: &ConsumeQueue, queues: &Queues, log: &CommitLog) -> Result<bool, Error> {
+    let last = queue.max() - 1;
+    let Some(entry) = queue.unit(queues.space(), last)?.filter(|entry| !entry.is_blank()) else {
+        return Ok(false);
+    };
+    let is_its_record = |record: MessageRecord<'_>| {
+        (record.topic, record.queue_id, record.queue_offset, record.total_size)
+            == (&*queue.topic, queue.queue_id, last, entry.size)
+    };
+    if log.at(entry.physical_offset.0, |bytes| MessageRecord::decode(bytes).is_ok_and(is_its_record))
+        == Some(true)
+    {
+        return Ok(false);
+    }
+    tracing::error!(
+        topic = ?queue.topic,
+        queue_id = queue.queue_id,
+        queue_offset = last,
+        "a consume queue entry is damaged, so its message cannot be read; stop the server and run \
+         `rmq-lite store check --repair`"
+    );
+    queue.forget_max_physical();
+    Ok(true)
 }
 
 /// Returns where to continue behind bytes that are no record: where their size field points, if something valid is

@@ -6,9 +6,7 @@ use std::sync::atomic::Ordering;
 
 use super::{ConsumeQueue, QueueSpace, UNIT_BYTES, decode_unit, is_blank, is_valid};
 use crate::os::FileExt as _;
-use crate::store::commit_log::CommitLog;
 use crate::store::{Error, QueueEntry};
-use crate::wire::message::MessageRecord;
 
 impl ConsumeQueue {
     /// Finds the end by binary search: used entries come before unused ones.
@@ -56,30 +54,9 @@ impl ConsumeQueue {
         Ok(if self.min() == self.max() { self.max_physical() } else { 0 })
     }
 
-    /// If the last entry does not point to its record, forgets how far into the log the queue reaches, and returns true.
-    /// Otherwise every new record before that place would count as dispatched already.
-    #[cold]
-    pub(crate) fn ignore_damaged_end(&self, space: &QueueSpace, log: &CommitLog) -> Result<bool, Error> {
-        let last = self.max() - 1;
-        let Some(entry) = self.unit(space, last)?.filter(|entry| !is_blank(entry)) else { return Ok(false) };
-        let is_its_record = |record: MessageRecord<'_>| {
-            (record.topic, record.queue_id, record.queue_offset, record.total_size)
-                == (&*self.topic, self.queue_id, last, entry.size)
-        };
-        if log.at(entry.physical_offset.0, |bytes| MessageRecord::decode(bytes).is_ok_and(is_its_record))
-            == Some(true)
-        {
-            return Ok(false);
-        }
-        tracing::error!(
-            topic = ?self.topic,
-            queue_id = self.queue_id,
-            queue_offset = last,
-            "a consume queue entry is damaged, so its message cannot be read; stop the server and run \
-             `rmq-lite store check --repair`"
-        );
+    /// Forgets how far into the log the queue reaches, until the next entry is appended.
+    pub(crate) fn forget_max_physical(&self) {
         self.files().max_physical = 0;
-        Ok(true)
     }
 
     /// Removes the entries of records that end behind `log_end`, and clears their bytes so that they do not come back.
