@@ -19,6 +19,7 @@ mod any_queue;
 mod bounds;
 mod checkpoint;
 mod clear;
+mod cleared_log;
 mod commit_log;
 mod compaction;
 mod consume_queue;

@@ -92,6 +92,11 @@ impl Snapshot {
         self.records.len()
     }
 
+    /// Returns the size of its records.
+    fn bytes(&self) -> u64 {
+        self.records.iter().map(|bytes| bytes.len() as u64).sum()
+    }
+
     /// Returns its messages in the order of the log.
     pub(crate) fn decoded(&self) -> impl Iterator<Item = MessageRecord<'_>> {
         self.records.iter().enumerate().filter_map(|(at, bytes)| {
@@ -123,12 +128,21 @@ pub(crate) struct Replacement {
     pub(crate) topics_in_use: HashSet<String>,
     /// Whether the data outlive the process. If not, nothing waits for the disk.
     pub(crate) is_durable: bool,
+    /// Whether the former log may be deleted, because the data end with the process and it has no slave.
+    pub(crate) frees_log: bool,
 }
 
 impl Replacement {
     /// Describes a durable replacement that leaves the clock alone.
     pub(crate) fn new(snapshot: Option<Arc<Snapshot>>, kept: Vec<Kept>) -> Self {
-        Self { kept, snapshot, skew_ms: None, topics_in_use: HashSet::new(), is_durable: true }
+        Self {
+            kept,
+            snapshot,
+            skew_ms: None,
+            topics_in_use: HashSet::new(),
+            is_durable: true,
+            frees_log: false,
+        }
     }
 }
 

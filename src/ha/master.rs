@@ -232,6 +232,11 @@ impl Master {
         self.slaves.lock().iter().map(view).collect()
     }
 
+    /// Says whether a slave has ever connected.
+    pub(crate) fn has_had_slave(&self) -> bool {
+        self.connected_ns.borrow().is_some()
+    }
+
     /// Resolves once a slave has connected at or after `since_ns`, by [`Clock::elapsed_ns`].
     pub(crate) async fn connected_since(&self, since_ns: u64) {
         let _ = self.connected_ns.subscribe().wait_for(|at_ns| *at_ns >= Some(since_ns)).await;

@@ -167,6 +167,7 @@ impl BrokerSlots {
     /// the clock from moving, which also keeps other replacements away.
     async fn replace(&self, mut replacement: Replacement) -> Result<i64, CodedText> {
         replacement.is_durable = self.is_durable;
+        replacement.frees_log = !self.is_durable && self.of(Which::Slave).is_none();
         let begin = move |broker: &Broker| {
             if let Some(snapshot) = &replacement.snapshot {
                 broker

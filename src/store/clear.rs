@@ -1,7 +1,8 @@
 //! Clears a store, or one topic: queues are empty at once, while clients go on reading and writing.
 //!
-//! The commit log stays as it is, for slaves follow it; `topics.deleted` says that what it holds by now is deleted. The
-//! files of queues are moved away, because deleting thousands of them can take seconds. Apache has no counterpart.
+//! The commit log stays as it is, for slaves follow it; `topics.deleted` says that what it holds by now is deleted. Only
+//! `cleared_log` frees it early. The files of queues are moved away, because deleting thousands of them can take seconds.
+//! Apache has no counterpart.
 
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;

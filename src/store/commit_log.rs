@@ -297,15 +297,20 @@ impl Tail {
         {
             self.end_file(log)?;
         }
-        if self.appender.is_none() {
-            let appender = log.files.create(self.at).map_err(PutError::CreateMappedFile)?;
-            log.room.begin(appender.file());
-            self.appender = Some(appender);
-        }
-        let Some(appender) = &mut self.appender else { unreachable!("made above") };
         // A BLANK may have to follow, so room is needed for its eight bytes, too.
-        log.need_room(self.at + (total + BLANK_BYTES) as i64)?;
-        Ok((self.at, &mut appender.rest()[..total]))
+        Ok((self.at, &mut self.room_for(log, total + BLANK_BYTES)?[..total]))
+    }
+
+    /// Ends the present file, however little it holds, and creates the next one.
+    pub(crate) fn begin_next_file(&mut self, log: &CommitLog) -> Result<(), PutError> {
+        let used = self.at + BLANK_BYTES as i64;
+        self.end_file(log)?;
+        // A snapshot may keep the file for long.
+        if let Err(error) = log.room.give_back(&log.files, used) {
+            tracing::debug!(%error, "cannot release preallocated disk space");
+        }
+        log.room.forget();
+        self.room_for(log, 0).map(drop)
     }
 
     /// Returns messages and bytes committed so far.
@@ -354,7 +359,7 @@ impl Tail {
         messages: usize,
         store_timestamp: i64,
     ) -> Result<(), PutError> {
-        let rest = self.room_for_raw(log, bytes.len())?;
+        let rest = self.room_for(log, bytes.len())?;
         let (length, others) = bytes.split_at(size_of::<i32>());
         rest[length.len()..bytes.len()].copy_from_slice(others);
         compiler_fence(Ordering::Release);
@@ -365,13 +370,14 @@ impl Tail {
 
     /// Ends the file with a BLANK, as the copied log does; returns the length of the BLANK.
     pub(crate) fn append_blank(&mut self, log: &CommitLog) -> Result<usize, PutError> {
-        let left = self.room_for_raw(log, BLANK_BYTES)?.len();
+        let left = self.room_for(log, BLANK_BYTES)?.len();
         self.end_file(log)?;
         Ok(left)
     }
 
     /// Makes room for so many bytes and returns the rest of the file.
-    fn room_for_raw(&mut self, log: &CommitLog, bytes: usize) -> Result<&mut [u8], PutError> {
+    #[inline]
+    fn room_for(&mut self, log: &CommitLog, bytes: usize) -> Result<&mut [u8], PutError> {
         if self.appender.is_none() {
             let appender = log.files.create(self.at).map_err(PutError::CreateMappedFile)?;
             log.room.begin(appender.file());

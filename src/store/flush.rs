@@ -6,7 +6,7 @@
 //! wake-up is lost (see `sleeper`).
 //!
 //! The room thread makes room ahead of the log's end (see `preallocate`). If it misses a wake-up, the next put only
-//! takes longer, and wakes it again.
+//! takes longer, and wakes it again. It also unmaps the files that a reset has deleted (see `cleared_log`).
 //!
 //! After a failed flush it is unknown what the disk holds: the system may take the pages for written, and a second
 //! flush would succeed without writing them. So the store is poisoned: it refuses puts, flushes nothing more and leaves
@@ -423,6 +423,10 @@ impl MessageStore {
     fn room_loop(&self) {
         while !self.threads.is_stopping() {
             self.threads.room_called.store(false, Ordering::Release);
+            if self.is_temporary() {
+                // First, so that a restore gets the pages that its reset has freed.
+                self.log.files().unmap_retired();
+            }
             if self.log.wants_room()
                 && let Err(error) = self.log.make_room()
             {

@@ -218,7 +218,7 @@ impl Preallocation {
         Ok(())
     }
 
-    /// Gives back the space that was allocated behind `end`. Call only after the last put.
+    /// Gives back the space that was allocated behind `end`. Call only after the last put to this file.
     pub(crate) fn give_back(&self, files: &MappedQueue, end: i64) -> Result<(), Error> {
         let mut making = self.making();
         let Some(mapped) = making.mapped.take() else { return Ok(()) };

@@ -468,8 +468,8 @@ impl Queues {
         let mut deleted = 0;
         for queue in queues {
             queue.correct_min(&self.space, log_min)?;
-            if queue.min() == queue.max() {
-                // The log can no longer tell a start where the queue ends.
+            if queue.min() == queue.max() && queue.max() > queue.cleared() {
+                // The log can no longer tell a start where the queue ends. Cleared messages never could.
                 queue.write_out(&self.space)?;
             }
             deleted += queue.delete_old_files(&self.space)?;

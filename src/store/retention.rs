@@ -156,13 +156,18 @@ impl MessageStore {
             deleted += 1;
         }
         if deleted > 0 {
-            let log_min = self.log.min();
-            let floor = log_min.max(self.cleared.load(Ordering::Relaxed));
-            self.queues.log_begins_at(floor)?;
-            self.lmqs.log_begins_at(log_min, floor).inspect_err(|error| self.poison(error))?;
-            self.index.delete_before(log_min)?;
+            self.trim_to_log()?;
         }
         Ok(deleted)
+    }
+
+    /// Lets queues and index begin where the log does, and deletes their files before that. The caller holds `deleting`.
+    pub(super) fn trim_to_log(&self) -> Result<(), Error> {
+        let log_min = self.log.min();
+        let floor = log_min.max(self.cleared.load(Ordering::Relaxed));
+        self.queues.log_begins_at(floor)?;
+        self.lmqs.log_begins_at(log_min, floor).inspect_err(|error| self.poison(error))?;
+        self.index.delete_before(log_min).map(drop)
     }
 
     /// Refuses puts while a volume is read-only or has too little free space; the reason names the directory and the

@@ -2,6 +2,7 @@
 //! them, so that they do not finish what a test leaves undone.
 
 mod basics;
+mod cleared_log;
 mod crash;
 mod deferred;
 mod flushing;

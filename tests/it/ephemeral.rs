@@ -7,8 +7,10 @@ use rmq_lite::config::{Choices, Role, Settings};
 use rmq_lite::remoting::client::Client;
 use rmq_lite::wire::code::response;
 use rmq_lite::wire::message::MessageRecord;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 
-use crate::kit::{LIMIT, Rig, pull_request};
+use crate::kit::{LIMIT, Rig, log_files, pull_request};
 use crate::web;
 
 const TOPICS: usize = 60;
@@ -82,6 +84,67 @@ async fn a_snapshot_of_queues_in_memory_is_restored() {
     broker.restore(&snapshot).unwrap().delete();
     send_to_all(&rig, "later").await;
     assert_all_have(&rig.broker, &["kept", "later"]).await;
+}
+
+/// Sends enough for a reset to free the log.
+async fn send_ballast(rig: &Rig) {
+    for _ in 0..6 {
+        assert_eq!(rig.send("ballast", 0, &"x".repeat(3 << 20), "").await.code, response::SUCCESS);
+    }
+}
+
+async fn log_bytes(rig: &Rig) -> i64 {
+    web::json(&rig.server, "/api/v1/overview").await["broker"]["store"]["log_bytes"].as_i64().unwrap()
+}
+
+#[tokio::test]
+async fn restores_do_not_make_the_log_grow() {
+    for flush in ["ASYNC_FLUSH", "SYNC_FLUSH"] {
+        let rig = start(false, &[("flushDiskType", flush)]).await;
+        send_to_all(&rig, "kept").await;
+        send_ballast(&rig).await;
+        let first = log_bytes(&rig).await;
+        post(&rig, "/api/v1/snapshot", r#"{"name":"fixture"}"#).await;
+        for _ in 0..3 {
+            send_to_all(&rig, "dropped").await;
+            post(&rig, "/api/v1/restore", r#"{"name":"fixture"}"#).await;
+            assert_all_have(&rig.broker, &["kept"]).await;
+            assert_eq!(log_bytes(&rig).await, first);
+        }
+        assert_eq!(log_files(&rig.server.endpoints().data_dir.join("broker/commitlog")).unwrap().len(), 1);
+        post(&rig, "/api/v1/reset", "{}").await;
+        for step in [r#"{"stop":"master"}"#, r#"{"start":"master"}"#] {
+            post(&rig, "/api/v1/replication", step).await;
+        }
+        assert_eq!(log_bytes(&rig).await, 0);
+        post(&rig, "/api/v1/restore", r#"{"name":"fixture"}"#).await;
+        assert_all_have(&rig.client().await, &["kept"]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_reset_keeps_the_log_for_a_stopped_slave() {
+    let rig = start(true, &[]).await;
+    send_ballast(&rig).await;
+    for step in [r#"{"stop":"slave"}"#, r#"{"stop":"master"}"#, r#"{"start":"master"}"#] {
+        post(&rig, "/api/v1/replication", step).await;
+    }
+    let before = log_bytes(&rig).await;
+    post(&rig, "/api/v1/reset", "{}").await;
+    assert_eq!(log_bytes(&rig).await, before);
+}
+
+#[tokio::test]
+async fn a_reset_keeps_the_log_for_a_slave_in_another_process() {
+    let rig = start(false, &[]).await;
+    let mut slave = TcpStream::connect(rig.server.endpoints().broker_ha.as_ref().unwrap()).await.unwrap();
+    slave.write_i64(0).await.unwrap();
+    assert_eq!(slave.read_i64().await.unwrap(), 0, "the master's first heartbeat");
+    drop(slave);
+    send_ballast(&rig).await;
+    let before = log_bytes(&rig).await;
+    post(&rig, "/api/v1/reset", "{}").await;
+    assert_eq!(log_bytes(&rig).await, before);
 }
 
 /// Only the temporary directory is thrown away, and so only it may skip anything.

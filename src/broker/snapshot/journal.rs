@@ -173,5 +173,6 @@ fn parse(bytes: &Bytes) -> io::Result<Replacement> {
         skew_ms: header.skew_ms,
         topics_in_use: header.topics_in_use,
         is_durable: true,
+        frees_log: false,
     })
 }

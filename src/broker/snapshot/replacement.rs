@@ -67,7 +67,7 @@ impl Broker {
         Ok(replaced)
     }
 
-    /// Fails if the store would refuse a message of the snapshot. Otherwise starts to prepare room for them in the log.
+    /// Fails if the store would refuse a message of the snapshot.
     pub(crate) fn check_restorable(&self, snapshot: &Snapshot, kept: &[Kept]) -> Result<(), PutError> {
         if self.topics.ignores_case() {
             self.check_spellings(snapshot, kept)
@@ -76,14 +76,16 @@ impl Broker {
         if snapshot.records.is_empty() {
             return Ok(());
         }
-        let bytes: u64 = snapshot.records.iter().map(|bytes| bytes.len() as u64).sum();
         // Once in the journal, once in the commit log.
-        self.store.check_room(2 * bytes)?;
-        snapshot
-            .decoded()
-            .try_for_each(|record| with_copy(&record, |copy| self.store.check_message(copy)))?;
-        self.store.prepare_room(bytes);
-        Ok(())
+        self.store.check_room(2 * snapshot.bytes())?;
+        snapshot.decoded().try_for_each(|record| with_copy(&record, |copy| self.store.check_message(copy)))
+    }
+
+    /// Starts to prepare room in the log for the messages of a replacement.
+    fn prepare_room(&self, replacement: &Replacement) {
+        if let Some(snapshot) = &replacement.snapshot {
+            self.store.prepare_room(snapshot.bytes());
+        }
     }
 
     /// Fails if two topics or two groups would differ only in case after the restore.
@@ -119,6 +121,9 @@ impl Broker {
     /// Writes the journal: after a crash from now on, the next start completes the replacement.
     pub(crate) fn begin_replacement(&self, replacement: &mut Replacement) -> Result<(), store::Error> {
         self.remove_absent_consumers();
+        if !replacement.frees_log {
+            self.prepare_room(replacement);
+        }
         if !replacement.is_durable {
             return Ok(());
         }
@@ -154,6 +159,13 @@ impl Broker {
         let mut change = || -> Result<Leftovers, RestoreError> {
             let lite_groups = self.subscribed_lite_groups();
             let leftovers = self.forget(&mut still, &replacement.kept, &replacement.topics_in_use)?;
+            if replacement.frees_log {
+                // A slave in another process could not continue, even if it is disconnected now.
+                if !self.ha.has_had_slave() {
+                    self.store.free_cleared_log();
+                }
+                self.prepare_room(replacement);
+            }
             if let Some(snapshot) = &replacement.snapshot {
                 if self.topics.ignores_case() {
                     self.delete_other_spellings(&topics, snapshot);

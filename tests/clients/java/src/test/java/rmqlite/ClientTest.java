@@ -1,5 +1,7 @@
 package rmqlite;
 
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayDeque;
@@ -7,9 +9,11 @@ import java.util.ArrayList;
 import java.util.Deque;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Random;
 import java.util.Set;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.regex.Pattern;
 import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.DefaultLitePullConsumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPullConsumer;
@@ -193,6 +197,19 @@ abstract class ClientTest {
             }
         }
         return bodies;
+    }
+
+    /** Sends enough for a reset or restore to free a temporary log, posts that request, and checks that it did. */
+    static void freeLog(Server server, DefaultMQProducer producer, String path, String json) throws Exception {
+        // Random, because the client compresses it.
+        byte[] body = new byte[3 << 20];
+        new Random(1).nextBytes(body);
+        for (int i = 0; i < 6; i++) {
+            producer.send(new Message("ballast", body));
+        }
+        server.post(path, json, 200);
+        String overview = server.get("/api/v1/overview");
+        assertTrue(Pattern.compile("\"log_bytes\":\\d{1,6}\\D").matcher(overview).find(), overview);
     }
 
     static Message message(String topic, String body) {

@@ -455,6 +455,27 @@ class GrpcTest extends ClientTest {
         }
     }
 
+    /** The same holds when the reset deletes the log of a temporary store. */
+    @Test
+    void consumersGoOnAfterTheLogIsFreed() throws Exception {
+        Server own = closing(Server.ephemeral());
+        String topic = Names.unique("freed");
+        List<String> bodies = Collections.synchronizedList(new ArrayList<>());
+        consumer(own, Names.unique("g"), topic, message -> {
+            bodies.add(text(message));
+            return ConsumeResult.SUCCESS;
+        });
+        Producer producer = grpcProducer(own, topic);
+        var ballast = producer(own);
+        List<String> wanted = new ArrayList<>();
+        for (int round = 0; round < 3; round++) {
+            freeLog(own, ballast, "/api/v1/reset", "{}");
+            wanted.add("round " + round);
+            producer.send(to(topic, "round " + round).build());
+            Until.holds("exactly " + wanted, SOON, () -> List.copyOf(bodies).equals(wanted));
+        }
+    }
+
     /** Clients do not notice ten thousand connections that have only said that they speak HTTP/2; each costs a bounded bit of memory. */
     @Test
     void tenThousandIdleConnections() throws Exception {

@@ -106,6 +106,28 @@ class ResetTest extends ClientTest {
         assertEquals(Map.of("consumed before", 1L).keySet(), readAll(server, topic));
     }
 
+    /** The snapshot outlives the log file that held its messages. */
+    @Test
+    void consumersGoOnAfterTheLogIsFreed() throws Exception {
+        Server temporary = closing(Server.ephemeral());
+        String topic = Names.unique("freed");
+        DefaultMQProducer producer = producer(temporary);
+        Message later = message(topic, "later");
+        later.setDelayTimeLevel(18);
+        producer.send(later);
+        Received received = consume(temporary, Names.unique("g"), topic, "*");
+        temporary.post("/api/v1/snapshot", json("{'name': 'prepared'}"), 200);
+        List<String> wanted = new ArrayList<>();
+        for (int round = 0; round < 3; round++) {
+            freeLog(temporary, producer, "/api/v1/restore", json("{'name': 'prepared'}"));
+            producer.send(message(topic, "since " + round));
+            temporary.advance("2h");
+            wanted.addAll(List.of("since " + round, "later"));
+            Collections.sort(wanted);
+            awaitBodies(wanted, received);
+        }
+    }
+
     /** A file that a person has written is what consumers get, and what the server prints is such a file. */
     @Test
     void beginWithAFile() throws Exception {

@@ -94,6 +94,12 @@ final class Server implements AutoCloseable {
         return start(false, flags);
     }
 
+    /** A server of its own with a temporary store. */
+    static Server ephemeral() {
+        Assumptions.assumeTrue(executable() != null, "needs a server that the test can stop: set RMQ_LITE_BIN");
+        return start(true);
+    }
+
     /**
      * A server whose data directory is a file system of its own with this much room, in a mount namespace that ends with it;
      * {@code filled} bytes of it are taken by the file {@link #filler}.
