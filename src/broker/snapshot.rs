@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -20,7 +20,7 @@ use super::name::{
 };
 use super::reset::Kept;
 use super::topic::queue_ids;
-use crate::store::{self, PhysicalOffset, PutError, QueueOffset};
+use crate::store::{self, CopyPlan, PhysicalOffset, PutError, QueueOffset};
 use crate::wire::body::group::SubscriptionGroupConfig;
 use crate::wire::body::pop::SetMessageRequestModeRequestBody;
 use crate::wire::body::topic::TopicConfig;
@@ -35,7 +35,7 @@ pub(crate) use unacknowledged::{PopLedger, Unacknowledged};
 
 /// Most snapshots of one broker.
 pub(crate) const SNAPSHOTS_MAX: usize = 100;
-/// Most messages in all snapshots together, unless there is only one; each takes 32 bytes of memory.
+/// Most messages in all snapshots together, unless there is only one; each takes 32 bytes of memory, and about 50 after a restore.
 pub(crate) const MESSAGES_MAX: usize = 10_000_000;
 /// How the topic of POP check points and acknowledgements begins.
 pub(crate) const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
@@ -69,6 +69,16 @@ pub struct Snapshot {
     pub(crate) users: Vec<Arc<User>>,
     /// The stored users that a restore brings back; `None` for a seed file.
     pub(crate) stored_users: Option<Arc<Users>>,
+    /// Filled by the first restore; `records` must not change after that.
+    pub(crate) summary: OnceLock<RecordSummary>,
+}
+
+/// What every restore of a snapshot needs to know about its records.
+#[derive(Clone)]
+pub(crate) struct RecordSummary {
+    plan: CopyPlan,
+    /// Topics that have messages with a message group.
+    ordered_topics: Vec<String>,
 }
 
 /// Says whether snapshots and exports hold a topic's messages: all but the broker's own logs.
@@ -99,11 +109,27 @@ impl Snapshot {
 
     /// Returns its messages in the order of the log.
     pub(crate) fn decoded(&self) -> impl Iterator<Item = MessageRecord<'_>> {
+        self.decoded_with_positions().map(|(_, record)| record)
+    }
+
+    fn summary(&self) -> &RecordSummary {
+        self.summary.get_or_init(|| {
+            let mut ordered = HashSet::new();
+            let plan = CopyPlan::of(self.decoded_with_positions().inspect(|(_, record)| {
+                if record.property(property_name::SHARDING_KEY).is_some() {
+                    ordered.insert(destination(record));
+                }
+            }));
+            RecordSummary { plan, ordered_topics: ordered.into_iter().map(str::to_owned).collect() }
+        })
+    }
+
+    fn decoded_with_positions(&self) -> impl Iterator<Item = (usize, MessageRecord<'_>)> {
         self.records.iter().enumerate().filter_map(|(at, bytes)| {
             if let Some(later) = self.records.get(at + PREFETCH_AHEAD) {
                 prefetch_fields(later);
             }
-            MessageRecord::decode(bytes).ok()
+            Some((at, MessageRecord::decode(bytes).ok()?))
         })
     }
 }
@@ -289,6 +315,7 @@ impl Broker {
             forbidden,
             users: self.acl().users().into_iter().map(|(user, _)| user).collect(),
             stored_users: Some(self.acl().stored().0),
+            summary: OnceLock::new(),
         };
         (snapshot, Cut { end, ranges, halves: still.transactions.undecided(), pops })
     }

@@ -438,6 +438,7 @@ impl Seed<'_> {
             forbidden: self.forbidden,
             users: self.users.into_values().collect(),
             stored_users: None,
+            summary: std::sync::OnceLock::new(),
         })
     }
 }

@@ -17,7 +17,7 @@ use super::{
     MessageStore, NewMessage, PhysicalOffset, PhysicalOffsets, PutError, QueueOffset, Receipt, RunningFlag,
 };
 use crate::faults::{Event, FaultPoint};
-use crate::wire::message::{MessageRecord, NewRecord, RecordError, body_crc, sys_flag};
+use crate::wire::message::{NewRecord, RecordError, body_crc, sys_flag};
 
 /// Bytes that a record may have beyond the longest body.
 const RECORD_OVERHEAD_BYTES_MAX: usize = 64 << 10;
@@ -28,9 +28,6 @@ const RACE_MS_MAX: i64 = 1_000;
 const FILE_END_BYTES: usize = 8;
 /// Longest topic, in bytes, except for retry and dead-letter topics.
 const TOPIC_BYTES_MAX: usize = 127;
-
-/// Bytes of copies that are dispatched together, while the processor's cache still has them.
-const COPIES_BATCH_BYTES: i64 = 128 << 10;
 
 /// Caches the handle of one queue, so that frequent puts and reads need not look it up by name.
 #[derive(Debug, Default)]
@@ -87,35 +84,23 @@ impl MessageStore {
         self.put_one(message, None, Some(stored_ms), &admit_all, Announce::Now)
     }
 
-    /// Appends a copy of each record to its queue, with its store time and checksum, for a restore that has the store to
-    /// itself. An error comes with the number of copies before it.
-    pub(crate) fn put_copies<'a>(
+    /// Appends a copy of a message with its store time and checksum. The caller announces deferred puts.
+    pub(super) fn put_copy(
         &self,
-        mut records: impl Iterator<Item = MessageRecord<'a>>,
-    ) -> Result<(), (usize, PutError)> {
-        let (mut count, mut announced) = (0, self.log.written());
-        let copied = records.try_for_each(|record| {
-            let properties = [record.properties_str().unwrap_or_default()];
-            let copy = NewMessage::copy_of(&record, record.topic, record.queue_id, &properties);
-            if Listing::is_mentioned(&copy) {
-                self.put_as_of(&copy, record.store_timestamp)?;
-            } else {
-                let (copies, stored_ms) = (std::slice::from_ref(&copy), Some(record.store_timestamp));
-                self.measure(&copy, copies, |_| record.body_crc)
-                    .and_then(|checked| {
-                        self.append_checked(copies, &checked, None, stored_ms, None, Announce::Now)
-                    })
-                    .inspect_err(|error| self.note_failure(error))?;
-            }
-            count += 1;
-            if self.log.written() - announced >= COPIES_BATCH_BYTES {
-                announced = self.log.written();
-                self.announce(self.max_physical_offset(), &mut |_| None);
-            }
-            Ok(())
-        });
-        self.announce(self.max_physical_offset(), &mut |_| None);
-        copied.map_err(|error| (count, error))
+        copy: &NewMessage<'_>,
+        stored_ms: i64,
+        body_crc: i32,
+    ) -> Result<(), PutError> {
+        if Listing::is_mentioned(copy) {
+            return self.put_as_of(copy, stored_ms).map(drop);
+        }
+        let copies = std::slice::from_ref(copy);
+        self.measure(copy, copies, |_| body_crc)
+            .and_then(|checked| {
+                self.append_checked(copies, &checked, None, Some(stored_ms), None, Announce::Deferred)
+            })
+            .map(drop)
+            .inspect_err(|error| self.note_failure(error))
     }
 
     /// Appends a message whose topic and queue id are always those of `slot`.
@@ -193,7 +178,7 @@ impl MessageStore {
     }
 
     #[cold]
-    fn note_failure(&self, error: &PutError) {
+    pub(super) fn note_failure(&self, error: &PutError) {
         // Before a new file is made, the last one is flushed; that may have failed.
         if let PutError::CreateMappedFile(error) = error
             && error.is_failed_flush()
@@ -203,7 +188,7 @@ impl MessageStore {
         self.put_failures.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn check_writeable(&self) -> Result<(), PutError> {
+    pub(super) fn check_writeable(&self) -> Result<(), PutError> {
         if self.is_writeable() {
             return Ok(());
         }
@@ -222,7 +207,7 @@ impl MessageStore {
     }
 
     /// Fails as a put of this message would because of its size or its fields.
-    pub(crate) fn check_message(&self, message: &NewMessage<'_>) -> Result<(), PutError> {
+    pub(super) fn check_message(&self, message: &NewMessage<'_>) -> Result<(), PutError> {
         let bytes = self.measure(message, std::slice::from_ref(message), |_| 0)?[0].total;
         let limit = (self.options.load().commit_log_file_bytes as usize).saturating_sub(FILE_END_BYTES);
         if bytes > limit { Err(PutError::TooLong { field: "message", bytes, limit }) } else { Ok(()) }
@@ -287,6 +272,15 @@ impl MessageStore {
         Ok(checked)
     }
 
+    /// Returns the queue that a put appends to, and creates its handle if necessary.
+    pub(super) fn queue_for_put(&self, topic: &str, queue_id: i32) -> Result<Arc<ConsumeQueue>, PutError> {
+        if lmq::is_lmq(topic) && self.lmqs.view(topic).is_some() {
+            return Err(PutError::Illegal { what: super::reason::TOPIC_IS_LMQ.as_str() });
+        }
+        let queue = self.queues.get_or_new(topic, queue_id).map_err(PutError::CreateMappedFile)?;
+        queue.ok_or(PutError::Illegal { what: "the topic is not a valid directory name" })
+    }
+
     fn append_checked<'a>(
         &self,
         messages: &[NewMessage<'_>],
@@ -297,14 +291,7 @@ impl MessageStore {
         announce: Announce,
     ) -> Result<(Receipt, Next<'a>), PutError> {
         let first = &messages[0];
-        let queue_of = || {
-            if lmq::is_lmq(first.topic) && self.lmqs.view(first.topic).is_some() {
-                return Err(PutError::Illegal { what: super::reason::TOPIC_IS_LMQ.as_str() });
-            }
-            let queue =
-                self.queues.get_or_new(first.topic, first.queue_id).map_err(PutError::CreateMappedFile)?;
-            queue.ok_or(PutError::Illegal { what: "the topic is not a valid directory name" })
-        };
+        let queue_of = || self.queue_for_put(first.topic, first.queue_id);
         let mut queue = match slot.map(|slot| (slot, slot.0.get())) {
             Some((_, Some(queue))) => Cow::Borrowed(queue),
             Some((slot, None)) => {

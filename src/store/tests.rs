@@ -3,6 +3,7 @@
 
 mod basics;
 mod cleared_log;
+mod copies;
 mod crash;
 mod deferred;
 mod flushing;

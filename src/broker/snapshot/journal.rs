@@ -165,6 +165,7 @@ fn parse(bytes: &Bytes) -> io::Result<Replacement> {
         forbidden: tables.forbidden,
         users: tables.users.into_iter().map(Arc::new).collect(),
         stored_users: tables.stored_users.map(|users| Arc::new(user::table(users))),
+        summary: std::sync::OnceLock::new(),
     });
     let kept = [(header.keeps_topics, Kept::Topics), (header.keeps_groups, Kept::Groups)];
     Ok(Replacement {

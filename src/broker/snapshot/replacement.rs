@@ -5,12 +5,13 @@
 //! clear a slave under the same journal: [`Broker::begin_replacement`], [`Broker::apply_replacement`] and
 //! [`Broker::end_replacement`].
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::{Replacement, RestoreError, Snapshot, journal};
+use super::{RecordSummary, Replacement, RestoreError, Snapshot, journal};
 use crate::broker::Broker;
 use crate::broker::name::{case, is_system_group};
 use crate::broker::offset::split_key;
@@ -19,18 +20,20 @@ use crate::broker::pop::revive::revive;
 use crate::broker::reset::Kept;
 use crate::broker::topic::queue_ids;
 use crate::store::lmq::is_lmq;
-use crate::store::{self, Leftovers, NewMessage, PutError, QueueOffset};
+use crate::store::{self, Leftovers, PutError, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
-use crate::wire::message::{MessageRecord, property_name};
 use rmq_lite_acl::Users;
 use rmq_lite_text::{CodedText, coded};
 
 /// Translates the queue offsets of a snapshot into those that its messages get now.
 struct Renumbering<'a> {
     broker: &'a Broker,
-    /// By topic and queue: the next offset before the restore, and the offsets in the snapshot, ascending.
-    queues: foldhash::HashMap<(&'a str, i32), (i64, Vec<i64>)>,
+    /// By topic and queue.
+    queues: foldhash::HashMap<(&'a str, i32), QueueOffsets<'a>>,
 }
+
+/// A queue's next offset before the restore, and its offsets in the snapshot, ascending.
+type QueueOffsets<'a> = (i64, Cow<'a, [i64]>);
 
 impl Renumbering<'_> {
     /// Returns the new offset of the first message at or after `offset`, and whether that is the very message.
@@ -78,7 +81,7 @@ impl Broker {
         }
         // Once in the journal, once in the commit log.
         self.store.check_room(2 * snapshot.bytes())?;
-        snapshot.decoded().try_for_each(|record| with_copy(&record, |copy| self.store.check_message(copy)))
+        self.store.check_copies(&snapshot.records, &snapshot.summary().plan)
     }
 
     /// Starts to prepare room in the log for the messages of a replacement.
@@ -256,26 +259,18 @@ impl Broker {
 
     fn restore_messages(&self, snapshot: &Snapshot) -> Result<(), RestoreError> {
         let mut renumbering = Renumbering { broker: self, queues: foldhash::HashMap::default() };
-        let mut ordered = HashSet::new();
-        for record in snapshot.decoded() {
-            let next = || (self.store.max_offset_in_queue(record.topic, record.queue_id).0, Vec::new());
-            renumbering
-                .queues
-                .entry((record.topic, record.queue_id))
-                .or_insert_with(next)
-                .1
-                .push(record.queue_offset);
-            if record.property(property_name::SHARDING_KEY).is_some() {
-                ordered.insert(super::destination(&record));
-            }
+        let RecordSummary { plan, ordered_topics } = snapshot.summary();
+        for queue in plan.queues() {
+            let first = self.store.max_offset_in_queue(&queue.topic, queue.queue_id).0;
+            renumbering.queues.insert((&queue.topic, queue.queue_id), (first, Cow::Borrowed(&queue.offsets)));
         }
-        for known in ordered.into_iter().filter_map(|topic| self.topics.message_groups(topic)) {
+        for known in ordered_topics.iter().filter_map(|topic| self.topics.message_groups(topic)) {
             known.get_or_init(Default::default).store(true, Ordering::Relaxed);
         }
         for (lmq, listed) in super::lmq_offsets::listed(snapshot) {
             let first = self.store.max_offset_in_queue(lmq, 0).0;
             if first > 0 || !listed.is_empty() {
-                renumbering.queues.insert((lmq, 0), (first, listed));
+                renumbering.queues.insert((lmq, 0), (first, Cow::Owned(listed)));
             }
         }
         let mut offsets = Vec::new();
@@ -298,7 +293,7 @@ impl Broker {
         // A consumer that got its new offset before the queue reaches it would be sent back to the queue's start.
         self.offsets.place_after(&offsets, || {
             self.store
-                .put_copies(snapshot.decoded())
+                .put_copies(&snapshot.records, plan)
                 .map_err(|(count, cause)| RestoreError::Put(count, cause))?;
             self.store.dispatch_all().map_err(RestoreError::from)
         })?;
@@ -327,10 +322,4 @@ impl Broker {
             }
         }
     }
-}
-
-/// Calls `with` with a copy of a record, for the same queue.
-fn with_copy<T>(record: &MessageRecord<'_>, with: impl FnOnce(&NewMessage<'_>) -> T) -> T {
-    let properties = [record.properties_str().unwrap_or_default()];
-    with(&NewMessage::copy_of(record, record.topic, record.queue_id, &properties))
 }
