@@ -120,7 +120,7 @@ impl MessageStore {
             let _ =
                 std::thread::Builder::new().name("store-restore".to_owned()).spawn_scoped(scope, dispatch);
             while copying.copied < records.len() {
-                self.append_next(&mut copying)?;
+                self.append_batch(&mut copying)?;
                 let _ = batches.send(self.take_deferred());
             }
             Ok(())
@@ -129,24 +129,30 @@ impl MessageStore {
         copied.map_err(|error| (copying.copied, error))
     }
 
-    /// Appends one record as a message, or several verbatim.
-    fn append_next(&self, copying: &mut Copying<'_>) -> Result<(), PutError> {
-        // Only a put asks the Raft group.
-        if copying.plan.verbatim_queue(copying.copied).is_some() && self.quorum.is_none() {
-            return self.append_verbatim(copying).inspect_err(|error| self.note_failure(error));
+    /// Appends as many records as one dispatch takes.
+    fn append_batch(&self, copying: &mut Copying<'_>) -> Result<(), PutError> {
+        let end = copying.records.len().min(copying.copied + DEFERRED_MAX);
+        while copying.copied < end {
+            // Only a put asks the Raft group.
+            if copying.plan.verbatim_queue(copying.copied).is_some() && self.quorum.is_none() {
+                self.append_verbatim(copying, end).inspect_err(|error| self.note_failure(error))?;
+                continue;
+            }
+            if let Ok(record) = MessageRecord::decode(&copying.records[copying.copied]) {
+                with_copy(&record, |copy| self.put_copy(copy, record.store_timestamp, record.body_crc))?;
+            }
+            copying.copied += 1;
         }
-        if let Ok(record) = MessageRecord::decode(&copying.records[copying.copied]) {
-            with_copy(&record, |copy| self.put_copy(copy, record.store_timestamp, record.body_crc))?;
-        }
-        copying.copied += 1;
         Ok(())
     }
 
-    fn append_verbatim(&self, copying: &mut Copying<'_>) -> Result<(), PutError> {
+    /// Appends the next records before position `end`, up to the first that must be put as a message.
+    fn append_verbatim(&self, copying: &mut Copying<'_>, end: usize) -> Result<(), PutError> {
         let mut tail = self.log.lock()?;
         self.check_writeable()?;
-        for _ in 0..DEFERRED_MAX {
-            let Some(number) = copying.plan.verbatim_queue(copying.copied) else { break };
+        while copying.copied < end
+            && let Some(number) = copying.plan.verbatim_queue(copying.copied)
+        {
             let queue = match &mut copying.queues[number] {
                 Some(queue) if !queue.is_dead() => queue,
                 missing => {
