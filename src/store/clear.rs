@@ -100,9 +100,9 @@ impl MessageStore {
         self.queues.begin_behind(topic, before)
     }
 
-    /// Says whether this topic was deleted, emptied or cleared while the log still has messages from before.
+    /// Says whether this topic was deleted, emptied or cleared, and no later message has left the log.
     pub(crate) fn has_deletion(&self, topic: &str) -> bool {
-        self.deleted().end_of(topic) > self.log.min()
+        self.deleted().end_of(topic) >= self.log.min().max(1)
     }
 
     /// Returns the files of former queues that an earlier process did not get to delete.

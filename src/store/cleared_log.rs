@@ -40,15 +40,23 @@ impl MessageStore {
         {
             return false;
         }
-        let begun = tail.begin_next_file(&self.log);
-        // Even a failure may have ended the file. Its unused rest must not count as waiting for a flush or for dispatch.
-        self.flushed.begin_at(self.log.written());
-        dispatcher.at = self.log.written();
+        if let Err(error) = tail.begin_next_file(&self.log) {
+            tracing::warn!(%error, "cannot begin a new commit log file, so the old messages keep their disk space");
+            return false;
+        }
+        let next = self.log.written();
+        // The unused rest of the file must not count as waiting for a flush or for dispatch.
+        self.flushed.begin_at(next);
+        dispatcher.at = next;
         self.dispatched.publish(&dispatcher);
-        begun.inspect_err(|error| tracing::warn!(%error, "cannot begin a new commit log file")).is_ok()
+        // A reset before the log's beginning would be forgotten, and a start would take its messages for expired ones.
+        self.cleared.store(next, Ordering::Relaxed);
+        self.deleted().clear(next);
+        true
     }
 
     fn delete_earlier_files(&self) -> Result<(), Error> {
+        self.deleted().write(&*self.disk)?;
         let (files, cleared) = (self.log.files(), self.cleared.load(Ordering::Relaxed));
         // While this thread holds the files, it does not unmap them, which takes time in proportion to their size.
         let held = Vec::clone(&files.files());

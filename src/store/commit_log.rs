@@ -301,16 +301,22 @@ impl Tail {
         Ok((self.at, &mut self.room_for(log, total + BLANK_BYTES)?[..total]))
     }
 
-    /// Ends the present file, however little it holds, and creates the next one.
+    /// Ends the present file, however little it holds, and creates the next one. After an error the log is as it was.
     pub(crate) fn begin_next_file(&mut self, log: &CommitLog) -> Result<(), PutError> {
+        if self.appender.is_none() {
+            return self.room_for(log, 0).map(drop);
+        }
         let used = self.at + BLANK_BYTES as i64;
-        self.end_file(log)?;
+        log.need_room(used)?;
+        let next = log.files.create(log.next_file(self.at)).map_err(PutError::CreateMappedFile)?;
+        self.end_file(log).expect("the BLANK has its room");
         // A snapshot may keep the file for long.
         if let Err(error) = log.room.give_back(&log.files, used) {
             tracing::debug!(%error, "cannot release preallocated disk space");
         }
-        log.room.forget();
-        self.room_for(log, 0).map(drop)
+        log.room.begin(next.file());
+        self.appender = Some(next);
+        Ok(())
     }
 
     /// Returns messages and bytes committed so far.

@@ -176,8 +176,8 @@ impl DeletedTopics {
 
     fn log_begins_at(&mut self, log_min: i64) {
         if std::mem::replace(&mut self.log_min, log_min) != log_min {
-            self.ends.retain(|_, end| *end > log_min);
-            self.emptied.retain(|_, end| *end > log_min);
+            self.ends.retain(|_, end| *end >= log_min);
+            self.emptied.retain(|_, end| *end >= log_min);
             self.room = None;
         }
     }

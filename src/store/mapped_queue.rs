@@ -116,6 +116,8 @@ impl MappedQueue {
         self.flush_last_file()?;
         let file = self.disk.create(&path, self.file_bytes).map_err(Error::io("create", &path))?;
         let appender = MappedFile::map(&file, 0, self.file_bytes as usize, offset, 0)
+            // The log may continue in the file before it.
+            .inspect_err(|_| _ = self.disk.remove(&path))
             .map_err(Error::io("map", &path))?;
         self.add(&appender);
         Ok(appender)

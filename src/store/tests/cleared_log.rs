@@ -90,6 +90,8 @@ fn the_freed_log_opens_after_a_stop_or_a_kill() {
         for body in later {
             put_lite(&store, body);
         }
+        // This removes the expired lines of `topics.deleted`.
+        store.empty_topic("another").unwrap();
         if is_killed {
             abort_file::mark_rebuilding(&Disk, &store.options().abort_file).unwrap();
             drop(store);
@@ -98,7 +100,9 @@ fn the_freed_log_opens_after_a_stop_or_a_kill() {
             store = reopen_stopped(store);
         }
         assert_eq!(store.min_physical_offset().0, 3 * FILE_BYTES);
+        assert!(store.has_deletion("kept"), "a start trims the offsets of groups");
         put_lite(&store, "last");
+        assert_eq!(store.young_begin("kept", 0), Some(store.min_offset_in_queue("kept", 0)));
         let wanted = [later, &["last"]].concat();
         for topic in ["kept", LITE_TOPIC] {
             assert_eq!(queue_bodies(&store, topic, 0), wanted, "{topic}, killed: {is_killed}");
@@ -119,6 +123,30 @@ fn queues_that_continue_stay_in_memory() {
     reset(&store);
     assert_eq!(log_files(&store), [3 * FILE_BYTES]);
     assert!(store.queues.get("kept", 99).unwrap().unwrap().is_in_memory());
+}
+
+#[test]
+fn the_log_continues_when_its_next_file_cannot_be_created() {
+    let (_dir, _mark, store) = temporary(FlushDiskType::Async);
+    fill(&store);
+    let obstacle = store.log.files().path(3 * FILE_BYTES);
+    std::fs::create_dir(&obstacle).unwrap();
+    for _ in 0..2 {
+        reset(&store);
+        put(&store, "T", 0, "later");
+        assert_eq!((queue_bodies(&store, "T", 0), log_files(&store).len()), (vec!["later".to_owned()], 3));
+    }
+    // An ordinary rollover fails too, after it has ended its file.
+    let body = vec![b'x'; 3 << 20];
+    store.put(&message("T", 0, &body, &[])).unwrap_err();
+    reset(&store);
+    std::fs::remove_dir(&obstacle).unwrap();
+    reset(&store);
+    put(&store, "T", 0, "last");
+    assert_eq!(
+        (queue_bodies(&store, "T", 0), log_files(&store)),
+        (vec!["last".to_owned()], vec![3 * FILE_BYTES])
+    );
 }
 
 #[test]
