@@ -14,11 +14,12 @@ use rmq_lite_protocol::wire::command::{Command, Reply, Request};
 use rmq_lite_protocol::wire::fastjson;
 use rmq_lite_protocol::wire::fields::{Header, NoHeader};
 use rmq_lite_protocol::wire::header::transaction::CheckTransactionStateRequestHeader;
-use rmq_lite_remoting::client::Client;
+use rmq_lite_remoting::client::{Client, ClientOptions};
 use rmq_lite_remoting::routes::Lane;
 use rmq_lite_remoting::{Answer, Call, Peer, Routes, Service};
 use rmq_lite_system::clock::Clock;
 use rmq_lite_system::lifecycle::Lifecycle;
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
 /// Time between heartbeats (`heartbeatBrokerInterval`); a broker drops a client after two minutes without one.
@@ -62,16 +63,17 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects to a broker.
-    pub async fn open(address: &str, client_id: &str, tracer: Arc<dyn Tracer>) -> anyhow::Result<Self> {
+    /// Takes over a stream that is connected to a broker.
+    pub async fn open(stream: TcpStream, client_id: &str, tracer: Arc<dyn Tracer>) -> anyhow::Result<Self> {
         let (sender, callbacks) = mpsc::unbounded_channel();
         let routes = Routes::new()
             .on(request::NOTIFY_CONSUMER_IDS_CHANGED, Lane::Client, members_changed)
             .on(request::CHECK_TRANSACTION_STATE, Lane::Client, check_transaction);
         let service = Arc::new(Callbacks { sender, tracer: tracer.clone() });
         let (clock, life) = (Clock::new(), Lifecycle::new());
+        let options = ClientOptions::default();
         let client =
-            Arc::new(Client::connect_serving(address, Arc::new(routes), service, &clock, &life).await?);
+            Arc::new(Client::over(stream, &options, Arc::new(routes), service, &clock, &life).await?);
         Ok(Self { client_id: client_id.to_owned(), client, callbacks, tracer, clock, life })
     }
 

@@ -34,6 +34,7 @@ use rmq_lite_protocol::wire::message::{
     MessageRecord, append_property, parse_offset_message_id, property, property_name, sys_flag,
 };
 use rmq_lite_system::clock::Clock;
+use rmq_lite_system::dial;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -111,7 +112,9 @@ impl Context {
 
     /// Connects a client whose requests are traced and whose events are verified.
     async fn connect(&self, client_id: &str, heartbeat: HeartbeatData) -> anyhow::Result<Connection> {
-        let connection = Connection::open(&self.broker, client_id, Arc::new(self.trace.clone())).await?;
+        let (stream, port) = dial::connect_reserved(&self.broker).await?;
+        self.events.reserve(port);
+        let connection = Connection::open(stream, client_id, Arc::new(self.trace.clone())).await?;
         let group = heartbeat.consumer_data_set.first().map_or("", |consumer| &consumer.group_name);
         self.events.follow(connection.local_address(), group, &self.host.brokers());
         connection.register(heartbeat).await?;

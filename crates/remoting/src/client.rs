@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use tokio::net::ToSocketAddrs;
+use tokio::net::{TcpStream, ToSocketAddrs};
 
 use super::connection;
 use super::peer::{CallError, Peer};
@@ -88,6 +88,19 @@ impl Client {
         let stream = tokio::time::timeout(CONNECT_LIMIT, rmq_lite_system::dial::connect(address))
             .await
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+        Self::over(stream, options, routes, state, clock, life).await
+    }
+
+    /// Like [`Client::open`], with a stream that is already connected.
+    #[doc(hidden)]
+    pub async fn over<S: Service>(
+        stream: TcpStream,
+        options: &ClientOptions,
+        routes: Arc<Routes<S>>,
+        state: Arc<S>,
+        clock: &Clock,
+        life: &Lifecycle,
+    ) -> io::Result<Self> {
         let remote = stream.peer_addr()?;
         let (stream, session) = match &options.tls {
             Some(tls) => {

@@ -5,16 +5,45 @@
 //! dials that very port even connects to itself.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use tokio::net::{TcpSocket, TcpStream, ToSocketAddrs, lookup_host};
 
+/// Keeps the system from giving a port to any outgoing connection, until it is dropped.
+pub struct ReservedPort {
+    _bound: TcpSocket,
+}
+
 /// Connects to the first address of the host that accepts.
 pub async fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
+    first_success(address, |address| async move { connect_from(socket_for(address)?, address).await }).await
+}
+
+/// Does the same from a port that no other connection gets while it is reserved.
+///
+/// Otherwise an address does not identify a connection: the system may give it to a connection to another port at once, and
+/// to any connection after this one has closed.
+pub async fn connect_reserved(address: impl ToSocketAddrs) -> io::Result<(TcpStream, ReservedPort)> {
+    first_success(address, |address| async move {
+        let all = if address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+        let (bound, socket) = (socket_for(address)?, socket_for(address)?);
+        bound.bind(SocketAddr::new(all, 0))?;
+        let reserved = bound.local_addr()?;
+        // macOS lets two sockets share a port only with different addresses. The server's is usually one of this machine.
+        socket.bind(SocketAddr::new(address.ip(), reserved.port())).or_else(|_| socket.bind(reserved))?;
+        Ok((connect_from(socket, address).await?, ReservedPort { _bound: bound }))
+    })
+    .await
+}
+
+async fn first_success<T, F: Future<Output = io::Result<T>>>(
+    address: impl ToSocketAddrs,
+    attempt: impl Fn(SocketAddr) -> F,
+) -> io::Result<T> {
     let mut failure = io::Error::new(io::ErrorKind::InvalidInput, "could not resolve to any address");
     for address in lookup_host(address).await? {
-        match async { connect_from(socket_for(address)?, address).await }.await {
-            Ok(stream) => return Ok(stream),
+        match attempt(address).await {
+            Ok(connected) => return Ok(connected),
             Err(cause) => failure = cause,
         }
     }
@@ -57,6 +86,14 @@ mod tests {
         let refused = connect_from(socket, address).await.unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
         TcpListener::bind(address).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn server_can_listen_on_a_reserved_port() {
+        let other = TcpListener::bind(own_address(4)).await.unwrap();
+        let (stream, _port) = connect_reserved(other.local_addr().unwrap()).await.unwrap();
+        assert_eq!(other.accept().await.unwrap().1, stream.local_addr().unwrap());
+        TcpListener::bind(stream.local_addr().unwrap()).await.unwrap();
     }
 
     #[tokio::test]

@@ -88,17 +88,30 @@ def java(home, name):
     return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", f"-Duser.home={home}", "-cp", path, name]
 
 
-def bring(language, lesson, client, arguments, change=("", "")):
+def bring(language, lesson, client, arguments, change=("", ""), prepare=lambda home: None):
     """Returns the exit code of a lesson to which a program is brought, and what both have said, in one line."""
     name = "pop" if arguments.startswith("pop ") else "lessons"
     script = (EXAMPLES / "lessons.py").read_text().replace(*change)
     with tempfile.TemporaryDirectory() as home, running([BIN, "demo", lesson, "--bring", client], home) as demo:
         program = {"java": java(home, name.title()), "go": [BUILT / name], "python": [sys.executable, "-c", script]}
         addresses = dict(re.findall(r"export (\w+)=(\S+)", read_until(demo, "Start your client now")))
+        prepare(home)
         log = Path(home, "log")
         with log.open("w") as output, running(program[language] + arguments.split(), home, output, **addresses):
             told = demo.stdout.read().replace("\n  result  ", " [result] ")
         return demo.wait(), " ".join((told + log.read_text()[-1500:]).split())
+
+
+def bring_to_a_used_port():
+    """Has the system offer the port of a lesson's own consumer to the brought one. Changes the network, so it needs its own."""
+    def narrow_ports(home):
+        shown = subprocess.check_output([BIN, "group", "show", "agents", "--name", "demo", "--json"], env={"HOME": home, "TMPDIR": home})
+        port = int(json.loads(shown)["clients"][0]["address"].rsplit(":", 1)[1])
+        # Linux tries the first one first.
+        Path("/proc/sys/net/ipv4/ip_local_port_range").write_text(f"{port} {port + 1}")
+
+    subprocess.check_call(["ip", "link", "set", "lo", "up"])
+    print(*bring("java", "pop", "consumer", "pop calls agents", prepare=narrow_ports))
 
 
 class Lessons(unittest.TestCase):
@@ -114,6 +127,12 @@ class Lessons(unittest.TestCase):
                 with self.subTest(case):
                     self.assertIn(text, told)
                     self.assertEqual((code, steps), (ended, told.count("[result]")), told)
+
+    @unittest.skipUnless(os.environ.get("STRICT") or os.system("unshare -rn ip link set lo up") == 0, "needs a network namespace")
+    def test_a_brought_client_is_not_taken_for_one_of_the_lesson(self):
+        command = ["unshare", "-rn", sys.executable, "-B", "-c", "import test; test.bring_to_a_used_port()"]
+        told = subprocess.check_output(command, cwd=BUILT.parent, encoding="utf-8")
+        self.assertRegex(told, "^0 .*Your client completed the task")
 
     def test_snippets_for_priorities_and_lite_topics_work(self):
         start = [BIN, "start", "--ephemeral", "--free-ports", "--json", "--log", "off", "--until-stdin-closes"]

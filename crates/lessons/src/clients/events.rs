@@ -6,6 +6,8 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
 
+use rmq_lite_system::dial::ReservedPort;
+
 use super::Message;
 use crate::host::{Event, EventKind, EventReader, HostedBroker};
 
@@ -42,11 +44,18 @@ struct State {
     readers: Vec<EventReader>,
     /// The lesson's own clients, each with its consumer group; a producer's is empty.
     clients: Vec<(SocketAddr, String)>,
+    /// Their ports. Events name a client only by its address, so the reader's client must never get one of these.
+    ports: Vec<ReservedPort>,
     /// Their reports since the last comparison.
     reported: Vec<(SocketAddr, Fact)>,
 }
 
 impl Events {
+    /// Keeps the port of one of the lesson's own clients until the lesson ends.
+    pub(super) fn reserve(&self, port: ReservedPort) {
+        self.0.borrow_mut().ports.push(port);
+    }
+
     /// Follows a client that has connected to one of these brokers.
     pub(super) fn follow(&self, client: SocketAddr, group: &str, brokers: &[Arc<dyn HostedBroker>]) {
         let mut state = self.0.borrow_mut();
