@@ -45,7 +45,9 @@ pub(super) async fn record(args: RecordArgs, target: &Target) -> anyhow::Result<
             bail!("requests arrived faster than they could be written: {line}");
         };
         if let Recorded::Request(request) = &mut recorded {
-            if own.get() == Some(&request.client) {
+            // A gRPC client can have the same address at the same time.
+            if own.get() == Some(&request.client) && request.code() == Some(request::GET_BROKER_RUNTIME_INFO)
+            {
                 return Ok(ControlFlow::Break(()));
             }
             if args.redact {

@@ -74,7 +74,7 @@ pub(in crate::cli) async fn replay(
     sends_admin: bool,
 ) -> anyhow::Result<ExitCode> {
     let (web, broker) = (target.web().await?, target.broker().await?);
-    let Recording { requests, responses } = read(&args.file, args.speed)?;
+    let Recording { requests, responses, .. } = read(&args.file, args.speed)?;
     let (clock, life) = (Clock::new(), Lifecycle::new());
     let mut clients: BTreeMap<String, Client> = BTreeMap::new();
     let mut grpc_clients: BTreeMap<String, GrpcClient> = BTreeMap::new();
@@ -90,7 +90,7 @@ pub(in crate::cli) async fn replay(
             http::post::<ClockState>(&web, "/api/v1/clock", &request).await?;
         }
         let which = || format!("request {}, {}", index + 1, recorded.request);
-        let former = responses.get(&(recorded.client.clone(), recorded.number));
+        let former = responses.get(&index);
         // A denial is a result like any other only if the recorded request had it too.
         let check_access = |answer: &str, remark: &str| {
             let is_denied = Denial::in_text(remark).is_some() && former.is_none_or(|former| former != answer);
@@ -191,8 +191,10 @@ fn fields(recorded: &RecordedRequest) -> FieldList {
 struct Recording {
     /// Each request with the pause before it.
     requests: Vec<(Duration, RecordedRequest)>,
-    /// The code of each response, by client and request number.
-    responses: BTreeMap<(String, i32), String>,
+    /// The code of each response, by the index of its request.
+    responses: BTreeMap<usize, String>,
+    /// The index of the latest request with each address and number; a later connection may use both again.
+    latest: BTreeMap<(String, i32), usize>,
 }
 
 fn read(file: &Path, speed: Option<f64>) -> anyhow::Result<Recording> {
@@ -219,7 +221,7 @@ impl Recording {
         if let Ok(RecordedAnswer { client, answers, code, remark, .. }) = serde_json::from_slice(line) {
             // The response to a gRPC call has only a remark.
             let code = code.or_else(|| Denial::in_text(&remark?).map(|_| "UNAUTHORIZED".to_owned()));
-            self.responses.extend(code.map(|code| ((client, answers), code)));
+            self.responses.extend(self.latest.remove(&(client, answers)).zip(code));
             return Ok(());
         }
         let Ok(recorded) = serde_json::from_slice::<RecordedRequest>(line) else {
@@ -242,6 +244,7 @@ impl Recording {
             pause_ms <= f64::from(PAUSE_DAYS_MAX) * 86_400_000.0,
             "the pause before this request would be longer than {PAUSE_DAYS_MAX} days; check \"at_ms\" and --speed"
         );
+        self.latest.insert((recorded.client.clone(), recorded.number), self.requests.len());
         self.requests.push((Duration::from_micros((pause_ms * 1_000.0) as u64), recorded));
         Ok(())
     }

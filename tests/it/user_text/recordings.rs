@@ -143,6 +143,21 @@ async fn replay_sends_admin_requests_only_on_request() {
     assert_eq!(Http::get(&server, "/api/v1/topics/T").status, 404);
 }
 
+/// A later connection can have the address of an earlier one, and numbers its requests from the start.
+#[test]
+fn replay_compares_each_request_with_its_own_response() {
+    let server = ServerProcess::start(&[]);
+    let send = line(0, "SEND_MESSAGE_V2", send_fields(""), b"m");
+    let answer = |code| json!({"answers": 0, "client": "c", "code": code, "took_ms": 0});
+    write_recording(&server, &[send.clone(), answer("SYSTEM_BUSY"), send, answer("SUCCESS")]);
+    let said = server.home.says("rmq-lite replay recording");
+    let differences: Vec<_> = said.lines().filter(|line| line.contains("was recorded")).collect();
+    assert_eq!(
+        differences,
+        ["request 1, SEND_MESSAGE_V2: the response is SUCCESS, but SYSTEM_BUSY was recorded"]
+    );
+}
+
 #[test]
 fn replay_checks_the_whole_file_first() {
     let server = ServerProcess::start(&[]);
