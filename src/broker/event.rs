@@ -14,7 +14,7 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::ops::Range;
 use std::sync::{Arc, Weak};
 
-use foldhash::HashMap;
+use foldhash::{HashMap, HashSet};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
@@ -245,6 +245,15 @@ pub(crate) struct EventSnapshot {
     has_evicted: bool,
 }
 
+/// A delivery in an [`EventSnapshot`].
+pub(crate) struct Delivery<'a> {
+    pub(crate) event: &'a Event,
+    pub(crate) names: &'a Names,
+    pub(crate) is_orderly_pop: bool,
+    /// Whether the receiver has left the group since. A member that has its address now may be another client.
+    pub(crate) has_left: bool,
+}
+
 impl EventSnapshot {
     /// Returns the events, the oldest first, with their names.
     pub(crate) fn all(&self) -> impl DoubleEndedIterator<Item = (&Event, &Names)> {
@@ -257,11 +266,22 @@ impl EventSnapshot {
         self.all().zip(&self.details).map(|((event, names), detail)| (event, names, *detail))
     }
 
-    /// Returns the deliveries to orderly pops, the oldest first.
-    pub(crate) fn orderly_pops(&self) -> impl Iterator<Item = (&Event, &Names)> {
-        self.with_details()
-            .filter(|(event, _, detail)| event.popped && detail & ORDERLY != 0)
-            .map(|(event, names, _)| (event, names))
+    /// Returns the deliveries, the newest first.
+    pub(crate) fn deliveries(&self) -> impl Iterator<Item = Delivery<'_>> {
+        let mut departed = HashSet::default();
+        self.events.iter().zip(&self.details).rev().filter_map(move |(event, detail)| {
+            let names = &*self.names[event.names as usize];
+            let member = (&*names.group, names.client);
+            if event.what == (What::Member { joined: false, producer: false }) {
+                departed.insert(member);
+            }
+            (event.what == What::Delivered).then(|| Delivery {
+                event,
+                names,
+                is_orderly_pop: event.popped && detail & ORDERLY != 0,
+                has_left: departed.contains(&member),
+            })
+        })
     }
 
     /// Says whether events from this time on may have been evicted.

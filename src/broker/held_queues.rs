@@ -1,11 +1,11 @@
 //! Lists the queues that orderly consumers hold: by a lock, or by popped messages that are not acknowledged yet.
 
 use std::collections::HashMap;
-use std::net::SocketAddr;
 
 use serde::Serialize;
 
 use super::Broker;
+use super::event::Delivery;
 use super::pop::order::BlockedQueue;
 
 /// A queue that is reserved for one consumer of a group, for ordered consumption.
@@ -56,25 +56,24 @@ fn pop_locks(broker: &Broker, now_ms: i64) -> Vec<QueueLock> {
     let blocked = broker.pop.orders.blocked(now_ms);
     let Some(oldest_ms) = blocked.iter().map(|queue| queue.pop_time_ms).min() else { return Vec::new() };
     let events = broker.events.snapshot();
-    let receivers: HashMap<_, _> = events
-        .orderly_pops()
-        .filter(|(event, _)| event.at_ms >= oldest_ms)
-        .map(|(event, names)| ((&*names.group, &*names.topic, event.queue_id), (event.at_ms, names.client)))
-        .collect();
+    let mut latest = HashMap::new();
+    for it in events.deliveries().filter(|it| it.is_orderly_pop && it.event.at_ms >= oldest_ms) {
+        latest.entry((&*it.names.group, &*it.names.topic, it.event.queue_id)).or_insert(it);
+    }
     let lock = |BlockedQueue { topic, group, queue_id, pop_time_ms, until_ms }| {
-        let receiver =
-            receivers.get(&(&*group, &*topic, queue_id)).filter(|(at_ms, _)| *at_ms >= pop_time_ms);
-        let client_id = receiver.map(|(_, address)| client_name(broker, &group, *address));
+        let delivery = latest.get(&(&*group, &*topic, queue_id)).filter(|it| it.event.at_ms >= pop_time_ms);
+        let client_id = delivery.map(|delivery| receiver_name(broker, delivery));
         QueueLock { group, topic, queue_id, client_id, renewed_ms: pop_time_ms, expires_ms: until_ms }
     };
     blocked.into_iter().map(lock).collect()
 }
 
-/// Returns the id of the group's member at an address, or the address if there is none.
-fn client_name(broker: &Broker, group: &str, address: SocketAddr) -> String {
-    let id = broker.consumers.with_group(group, |online| {
+/// Returns the client ID of a delivery's receiver, or its address if it is no member of the group.
+fn receiver_name(broker: &Broker, delivery: &Delivery<'_>) -> String {
+    let address = delivery.names.client;
+    let id = broker.consumers.with_group(&delivery.names.group, |online| {
         let member = online.members.values().find(|member| member.peer.address() == address);
-        member.map(|member| member.client_id.clone())
+        member.filter(|_| !delivery.has_left).map(|member| member.client_id.clone())
     });
     id.flatten().unwrap_or_else(|| address.to_string())
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::SocketAddr;
 
 use crate::broker::Broker;
-use crate::broker::event::What;
+use crate::broker::event::{Delivery, NOBODY};
 
 /// What one client was given.
 #[derive(Clone, Debug, Default)]
@@ -20,16 +20,15 @@ pub(crate) struct Reads {
 
 impl Broker {
     /// Returns what the clients of a group read, by their addresses. A queue that is pulled counts only for the client
-    /// that got its latest messages, unless the group broadcasts.
+    /// that got its latest messages, unless the group broadcasts. [`NOBODY`] stands for the clients that have left.
     pub(crate) fn reads_of(&self, group: &str) -> HashMap<SocketAddr, Reads> {
         let (events, broadcasts) = (self.events.snapshot(), !self.keeps_offsets_of(group));
-        let deliveries =
-            events.all().filter(|(event, names)| event.what == What::Delivered && *names.group == *group);
+        let deliveries = events.deliveries().filter(|delivery| *delivery.names.group == *group);
         let (mut all, mut seen) = (HashMap::<_, Reads>::new(), HashSet::new());
-        for (event, names) in deliveries.rev() {
+        for Delivery { event, names, has_left, .. } in deliveries {
             let is_latest = seen.insert((&names.topic, event.queue_id));
             if is_latest || broadcasts || event.popped {
-                let reads = all.entry(names.client).or_default();
+                let reads = all.entry(if has_left { NOBODY } else { names.client }).or_default();
                 let is_new = reads.queues.entry(names.topic.to_string()).or_default().insert(event.queue_id);
                 reads.pops |= is_new && event.popped;
             }

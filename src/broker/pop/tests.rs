@@ -551,6 +551,26 @@ async fn a_message_stored_during_a_pop_is_delivered_after_it_is_stored() {
     assert_eq!(kit.broker.queue_locks()[0].client_id.as_deref(), Some("127.0.0.1:1"));
 }
 
+/// The system may give a new client the address of one that has left.
+#[tokio::test]
+async fn a_member_inherits_nothing_with_its_address() {
+    let (kit, mut client) = start(1).await;
+    kit.put("T", 0, &["m"], "");
+    client.join("first", "g", "T").await;
+    assert_eq!(pop(&mut client, &[("order", "true")]).await.len(), 1);
+    let address =
+        kit.broker.consumers.with_group("g", |it| it.members.values().next().unwrap().peer.address());
+    let shown = || {
+        let has_read = kit.broker.reads_of("g").contains_key(&address.unwrap());
+        (kit.broker.queue_locks()[0].client_id.clone().unwrap(), has_read)
+    };
+    assert_eq!(shown(), ("first".to_owned(), true));
+
+    client.call(request::UNREGISTER_CLIENT, &[("clientID", "first"), ("consumerGroup", "g")], "").await;
+    client.join("second", "g", "T").await;
+    assert_eq!(shown(), (address.unwrap().to_string(), false));
+}
+
 /// The life of a popped message can be told: lent, lent again, done with.
 #[tokio::test]
 async fn a_popped_message_has_a_timeline() {
