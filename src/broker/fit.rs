@@ -8,9 +8,11 @@
 
 use std::borrow::Cow;
 
+use bytes::Bytes;
+
 use crate::store::{MessageStore, PhysicalOffset};
 use crate::wire::message::property_name::{
-    DELAY, FIRST_POP_TIME, ORIGIN_MESSAGE_ID, REAL_QID, REAL_TOPIC, RETRY_TOPIC, TIMER_OUT_MS, WAIT,
+    DELAY, FIRST_POP_TIME, ORIGIN_MESSAGE_ID, REAL_QID, REAL_TOPIC, RETRY_TOPIC, TIMER_OUT_MS, UNIQ_KEY, WAIT,
 };
 use crate::wire::message::{
     MessageRecord, PROPERTIES_BYTES_MAX, append_property, properties, property, remove_property,
@@ -32,6 +34,8 @@ const NOTES: [&str; 9] = [
 const PROPERTIES_AT: &str = "PROPERTIES_AT";
 /// Properties without which a waiting copy could not be delivered.
 const NEEDED: [&str; 6] = [REAL_TOPIC, REAL_QID, DELAY, TIMER_OUT_MS, RETRY_TOPIC, PROPERTIES_AT];
+/// Most messages with the same ID that are searched in one topic for the source of a waiting copy.
+const CANDIDATES_MAX: usize = 32;
 
 /// Drops notes until the properties and `more` further bytes fit into a record; returns whether they do.
 pub(super) fn make_room(text: &mut String, more: usize) -> bool {
@@ -64,13 +68,9 @@ pub(super) fn lean_on(text: &mut String, source: i64) {
 /// message it was copied from.
 pub(super) fn whole<'a>(store: &MessageStore, waited: &MessageRecord<'_>, text: &'a str) -> Cow<'a, str> {
     let Some(at) = property(text, PROPERTIES_AT) else { return Cow::Borrowed(text) };
-    let bytes = at.parse().ok().and_then(|at| store.read_record(PhysicalOffset(at)).ok().flatten());
+    let bytes = source_of(store, waited, text, at);
     let source = bytes.as_ref().and_then(|bytes| MessageRecord::decode(bytes).ok());
-    // The source may have been deleted, and another message may now stand at its offset.
-    let is_source = |source: &MessageRecord<'_>| {
-        (source.born_timestamp, source.body) == (waited.born_timestamp, waited.body)
-    };
-    let Some(source) = source.filter(is_source).and_then(|source| source.properties_str().ok()) else {
+    let Some(source) = source.and_then(|source| source.properties_str().ok()) else {
         let physical_offset = waited.physical_offset;
         tracing::warn!(
             physical_offset,
@@ -86,6 +86,25 @@ pub(super) fn whole<'a>(store: &MessageStore, waited: &MessageRecord<'_>, text: 
     }
     forget_origin(&mut whole);
     Cow::Owned(whole)
+}
+
+/// Returns the record that a waiting copy was made from: the one at the physical offset `at` or, if a restore has moved it, one with
+/// the same message ID.
+fn source_of(store: &MessageStore, waited: &MessageRecord<'_>, text: &str, at: &str) -> Option<Bytes> {
+    let named = at.parse().ok().and_then(|at| store.read_record(PhysicalOffset(at)).ok().flatten());
+    let topics = [REAL_TOPIC, RETRY_TOPIC].into_iter().filter_map(|name| property(text, name));
+    let moved = topics
+        .filter_map(|topic| {
+            Some(store.query_message(topic, property(text, UNIQ_KEY)?, CANDIDATES_MAX, 0, i64::MAX))
+        })
+        .flat_map(|found| found.records.into_iter().rev());
+    // The source may have been deleted, and another message may now stand at its offset.
+    named.into_iter().chain(moved).find(|bytes| {
+        MessageRecord::decode(bytes).is_ok_and(|source| {
+            (source.born_timestamp, source.body) == (waited.born_timestamp, waited.body)
+                && source.property(PROPERTIES_AT).is_none()
+        })
+    })
 }
 
 #[cfg(test)]

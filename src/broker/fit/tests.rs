@@ -134,6 +134,21 @@ async fn sent_back() {
     }
 }
 
+/// A restore gives the source of a waiting copy another physical offset.
+#[tokio::test]
+async fn sent_back_before_a_restore() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    client.join("c", "a-group-with-a-name", "T").await;
+    let (length, _) = send_full(&mut client, "T", KEY).await;
+    client.send_message("T", 0, "other", KEY).await;
+    send_back(&mut client, "a-group-with-a-name", &kit.records("T", 0, 2).await[0]).await;
+    assert_eq!(decode(&kit.records(SCHEDULE_TOPIC, 2, 1).await[0]).property("fill"), None);
+    kit.broker.restore(&kit.broker.take_snapshot()).unwrap().delete();
+    kit.clock.travel(Duration::from_secs(10));
+    assert_whole(&kit.records("%RETRY%a-group-with-a-name", 0, 1).await[0], length);
+}
+
 /// A copy whose source has left the log comes without what it left there.
 #[tokio::test]
 async fn the_source_is_gone() {
@@ -149,9 +164,10 @@ async fn the_source_is_gone() {
     let text = waits.properties_str().unwrap();
     let elsewhere = text.replace(&format!("AT\u{1}{}", decode(&full).physical_offset), "AT\u{1}0");
     assert_ne!(elsewhere, text);
+    let elsewhere = elsewhere.replace("UNIQ_KEY\u{1}K", "UNIQ_KEY\u{1}L");
     let whole = super::whole(&kit.broker.store, &waits, &elsewhere);
     let wanted =
-        [("UNIQ_KEY", Some("K")), ("RETRY_TOPIC", Some("T")), ("fill", None), ("PROPERTIES_AT", None)];
+        [("UNIQ_KEY", Some("L")), ("RETRY_TOPIC", Some("T")), ("fill", None), ("PROPERTIES_AT", None)];
     for (name, value) in wanted {
         assert_eq!(crate::wire::message::property(&whole, name), value, "{name}");
     }
