@@ -35,7 +35,7 @@ pub(crate) use unacknowledged::{PopLedger, Unacknowledged};
 
 /// Most snapshots of one broker.
 pub(crate) const SNAPSHOTS_MAX: usize = 100;
-/// Most messages in all snapshots together, unless there is only one; each takes 32 bytes of memory, and about 50 after a restore.
+/// Most messages in all snapshots together, unless there is only one; each takes 32 bytes of memory, and about 80 after a restore.
 pub(crate) const MESSAGES_MAX: usize = 10_000_000;
 /// How the topic of POP check points and acknowledgements begins.
 pub(crate) const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";

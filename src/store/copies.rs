@@ -1,17 +1,17 @@
 //! Appends the records of a snapshot again, for a restore that has the store to itself.
 //!
 //! Tests restore one snapshot many times, so a [`CopyPlan`] examines its records once. Most are then copied byte for byte,
-//! with two new offsets. The others are put as messages. A second thread dispatches the copies meanwhile, which takes longer
-//! than making them.
+//! with two new offsets, and dispatched without being read again. The others are put as messages.
 
+use std::sync::Arc;
 use std::sync::atomic::{Ordering, compiler_fence};
-use std::sync::{Arc, mpsc};
 
 use bytes::Bytes;
 
 use super::commit_log::Tail;
 use super::consume_queue::ConsumeQueue;
-use super::deferred::{DEFERRED_MAX, DeferredPuts};
+use super::deferred::DEFERRED_MAX;
+use super::dispatch::{Digest, KnownRecord};
 use super::lmq::{Listing, is_lmq};
 use super::{MessageStore, NewMessage, PutError};
 use crate::wire::message::{MAGIC_V1, MessageRecord, store_timestamp_position, sys_flag};
@@ -28,6 +28,8 @@ pub(crate) struct CopyPlan {
     queues: Vec<CopiedQueue>,
     /// For each record: the number of its queue, or [`NOT_VERBATIM`].
     numbers: Vec<u32>,
+    /// For each record: what dispatch needs, unless it must read the copy.
+    digests: Vec<Option<Digest>>,
     /// Positions of the records that stand for all in a check: the first of each queue, and the largest ones.
     samples: Vec<usize>,
 }
@@ -56,6 +58,8 @@ impl CopyPlan {
             plan.queues[number].offsets.push(record.queue_offset);
             plan.numbers.resize(position, NOT_VERBATIM);
             plan.numbers.push(if is_verbatim(&record) { number as u32 } else { NOT_VERBATIM });
+            plan.digests.resize(position, None);
+            plan.digests.push(Digest::of(&record));
             largest_body = largest_body.max(Some((record.body.len(), position)));
             largest_record = largest_record.max(Some((record.total_size as usize, position)));
         }
@@ -113,20 +117,12 @@ impl MessageStore {
     pub(crate) fn put_copies(&self, records: &[Bytes], plan: &CopyPlan) -> Result<(), (usize, PutError)> {
         self.check_copies(records, plan).map_err(|error| (0, error))?;
         let mut copying = Copying { records, plan, queues: vec![None; plan.queues.len()], copied: 0 };
-        let copied = std::thread::scope(|scope| {
-            let (batches, received) = mpsc::channel::<(DeferredPuts, i64)>();
-            let dispatch = || received.into_iter().for_each(|(puts, end)| self.announce_taken(&puts, end));
-            // Without the thread, everything is dispatched at the end.
-            let _ =
-                std::thread::Builder::new().name("store-restore".to_owned()).spawn_scoped(scope, dispatch);
-            while copying.copied < records.len() {
-                self.append_batch(&mut copying)?;
-                let _ = batches.send(self.take_deferred());
-            }
-            Ok(())
-        });
-        self.announce_deferred();
-        copied.map_err(|error| (copying.copied, error))
+        while copying.copied < records.len() {
+            let appended = self.append_batch(&mut copying);
+            self.announce_deferred();
+            appended.map_err(|error| (copying.copied, error))?;
+        }
+        Ok(())
     }
 
     /// Appends as many records as one dispatch takes.
@@ -134,8 +130,10 @@ impl MessageStore {
         let end = copying.records.len().min(copying.copied + DEFERRED_MAX);
         while copying.copied < end {
             // Only a put asks the Raft group.
-            if copying.plan.verbatim_queue(copying.copied).is_some() && self.quorum.is_none() {
-                self.append_verbatim(copying, end).inspect_err(|error| self.note_failure(error))?;
+            if let Some(number) =
+                copying.plan.verbatim_queue(copying.copied).filter(|_| self.quorum.is_none())
+            {
+                self.append_verbatim(copying, number, end).inspect_err(|error| self.note_failure(error))?;
                 continue;
             }
             if let Ok(record) = MessageRecord::decode(&copying.records[copying.copied]) {
@@ -146,33 +144,41 @@ impl MessageStore {
         Ok(())
     }
 
-    /// Appends the next records before position `end`, up to the first that must be put as a message.
-    fn append_verbatim(&self, copying: &mut Copying<'_>, end: usize) -> Result<(), PutError> {
+    /// Appends and dispatches the next record, which is for the queue `number`, and those after it up to position `end`. Stops at one
+    /// that must be put as a message, or whose queue has no handle yet.
+    fn append_verbatim(&self, copying: &mut Copying<'_>, number: usize, end: usize) -> Result<(), PutError> {
+        let Copying { records, plan, queues, copied } = copying;
+        let mut known = Vec::with_capacity(end - *copied);
         let mut tail = self.log.lock()?;
         self.check_writeable()?;
-        while copying.copied < end
-            && let Some(number) = copying.plan.verbatim_queue(copying.copied)
-        {
-            let queue = match &mut copying.queues[number] {
-                Some(queue) if !queue.is_dead() => queue,
-                missing => {
-                    let CopiedQueue { topic, queue_id, .. } = &copying.plan.queues[number];
-                    missing.insert(self.queue_for_put(topic, *queue_id)?)
-                }
-            };
-            self.write_verbatim(&mut tail, queue, &copying.records[copying.copied])?;
-            copying.copied += 1;
+        if queues[number].as_ref().is_none_or(|queue| queue.is_dead()) {
+            let CopiedQueue { topic, queue_id, .. } = &plan.queues[number];
+            queues[number] = Some(self.queue_for_put(topic, *queue_id)?);
         }
+        // An atomic update in this loop, such as cloning a handle, would wait until the last copy has reached the cache.
+        while *copied < end
+            && let Some(queue) = plan.verbatim_queue(*copied).and_then(|number| queues[number].as_ref())
+            && !queue.is_dead()
+        {
+            queue.prefetch_end();
+            let digest = plan.digests[*copied].as_ref();
+            known.extend(self.write_verbatim(&mut tail, queue, &records[*copied], digest)?);
+            *copied += 1;
+        }
+        drop(tail);
+        self.dispatch_known(&known);
         Ok(())
     }
 
+    /// Appends a copy of a record, and describes it for dispatch if it has a digest.
     #[inline]
-    fn write_verbatim(
+    fn write_verbatim<'a>(
         &self,
         tail: &mut Tail,
-        queue: &Arc<ConsumeQueue>,
+        queue: &'a Arc<ConsumeQueue>,
         record: &[u8],
-    ) -> Result<(), PutError> {
+        digest: Option<&'a Digest>,
+    ) -> Result<Option<KnownRecord<'a>>, PutError> {
         fn field<const BYTES: usize>(record: &[u8], at: usize) -> [u8; BYTES] {
             *record[at..].first_chunk().expect("the plan has decoded the record")
         }
@@ -188,8 +194,15 @@ impl MessageStore {
         out[..length.len()].copy_from_slice(&length);
         queue.next.store(queue_offset + 1, Ordering::Relaxed);
         let stored_at = store_timestamp_position(i32::from_be_bytes(field(record, SYS_FLAG_AT)));
-        tail.commit(&self.log, total, 1, i64::from_be_bytes(field(record, stored_at)));
-        tail.deferred.push((physical, Arc::clone(queue)));
-        Ok(())
+        let store_timestamp = i64::from_be_bytes(field(record, stored_at));
+        tail.commit(&self.log, total, 1, store_timestamp);
+        Ok(digest.map(|digest| KnownRecord {
+            digest,
+            queue,
+            queue_offset,
+            physical_offset: physical,
+            size: total as i32,
+            store_timestamp,
+        }))
     }
 }

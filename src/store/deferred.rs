@@ -23,22 +23,13 @@ pub(super) type DeferredPuts = Vec<(i64, Arc<ConsumeQueue>)>;
 impl MessageStore {
     /// Announces every put so far, also those of other threads.
     pub(crate) fn announce_deferred(&self) {
-        let (puts, end) = self.take_deferred();
-        self.announce_taken(&puts, end);
-    }
-
-    /// Returns the deferred puts and the end of the log. The caller must announce them.
-    pub(super) fn take_deferred(&self) -> (DeferredPuts, i64) {
         // Allocated here, so that the next burst need not grow the list under the put lock.
         let empty = Vec::with_capacity(DEFERRED_MAX);
-        match self.log.lock() {
+        let (puts, end) = match self.log.lock() {
             Ok(mut tail) => (std::mem::replace(&mut tail.deferred, empty), self.log.written()),
             Err(_) => (empty, self.log.written()),
-        }
-    }
-
-    /// Announces the log up to `end`, with the results of [`MessageStore::take_deferred`].
-    pub(super) fn announce_taken(&self, mut puts: &[(i64, Arc<ConsumeQueue>)], end: i64) {
+        };
+        let mut puts = puts.as_slice();
         // An unconfirmed end would dispatch nothing, although the puts that are flushed already are acknowledged next.
         self.announce(PhysicalOffset(end.min(self.confirmed())), &mut |at| {
             while let [(physical, _), later @ ..] = puts

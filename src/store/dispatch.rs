@@ -8,12 +8,15 @@
 //! A record that cannot be used is counted and skipped. Dispatch stops only when a queue or the index cannot be
 //! written; the store then refuses puts, and the keeper thread tries again.
 
+mod known;
+
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use smallvec::SmallVec;
 use tokio::sync::Notify;
 
+pub(super) use self::known::{Digest, KnownRecord};
 use super::checkpoint::Checkpoint;
 use super::commit_log::{CommitLog, Found, inspect};
 use super::consume_queue::{Appended, ConsumeQueue};
@@ -232,18 +235,7 @@ impl Dispatcher {
         };
         match queues.append(queue, record.queue_offset, entry)? {
             Appended::Yes => {
-                self.dispatched += 1;
-                self.last_record = self.at;
-                if targets.announce {
-                    self.arrivals.push(Arrival {
-                        topic: Arc::clone(&queue.topic),
-                        queue_id: record.queue_id,
-                        max_offset: QueueOffset(record.queue_offset + 1),
-                        physical_offset: entry.physical_offset,
-                        tags_code: entry.tags_code,
-                        store_timestamp: record.store_timestamp,
-                    });
-                }
+                self.note_appended(targets, queue, (record.queue_offset, entry), record.store_timestamp);
             }
             Appended::Already
                 if record.queue_offset == queue.max() && ignore_damaged_end(queue, queues, targets.log)? =>
@@ -263,6 +255,29 @@ impl Dispatcher {
             }
         }
         Ok(())
+    }
+
+    /// Counts the record at `at`, whose entry has got this queue offset, and notes its arrival.
+    #[inline]
+    fn note_appended(
+        &mut self,
+        targets: &Targets<'_>,
+        queue: &ConsumeQueue,
+        (queue_offset, entry): (i64, QueueEntry),
+        store_timestamp: i64,
+    ) {
+        self.dispatched += 1;
+        self.last_record = self.at;
+        if targets.announce {
+            self.arrivals.push(Arrival {
+                topic: Arc::clone(&queue.topic),
+                queue_id: queue.queue_id,
+                max_offset: QueueOffset(queue_offset + 1),
+                physical_offset: entry.physical_offset,
+                tags_code: entry.tags_code,
+                store_timestamp,
+            });
+        }
     }
 }
 
@@ -324,12 +339,22 @@ fn index_record(
     wanted: &Wanted<'_>,
     physical: i64,
 ) -> Result<(), Error> {
-    static LOGGED: AtomicBool = AtomicBool::new(false);
     if wanted.unique_key.is_empty() && wanted.keys.is_empty() {
         return Ok(());
     }
-    let hashes = index_hashes(record.topic, wanted);
-    match index.put(&hashes, physical, record.store_timestamp, targets.now_ms) {
+    put_in_index(targets, index, &index_hashes(record.topic, wanted), physical, record.store_timestamp)
+}
+
+#[inline]
+fn put_in_index(
+    targets: &Targets<'_>,
+    index: &Index,
+    hashes: &[i32],
+    physical: i64,
+    store_timestamp: i64,
+) -> Result<(), Error> {
+    static LOGGED: AtomicBool = AtomicBool::new(false);
+    match index.put(hashes, physical, store_timestamp, targets.now_ms) {
         Ok(Some(end_timestamp)) => (targets.index_filled)(end_timestamp),
         // Dispatch stops here and tries again, so that the message is indexed once there is space.
         Err(error) if error.is_passing() || error.is_failed_flush() => return Err(error),
@@ -452,7 +477,7 @@ impl MessageStore {
         if self.dispatched.at() < end && end <= self.confirmed() {
             let mut dispatcher = self.hold_dispatch();
             if dispatcher.at < end {
-                self.dispatch_before(&mut dispatcher, end, likely);
+                self.dispatch_before(&mut dispatcher, end, likely, &[]);
             }
         }
     }
@@ -505,11 +530,17 @@ impl MessageStore {
 
     /// Dispatches up to the confirmed end of the log.
     pub(super) fn dispatch_held(&self, dispatcher: &mut Dispatcher) {
-        self.dispatch_before(dispatcher, i64::MAX, &mut |_| None);
+        self.dispatch_before(dispatcher, i64::MAX, &mut |_| None, &[]);
     }
 
     /// Dispatches the confirmed records that begin before `end`.
-    fn dispatch_before(&self, dispatcher: &mut Dispatcher, end: i64, likely: LikelyQueue<'_, '_>) {
+    fn dispatch_before(
+        &self,
+        dispatcher: &mut Dispatcher,
+        end: i64,
+        likely: LikelyQueue<'_, '_>,
+        mut known: &[KnownRecord<'_>],
+    ) {
         let options = self.options.load();
         let listener = self.listener.load();
         let index_filled =
@@ -540,7 +571,11 @@ impl MessageStore {
             let from = dispatcher.at;
             while dispatcher.at < end && dispatcher.arrivals.len() < ARRIVALS_MAX && !stuck {
                 targets.likely = likely(dispatcher.at);
-                if let Err(error) = dispatcher.step(&targets, until) {
+                let is_done =
+                    if known.is_empty() { Ok(false) } else { dispatcher.step_known(&targets, &mut known) };
+                let stepped = is_done
+                    .and_then(|is_done| if is_done { Ok(()) } else { dispatcher.step(&targets, until) });
+                if let Err(error) = stepped {
                     if error.is_failed_flush() {
                         self.poison(&error);
                     }

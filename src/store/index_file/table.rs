@@ -13,8 +13,9 @@ use super::{ENTRY_BYTES, HEADER_BYTES, Header, read_i32, read_i64, slot_at};
 use crate::os::prefetch;
 use crate::store::mapped_file::OwnedMap;
 
-/// How many entries before its linking an entry's slot is prefetched.
-const PREFETCH_AHEAD: i32 = 4;
+/// How many slots are prefetched together, that many entries before the first is linked. Each is in another page, and the
+/// processor looks up the addresses of several pages at once.
+const PREFETCH_GROUP: i32 = 8;
 
 #[derive(Debug)]
 pub(super) struct Table {
@@ -147,8 +148,10 @@ impl Table {
 
     fn link(&mut self, number: i32) {
         let mut header = self.header();
-        if PREFETCH_AHEAD < self.count() - number {
-            self.prefetch_slot(self.hash(number + PREFETCH_AHEAD));
+        if number % PREFETCH_GROUP == 0 && 2 * PREFETCH_GROUP <= self.count() - number {
+            for later in number + PREFETCH_GROUP..number + 2 * PREFETCH_GROUP {
+                self.prefetch_slot(self.hash(later));
+            }
         }
         let (slot_at, older_at) = (slot_at(self.slots, self.hash(number)), self.entry_at(number) + 16);
         let map = &mut *self.map;

@@ -1,6 +1,7 @@
 //! The copies of a restore, compared with puts of the same messages.
 
 use super::*;
+use crate::store::dispatch::SCHEDULE_TOPIC;
 use crate::wire::message::{NewRecord, body_crc, sys_flag};
 
 fn encoded(record: NewRecord<'_>) -> Bytes {
@@ -56,6 +57,11 @@ fn varied_records() -> Vec<Bytes> {
         encoded(NewRecord { sys_flag: sys_flag::TRANSACTION_PREPARED, ..plain }),
         encoded(record(&long_topic, b"second version", &[])),
         encoded(record("T", b"lite", &["__LITE_TOPIC\u{1}x\u{2}"])),
+        encoded(record("T", b"no key", &["TAGS\u{1}other\u{2}"])),
+        encoded(record("T", b"three keys", &["UNIQ_KEY\u{1}u\u{2}KEYS\u{1}a  b\u{2}"])),
+        encoded(record("T", b"four keys", &["UNIQ_KEY\u{1}u\u{2}KEYS\u{1}a b c\u{2}"])),
+        encoded(record(SCHEDULE_TOPIC, b"delayed", &["DELAY\u{1}3\u{2}"])),
+        encoded(NewRecord { sys_flag: sys_flag::TRANSACTION_ROLLBACK, ..plain }),
         encoded(record("T", b"zero", &["a\u{1}\0"])),
         not_utf8.into(),
         Bytes::from_static(b"no record"),
@@ -75,8 +81,22 @@ fn copies_leave_the_same_log_and_queues_as_puts() {
     let ((_dir, copied), (_other, wanted)) = (fresh(), fresh());
     let records = varied_records();
     let plan = plan_of(&records);
-    for _ in 0..2 {
+    let arrivals = [&copied, &wanted].map(|store| {
+        let (sender, arrivals) = std::sync::mpsc::channel();
+        store.on_arrival(Arc::new(move |all| {
+            for one in all {
+                sender.send(format!("{one:?}")).unwrap();
+            }
+        }));
+        arrivals
+    });
+    // Under SYNC_FLUSH the copies are dispatched later.
+    for flush_disk_type in [FlushDiskType::Async, FlushDiskType::Async, FlushDiskType::Sync] {
+        copied.set_options(StoreOptions { flush_disk_type, ..(*copied.options()).clone() });
         copy(&copied, &records, &plan).unwrap();
+        if flush_disk_type == FlushDiskType::Sync {
+            copied.dispatch_all().unwrap();
+        }
         for record in records.iter().filter_map(|bytes| MessageRecord::decode(bytes).ok()) {
             let properties = [record.properties_str().unwrap_or_default()];
             let message = NewMessage::copy_of(&record, record.topic, record.queue_id, &properties);
@@ -87,15 +107,20 @@ fn copies_leave_the_same_log_and_queues_as_puts() {
         };
         assert!(log(&copied).len() > 2 && log(&copied) == log(&wanted));
         let state = |store: &MessageStore| {
-            let queues = [("T", 0), ("T", 1), ("T", 2), ("%LMQ%$T$x", 0)];
+            let queues = [("T", 0), ("T", 1), ("T", 2), ("%LMQ%$T$x", 0), (SCHEDULE_TOPIC, 0)];
             (
                 queues.map(|(topic, id)| store.queue_entries(topic, id, QueueOffset(0), 1_000)),
-                store.query_message("T", "k", 1_000, 0, i64::MAX).records,
+                ["k", "u", "a", "b", "c"]
+                    .map(|key| store.query_message("T", key, 3_000, 0, i64::MAX).records),
+                (store.dispatched.counts(), store.dispatched.last_record(), store.hold_dispatch().timestamp),
                 (store.dispatch_behind_bytes(), store.log.last_timestamp(), store.counters().put_messages),
                 store.log.has_doubtful(store.log.written() / 2),
             )
         };
         assert_eq!(state(&copied), state(&wanted));
+        let [of_copies, of_puts] = arrivals.each_ref().map(|all| all.try_iter().collect::<Vec<_>>());
+        assert!(of_puts.len() > 600);
+        assert_eq!(of_copies, of_puts);
     }
 }
 
