@@ -7,6 +7,7 @@
 //! never comes again, and a retried one stays with its consumer.
 
 use std::borrow::Cow;
+use std::collections::HashSet;
 
 use bytes::Bytes;
 
@@ -98,13 +99,20 @@ fn source_of(store: &MessageStore, waited: &MessageRecord<'_>, text: &str, at: &
             Some(store.query_message(topic, property(text, UNIQ_KEY)?, CANDIDATES_MAX, 0, i64::MAX))
         })
         .flat_map(|found| found.records.into_iter().rev());
-    // The source may have been deleted, and another message may now stand at its offset.
-    named.into_iter().chain(moved).find(|bytes| {
-        MessageRecord::decode(bytes).is_ok_and(|source| {
-            (source.born_timestamp, source.body) == (waited.born_timestamp, waited.body)
-                && source.property(PROPERTIES_AT).is_none()
-        })
-    })
+    named
+        .into_iter()
+        .chain(moved)
+        .find(|bytes| MessageRecord::decode(bytes).is_ok_and(|it| is_source(&it, waited, text)))
+}
+
+/// Says whether a record has everything that a waiting copy has kept of its source. Another message may stand at the source's offset, or
+/// have its ID.
+fn is_source(source: &MessageRecord<'_>, waited: &MessageRecord<'_>, text: &str) -> bool {
+    let all: HashSet<_> = properties(source.properties_str().unwrap_or_default()).collect();
+    let mut kept = properties(text).filter(|(name, _)| !NEEDED.contains(name) && !NOTES.contains(name));
+    (source.born_timestamp, source.body) == (waited.born_timestamp, waited.body)
+        && source.property(PROPERTIES_AT).is_none()
+        && kept.all(|property| all.contains(&property))
 }
 
 #[cfg(test)]

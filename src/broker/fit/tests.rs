@@ -134,15 +134,16 @@ async fn sent_back() {
     }
 }
 
-/// A restore gives the source of a waiting copy another physical offset.
+/// A restore gives the source of a waiting copy another physical offset. Later messages with its ID are not mistaken for it.
 #[tokio::test]
 async fn sent_back_before_a_restore() {
     let kit = Kit::start(&[]).await;
     let mut client = kit.client().await;
     client.join("c", "a-group-with-a-name", "T").await;
-    let (length, _) = send_full(&mut client, "T", KEY).await;
-    client.send_message("T", 0, "other", KEY).await;
-    send_back(&mut client, "a-group-with-a-name", &kit.records("T", 0, 2).await[0]).await;
+    let (length, _) = send_full(&mut client, "T", &format!("{KEY}who\u{1}A\u{2}")).await;
+    client.send_message("T", 0, "other", &format!("{KEY}who\u{1}A\u{2}")).await;
+    client.send_message("T", 0, "body", &format!("{KEY}who\u{1}B\u{2}")).await;
+    send_back(&mut client, "a-group-with-a-name", &kit.records("T", 0, 3).await[0]).await;
     assert_eq!(decode(&kit.records(SCHEDULE_TOPIC, 2, 1).await[0]).property("fill"), None);
     kit.broker.restore(&kit.broker.take_snapshot()).unwrap().delete();
     kit.clock.travel(Duration::from_secs(10));
@@ -155,7 +156,8 @@ async fn the_source_is_gone() {
     let kit = Kit::start(&[]).await;
     let mut client = kit.client().await;
     client.join("c", "a-group-with-a-name", "T").await;
-    client.send_message("T", 0, "other", KEY).await;
+    // At physical offset 0, and the same but for its ID.
+    client.send_message("T", 0, "body", KEY).await;
     send_full(&mut client, "T", KEY).await;
     let full = kit.records("T", 0, 2).await.remove(1);
     send_back(&mut client, "a-group-with-a-name", &full).await;
