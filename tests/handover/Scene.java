@@ -2,6 +2,7 @@ import java.io.File;
 import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.net.ServerSocket;
+import java.net.Socket;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -71,12 +72,21 @@ abstract class Scene {
         return IntStream.of(places).allMatch(place -> isFree(first + place));
     }
 
-    static boolean isFree(int port) {
+    /** Takes the port for a moment, so a server that is starting would fail. */
+    private static boolean isFree(int port) {
         try (ServerSocket probe = new ServerSocket()) {
             probe.setReuseAddress(true);
             probe.bind(new InetSocketAddress("127.0.0.1", port));
             return true;
         } catch (IOException taken) {
+            return false;
+        }
+    }
+
+    static boolean isListening(int port) {
+        try (Socket probe = new Socket("127.0.0.1", port)) {
+            return true;
+        } catch (IOException refused) {
             return false;
         }
     }

@@ -570,7 +570,7 @@ public final class Mixed extends Scene {
         Files.writeString(file, String.join("\n", "listenPort=" + namesrv, "bindAddress=127.0.0.1",
             "kvConfigPath=" + work.resolve("namesrv/kvConfig.json"), "configStorePath=" + work.resolve("namesrv/saved.properties"), ""));
         start("namesrv", !liteIsMaster || signer != null, "namesrv", "org.apache.rocketmq.namesrv.NamesrvStartup", "-Xmx64m", file);
-        await("the NameServer answers", () -> !isFree(namesrv) && call(namesrv, RequestCode.GET_BROKER_CLUSTER_INFO) != null);
+        await("the NameServer answers", () -> isListening(namesrv) && call(namesrv, RequestCode.GET_BROKER_CLUSTER_INFO) != null);
     }
 
     /** Starts a broker of the pair, by the same file whoever it is. */
