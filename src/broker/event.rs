@@ -256,21 +256,20 @@ pub(crate) struct Delivery<'a> {
 
 impl EventSnapshot {
     /// Returns the events, the oldest first, with their names.
-    pub(crate) fn all(&self) -> impl DoubleEndedIterator<Item = (&Event, &Names)> {
+    pub(crate) fn all(&self) -> impl DoubleEndedIterator<Item = (&Event, &Names)> + ExactSizeIterator {
         self.events.iter().map(|event| (event, &*self.names[event.names as usize]))
     }
 
     /// Does the same with each event's detail: for a delivery the argument of [`Events::filter`], for a commit the offset
     /// that was committed before it, or -1.
-    pub(crate) fn with_details(&self) -> impl Iterator<Item = (&Event, &Names, i64)> {
+    pub(crate) fn with_details(&self) -> impl DoubleEndedIterator<Item = (&Event, &Names, i64)> {
         self.all().zip(&self.details).map(|((event, names), detail)| (event, names, *detail))
     }
 
     /// Returns the deliveries, the newest first.
     pub(crate) fn deliveries(&self) -> impl Iterator<Item = Delivery<'_>> {
         let mut departed = HashSet::default();
-        self.events.iter().zip(&self.details).rev().filter_map(move |(event, detail)| {
-            let names = &*self.names[event.names as usize];
+        self.with_details().rev().filter_map(move |(event, names, detail)| {
             let member = (&*names.group, names.client);
             if event.what == (What::Member { joined: false, producer: false }) {
                 departed.insert(member);
