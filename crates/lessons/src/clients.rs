@@ -112,7 +112,7 @@ impl Context {
 
     /// Connects a client whose requests are traced and whose events are verified.
     async fn connect(&self, client_id: &str, heartbeat: HeartbeatData) -> anyhow::Result<Connection> {
-        let (stream, port) = dial::connect_reserved(&self.broker).await?;
+        let (stream, port) = dial::within_limit(dial::connect_reserved(&self.broker)).await?;
         self.events.reserve(port);
         let connection = Connection::open(stream, client_id, Arc::new(self.trace.clone())).await?;
         let group = heartbeat.consumer_data_set.first().map_or("", |consumer| &consumer.group_name);

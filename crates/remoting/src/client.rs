@@ -16,11 +16,9 @@ use super::routes::{Routes, Service};
 use rmq_lite_protocol::signature::Credentials;
 use rmq_lite_protocol::wire::command::{Command, Request};
 use rmq_lite_system::clock::Clock;
+use rmq_lite_system::dial;
 use rmq_lite_system::lifecycle::Lifecycle;
 use rmq_lite_tls::{ClientTls, Protocol};
-
-/// Time that a connection attempt may take (`connectTimeoutMillis`).
-const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 
 /// A connection that we opened.
 pub struct Client {
@@ -85,9 +83,7 @@ impl Client {
         clock: &Clock,
         life: &Lifecycle,
     ) -> io::Result<Self> {
-        let stream = tokio::time::timeout(CONNECT_LIMIT, rmq_lite_system::dial::connect(address))
-            .await
-            .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+        let stream = dial::within_limit(dial::connect(address)).await?;
         Self::over(stream, options, routes, state, clock, life).await
     }
 

@@ -6,8 +6,12 @@
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
 
 use tokio::net::{TcpSocket, TcpStream, ToSocketAddrs, lookup_host};
+
+/// Time that a remoting client's connection attempt may take (`connectTimeoutMillis`).
+const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 
 /// Keeps the system from giving a port to any outgoing connection, until it is dropped.
 pub struct ReservedPort {
@@ -34,6 +38,13 @@ pub async fn connect_reserved(address: impl ToSocketAddrs) -> io::Result<(TcpStr
         Ok((connect_from(socket, address).await?, ReservedPort { _bound: bound }))
     })
     .await
+}
+
+/// Fails a remoting client's connection attempt that takes too long.
+pub async fn within_limit<T>(attempt: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    tokio::time::timeout(CONNECT_LIMIT, attempt)
+        .await
+        .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
 }
 
 async fn first_success<T, F: Future<Output = io::Result<T>>>(
