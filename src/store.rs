@@ -38,6 +38,7 @@ mod key_candidates;
 pub(crate) mod lmq;
 mod mapped_file;
 mod mapped_queue;
+mod new_queues;
 pub mod offline;
 mod options;
 pub mod persist;

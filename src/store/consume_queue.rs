@@ -333,6 +333,11 @@ impl ConsumeQueue {
         dir
     }
 
+    /// Creates the queue's directory before its first file needs it.
+    pub(super) fn create_dir(&self, space: &QueueSpace) -> std::io::Result<()> {
+        super::disk::make_dirs(&self.dir(space))
+    }
+
     fn path(&self, space: &QueueSpace, byte: i64) -> PathBuf {
         let mut path = self.dir(space);
         path.push(file_name(byte - byte.rem_euclid(space.file_bytes as i64)));

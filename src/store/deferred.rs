@@ -29,9 +29,11 @@ impl MessageStore {
             Ok(mut tail) => (std::mem::replace(&mut tail.deferred, empty), self.log.written()),
             Err(_) => (empty, self.log.written()),
         };
-        let mut puts = puts.as_slice();
         // An unconfirmed end would dispatch nothing, although the puts that are flushed already are acknowledged next.
-        self.announce(PhysicalOffset(end.min(self.confirmed())), &mut |at| {
+        let end = end.min(self.confirmed());
+        let mut puts = &puts[..puts.partition_point(|(physical, _)| *physical < end)];
+        self.dispatch_new_queues(puts.iter().map(|(_, queue)| queue));
+        self.announce(PhysicalOffset(end), &mut |at| {
             while let [(physical, _), later @ ..] = puts
                 && *physical < at
             {

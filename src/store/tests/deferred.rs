@@ -1,7 +1,9 @@
 //! Puts that are announced together.
 
+use super::moody::{Call, ENOSPC, Moody};
 use super::*;
 use crate::store::deferred::DEFERRED_MAX;
+use crate::store::new_queues::NEW_QUEUES_MIN;
 
 fn defer(store: &MessageStore, topic: &str, body: &str) -> Receipt {
     store
@@ -50,4 +52,61 @@ fn under_sync_flush_exactly_the_flushed_puts_arrive() {
     defer(&store, "T", "waiting");
     store.announce_deferred();
     assert_eq!(queue_bodies(&store, "T", 0), ["flushed"]);
+}
+
+/// Defers a put to each of many new topics, and returns their names.
+fn begin_topics(store: &MessageStore, prefix: &str) -> Vec<String> {
+    let topics: Vec<_> = (0..NEW_QUEUES_MIN).map(|number| format!("{prefix}{number}")).collect();
+    for topic in &topics {
+        defer(store, topic, topic);
+    }
+    topics
+}
+
+fn has_directory(store: &MessageStore, topic: &str) -> bool {
+    store.options().consume_queue_dir.join(topic).exists()
+}
+
+#[test]
+fn many_new_queues_get_their_directories_before_their_files() {
+    let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::new(Moody::default()));
+    let store = open_on(disk.clone(), options(dir.path()), Clock::starting_at(1_700_000_000_000));
+    let topics = begin_topics(&store, "T");
+    disk.order(Call::Write, "consumequeue", ENOSPC);
+    store.announce_deferred();
+    assert!(topics[1..].iter().all(|topic| has_directory(&store, topic)));
+    disk.forgive();
+    let store = reopen_killed(&dir, store);
+    for topic in topics {
+        assert_eq!(queue_bodies(&store, &topic, 0), [topic]);
+    }
+}
+
+#[test]
+fn deleted_new_queues_get_no_directories() {
+    let (_dir, store) = fresh();
+    let (deleted, kept) = (begin_topics(&store, "deleted"), begin_topics(&store, "kept"));
+    for topic in &deleted {
+        store.delete_topic(topic).unwrap();
+    }
+    store.announce_deferred();
+    assert!(!deleted.iter().any(|topic| has_directory(&store, topic)));
+    let store = reopen_stopped(store);
+    for topic in kept {
+        assert_eq!(queue_bodies(&store, &topic, 0), [topic]);
+    }
+}
+
+#[test]
+fn under_sync_flush_only_flushed_new_queues_get_directories() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(StoreOptions { flush_disk_type: FlushDiskType::Sync, ..options(dir.path()) });
+    let flushed = begin_topics(&store, "flushed");
+    store.flush_all().unwrap();
+    let waiting = begin_topics(&store, "waiting");
+    store.announce_deferred();
+    assert!(!waiting.iter().any(|topic| has_directory(&store, topic)));
+    for topic in flushed {
+        assert_eq!(queue_bodies(&store, &topic, 0), [topic]);
+    }
 }
