@@ -20,9 +20,9 @@ impl MessageStore {
         if queues.len() < NEW_QUEUES_MIN || self.is_temporary() {
             return;
         }
-        let mut new: Vec<&ConsumeQueue> = Vec::new();
+        let mut new: Vec<&Arc<ConsumeQueue>> = Vec::new();
         for queue in queues.filter(|queue| queue.max() == 0) {
-            if !new.iter().any(|other| std::ptr::eq(*other, &**queue)) {
+            if !new.iter().any(|other| Arc::ptr_eq(other, queue)) {
                 new.push(queue);
             }
         }
@@ -32,7 +32,7 @@ impl MessageStore {
     }
 
     #[cold]
-    fn dispatch_with_helper(&self, new: &[&ConsumeQueue]) {
+    fn dispatch_with_helper(&self, new: &[&Arc<ConsumeQueue>]) {
         // Held until the helper has ended, so that it cannot bring back the directory of a deleted queue.
         let mut dispatcher = self.hold_dispatch();
         // The dispatcher needs the first directory at once. It repeats whatever fails here, and reports the error.
