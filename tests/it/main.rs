@@ -28,6 +28,8 @@ mod faults;
 mod figures;
 mod files;
 mod first_sight;
+#[cfg(unix)]
+mod following;
 #[cfg(target_os = "linux")]
 mod free_ports;
 mod fuzz_corpus;

@@ -307,6 +307,12 @@ impl Cluster {
         self.queues_of(topic, |data, _| data.read_queue_nums).await
     }
 
+    /// Like [`Cluster::queues`], but never makes rmq-lite create the topic.
+    pub async fn existing_queues(&self, topic: &str) -> anyhow::Result<Vec<Queue>> {
+        let route = self.route(topic).await?.unwrap_or_default();
+        Ok(queues_in(&route, topic, |data, _| data.read_queue_nums))
+    }
+
     /// Returns those of a topic's queues that take messages; none when the topic is unknown.
     pub async fn queues_to_write(&self, topic: &str) -> anyhow::Result<Vec<Queue>> {
         self.queues_of(
@@ -343,26 +349,9 @@ impl Cluster {
         name_server_body(&answer).map(Some)
     }
 
-    /// Returns of each broker as many queues as `count` says, given the id of its member that is asked.
     async fn queues_of(&self, topic: &str, count: fn(&QueueData, i64) -> i32) -> anyhow::Result<Vec<Queue>> {
         let route = self.route_as(topic, !topic.starts_with(DLQ_PREFIX)).await?.unwrap_or_default();
-        let mut queues = Vec::new();
-        for data in &route.queue_datas {
-            let broker = route.broker_datas.iter().find(|broker| broker.broker_name == data.broker_name);
-            let Some((id, address)) = broker.and_then(|broker| broker.broker_addrs.first_key_value()) else {
-                continue;
-            };
-            queues.extend((0..count(data, *id).max(0)).map(|queue_id| Queue {
-                topic: topic.to_owned(),
-                broker_name: data.broker_name.clone(),
-                address: address.clone(),
-                queue_id,
-            }));
-        }
-        queues.sort_by(|one, other| {
-            (&one.broker_name, one.queue_id).cmp(&(&other.broker_name, other.queue_id))
-        });
-        Ok(queues)
+        Ok(queues_in(&route, topic, count))
     }
 
     /// Returns a queue's first offset and the one after its last message.
@@ -498,6 +487,25 @@ impl Cluster {
             _ => Err(refused(&queue.address, &answer)),
         }
     }
+}
+
+/// Returns of each broker as many queues as `count` says, given the id of its member that is asked.
+fn queues_in(route: &TopicRouteData, topic: &str, count: fn(&QueueData, i64) -> i32) -> Vec<Queue> {
+    let mut queues = Vec::new();
+    for data in &route.queue_datas {
+        let broker = route.broker_datas.iter().find(|broker| broker.broker_name == data.broker_name);
+        let Some((id, address)) = broker.and_then(|broker| broker.broker_addrs.first_key_value()) else {
+            continue;
+        };
+        queues.extend((0..count(data, *id).max(0)).map(|queue_id| Queue {
+            topic: topic.to_owned(),
+            broker_name: data.broker_name.clone(),
+            address: address.clone(),
+            queue_id,
+        }));
+    }
+    queues.sort_by(|one, other| (&one.broker_name, one.queue_id).cmp(&(&other.broker_name, other.queue_id)));
+    queues
 }
 
 /// Decodes the body of a NameServer's response; a rejection is an error.

@@ -25,7 +25,7 @@ use super::message::preview;
 use super::table::one_line;
 use super::{Target, TypeFlags};
 
-/// Polls between two requests for the list of topics.
+/// Polls between two requests for the topics and their routes.
 const POLLS_PER_TOPIC_LIST: u32 = 5;
 /// Messages of each queue that are searched when there is a filter.
 const SEARCHED_PER_QUEUE: usize = 1_000;
@@ -181,7 +181,7 @@ pub(super) async fn tail(args: TailArgs, types: TypeFlags, target: &dyn Target) 
     let cluster = Cluster::behind(&target.name_servers().await?);
     let of_users = |topics: Vec<String>| topics.into_iter().filter(|topic| !is_system_topic(topic)).collect();
     let (known, all) = (cluster.topics_with(&args.topics).await?, args.topics.is_empty());
-    let mut tail = Tail::new(&cluster, (all || args.follow).then_some(warn));
+    let mut tail = Tail::new(&cluster, (all || args.follow).then_some(warn)).following(args.follow);
     let last = if args.selection.has_filter(&types) { args.last.max(SEARCHED_PER_QUEUE) } else { args.last };
     tail.add(if all { of_users(known) } else { args.topics }, i64::try_from(last).unwrap_or(i64::MAX))
         .await?;
@@ -201,8 +201,8 @@ pub(super) async fn tail(args: TailArgs, types: TypeFlags, target: &dyn Target) 
                 print(&topic, &message)?;
             }
         }
+        tail.update_routes().await?;
         if all {
-            // While no NameServer responds, the known topics are still read.
             tail.add(of_users(cluster.topics().await.unwrap_or_default()), i64::MAX).await?;
         }
     }

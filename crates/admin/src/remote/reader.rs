@@ -1,6 +1,7 @@
 //! Reads topics of a cluster as messages arrive. Both readers pull as a tool does, without joining a group.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,12 +14,14 @@ use rmq_lite_protocol::wire::code::{request, response};
 use rmq_lite_protocol::wire::command::Request;
 use rmq_lite_protocol::wire::fields::NoHeader;
 use rmq_lite_protocol::wire::header::send::ConsumerSendMsgBackRequestHeader;
-use rmq_lite_protocol::wire::message::MessageRecord;
 use rmq_lite_system::clock::Clock;
 
+use self::queue::{Batch, QueueEnds, QueueReader, follow_route};
 use crate::backend::Bounds;
 use crate::filter::MessageFilter;
 use crate::model::Message;
+
+mod queue;
 
 /// How often a queue is polled for new messages.
 pub const POLL_PAUSE: Duration = Duration::from_millis(200);
@@ -36,53 +39,54 @@ pub enum QueuePosition {
     Offset(i64),
 }
 
-struct QueueReader {
-    queue: Queue,
-    next: i64,
-    /// Whether the last pull failed, which was reported.
-    has_failed: bool,
-}
-
-impl QueueReader {
-    /// Pulls the next batch of records, each with its queue offset; none at the end of the queue.
-    async fn read(
-        &mut self,
-        cluster: &Cluster,
-        group: &str,
-        max: Option<usize>,
-    ) -> anyhow::Result<Vec<(i64, Bytes)>> {
-        let from = self.next;
-        let pulled = cluster.pull_at_most(group, &self.queue, from, max).await?;
-        self.next = pulled.next_offset;
-        let records = MessageRecord::decode_with_bytes(&pulled.records)
-            .filter_map(|(bytes, record)| Some((record.ok()?.queue_offset, pulled.records.slice_ref(bytes))));
-        Ok(records.filter(|(offset, _)| *offset >= from).collect())
-    }
-}
-
 /// Follows topics without committing anything.
 pub struct Tail<'a> {
     cluster: &'a Cluster,
-    readers: Vec<QueueReader>,
-    topics: BTreeSet<String>,
+    topics: BTreeMap<String, TailedTopic>,
     warn: Option<fn(&str)>,
+    is_following: bool,
+}
+
+struct TailedTopic {
+    readers: Vec<QueueReader>,
+    /// How many messages before its end a newly found queue is opened.
+    last: i64,
+}
+
+impl TailedTopic {
+    async fn open(&mut self, cluster: &Cluster, topic: &str, is_following: bool) -> anyhow::Result<()> {
+        for queue in follow_route(&mut self.readers, cluster.existing_queues(topic).await?) {
+            let (min, max) = cluster.bounds_for(TOOLS_CONSUMER_GROUP, &queue).await?;
+            let bounds = Bounds::new(min, max);
+            let next = bounds.next(Some(bounds.max - self.last));
+            self.readers.push(QueueReader::open(cluster, queue, next, is_following).await?);
+        }
+        self.last = i64::MAX;
+        Ok(())
+    }
 }
 
 impl<'a> Tail<'a> {
     /// Follows nothing yet. With `warn`, a topic that cannot be read is reported there and skipped, unless access
     /// to it is denied.
     pub fn new(cluster: &'a Cluster, warn: Option<fn(&str)>) -> Self {
-        Self { cluster, readers: Vec::new(), topics: BTreeSet::new(), warn }
+        Self { cluster, topics: BTreeMap::new(), warn, is_following: false }
+    }
+
+    /// Says whether the topics will be read more than once. If so, a queue whose messages are replaced meanwhile is read from its
+    /// first new message.
+    #[must_use]
+    pub fn following(self, is_following: bool) -> Self {
+        Self { is_following, ..self }
     }
 
     /// Adds those of the topics that are new, starting `last` messages before the end of each queue.
     pub async fn add(&mut self, topics: Vec<String>, last: i64) -> anyhow::Result<()> {
         for topic in topics {
-            if !self.topics.insert(topic.clone()) {
-                continue;
-            }
-            match (self.open(&topic, last).await, self.warn) {
-                (Ok(readers), _) => self.readers.extend(readers),
+            let Entry::Vacant(entry) = self.topics.entry(topic.clone()) else { continue };
+            let tailed = entry.insert(TailedTopic { readers: Vec::new(), last });
+            match (tailed.open(self.cluster, &topic, self.is_following).await, self.warn) {
+                (Ok(()), _) => {}
                 (Err(cause), Some(warn)) if !is_denial(&cause) => {
                     warn(&format!("skipped topic \"{topic}\": {cause:#}"));
                 }
@@ -92,44 +96,53 @@ impl<'a> Tail<'a> {
         Ok(())
     }
 
-    async fn open(&self, topic: &str, last: i64) -> anyhow::Result<Vec<QueueReader>> {
-        let mut readers = Vec::new();
-        for queue in self.cluster.queues(topic).await? {
-            let (min, max) = self.cluster.bounds_for(TOOLS_CONSUMER_GROUP, &queue).await?;
-            let bounds = Bounds::new(min, max);
-            readers.push(QueueReader {
-                queue,
-                next: bounds.next(Some(bounds.max - last)),
-                has_failed: false,
-            });
+    /// Follows the topics to their present queues and brokers. While no NameServer responds, the known queues are still read.
+    pub async fn update_routes(&mut self) -> anyhow::Result<()> {
+        for (topic, tailed) in &mut self.topics {
+            match tailed.open(self.cluster, topic, self.is_following).await {
+                Err(cause) if is_denial(&cause) => return Err(cause),
+                _ => {}
+            }
         }
-        Ok(readers)
+        Ok(())
     }
 
     /// Returns the new messages that match, in the order of storing, each with the topic that stores it.
     pub async fn read(&mut self, filter: &MessageFilter) -> anyhow::Result<Vec<(String, Message)>> {
-        let mut messages = Vec::new();
-        for reader in &mut self.readers {
-            loop {
-                match (reader.read(self.cluster, TOOLS_CONSUMER_GROUP, None).await, self.warn) {
-                    (Ok(records), _) if records.is_empty() => break,
-                    (Ok(records), _) => {
-                        let matches = records.iter().filter_map(|(_, bytes)| filter.apply(bytes));
-                        messages.extend(matches.map(|message| (reader.queue.topic.clone(), message)));
-                    }
+        let (cluster, mut messages) = (self.cluster, Vec::new());
+        for (topic, tailed) in &mut self.topics {
+            let mut ends = QueueEnds::default();
+            for reader in tailed.readers.iter_mut().filter(|reader| reader.is_listed) {
+                let each = |bytes: &[u8]| messages.extend(filter.apply(bytes).map(|it| (topic.clone(), it)));
+                match (read_to_end(cluster, reader, &mut ends, each).await, self.warn) {
+                    (Ok(()), _) => reader.has_failed = false,
                     (Err(cause), Some(warn)) if !is_denial(&cause) => {
                         if !std::mem::replace(&mut reader.has_failed, true) {
-                            warn(&format!("cannot read \"{}\": {cause:#}", reader.queue.topic));
+                            warn(&format!("cannot read \"{topic}\": {cause:#}"));
                         }
-                        break;
                     }
                     (Err(cause), _) => return Err(cause),
                 }
-                reader.has_failed = false;
             }
         }
         messages.sort_by_key(|(_, message)| (message.stored_ms, message.physical_offset));
         Ok(messages)
+    }
+}
+
+async fn read_to_end(
+    cluster: &Cluster,
+    reader: &mut QueueReader,
+    ends: &mut QueueEnds,
+    mut each: impl FnMut(&[u8]),
+) -> anyhow::Result<()> {
+    loop {
+        match reader.read(cluster, TOOLS_CONSUMER_GROUP, None, ends).await? {
+            Batch::Records(records) => records.iter().for_each(|(_, bytes)| each(bytes)),
+            Batch::End => return Ok(()),
+            // The next poll continues there, so that a queue that keeps changing does not hold up the others.
+            Batch::Lost => return reader.seek(cluster, 0).await,
+        }
     }
 }
 
@@ -161,31 +174,28 @@ impl Consumption<'_> {
     ) -> anyhow::Result<usize> {
         let (cluster, clock) = (self.cluster, Clock::new());
         let until_ms = clock.now_ms() + timeout.as_millis() as i64;
-        let pulling_group = self.pulling_group();
-        let (mut readers, mut left) = (Vec::new(), count);
+        let mut topics =
+            [(self.topic.to_owned(), self.from, Vec::new()), (retry_topic(self.group), None, Vec::new())];
+        let mut left = count;
         while left != Some(0) {
-            self.open_new_topics(&mut readers).await?;
             let mut is_idle = true;
-            for reader in &mut readers {
-                let before = reader.next;
-                // Messages beyond the count would stay in flight for the group.
-                let records = reader.read(cluster, pulling_group, left.filter(|_| !self.peek)).await?;
-                is_idle &= reader.next == before;
-                for (offset, bytes) in records {
-                    let message = filter.apply(&bytes);
-                    if let Some(message) = &message {
-                        each(&reader.queue.topic, message)?;
-                        if self.nack {
-                            self.send_back(&reader.queue, message).await?;
+            for (topic, from, readers) in &mut topics {
+                // The retry topic is created by the first message that is sent back, so it may appear later.
+                let new_queues = follow_route(readers, cluster.existing_queues(topic).await?);
+                let (from, mut ends) = (from.take_if(|_| !new_queues.is_empty()), QueueEnds::default());
+                for queue in new_queues {
+                    readers.push(self.open(queue, from, count.is_some()).await?);
+                }
+                for reader in readers.iter_mut().filter(|reader| reader.is_listed) {
+                    let Some(records) = self.read(reader, left, &mut ends).await? else { continue };
+                    is_idle = false;
+                    for (offset, bytes) in records {
+                        if self.consume(&reader.queue, offset, filter.apply(&bytes), each).await? {
+                            left = left.map(|left| left.saturating_sub(1));
                         }
-                        left = left.map(|left| left.saturating_sub(1));
-                    }
-                    if !self.peek {
-                        let reason = message.is_none().then_some(commit::FILTERED);
-                        cluster.commit_because(&reader.queue, self.group, offset + 1, reason).await?;
-                    }
-                    if left == Some(0) {
-                        return Ok(0);
+                        if left == Some(0) {
+                            return Ok(0);
+                        }
                     }
                 }
             }
@@ -204,40 +214,102 @@ impl Consumption<'_> {
         if self.peek { TOOLS_CONSUMER_GROUP } else { self.group }
     }
 
-    /// The retry topic is created by the first message that is sent back, so it may appear later.
-    async fn open_new_topics(&self, readers: &mut Vec<QueueReader>) -> anyhow::Result<()> {
-        for (topic, from) in [(self.topic.to_owned(), self.from), (retry_topic(self.group), None)] {
-            if readers.iter().all(|reader| reader.queue.topic != topic)
-                && self.cluster.topics().await?.contains(&topic)
-            {
-                for queue in self.cluster.queues(&topic).await? {
-                    readers.push(self.open(queue, from).await?);
+    /// Returns the next records of a queue; `None` at its end. `left` is the number of messages that are still awaited.
+    async fn read(
+        &self,
+        reader: &mut QueueReader,
+        left: Option<usize>,
+        ends: &mut QueueEnds,
+    ) -> anyhow::Result<Option<Vec<(i64, Bytes)>>> {
+        let cluster = self.cluster;
+        let is_waiting = left.is_some();
+        // Without the check of the previous record, a deleted queue shows in the loss of the group's offset.
+        let batch = if is_waiting
+            && !reader.is_checked
+            && cluster.committed(&reader.queue, self.group).await?.is_none()
+        {
+            Ok(Batch::Lost)
+        } else {
+            // Messages beyond the count would stay in flight for the group.
+            reader.read(cluster, self.pulling_group(), left.filter(|_| !self.peek), ends).await
+        };
+        match batch {
+            Ok(Batch::Records(records)) => Ok(Some(records)),
+            Ok(Batch::End) => Ok(None),
+            Ok(Batch::Lost) => {
+                if is_waiting && !cluster.existing_queues(&reader.queue.topic).await?.contains(&reader.queue)
+                {
+                    return Ok(None);
                 }
+                let next = self.start_offset(&reader.queue, None).await?;
+                if self.peek {
+                    reader.seek(cluster, next).await?;
+                } else {
+                    // The group's offset decides, even if it goes back to messages that were printed.
+                    *reader =
+                        QueueReader::open(cluster, reader.queue.clone(), next, reader.is_checked).await?;
+                }
+                Ok(Some(Vec::new()))
             }
+            Err(cause) if is_waiting && is_refusal(&cause, response::TOPIC_NOT_EXIST) => Ok(None),
+            Err(cause) => Err(cause),
         }
-        Ok(())
     }
 
-    async fn open(&self, queue: Queue, from: Option<QueuePosition>) -> anyhow::Result<QueueReader> {
+    /// Handles the record at an offset, which is a `message` if it matches the filter. Returns whether it does.
+    async fn consume(
+        &self,
+        queue: &Queue,
+        offset: i64,
+        message: Option<Message>,
+        each: &dyn Fn(&str, &Message) -> anyhow::Result<()>,
+    ) -> anyhow::Result<bool> {
+        if let Some(message) = &message {
+            each(&queue.topic, message)?;
+            if self.nack {
+                self.send_back(queue, message).await?;
+            }
+        }
+        if !self.peek {
+            let reason = message.is_none().then_some(commit::FILTERED);
+            self.cluster.commit_because(queue, self.group, offset + 1, reason).await?;
+        }
+        Ok(message.is_some())
+    }
+
+    async fn open(
+        &self,
+        queue: Queue,
+        from: Option<QueuePosition>,
+        is_waiting: bool,
+    ) -> anyhow::Result<QueueReader> {
+        let next = self.start_offset(&queue, from).await?;
+        // A restricted user may have no permission on the tools' group.
+        let is_checked = is_waiting && (self.peek || !self.cluster.is_restricted(&queue.address).await?);
+        QueueReader::open(self.cluster, queue, next, is_checked).await
+    }
+
+    /// Returns where to start in a queue. Unless peeking, the group then has an offset there.
+    async fn start_offset(&self, queue: &Queue, from: Option<QueuePosition>) -> anyhow::Result<i64> {
         let (cluster, group) = (self.cluster, self.group);
-        let (min, max) = cluster.bounds_for(self.pulling_group(), &queue).await?;
-        let committed = cluster.committed(&queue, group).await?;
+        let (min, max) = cluster.bounds_for(self.pulling_group(), queue).await?;
+        let committed = cluster.committed(queue, group).await?;
         let next = Bounds::new(min, max).next(match from {
             None => committed,
             Some(QueuePosition::Begin) => Some(min),
             Some(QueuePosition::End) => Some(max),
-            Some(QueuePosition::Time(at)) => Some(cluster.offset_at(&queue, at.as_millisecond()).await?),
+            Some(QueuePosition::Time(at)) => Some(cluster.offset_at(queue, at.as_millisecond()).await?),
             Some(QueuePosition::Offset(offset)) => Some(offset),
         });
         if (committed.is_none() || from.is_some()) && !self.peek {
-            self.create_group(&queue, max).await?;
+            self.create_group(queue, max).await?;
             if from.is_some() {
                 // Uses up a pending reset, which would override this position.
-                cluster.pull_for(group, &queue, next).await?;
+                cluster.pull_for(group, queue, next).await?;
             }
-            cluster.commit_because(&queue, group, next, from.map(|_| commit::MOVED)).await?;
+            cluster.commit_because(queue, group, next, from.map(|_| commit::MOVED)).await?;
         }
-        Ok(QueueReader { queue, next, has_failed: false })
+        Ok(next)
     }
 
     /// Creates the group unless it exists, because a broker rejects commits of a group that it does not know.
@@ -245,9 +317,8 @@ impl Consumption<'_> {
         let (cluster, group) = (self.cluster, self.group);
         let exists = if cluster.is_restricted(&queue.address).await? {
             // A pull needs only `Sub`, and creates the group unless autoCreateSubscriptionGroup is off.
-            let is_unknown = |it: &Refused| it.refusal.code == response::SUBSCRIPTION_GROUP_NOT_EXIST;
             match cluster.pull_at_most(group, queue, max_offset, Some(1)).await {
-                Err(cause) if cause.downcast_ref().is_some_and(is_unknown) => false,
+                Err(cause) if is_refusal(&cause, response::SUBSCRIPTION_GROUP_NOT_EXIST) => false,
                 pulled => pulled.map(|_| true)?,
             }
         } else {
@@ -277,4 +348,8 @@ impl Consumption<'_> {
             .await
             .map(drop)
     }
+}
+
+fn is_refusal(error: &anyhow::Error, code: i32) -> bool {
+    error.downcast_ref::<Refused>().is_some_and(|refused| refused.refusal.code == code)
 }
