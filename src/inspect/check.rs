@@ -37,6 +37,8 @@ struct Tally {
     matched: u64,
     /// Messages whose queue does not exist.
     absent: u64,
+    /// Physical offset of the first of those.
+    first_absent: Option<i64>,
     /// Messages without an entry.
     missing: u64,
     /// Physical offset and queue offset of the first message without an entry.
@@ -312,12 +314,13 @@ impl Check<'_> {
         if tally.last.is_some_and(|(last, _)| index <= last) {
             // The topic was created again, so entries that earlier messages lack are no damage.
             tally.superseded += tally.missing + tally.absent;
-            (tally.missing, tally.absent, tally.first_missing) = (0, 0, None);
+            (tally.missing, tally.absent, tally.first_missing, tally.first_absent) = (0, 0, None, None);
             tally.restarted_at = Some(at);
         }
         tally.last = Some((index, at));
         let Some(queue) = self.queues.queues.get_mut(&key) else {
             tally.absent += 1;
+            tally.first_absent.get_or_insert(at);
             return Ok(());
         };
         let entry = queue.entry(index)?;
@@ -437,7 +440,9 @@ impl Check<'_> {
             if tally.absent > 0 {
                 let text = format!("{} messages of {name}", tally.absent);
                 match &self.topics {
-                    _ if will_rebuild && tally.last.is_some_and(|(_, at)| self.is_dispatched_again(at)) => {
+                    _ if will_rebuild && tally.last.is_some_and(|(_, at)| self.is_dispatched_again(at))
+                        || tally.first_absent.is_some_and(|at| self.may_await_dispatch(at)) =>
+                    {
                         self.report.note(
                             &dir,
                             format!("{text} have no consume queue; the next start will rebuild it"),
@@ -504,6 +509,14 @@ impl Check<'_> {
             self.report.damage(&checked.dir, None, what);
         }
         Ok(())
+    }
+
+    /// Says whether a crash may have come between storing a message and creating its queue.
+    fn may_await_dispatch(&self, physical: i64) -> bool {
+        let last_dispatched = self.checkpoint.map(|it| it.confirm_phy_offset).filter(|&at| at > 0);
+        self.unclean
+            && last_dispatched.is_none_or(|last| physical > last)
+            && self.is_dispatched_again(physical)
     }
 
     /// Says whether a start after a crash would dispatch a message again.

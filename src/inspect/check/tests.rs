@@ -168,6 +168,31 @@ fn a_killed_store_is_clean() {
     assert!(report.clean && report.figures.messages == 301, "{report:#?}");
 }
 
+/// After a kill, a missing queue is damage exactly if the next start does not create it.
+#[test]
+fn a_queue_is_missing_after_a_kill() {
+    for was_dispatched in [false, true] {
+        let (_dir, options) = made();
+        let earlier_checkpoint = fs::read(&options.checkpoint_file).unwrap();
+        let store = open(&options).unwrap();
+        put(&store, "Orders", 2, 1_000);
+        put(&store, "Orders", 0, 1_001);
+        store.stop();
+        drop(store);
+        if !was_dispatched {
+            fs::write(&options.checkpoint_file, earlier_checkpoint).unwrap();
+        }
+        fs::write(&options.abort_file, format!("1 {}", crate::os::boot_id())).unwrap();
+        fs::remove_dir_all(file(&options, "consumequeue/Orders/2")).unwrap();
+        let report = check(&options, UNWATCHED).unwrap();
+        assert_eq!(report.clean, !was_dispatched, "{report:#?}");
+        open(&options).unwrap().stop();
+        // Without a boot ID, the start cannot tell a kill from a power failure and rebuilds more.
+        let is_rebuilt = !was_dispatched || crate::os::boot_id().is_empty();
+        assert_eq!(file(&options, "consumequeue/Orders/2").exists(), is_rebuilt);
+    }
+}
+
 /// Damage in the middle of the log is named with file and byte, and only the damaged message counts as lost.
 #[test]
 fn damaged_log() {
