@@ -142,6 +142,44 @@ fn a_snapshot_is_restored_under_a_frozen_clock() {
 }
 
 #[test]
+fn a_new_server_has_an_earlier_clock() {
+    let (home, new_home) = (Home::new(), Home::new());
+    let (server, new_server) = (home.start(&["--ephemeral"]), new_home.start(&["--ephemeral"]));
+    let line = format!("{} -n '{};{}'", READERS[0], server.text("namesrv"), new_server.text("namesrv"));
+    let mut following =
+        Following::on(home, server, &line, |server| post(server, "clock", &json!({"advance": "2h"})));
+    signal(following.command.id(), "STOP");
+    (following.server, following.home) = (new_server, new_home);
+    following.expect_after(|| drop(following.home.says("rmq-lite topic create orders --queues 1")), 3);
+}
+
+#[test]
+fn a_new_compacted_topic_has_no_message_at_the_position() {
+    for line in READERS {
+        let following = Following::start(line);
+        signal(following.command.id(), "STOP");
+        following.home.says(
+            "rmq-lite topic delete orders --yes && rmq-lite topic create orders --queues 1 --compacted && \
+             rmq-lite send orders kept --key a && rmq-lite send orders replaced --key b && \
+             rmq-lite send orders newest --key b && rmq-lite compact orders",
+        );
+        signal(following.command.id(), "CONT");
+        following.expect(&["kept", "newest"]);
+    }
+}
+
+#[test]
+fn consume_needs_no_retry_topic_and_creates_none() {
+    let home = Home::new();
+    let server = home.start(&["--ephemeral"]);
+    home.says("rmq-lite send orders one && rmq-lite consume orders -g billing --peek && rmq-lite consume orders -g billing");
+    assert!(!home.says("rmq-lite mqadmin topicList").contains("%RETRY%"));
+    home.says("rmq-lite mqadmin updateTopic -c DefaultCluster -t %RETRY%billing");
+    post(&server, "reset", &json!({}));
+    assert!(home.says("rmq-lite send orders two && rmq-lite consume orders -g billing").contains("two"));
+}
+
+#[test]
 fn a_user_with_few_permissions_follows_a_topic_that_is_created_again() {
     const ACL: &str = "users:
   - {name: reader, password: reader-secret, policies: [{resources: ['Topic:orders', 'Group:billing'], actions: [Sub]}]}

@@ -307,7 +307,7 @@ impl Cluster {
         self.queues_of(topic, |data, _| data.read_queue_nums).await
     }
 
-    /// Like [`Cluster::queues`], but never makes rmq-lite create the topic.
+    /// Like [`Cluster::queues`], but asks as [`Cluster::route`] does, for which rmq-lite creates no user's topic.
     pub async fn existing_queues(&self, topic: &str) -> anyhow::Result<Vec<Queue>> {
         let route = self.route(topic).await?.unwrap_or_default();
         Ok(queues_in(&route, topic, |data, _| data.read_queue_nums))

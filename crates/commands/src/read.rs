@@ -201,9 +201,11 @@ pub(super) async fn tail(args: TailArgs, types: TypeFlags, target: &dyn Target) 
                 print(&topic, &message)?;
             }
         }
-        tail.update_routes().await?;
+        // While no NameServer responds, the known queues are still read.
+        let known = cluster.topics().await.unwrap_or_default();
+        tail.update_routes(&known).await?;
         if all {
-            tail.add(of_users(cluster.topics().await.unwrap_or_default()), i64::MAX).await?;
+            tail.add(of_users(known), i64::MAX).await?;
         }
     }
 }

@@ -51,6 +51,8 @@ struct TailedTopic {
     readers: Vec<QueueReader>,
     /// How many messages before its end a newly found queue is opened.
     last: i64,
+    /// Whether the last read failed, which was reported.
+    has_failed: bool,
 }
 
 impl TailedTopic {
@@ -84,7 +86,7 @@ impl<'a> Tail<'a> {
     pub async fn add(&mut self, topics: Vec<String>, last: i64) -> anyhow::Result<()> {
         for topic in topics {
             let Entry::Vacant(entry) = self.topics.entry(topic.clone()) else { continue };
-            let tailed = entry.insert(TailedTopic { readers: Vec::new(), last });
+            let tailed = entry.insert(TailedTopic { readers: Vec::new(), last, has_failed: false });
             match (tailed.open(self.cluster, &topic, self.is_following).await, self.warn) {
                 (Ok(()), _) => {}
                 (Err(cause), Some(warn)) if !is_denial(&cause) => {
@@ -96,9 +98,10 @@ impl<'a> Tail<'a> {
         Ok(())
     }
 
-    /// Follows the topics to their present queues and brokers. While no NameServer responds, the known queues are still read.
-    pub async fn update_routes(&mut self) -> anyhow::Result<()> {
-        for (topic, tailed) in &mut self.topics {
+    /// Follows the topics to their present queues and brokers. Those that are not among the `known` keep the ones they have.
+    pub async fn update_routes(&mut self, known: &[String]) -> anyhow::Result<()> {
+        for topic in known {
+            let Some(tailed) = self.topics.get_mut(topic) else { continue };
             match tailed.open(self.cluster, topic, self.is_following).await {
                 Err(cause) if is_denial(&cause) => return Err(cause),
                 _ => {}
@@ -111,13 +114,14 @@ impl<'a> Tail<'a> {
     pub async fn read(&mut self, filter: &MessageFilter) -> anyhow::Result<Vec<(String, Message)>> {
         let (cluster, mut messages) = (self.cluster, Vec::new());
         for (topic, tailed) in &mut self.topics {
-            let mut ends = QueueEnds::default();
+            let (mut ends, mut is_reported) = (QueueEnds::default(), std::mem::take(&mut tailed.has_failed));
             for reader in tailed.readers.iter_mut().filter(|reader| reader.is_listed) {
                 let each = |bytes: &[u8]| messages.extend(filter.apply(bytes).map(|it| (topic.clone(), it)));
                 match (read_to_end(cluster, reader, &mut ends, each).await, self.warn) {
-                    (Ok(()), _) => reader.has_failed = false,
+                    (Ok(()), _) => {}
                     (Err(cause), Some(warn)) if !is_denial(&cause) => {
-                        if !std::mem::replace(&mut reader.has_failed, true) {
+                        tailed.has_failed = true;
+                        if !std::mem::replace(&mut is_reported, true) {
                             warn(&format!("cannot read \"{topic}\": {cause:#}"));
                         }
                     }
@@ -178,19 +182,28 @@ impl Consumption<'_> {
             [(self.topic.to_owned(), self.from, Vec::new()), (retry_topic(self.group), None, Vec::new())];
         let mut left = count;
         while left != Some(0) {
-            let mut is_idle = true;
+            let (known, mut is_idle) = (cluster.topics().await?, true);
+            // The retry topic is created by the first message that is sent back, so it may appear later.
             for (topic, from, readers) in &mut topics {
-                // The retry topic is created by the first message that is sent back, so it may appear later.
-                let new_queues = follow_route(readers, cluster.existing_queues(topic).await?);
-                let (from, mut ends) = (from.take_if(|_| !new_queues.is_empty()), QueueEnds::default());
-                for queue in new_queues {
-                    readers.push(self.open(queue, from, count.is_some()).await?);
+                // A topic can go while its route remains.
+                let may_be_gone = count.is_some() || topic != self.topic;
+                let is_gone = |cause: &_| may_be_gone && is_refusal(cause, response::TOPIC_NOT_EXIST);
+                for queue in follow_route(readers, listed_queues(cluster, &known, topic).await?) {
+                    match self.open(queue, *from, count.is_some()).await {
+                        Err(cause) if is_gone(&cause) => {}
+                        reader => readers.push(reader?),
+                    }
                 }
+                from.take_if(|_| !readers.is_empty());
+                let mut ends = QueueEnds::default();
                 for reader in readers.iter_mut().filter(|reader| reader.is_listed) {
-                    let Some(records) = self.read(reader, left, &mut ends).await? else { continue };
-                    is_idle = false;
-                    for (offset, bytes) in records {
-                        if self.consume(&reader.queue, offset, filter.apply(&bytes), each).await? {
+                    let records = match self.read(reader, left, &mut ends).await {
+                        Err(cause) if is_gone(&cause) => None,
+                        records => records?,
+                    };
+                    is_idle &= records.is_none();
+                    for (offset, bytes) in records.unwrap_or_default() {
+                        if self.consume(reader, offset, filter.apply(&bytes), each).await? {
                             left = left.map(|left| left.saturating_sub(1));
                         }
                         if left == Some(0) {
@@ -222,48 +235,40 @@ impl Consumption<'_> {
         ends: &mut QueueEnds,
     ) -> anyhow::Result<Option<Vec<(i64, Bytes)>>> {
         let cluster = self.cluster;
-        let is_waiting = left.is_some();
-        // Without the check of the previous record, a deleted queue shows in the loss of the group's offset.
-        let batch = if is_waiting
-            && !reader.is_checked
-            && cluster.committed(&reader.queue, self.group).await?.is_none()
-        {
-            Ok(Batch::Lost)
-        } else {
-            // Messages beyond the count would stay in flight for the group.
-            reader.read(cluster, self.pulling_group(), left.filter(|_| !self.peek), ends).await
-        };
-        match batch {
-            Ok(Batch::Records(records)) => Ok(Some(records)),
-            Ok(Batch::End) => Ok(None),
-            Ok(Batch::Lost) => {
-                if is_waiting && !cluster.existing_queues(&reader.queue.topic).await?.contains(&reader.queue)
-                {
-                    return Ok(None);
-                }
-                let next = self.start_offset(&reader.queue, None).await?;
-                if self.peek {
-                    reader.seek(cluster, next).await?;
-                } else {
-                    // The group's offset decides, even if it goes back to messages that were printed.
-                    *reader =
-                        QueueReader::open(cluster, reader.queue.clone(), next, reader.is_checked).await?;
-                }
-                Ok(Some(Vec::new()))
-            }
-            Err(cause) if is_waiting && is_refusal(&cause, response::TOPIC_NOT_EXIST) => Ok(None),
-            Err(cause) => Err(cause),
+        // Without the check of the previous record, only the group's offset shows that the queue was replaced.
+        if left.is_some() && !reader.is_checked && !reader.is_lost {
+            reader.is_lost = cluster.committed(&reader.queue, self.group).await? != reader.committed;
         }
+        if !reader.is_lost {
+            // Messages beyond the count would stay in flight for the group.
+            match reader.read(cluster, self.pulling_group(), left.filter(|_| !self.peek), ends).await? {
+                Batch::Records(records) => return Ok(Some(records)),
+                Batch::End => return Ok(None),
+                Batch::Lost => reader.is_lost = true,
+            }
+        }
+        // A request for the group's offset would bring back a topic that a reset has removed.
+        if cluster.bounds_for(self.pulling_group(), &reader.queue).await?.1 <= 0 {
+            return Ok(None);
+        }
+        if self.peek {
+            reader.seek(cluster, self.start_offset(&reader.queue, None).await?).await?;
+        } else {
+            // The group's offset decides, even if it goes back to messages that were printed.
+            *reader = self.open(reader.queue.clone(), None, left.is_some()).await?;
+        }
+        Ok(Some(Vec::new()))
     }
 
     /// Handles the record at an offset, which is a `message` if it matches the filter. Returns whether it does.
     async fn consume(
         &self,
-        queue: &Queue,
+        reader: &mut QueueReader,
         offset: i64,
         message: Option<Message>,
         each: &dyn Fn(&str, &Message) -> anyhow::Result<()>,
     ) -> anyhow::Result<bool> {
+        let queue = &reader.queue;
         if let Some(message) = &message {
             each(&queue.topic, message)?;
             if self.nack {
@@ -273,6 +278,7 @@ impl Consumption<'_> {
         if !self.peek {
             let reason = message.is_none().then_some(commit::FILTERED);
             self.cluster.commit_because(queue, self.group, offset + 1, reason).await?;
+            reader.committed = Some(offset + 1);
         }
         Ok(message.is_some())
     }
@@ -286,7 +292,11 @@ impl Consumption<'_> {
         let next = self.start_offset(&queue, from).await?;
         // A restricted user may have no permission on the tools' group.
         let is_checked = is_waiting && (self.peek || !self.cluster.is_restricted(&queue.address).await?);
-        QueueReader::open(self.cluster, queue, next, is_checked).await
+        let mut reader = QueueReader::open(self.cluster, queue, next, is_checked).await?;
+        if is_waiting && !is_checked {
+            reader.committed = self.cluster.committed(&reader.queue, self.group).await?;
+        }
+        Ok(reader)
     }
 
     /// Returns where to start in a queue. Unless peeking, the group then has an offset there.
@@ -347,6 +357,15 @@ impl Consumption<'_> {
             .ask(&queue.address, Request::new(request::CONSUMER_SEND_MSG_BACK, &header))
             .await
             .map(drop)
+    }
+}
+
+/// Returns a topic's queues if it is among the `known`. rmq-lite takes even a check for a missing topic's route as a sign of a client.
+async fn listed_queues(cluster: &Cluster, known: &[String], topic: &str) -> anyhow::Result<Vec<Queue>> {
+    if known.iter().any(|known| known == topic) {
+        cluster.existing_queues(topic).await
+    } else {
+        Ok(Vec::new())
     }
 }
 

@@ -27,7 +27,7 @@ impl Stored {
         Self { at_ms: record.store_timestamp, physical_offset: record.physical_offset }
     }
 
-    /// A restored record has an old time and a new position; one of a new store has a new time and any position.
+    /// A restored record has an old time and a new position; one that follows a lost end of the log has a new time.
     fn is_after(self, other: Self) -> bool {
         self.at_ms > other.at_ms || self.physical_offset > other.physical_offset
     }
@@ -47,13 +47,17 @@ pub(super) struct QueueReader {
     pub queue: Queue,
     /// Whether the topic still has this queue.
     pub is_listed: bool,
-    /// Whether the last pull failed, which was reported.
-    pub has_failed: bool,
+    /// Whether the position is known to be invalid until the next seek.
+    pub is_lost: bool,
+    /// The consuming group's offset as last read or committed; kept only while the reader is not checked.
+    pub committed: Option<i64>,
     /// Whether each read checks that `previous` is still in the queue. That takes a pull by the tools' group.
     pub is_checked: bool,
     next: i64,
     /// The record before `next`, if it is known.
     previous: Option<Stored>,
+    /// The offset of the queue's first record when it was first seen, and that record.
+    first: Option<(i64, Stored)>,
     /// After a seek back, records are skipped up to this one: a slave or a recovered store may lack only the last few.
     skips_until: Option<Stored>,
     unchecked_polls: u32,
@@ -64,7 +68,9 @@ impl QueueReader {
         let mut reader = Self {
             queue,
             is_listed: true,
-            has_failed: false,
+            is_lost: false,
+            committed: None,
+            first: None,
             is_checked,
             next,
             previous: None,
@@ -72,6 +78,9 @@ impl QueueReader {
             unchecked_polls: 0,
         };
         reader.previous = reader.record_before(cluster, next).await?;
+        if reader.previous.is_some() {
+            reader.first = reader.first_record(cluster).await?;
+        }
         Ok(reader)
     }
 
@@ -79,7 +88,7 @@ impl QueueReader {
     pub async fn seek(&mut self, cluster: &Cluster, next: i64) -> anyhow::Result<()> {
         let previous = self.record_before(cluster, next).await?;
         self.skips_until = self.skips_until.or(self.previous);
-        (self.next, self.previous) = (next, previous);
+        (self.next, self.previous, self.is_lost) = (next, previous, false);
         Ok(())
     }
 
@@ -113,6 +122,13 @@ impl QueueReader {
             _ => self.record_before(cluster, pulled.next_offset).await?,
         };
         self.next = pulled.next_offset;
+        if let Some(&(offset, stored, _)) = records.first()
+            && self.first.is_none_or(|first| offset <= first.0 && (offset, stored) != first)
+        {
+            // The queue begins differently, so none of its records was read, whatever their times.
+            self.skips_until.take_if(|_| self.first.is_some());
+            self.first = Some((offset, stored));
+        }
         let new = records.into_iter().filter(|(_, stored, _)| {
             self.skips_until.take_if(|last| stored.is_after(*last));
             self.skips_until.is_none()
@@ -120,7 +136,7 @@ impl QueueReader {
         Ok(Batch::Records(new.map(|(offset, _, bytes)| (offset, bytes)).collect()))
     }
 
-    /// Says whether another record has taken the offset of the previous one. One that expired or was compacted leaves it empty.
+    /// Says whether the previous record is gone or has made way for another.
     async fn is_replaced(&mut self, cluster: &Cluster, ends: Option<&mut QueueEnds>) -> anyhow::Result<bool> {
         if !self.is_checked || self.next == 0 {
             return Ok(false);
@@ -136,17 +152,32 @@ impl QueueReader {
         }
         let found = self.record_before(cluster, self.next).await?;
         self.unchecked_polls = 0;
-        Ok(found.is_some() && found != self.previous)
+        Ok(found != self.previous)
     }
 
     async fn record_before(&self, cluster: &Cluster, offset: i64) -> anyhow::Result<Option<Stored>> {
         if !self.is_checked || offset == 0 {
             return Ok(None);
         }
-        let pulled = cluster.pull_at_most(TOOLS_CONSUMER_GROUP, &self.queue, offset - 1, Some(1)).await?;
-        let mut records =
-            MessageRecord::decode_with_bytes(&pulled.records).filter_map(|(_, record)| record.ok());
-        Ok(records.find(|record| record.queue_offset == offset - 1).map(|record| Stored::of(&record)))
+        let (found, _) = self.pull_one(cluster, offset - 1).await?;
+        Ok(found.filter(|found| found.0 == offset - 1).map(|(_, stored)| stored))
+    }
+
+    async fn first_record(&self, cluster: &Cluster) -> anyhow::Result<Option<(i64, Stored)>> {
+        match self.pull_one(cluster, 0).await? {
+            (None, min) if min > 0 => Ok(self.pull_one(cluster, min).await?.0),
+            (found, _) => Ok(found),
+        }
+    }
+
+    /// Returns the record that a pull at an offset gets, with its queue offset, and where the next pull would begin.
+    async fn pull_one(&self, cluster: &Cluster, offset: i64) -> anyhow::Result<(Option<(i64, Stored)>, i64)> {
+        let pulled = cluster.pull_at_most(TOOLS_CONSUMER_GROUP, &self.queue, offset, Some(1)).await?;
+        let found = MessageRecord::decode_with_bytes(&pulled.records)
+            .filter_map(|(_, record)| record.ok())
+            .find(|record| record.queue_offset >= offset)
+            .map(|record| (record.queue_offset, Stored::of(&record)));
+        Ok((found, pulled.next_offset))
     }
 }
 
