@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use rmq_lite_protocol::extension::registration::RegistrationHeader;
 use tokio::sync::watch;
 
 use super::Broker;
@@ -52,6 +53,8 @@ const INCREMENT_MAX: usize = 1000;
 struct Changed {
     /// Whether it must hear of the whole broker.
     all: bool,
+    /// Whether it must also drop the broker's queues of topics that are missing from that.
+    has_removed: bool,
     topics: Vec<String>,
 }
 
@@ -101,7 +104,16 @@ impl Registration {
     /// Makes every NameServer hear of the whole broker at once.
     pub fn all_changed(&self) {
         for server in &self.servers {
-            *server.changed.lock() = Changed { all: true, topics: Vec::new() };
+            let mut changed = server.changed.lock();
+            *changed = Changed { all: true, has_removed: changed.has_removed, topics: Vec::new() };
+        }
+        self.wanted.send_modify(|number| *number += 1);
+    }
+
+    /// Like [`Registration::all_changed`], and makes rmq-lite's NameServers drop the routes of topics that are gone.
+    pub(super) fn topics_removed(&self) {
+        for server in &self.servers {
+            *server.changed.lock() = Changed { all: true, has_removed: true, topics: Vec::new() };
         }
         self.wanted.send_modify(|number| *number += 1);
     }
@@ -222,7 +234,7 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
         };
         // A topic may have gone with the change before its own.
         if (full || !topics.is_empty()) && !has_left() {
-            if let Err(why) = register(broker, client, version, topics).await {
+            if let Err(why) = register(broker, client, version, topics, changed.has_removed).await {
                 return why;
             }
             if has_left() {
@@ -265,6 +277,7 @@ async fn register(
     client: &Client,
     mut data_version: DataVersion,
     topics: Vec<Arc<TopicConfig>>,
+    drops_missing: bool,
 ) -> Result<(), String> {
     if broker.faults.strikes(FaultPoint::NameServerRegister, Event::default) {
         return Err("injected fault".to_owned());
@@ -308,7 +321,8 @@ async fn register(
         body_crc32: (crc32fast::hash(&body) & 0x7FFF_FFFF) as i32,
     };
     tracing::debug!(namesrv = %client.address(), topics, bytes = body.len(), "registering");
-    let request = Request::new(request::REGISTER_BROKER, &header).with_body(body);
+    let request =
+        Request::new(request::REGISTER_BROKER, &RegistrationHeader { header, drops_missing }).with_body(body);
     let limit = Duration::from_millis(keys.register_broker_timeout_mills.unsigned_abs().into());
     let answer = client.call(request, limit).await.map_err(|cause| cause.to_string())?;
     if answer.code == response::SUCCESS {

@@ -88,7 +88,6 @@ impl Broker {
             for topic in self.topics.forget(&goes_on) {
                 self.stats.forget_topic(&topic);
             }
-            self.registration.all_changed();
         }
         for known in
             self.topics.all().iter().filter_map(|config| self.topics.message_groups(&config.topic_name))

@@ -5,7 +5,7 @@
 //! and the last two fail or miss messages after a refusal. So only a client that is known to check is refused.
 //! `docs/adr/0001-first-sight-of-a-topic.md` has the reasons.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use parking_lot::Mutex;
 use rmq_lite_protocol::name::{CHECK_ONLY_FIELD, DLQ_PREFIX, RETRY_PREFIX};
@@ -19,6 +19,8 @@ const OWN_CONNECTION_VERSION: i32 = 393;
 const STARTUP_MS: i64 = 2_000;
 /// Longest topic name that is remembered; no topic has a longer one.
 const NAME_BYTES_MAX: usize = 512;
+/// Most routes that are remembered for one connection.
+const ROUTES_MAX: usize = 10_000;
 
 /// The sender of a route request, as far as the NameServer can tell.
 #[doc(hidden)]
@@ -27,7 +29,7 @@ pub enum Requester {
     /// Admin code, or a listener on a dead-letter queue that is about to ask again.
     #[default]
     Checker,
-    /// A consumer.
+    /// A consumer, or a client that renews a route.
     Consumer,
     /// A client that may be either, or a producer.
     Unknown,
@@ -42,6 +44,8 @@ struct Connection {
     first_lookup_ms: Option<i64>,
     /// The first dead-letter queue that it asked for.
     first_dlq: Option<String>,
+    /// Checksums of the topics whose routes it was sent.
+    routes: HashSet<u32>,
 }
 
 /// What is known about the open connections of a NameServer, by their ids.
@@ -74,7 +78,14 @@ impl Lookups {
         let mut connections = self.0.lock();
         let connection = connections.entry(peer).or_default();
         let is_starting = now_ms - *connection.first_lookup_ms.get_or_insert(now_ms) <= STARTUP_MS;
-        if let Some(requester) = connection.declared.or(connection.known) {
+        let requester = connection.declared.or(connection.known);
+        // A client asks for its routes every 30 s, also for those of topics that a reset has removed.
+        if requester.is_none_or(|it| it == Requester::Unknown)
+            && connection.routes.contains(&crc32fast::hash(topic.as_bytes()))
+        {
+            return Requester::Consumer;
+        }
+        if let Some(requester) = requester {
             return requester;
         }
         if !topic.starts_with(DLQ_PREFIX) {
@@ -88,6 +99,13 @@ impl Lookups {
             connection.first_dlq.get_or_insert_with(|| topic.to_owned());
         }
         Requester::Checker
+    }
+
+    /// Notes that a connection was sent the route of a topic.
+    pub(super) fn route_sent(&self, peer: u64, topic: &str) {
+        if let Some(connection) = self.0.lock().get_mut(&peer).filter(|it| it.routes.len() < ROUTES_MAX) {
+            connection.routes.insert(crc32fast::hash(topic.as_bytes()));
+        }
     }
 
     pub(super) fn disconnected(&self, peer: u64) {

@@ -6,6 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rmq_lite_protocol::extension::registration::RegistrationHeader;
+
 use crate::remoting::{Answer, Call, Refusal};
 use crate::wire::body::data_version::DataVersion;
 use crate::wire::body::register::RegisterBrokerBody;
@@ -17,8 +19,8 @@ use crate::wire::fastjson;
 use crate::wire::fields::shown;
 use crate::wire::header::route::{
     AddWritePermOfBrokerRequestHeader, BrokerHeartbeatRequestHeader, DeleteTopicFromNamesrvRequestHeader,
-    GetBrokerMemberGroupRequestHeader, QueryDataVersionRequestHeader, RegisterBrokerRequestHeader,
-    RegisterTopicRequestHeader, UnRegisterBrokerRequestHeader, WipeWritePermOfBrokerRequestHeader,
+    GetBrokerMemberGroupRequestHeader, QueryDataVersionRequestHeader, RegisterTopicRequestHeader,
+    UnRegisterBrokerRequestHeader, WipeWritePermOfBrokerRequestHeader,
 };
 use crate::wire::{DecodeError, body};
 
@@ -39,8 +41,8 @@ const FILTER_SERVERS_BYTES_MAX: usize = 4096;
 const ZLIB: u8 = 0x78;
 
 /// REGISTER_BROKER (103).
-pub(super) fn register_broker(namesrv: &Arc<NameServer>, call: Call<RegisterBrokerRequestHeader>) -> Answer {
-    let header = &call.header;
+pub(super) fn register_broker(namesrv: &Arc<NameServer>, call: Call<RegistrationHeader>) -> Answer {
+    let RegistrationHeader { header, drops_missing } = &call.header;
     if header.body_crc32 != 0 && header.body_crc32 != (crc32fast::hash(&call.body) & 0x7FFF_FFFF) as i32 {
         tracing::warn!(peer = %call.peer.address(), "rejected a broker registration: the body does not match its CRC32");
         return Err(Refusal::new(response::SYSTEM_ERROR, "crc32 not match"));
@@ -94,8 +96,11 @@ pub(super) fn register_broker(namesrv: &Arc<NameServer>, call: Call<RegisterBrok
     let now_ms = namesrv.clock.liveness_ms();
     let registered = namesrv
         .write(|table| {
-            let registered =
-                table.register(registration, keys.delete_topic_with_broker_registration, now_ms)?;
+            let registered = table.register(
+                registration,
+                *drops_missing || keys.delete_topic_with_broker_registration,
+                now_ms,
+            )?;
             if registered.accepted {
                 // While the table is locked, so that an expiry finds the connection of every broker that it drops.
                 let mut registrants = namesrv.registrants.lock();

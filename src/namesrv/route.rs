@@ -84,6 +84,7 @@ impl NameServer {
             let offer = neighbour.first_sight_by(topic, peer, requester)?;
             self.read(|table| table.offered_route(&offer.broker_name, &offer.broker_addr, &offer.config))
         })?;
+        self.lookups.route_sent(peer.id(), topic);
         neighbour.route_sent(topic, peer);
         Some(route)
     }

@@ -220,13 +220,12 @@ impl BrokerSlots {
         } else {
             self.clear_slave().await
         };
-        let has_topics = replacement.snapshot.is_some();
         let master = broker.clone();
         blocking(move || master.end_replacement(&replacement)).await.map_err(CodedText::from)?;
         let is_serving =
             self.of(Which::Master).and_then(|slot| slot.running()).is_some_and(|master| master.has_begun());
-        if has_topics && is_serving {
-            // Clients that ask for a route from now on must get the restored queues.
+        if is_serving {
+            // Clients that ask for a route from now on must get the restored queues, and none of a removed topic.
             broker.registration_settled(ROUTES_LIMIT).await;
         }
         slave_cleared.map(|()| messages)

@@ -206,6 +206,44 @@ async fn the_doctor_reports_a_guess() {
     rig.server.stop().await;
 }
 
+/// A route that stayed would lead consumers to a topic that the broker no longer has, and would never be offered again.
+#[tokio::test]
+async fn a_reset_or_restore_removes_the_routes_of_its_topics() {
+    let rig = web::rig().await;
+    rig.send("Kept", 0, "m", "").await;
+    assert_eq!(web::post(&rig.server, "/api/v1/snapshot", r#"{"name": "s"}"#).await.0, 200);
+    for (path, body, is_kept) in [("restore", r#"{"name": "s"}"#, true), ("reset", "{}", false)] {
+        rig.send("Removed", 0, "m", "").await;
+        until_registered(&rig).await;
+        assert!(listed(&rig).await.contains(&"Removed".to_owned()));
+        assert_eq!(web::post(&rig.server, &format!("/api/v1/{path}"), body).await.0, 200);
+        until_registered(&rig).await;
+        let topics = listed(&rig).await;
+        let are_listed = ["Removed", "Kept", "TBW102"].map(|name| topics.iter().any(|topic| topic == name));
+        assert_eq!(are_listed, [false, is_kept, true], "{path}");
+    }
+    assert_eq!(route(&rig.namesrv, "Removed").await.code, response::SUCCESS);
+    assert!(known_to_the_broker(&rig, "Removed").await);
+    rig.server.stop().await;
+}
+
+/// A producer that outlives a reset asks again for the routes that it has.
+#[tokio::test]
+async fn a_renewed_route_is_no_check() {
+    let rig = web::rig().await;
+    let connect = async || Client::connect(rig.server.namesrv(), &rig.clock, &rig.life).await.unwrap();
+    let (earlier, later) = (connect().await, connect().await);
+    assert!(exists(&earlier, "T").await);
+    rig.send("T", 0, "m", "").await;
+    assert_eq!(web::post(&rig.server, "/api/v1/reset", "{}").await.0, 200);
+    until_registered(&rig).await;
+    assert!(exists(&earlier, "T").await && exists(&later, "T").await);
+    rig.send("T", 0, "m", "").await;
+    let findings = rig.server.broker().unwrap().findings(PATIENCE);
+    assert!(findings.iter().all(|it| it.id != "topic-check-ambiguous"), "{findings:?}");
+    rig.server.stop().await;
+}
+
 /// A consumer that starts after a check does not hide it, and consumers that start together are no checks.
 #[tokio::test]
 async fn the_doctor_tells_a_check_from_a_second_consumer() {

@@ -182,7 +182,11 @@ impl Broker {
             self.rebind_lite_groups(&lite_groups);
             Ok(leftovers)
         };
-        let leftovers = change().inspect_err(|cause| {
+        let changed = change();
+        if !replacement.kept.contains(&Kept::Topics) {
+            self.registration.topics_removed();
+        }
+        let leftovers = changed.inspect_err(|cause| {
             if replacement.is_durable {
                 self.store.set_unfinished_restore(Some(coded!(
                     "restore-unfinished",
