@@ -6,9 +6,12 @@ use std::net::TcpStream;
 use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use rmq_lite::wire::code::{request, response};
 use serde_json::{Value, json};
 
-use crate::cli::{Home, Started, signal};
+use crate::cli::{Home, Started, ask, signal};
 use crate::environment::kill_exec;
 use crate::kit::LIMIT;
 
@@ -95,9 +98,13 @@ impl Drop for Following {
 }
 
 fn post(server: &Started, path: &str, body: &Value) {
+    post_with(server, path, body, "");
+}
+
+fn post_with(server: &Started, path: &str, body: &Value, headers: &str) {
     let (address, body) = (server.text("web").trim_start_matches("http://"), body.to_string());
     let (mut stream, mut response) = (TcpStream::connect(address).unwrap(), String::new());
-    let headers = format!("Host: {address}\r\nConnection: close\r\nContent-Type: application/json");
+    let headers = format!("{headers}Host: {address}\r\nConnection: close\r\nContent-Type: application/json");
     write!(
         stream,
         "POST /api/v1/{path} HTTP/1.1\r\n{headers}\r\nContent-Length: {}\r\n\r\n{body}",
@@ -195,6 +202,27 @@ fn a_user_with_few_permissions_follows_a_topic_that_is_created_again() {
     }
 }
 
+/// Each poll reads `orders` before the retry topic.
+#[test]
+fn a_waiting_consume_does_not_undo_a_reset() {
+    let home = Home::new();
+    let server = home.start(&["--user", "root:root-secret"]);
+    home.says("rmq-lite topic create orders --queues 1");
+    let line = "exec rmq-lite consume orders --group billing --count 1 --timeout 10m --user root:root-secret";
+    let consume = home.shell(line).stdout(Stdio::piped()).spawn().unwrap();
+    assert!((0..1_000).any(|_| home.says("rmq-lite offset list").contains("orders")));
+    post_with(
+        &server,
+        "reset",
+        &json!({}),
+        &format!("Authorization: Basic {}\r\n", STANDARD.encode("root:root-secret")),
+    );
+    home.says("rmq-lite mqadmin updateTopic -c DefaultCluster -t %RETRY%billing -r 1 -w 1");
+    home.says("rmq-lite mqadmin sendMessage -t %RETRY%billing -p retried");
+    assert!(consume.wait_with_output().unwrap().status.success());
+    assert!(!home.says("rmq-lite topic list").contains("orders"));
+}
+
 #[test]
 fn a_topic_gets_more_queues() {
     for line in READERS {
@@ -205,11 +233,17 @@ fn a_topic_gets_more_queues() {
     }
 }
 
-#[test]
-fn a_slave_is_read_while_its_master_is_down() {
+#[tokio::test]
+async fn a_slave_is_read_while_its_master_is_down() {
     let home = Home::new();
     let server = home.start(&["--slave", "--set", "brokerRole=SYNC_MASTER"]);
     let following = Following::on(home, server, READERS[0], |_| ());
+    let is_copied = async {
+        let stats =
+            || ask(following.server.text("slave"), request::GET_TOPIC_STATS_INFO, &[("topic", "orders")]);
+        while stats().await.code != response::SUCCESS {}
+    };
+    tokio::time::timeout(LIMIT, is_copied).await.unwrap();
     signal(following.command.id(), "STOP");
     following.home.says("rmq-lite send orders copied && rmq-lite replication stop master");
     signal(following.command.id(), "CONT");

@@ -235,9 +235,13 @@ impl Consumption<'_> {
         ends: &mut QueueEnds,
     ) -> anyhow::Result<Option<Vec<(i64, Bytes)>>> {
         let cluster = self.cluster;
+        // A request for the group's offset would bring back a topic that a reset has removed.
+        let is_empty =
+            async |queue: &Queue| anyhow::Ok(cluster.bounds_for(self.pulling_group(), queue).await?.1 <= 0);
         // Without the check of the previous record, only the group's offset shows that the queue was replaced.
         if left.is_some() && !reader.is_checked && !reader.is_lost {
-            reader.is_lost = cluster.committed(&reader.queue, self.group).await? != reader.committed;
+            reader.is_lost = is_empty(&reader.queue).await?
+                || cluster.committed(&reader.queue, self.group).await? != reader.committed;
         }
         if !reader.is_lost {
             // Messages beyond the count would stay in flight for the group.
@@ -247,12 +251,11 @@ impl Consumption<'_> {
                 Batch::Lost => reader.is_lost = true,
             }
         }
-        // A request for the group's offset would bring back a topic that a reset has removed.
-        if cluster.bounds_for(self.pulling_group(), &reader.queue).await?.1 <= 0 {
+        if is_empty(&reader.queue).await? {
             return Ok(None);
         }
         if self.peek {
-            reader.seek(cluster, self.start_offset(&reader.queue, None).await?).await?;
+            reader.seek(cluster, self.start_offset(&reader.queue, None).await?.0).await?;
         } else {
             // The group's offset decides, even if it goes back to messages that were printed.
             *reader = self.open(reader.queue.clone(), None, left.is_some()).await?;
@@ -289,18 +292,20 @@ impl Consumption<'_> {
         from: Option<QueuePosition>,
         is_waiting: bool,
     ) -> anyhow::Result<QueueReader> {
-        let next = self.start_offset(&queue, from).await?;
+        let (next, committed) = self.start_offset(&queue, from).await?;
         // A restricted user may have no permission on the tools' group.
         let is_checked = is_waiting && (self.peek || !self.cluster.is_restricted(&queue.address).await?);
         let mut reader = QueueReader::open(self.cluster, queue, next, is_checked).await?;
-        if is_waiting && !is_checked {
-            reader.committed = self.cluster.committed(&reader.queue, self.group).await?;
-        }
+        reader.committed = committed;
         Ok(reader)
     }
 
-    /// Returns where to start in a queue. Unless peeking, the group then has an offset there.
-    async fn start_offset(&self, queue: &Queue, from: Option<QueuePosition>) -> anyhow::Result<i64> {
+    /// Returns where to start in a queue, and the group's offset there, which exists unless peeking.
+    async fn start_offset(
+        &self,
+        queue: &Queue,
+        from: Option<QueuePosition>,
+    ) -> anyhow::Result<(i64, Option<i64>)> {
         let (cluster, group) = (self.cluster, self.group);
         let (min, max) = cluster.bounds_for(self.pulling_group(), queue).await?;
         let committed = cluster.committed(queue, group).await?;
@@ -318,8 +323,9 @@ impl Consumption<'_> {
                 cluster.pull_for(group, queue, next).await?;
             }
             cluster.commit_because(queue, group, next, from.map(|_| commit::MOVED)).await?;
+            return Ok((next, Some(next)));
         }
-        Ok(next)
+        Ok((next, committed))
     }
 
     /// Creates the group unless it exists, because a broker rejects commits of a group that it does not know.

@@ -49,7 +49,7 @@ pub(super) struct QueueReader {
     pub is_listed: bool,
     /// Whether the position is known to be invalid until the next seek.
     pub is_lost: bool,
-    /// The consuming group's offset as last read or committed; kept only while the reader is not checked.
+    /// The consuming group's offset as last read or committed.
     pub committed: Option<i64>,
     /// Whether each read checks that `previous` is still in the queue. That takes a pull by the tools' group.
     pub is_checked: bool,
