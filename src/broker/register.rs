@@ -235,6 +235,8 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
         // A topic may have gone with the change before its own.
         if (full || !topics.is_empty()) && !has_left() {
             if let Err(why) = register(broker, client, version, topics, changed.has_removed).await {
+                // The next connection begins with the whole table.
+                server.changed.lock().has_removed |= changed.has_removed;
                 return why;
             }
             if has_left() {

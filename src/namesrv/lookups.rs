@@ -80,7 +80,7 @@ impl Lookups {
         let is_starting = now_ms - *connection.first_lookup_ms.get_or_insert(now_ms) <= STARTUP_MS;
         let requester = connection.declared.or(connection.known);
         // A client asks for its routes every 30 s, also for those of topics that a reset has removed.
-        if requester.is_none_or(|it| it == Requester::Unknown)
+        if requester.map_or(!topic.starts_with(DLQ_PREFIX), |it| it == Requester::Unknown)
             && connection.routes.contains(&crc32fast::hash(topic.as_bytes()))
         {
             return Requester::Consumer;

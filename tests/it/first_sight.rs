@@ -241,6 +241,9 @@ async fn a_renewed_route_is_no_check() {
     rig.send("T", 0, "m", "").await;
     let findings = rig.server.broker().unwrap().findings(PATIENCE);
     assert!(findings.iter().all(|it| it.id != "topic-check-ambiguous"), "{findings:?}");
+
+    assert_eq!(route(&earlier, "%DLQ%g").await.code, response::SUCCESS);
+    assert!(!exists(&earlier, "%DLQ%g").await);
     rig.server.stop().await;
 }
 
