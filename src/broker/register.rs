@@ -103,17 +103,19 @@ impl Registration {
 
     /// Makes every NameServer hear of the whole broker at once.
     pub fn all_changed(&self) {
-        for server in &self.servers {
-            let mut changed = server.changed.lock();
-            *changed = Changed { all: true, has_removed: changed.has_removed, topics: Vec::new() };
-        }
-        self.wanted.send_modify(|number| *number += 1);
+        self.send_all(false);
     }
 
     /// Like [`Registration::all_changed`], and makes rmq-lite's NameServers drop the routes of topics that are gone.
     pub(super) fn topics_removed(&self) {
+        self.send_all(true);
+    }
+
+    fn send_all(&self, has_removed: bool) {
         for server in &self.servers {
-            *server.changed.lock() = Changed { all: true, has_removed: true, topics: Vec::new() };
+            let mut changed = server.changed.lock();
+            *changed =
+                Changed { all: true, has_removed: has_removed || changed.has_removed, topics: Vec::new() };
         }
         self.wanted.send_modify(|number| *number += 1);
     }
