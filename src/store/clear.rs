@@ -9,11 +9,14 @@ use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 
 use super::deleted::{self, DeletedTopics};
-use super::{DeletionKind, Disk, Error, FileSystem as _, MessageStore, PhysicalOffset, StoreOptions};
+use super::disk::{make_dirs, replace};
+use super::{DeletionKind, Error, FileSystem, MessageStore, PhysicalOffset, StoreOptions};
 use crate::wire::message::MessageRecord;
 
 /// Name of the directory beside that of the queues in which the files of former queues wait to be deleted.
 const AWAY: &str = "consumequeue.deleted";
+/// Name of the directory in [`AWAY`] for all queues of a stopped slave.
+const ALL_QUEUES: &str = "all";
 
 /// Files of queues that are no more.
 #[derive(Debug)]
@@ -44,11 +47,29 @@ impl Leftovers {
 /// Clears the stopped store of a slave like that of its `master`: with the next start it builds its queues again from its
 /// log, of which the master's deletions hide the same part. Blocks for the disk.
 pub fn clear_like(slave: &StoreOptions, master: &StoreOptions) -> Result<(), Error> {
-    let (from, to, queues) = (deleted::path(master), deleted::path(slave), &slave.consume_queue_dir);
-    std::fs::copy(&from, &to).map_err(Error::io("copy", &from))?;
-    let lmqs = super::lmq::dir(slave);
-    Disk.remove_dir(&lmqs).map_err(Error::io("remove", &lmqs))?;
-    Disk.remove_dir(queues).map_err(Error::io("remove", queues))
+    clear_like_on(&*super::temporary::disk_for(slave), slave, master)
+}
+
+/// Copies the deletions last. If it is interrupted, the slave has still missed them, and its next start repeats this.
+pub(super) fn clear_like_on(
+    disk: &dyn FileSystem,
+    slave: &StoreOptions,
+    master: &StoreOptions,
+) -> Result<(), Error> {
+    let (from, queues) = (deleted::path(master), &slave.consume_queue_dir);
+    let deletions = std::fs::read(&from).map_err(Error::io("read", &from))?;
+    super::lmq::remove_files(disk, slave)?;
+    let leftovers = queues.with_file_name(AWAY);
+    let away = leftovers.join(ALL_QUEUES);
+    if queues.exists() {
+        disk.remove_dir(&away).map_err(Error::io("remove", &away))?;
+        make_dirs(&leftovers).map_err(Error::io("create", &leftovers))?;
+        // In one step, because a start would take half-deleted queues for damaged ones.
+        disk.rename(queues, &away).map_err(Error::io("move away", queues))?;
+    }
+    [queues.parent(), Some(&slave.root)].into_iter().flatten().try_for_each(|dir| disk.sync_dir(dir))?;
+    replace(disk, &deleted::path(slave), &deletions, None)?;
+    disk.remove_dir(&away).map_err(Error::io("remove", &away))
 }
 
 impl MessageStore {

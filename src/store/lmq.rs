@@ -25,8 +25,8 @@ use bytes::Bytes;
 
 pub(super) use apache::directories;
 pub(super) use entries::LmqView;
-pub(super) use index::LmqIndex;
 pub(crate) use index::dir;
+pub(super) use index::{LmqIndex, remove_files};
 pub(super) use listing::Listing;
 pub(crate) use listing::{Admit, admit_all, entries_of, for_copy, offset_in, offset_when_read_from};
 pub(crate) use name::{DELETIONS_TOPIC, LmqDeletion, is_lite, is_lmq, is_valid, parent_of};

@@ -137,6 +137,14 @@ fn queue_bodies(store: &MessageStore, topic: &str, queue_id: i32) -> Vec<String>
     found
 }
 
+/// Returns the warnings and errors that `work` logs on this thread.
+fn warnings(work: impl FnOnce()) -> String {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let log = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN);
+    tracing::subscriber::with_default(log.with_writer(file.reopen().unwrap()).finish(), work);
+    std::fs::read_to_string(file.path()).unwrap()
+}
+
 /// A volume in memory, which is unmounted when it is dropped.
 struct Volume(TempDir);
 

@@ -30,6 +30,16 @@ pub(crate) fn dir(options: &StoreOptions) -> PathBuf {
     options.root.join("lmq")
 }
 
+/// Deletes the files of a stopped store's LMQs, so that its next start builds them from the log.
+pub(crate) fn remove_files(disk: &dyn FileSystem, options: &StoreOptions) -> Result<(), Error> {
+    let dir = dir(options);
+    // Without the table, a start ignores what is left of the entries.
+    let table = dir.join(TABLE_FILE);
+    disk.remove(&table).map_err(Error::io("delete", &table))?;
+    disk.sync_dir(&dir)?;
+    disk.remove_dir(&dir).map_err(Error::io("remove", &dir))
+}
+
 /// The LMQs of one store.
 #[derive(Debug)]
 pub(crate) struct LmqIndex {

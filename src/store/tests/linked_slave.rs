@@ -1,5 +1,6 @@
 //! A master's deletions on the slave in the same process.
 
+use super::moody::{Call, EIO, Moody};
 use super::*;
 
 struct Pair {
@@ -84,6 +85,33 @@ fn an_empty_slave_hides_what_came_before_a_reset() {
     put(&pair.master, "T", 0, "old");
     pair.master.clear(&|_| false).unwrap().delete();
     pair.assert_equal(&pair.slave());
+}
+
+#[test]
+fn a_slave_completes_an_interrupted_reset_at_its_start() {
+    let steps = ["lmq", "consumequeue", "topics.deleted"].map(|path| (Call::Write, path));
+    for (call, path) in steps.into_iter().chain([(Call::Flush, "")]) {
+        let pair = Pair::new();
+        let slave = pair.slave();
+        for topic in ["T", "U"] {
+            put(&pair.master, topic, 0, "replicated");
+        }
+        pair.replicate(&slave);
+        slave.stop();
+        drop(slave);
+        put(&pair.master, "T", 0, "not replicated");
+        pair.master.clear(&|topic| topic == "U").unwrap().delete();
+        let disk = Moody::default();
+        disk.order(call, path, EIO);
+        clear::clear_like_on(&disk, &options(pair.dirs[1].path()), &pair.master.options()).unwrap_err();
+        put(&pair.master, "T", 0, "new");
+        let logged = warnings(|| {
+            let slave = pair.slave();
+            pair.assert_equal(&slave);
+            assert_eq!(slave.max_offset_in_queue("U", 0), QueueOffset(0), "{call:?} {path}");
+        });
+        assert_eq!(logged, "", "{call:?} {path}");
+    }
 }
 
 #[test]

@@ -167,6 +167,10 @@ impl FileSystem for Moody {
         self.rewritten.lock().unwrap().push((path_of(file), at, bytes.len()));
         Disk.rewrite(file, at, bytes)
     }
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.check(Call::Write, to)?;
+        Disk.rename(from, to)
+    }
     fn remove(&self, path: &Path) -> io::Result<()> {
         self.check(Call::Write, path)?;
         Disk.remove(path)
