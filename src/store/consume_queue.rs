@@ -333,11 +333,6 @@ impl ConsumeQueue {
         dir
     }
 
-    /// Creates the queue's directory before its first file needs it.
-    pub(super) fn create_dir(&self, space: &QueueSpace) -> std::io::Result<()> {
-        super::disk::make_dirs(&self.dir(space))
-    }
-
     fn path(&self, space: &QueueSpace, byte: i64) -> PathBuf {
         let mut path = self.dir(space);
         path.push(file_name(byte - byte.rem_euclid(space.file_bytes as i64)));
@@ -436,7 +431,10 @@ impl ConsumeQueue {
             if index - max > GAP_UNITS_MAX {
                 return Ok(Place::Nowhere(Appended::Impossible));
             }
-            tracing::warn!(topic = %self.topic, queue_id = self.queue_id, from = max, to = index, "messages are missing from the commit log; their queue offsets stay empty");
+            // An empty queue has no gap: a reset may have hidden its last messages before their dispatch.
+            if self.min() < max {
+                tracing::warn!(topic = %self.topic, queue_id = self.queue_id, from = max, to = index, "messages are missing from the commit log; their queue offsets stay empty");
+            }
             self.fill(space, files, max, index)?;
             // A queue without messages begins with this one: a power cut may have left a part of the blanks before its first.
             let _ = self.min.compare_exchange(max, index, Ordering::Release, Ordering::Relaxed);
@@ -510,6 +508,21 @@ impl ConsumeQueue {
         window.publish(UNIT_BYTES);
         if full {
             files.window = None;
+        }
+        Ok(())
+    }
+
+    /// Does the slow part of a new queue's first append: creates and maps its file. The caller holds the dispatcher's lock.
+    pub(super) fn create_first_file(&self, space: &QueueSpace) -> Result<(), Error> {
+        let mut files = self.files();
+        if files.first.is_some() || self.is_dead() {
+            return Ok(());
+        }
+        let file = self.file_for_writing(space, &mut files, 0)?;
+        if let Some(window) = self.map(space, &file, 0, 0)? {
+            files.space = self.take_space(space, &file, 0)?;
+            // Takes the page fault.
+            files.window.insert(window).rest()[0] = 0;
         }
         Ok(())
     }

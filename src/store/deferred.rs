@@ -32,7 +32,7 @@ impl MessageStore {
         // An unconfirmed end would dispatch nothing, although the puts that are flushed already are acknowledged next.
         let end = end.min(self.confirmed());
         let mut puts = &puts[..puts.partition_point(|(physical, _)| *physical < end)];
-        self.dispatch_new_queues(puts.iter().map(|(_, queue)| queue));
+        self.create_new_queues(puts.iter().map(|(_, queue)| queue));
         self.announce(PhysicalOffset(end), &mut |at| {
             while let [(physical, _), later @ ..] = puts
                 && *physical < at

@@ -1,7 +1,7 @@
-//! Dispatch of a burst that begins many queues. Each needs a directory, which is a third of its cost, so a second thread
-//! creates the directories while the dispatcher creates the files.
+//! Creates the files of a burst that begins many queues. That is most of its cost, so two threads share it.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::MessageStore;
 use super::consume_queue::ConsumeQueue;
@@ -10,12 +10,9 @@ use super::consume_queue::ConsumeQueue;
 pub(super) const NEW_QUEUES_MIN: usize = 8;
 
 impl MessageStore {
-    /// Dispatches the confirmed log if many of `queues` are new, and otherwise does nothing. Each must have a confirmed record.
+    /// Creates the first files of the new ones among `queues`, if they are many. Each must have a confirmed record.
     #[inline]
-    pub(super) fn dispatch_new_queues<'a>(
-        &self,
-        queues: impl ExactSizeIterator<Item = &'a Arc<ConsumeQueue>>,
-    ) {
+    pub(super) fn create_new_queues<'a>(&self, queues: impl ExactSizeIterator<Item = &'a Arc<ConsumeQueue>>) {
         // The queues of a temporary store begin in memory.
         if queues.len() < NEW_QUEUES_MIN || self.is_temporary() {
             return;
@@ -27,22 +24,23 @@ impl MessageStore {
             }
         }
         if new.len() >= NEW_QUEUES_MIN {
-            self.dispatch_with_helper(&new);
+            self.create_on_two_threads(&new);
         }
     }
 
     #[cold]
-    fn dispatch_with_helper(&self, new: &[&Arc<ConsumeQueue>]) {
-        // Held until the helper has ended, so that it cannot bring back the directory of a deleted queue.
-        let mut dispatcher = self.hold_dispatch();
-        // The dispatcher needs the first directory at once. It repeats whatever fails here, and reports the error.
+    fn create_on_two_threads(&self, new: &[&Arc<ConsumeQueue>]) {
+        // Keeps queues from being deleted or appended to meanwhile.
+        let _dispatcher = self.hold_dispatch();
+        let next = AtomicUsize::new(0);
         let create = || {
-            let mut later = new[1..].iter().filter(|queue| !queue.is_dead());
-            let _ = later.try_for_each(|queue| queue.create_dir(self.queues.space()));
+            let mut share = std::iter::from_fn(|| new.get(next.fetch_add(1, Ordering::Relaxed)));
+            // Dispatch repeats whatever fails here, and reports the error.
+            let _ = share.try_for_each(|queue| queue.create_first_file(self.queues.space()));
         };
         std::thread::scope(|scope| {
-            let _ = std::thread::Builder::new().name("store-dirs".to_owned()).spawn_scoped(scope, create);
-            self.dispatch_held(&mut dispatcher);
+            let _ = std::thread::Builder::new().name("store-queues".to_owned()).spawn_scoped(scope, create);
+            create();
         });
     }
 }

@@ -1,5 +1,6 @@
 //! Puts that are announced together.
 
+use super::fragile::{Fragile, scratch, write_image};
 use super::moody::{Call, ENOSPC, Moody};
 use super::*;
 use crate::store::deferred::DEFERRED_MAX;
@@ -68,17 +69,48 @@ fn has_directory(store: &MessageStore, topic: &str) -> bool {
 }
 
 #[test]
-fn many_new_queues_get_their_directories_before_their_files() {
-    let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::new(Moody::default()));
+fn new_queues_whose_files_failed_get_their_messages_later() {
+    for is_killed in [false, true] {
+        let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::new(Moody::default()));
+        let mut store = open_on(disk.clone(), options(dir.path()), Clock::starting_at(1_700_000_000_000));
+        let topics = begin_topics(&store, "T");
+        disk.order(Call::Write, "consumequeue/T0", ENOSPC);
+        store.announce_deferred();
+        // The other thread has created them, although dispatch is stuck at the first.
+        assert!(topics[1..].iter().all(|topic| has_directory(&store, topic)));
+        assert!(topics.iter().all(|topic| queue_bodies(&store, topic, 0).is_empty()));
+        disk.forgive();
+        if is_killed {
+            store = reopen_killed(&dir, store);
+        }
+        store.dispatch();
+        for topic in topics {
+            assert_eq!(queue_bodies(&store, &topic, 0), [topic]);
+        }
+    }
+}
+
+#[test]
+fn many_new_queues_survive_a_power_cut() {
+    let seed = std::env::var("SEED").map_or_else(|_| fastrand::u64(..), |seed| seed.parse().unwrap());
+    println!("seed {seed}");
+    let dir = scratch();
+    let disk = Arc::new(Fragile::new(dir.path(), seed, 100));
     let store = open_on(disk.clone(), options(dir.path()), Clock::starting_at(1_700_000_000_000));
+    abort_file::mark_in_use(&*disk, &store.options().abort_file).unwrap();
     let topics = begin_topics(&store, "T");
-    disk.order(Call::Write, "consumequeue", ENOSPC);
+    store.flush_commit_log(0).unwrap();
+    disk.take();
     store.announce_deferred();
-    assert!(topics[1..].iter().all(|topic| has_directory(&store, topic)));
-    disk.forgive();
-    let store = reopen_killed(&dir, store);
-    for topic in topics {
-        assert_eq!(queue_bodies(&store, &topic, 0), [topic]);
+    store.flush_all().unwrap();
+    for drawn in disk.take() {
+        let copy = scratch();
+        write_image(&drawn.image, copy.path());
+        std::fs::write(options(copy.path()).abort_file, "1 another-start-of-the-system").unwrap();
+        let recovered = open(options(copy.path()));
+        for topic in &topics {
+            assert_eq!(queue_bodies(&recovered, topic, 0), [topic.as_str()], "after {}", drawn.after);
+        }
     }
 }
 
@@ -107,6 +139,28 @@ fn under_sync_flush_only_flushed_new_queues_get_directories() {
     store.announce_deferred();
     assert!(!waiting.iter().any(|topic| has_directory(&store, topic)));
     for topic in flushed {
+        assert_eq!(queue_bodies(&store, &topic, 0), [topic]);
+    }
+}
+
+#[test]
+fn messages_that_a_reset_hid_before_their_dispatch_are_not_missing() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(StoreOptions { flush_disk_type: FlushDiskType::Sync, ..options(dir.path()) });
+    put(&store, "T0", 0, "dispatched");
+    store.flush_all().unwrap();
+    store.dispatch();
+    begin_topics(&store, "T");
+    begin_topics(&store, "U");
+    store.clear(&|_| false).unwrap().delete();
+    let topics = [begin_topics(&store, "T"), begin_topics(&store, "U")].concat();
+    let logged = warnings(|| {
+        store.flush_commit_log(0).unwrap();
+        store.announce_deferred();
+    });
+    assert_eq!(logged, "");
+    let store = reopen_stopped(store);
+    for topic in topics {
         assert_eq!(queue_bodies(&store, &topic, 0), [topic]);
     }
 }
