@@ -567,6 +567,7 @@ fn make_directories(settings: &Settings) -> Result<Option<Temporary>, StartError
     let parent = path.parent().map_or_else(std::env::temp_dir, PathBuf::from);
     let name = path.file_name().unwrap_or_default();
     let made = tempfile::Builder::new().prefix(name).rand_bytes(0).tempdir_in(parent).map_err(failed)?;
+    crate::os::make_private(made.path()).map_err(failed)?;
     Ok(Some(Temporary(made, store::temporary::Mark::new(&path))))
 }
 

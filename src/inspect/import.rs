@@ -139,9 +139,15 @@ pub(crate) fn import(
     }
     // A new store takes its place when it is complete.
     let parent = options.root.parent().context("the store needs a directory of its own")?;
-    std::fs::create_dir_all(parent)?;
+    crate::os::create_dirs(parent, 0o700)?;
     let building = tempfile::Builder::new().prefix(".rmq-lite-import").tempdir_in(parent)?;
+    // The store's files inherit these permissions.
+    match std::fs::metadata(&options.root) {
+        Ok(empty) => std::fs::set_permissions(building.path(), empty.permissions())?,
+        Err(_) => crate::os::make_private(building.path())?,
+    }
     let outside = outside(options);
+    outside.iter().try_for_each(|dir| crate::os::create_dirs(dir, 0o700))?;
     let done = fill(file, &plan, &moved(options, building.path()), listener).inspect_err(|_| {
         // What was made below `building` goes with it.
         for dir in outside {

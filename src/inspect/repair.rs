@@ -69,7 +69,9 @@ pub(crate) fn repair(
     let stamp = jiff::Timestamp::from_millisecond(now_ms)?.to_zoned(jiff::tz::TimeZone::system());
     name.push(format!(".repair-{}", stamp.strftime("%Y%m%d-%H%M%S")));
     let backup = PathBuf::from(name);
-    fs::create_dir(&backup).with_context(|| format!("cannot create {}", backup.display()))?;
+    fs::create_dir(&backup)
+        .and_then(|()| os::make_private(&backup))
+        .with_context(|| format!("cannot create {}", backup.display()))?;
     let mut done = Repaired { backup, steps: Vec::new() };
     right_files(options, &mut done)?;
     // Every file has its length and place now, so all remaining damage lies within single files.

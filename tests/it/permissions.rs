@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use rmq_lite::config::{Choices, Role, Settings};
 use rmq_lite::wire::code::response;
 
+use crate::cli::Home;
 use crate::kit::Rig;
 
 /// Returns the permissions of everything below a directory, and of itself.
@@ -44,4 +45,35 @@ async fn the_data_directory_says_it() {
             assert_eq!(mode, expected, "{}: {mode:o}, not {expected:o}", path.display());
         }
     }
+}
+
+#[test]
+fn the_directory_of_an_ephemeral_server_is_private() {
+    let home = Home::new();
+    let open = r#"rmq-lite send T x > /dev/null && find "$RMQ_LITE_RUN_DATA_DIR" -perm -004"#;
+    assert_eq!(home.says(&format!("umask 022 && rmq-lite run -- sh -c '{open}'")), "");
+}
+
+#[test]
+fn an_imported_store_is_private_unless_its_directory_was_shared() {
+    let home = Home::new();
+    let [file, new, shared] = ["seed.jsonl", "new", "shared"].map(|name| home.path(name));
+    let server = home.start(&["--data-dir", home.path("data").to_str().unwrap()]);
+    home.says("rmq-lite send T x");
+    server.terminate();
+    home.says(&format!("rmq-lite store export '{}' -o '{}'", home.path("data").display(), file.display()));
+    home.says(&format!("mkdir -m 750 '{}'", shared.display()));
+    for (top, root, mode) in [(&new, new.join("store"), 0o700), (&shared, shared.clone(), 0o750)] {
+        home.says(&format!("umask 022 && rmq-lite store import '{}' '{}'", file.display(), root.display()));
+        for (path, found) in permissions(top) {
+            assert_eq!(found, if path.is_dir() { mode } else { mode & 0o666 }, "{}", path.display());
+        }
+    }
+    let (root, log) = (home.path("split"), home.path("log"));
+    let (to, set) = (root.display(), log.display());
+    home.says(&format!(
+        "umask 022 && rmq-lite store import '{}' '{to}' --set 'storePathCommitLog={set}'",
+        file.display()
+    ));
+    assert!(permissions(&log).iter().all(|(_, mode)| mode % 0o100 == 0), "{:?}", permissions(&log));
 }

@@ -13,6 +13,7 @@ fn repaired(options: &StoreOptions) -> (Repaired, usize) {
     assert!(!report.clean);
     let done = repair(options, &report, false, 1_700_000_000_000, UNWATCHED).unwrap();
     assert!(!contents(&done.backup).is_empty());
+    assert!(crate::os::mode_of(&done.backup).is_none_or(|mode| mode == 0o700));
     let store = open(options).unwrap();
     let mut served = 0;
     for (topic, ids) in store.topics_with_queues() {
