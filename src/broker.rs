@@ -305,7 +305,8 @@ impl Broker {
             conveniences,
             unsupported: UnsupportedRequests::default(),
             due: unanswered::Due::default(),
-            stats: Stats::new(&keys.broker_cluster_name, &keys.broker_name, clock.now_ms()),
+            stats: Stats::new(&keys.broker_cluster_name, &keys.broker_name, clock.now_ms())
+                .counted_from(clock.liveness_ms()),
             events: Arc::new(event::Events::new(&store)),
             doctor: doctor::Records::default(),
             requests: requests::Requests::default(),
@@ -465,7 +466,7 @@ impl Broker {
                 broker.close_silent_clients();
                 broker.lite_housekeeping();
                 broker.consumer_filters.expire(broker.clock.now_ms());
-                broker.stats.sample(broker.clock.now_ms());
+                broker.stats.sample_at(broker.clock.liveness_ms(), broker.clock.now_ms());
                 broker.look_after_clients();
                 broker.first_use.expire();
                 for topic in broker.topics.expire_provisional() {

@@ -59,7 +59,7 @@ pub(super) fn get_consume_stats(broker: &Arc<Broker>, call: Call<GetConsumeStats
     for topic in topics {
         let Some(config) = broker.real_topic(&topic) else { continue };
         stats.offset_table.extend(broker.progress(&group, &config, config.read_queue_nums));
-        stats.consume_tps += broker.stats.group_get_tps(&group, &topic, broker.clock.now_ms());
+        stats.consume_tps += broker.stats.group_get_tps(&group, &topic, broker.clock.liveness_ms());
     }
     Ok(Reply::success().body(fastjson::to_string(&stats)))
 }
@@ -79,7 +79,7 @@ pub(super) fn get_broker_consume_stats(
             let Some(config) = config else { continue };
             let stats = ConsumeStats {
                 offset_table: broker.progress(group, &config, config.write_queue_nums),
-                consume_tps: broker.stats.group_get_tps(group, &topic, broker.clock.now_ms()),
+                consume_tps: broker.stats.group_get_tps(group, &topic, broker.clock.liveness_ms()),
             };
             for queue in stats.offset_table.values() {
                 list.total_diff += queue.broker_offset - queue.consumer_offset;

@@ -82,7 +82,7 @@ impl Broker {
         put(table, "clockSkewMs", self.clock().skew_ms());
         put(table, "runtime", run_time(now_ms - self.stats.boot_ms()));
         put(table, "startAcceptSendRequestTimeStamp", self.keys().start_accept_send_request_time_stamp);
-        let rates = self.stats.rates(now_ms);
+        let rates = self.stats.rates(self.clock.liveness_ms());
         let total = [0, 1, 2].map(|window| rates.found[window] + rates.missed[window]);
         for (key, rate) in [
             ("putTps", rates.put),
@@ -111,7 +111,7 @@ impl Broker {
     /// Adds the store's content, latencies and disk space.
     fn add_store(&self, table: &mut Table) {
         let counters = self.store.counters();
-        let latency = self.stats.put_latency(self.clock.now_ms());
+        let latency = self.stats.put_latency(self.clock.liveness_ms());
         put(table, "putMessageDistributeTime", latency);
         put(table, "putMessageEntireTimeMax", latency.longest_ms);
         put(table, "putLatency99", format!("{:.2}", latency.percentile(0.99)));
@@ -152,7 +152,7 @@ impl Broker {
             let max = self.store.max_offset_in_queue(SCHEDULE_TOPIC, level - 1).0;
             put(table, &format!("scheduleMessageOffset_{level}"), format!("{offset},{max}"));
         }
-        let [enqueued, dequeued] = self.stats.timer_rates(self.clock.now_ms());
+        let [enqueued, dequeued] = self.stats.timer_rates(self.clock.liveness_ms());
         put(table, "timerEnqueueTps", format!("{enqueued:?}"));
         put(table, "timerDequeueTps", format!("{dequeued:?}"));
     }
@@ -225,10 +225,11 @@ pub(super) fn view_broker_stats_data(
     call: Call<ViewBrokerStatsDataRequestHeader>,
 ) -> Answer {
     let ViewBrokerStatsDataRequestHeader { stats_name, stats_key } = call.header;
-    let windows = broker.stats.view(&stats_name, &stats_key, broker.clock.now_ms()).ok_or_else(|| {
-        let remark = format!("The stats <{}> <{}> not exist", shorten(&stats_name), shorten(&stats_key));
-        Refusal::new(response::SYSTEM_ERROR, remark)
-    })?;
+    let windows =
+        broker.stats.view(&stats_name, &stats_key, broker.clock.liveness_ms()).ok_or_else(|| {
+            let remark = format!("The stats <{}> <{}> not exist", shorten(&stats_name), shorten(&stats_key));
+            Refusal::new(response::SYSTEM_ERROR, remark)
+        })?;
     let item = |figures: Figures| BrokerStatsItem {
         avgpt: figures.avgpt,
         sum: figures.sum as i64,

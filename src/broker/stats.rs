@@ -28,6 +28,9 @@ mod latency;
 #[cfg(test)]
 mod tests;
 
+/// The longest day, when daylight saving time ends.
+const DAY_MS_MAX: i64 = 25 * 60 * 60 * 1000;
+
 /// The figures of one broker.
 pub struct Stats {
     topics: papaya::HashMap<CompactString, Arc<TopicStats>, foldhash::fast::RandomState>,
@@ -38,6 +41,8 @@ pub struct Stats {
     /// Topics that the system owns on this broker only.
     own_topics: Vec<String>,
     boot_ms: i64,
+    /// The start, by the time that measures rates.
+    counted_from_ms: i64,
     /// Timers that began to wait, and that were delivered.
     timers: [AtomicU64; 2],
     put_times: PutTimes,
@@ -355,10 +360,16 @@ impl Stats {
             cluster: cluster.to_owned(),
             own_topics: name::own_topics(cluster, broker_name).into(),
             boot_ms,
+            counted_from_ms: boot_ms,
             timers: Default::default(),
             put_times: PutTimes::default(),
             broker: Mutex::new(BrokerFigures { morning, ..BrokerFigures::default() }),
         }
+    }
+
+    /// Measures rates by a time other than the wall time, which shows `now_ms` at the start. All later calls must pass that time.
+    pub(super) fn counted_from(self, now_ms: i64) -> Self {
+        Self { counted_from_ms: now_ms, ..self }
     }
 
     /// Returns when the broker started, in milliseconds since 1970.
@@ -507,8 +518,9 @@ impl Stats {
         let broker = self.broker.lock();
         let now = self.totals_with(&broker).counts();
         let rate = |count: usize| {
-            [10, 60, 600]
-                .map(|seconds| broker.history.rate(now_ms, now[count], count, seconds * 1000, self.boot_ms))
+            [10, 60, 600].map(|seconds| {
+                broker.history.rate(now_ms, now[count], count, seconds * 1000, self.counted_from_ms)
+            })
         };
         Rates { put: rate(0), found: rate(4), missed: rate(5), transferred: rate(2) }
     }
@@ -523,7 +535,7 @@ impl Stats {
     pub fn timer_rates(&self, now_ms: i64) -> [f64; 2] {
         let now = self.timer_counts();
         let broker = self.broker.lock();
-        [0, 1].map(|count| broker.timers.rate(now_ms, now[count], count, 10_000, self.boot_ms))
+        [0, 1].map(|count| broker.timers.rate(now_ms, now[count], count, 10_000, self.counted_from_ms))
     }
 
     fn timer_counts(&self) -> [u64; 2] {
@@ -604,6 +616,11 @@ impl Stats {
 
     /// Copies the counters whose last copy is old enough; must be called at least every ten seconds.
     pub fn sample(&self, now_ms: i64) {
+        self.sample_at(now_ms, now_ms);
+    }
+
+    /// As [`Stats::sample`]. `now_ms` must never go back; `wall_ms` may, and only decides when a day begins.
+    pub(super) fn sample_at(&self, now_ms: i64, wall_ms: i64) {
         for topic in self.topics.pin().values() {
             topic.history.lock().sample(now_ms, topic.counts());
             for group in topic.groups.read().values() {
@@ -615,13 +632,16 @@ impl Stats {
         broker.history.sample(now_ms, totals.counts());
         broker.timers.sample(now_ms, self.timer_counts());
         self.put_times.sample(now_ms, totals.put_calls);
-        if now_ms >= broker.morning.next_ms {
+        if broker.morning.next_ms.saturating_sub(wall_ms) > DAY_MS_MAX {
+            broker.morning.next_ms = next_midnight_ms(wall_ms);
+        }
+        if wall_ms >= broker.morning.next_ms {
             broker.morning = Mornings {
                 put_yesterday: broker.morning.put_today,
                 put_today: totals.put_messages_of_users,
                 get_yesterday: broker.morning.get_today,
                 get_today: totals.get_messages_of_users,
-                next_ms: next_midnight_ms(now_ms),
+                next_ms: next_midnight_ms(wall_ms),
             };
         }
     }

@@ -414,7 +414,7 @@ pub(super) fn get_topic_stats_info(
             (MessageQueue::new(topic, broker_name.as_str(), queue_id), offset)
         })
         .collect_tree();
-    let topic_put_tps = broker.stats.topic_put_tps(topic, broker.clock.now_ms());
+    let topic_put_tps = broker.stats.topic_put_tps(topic, broker.clock.liveness_ms());
     Ok(Reply::success().body(fastjson::to_string(&TopicStatsTable { offset_table, topic_put_tps })))
 }
 

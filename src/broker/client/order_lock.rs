@@ -56,7 +56,11 @@ impl QueueLocks {
     ) -> BTreeSet<MessageQueue> {
         let mut groups = self.groups.lock();
         let locks = groups.entry(group.to_owned()).or_default();
-        locks.retain(|_, lock| !lock.expired(now_ms));
+        locks.retain(|_, lock| {
+            // The clock may have gone back.
+            lock.last_update_ms = lock.last_update_ms.min(now_ms);
+            !lock.expired(now_ms)
+        });
         let mut held = BTreeSet::new();
         let owner: Arc<str> = client_id.into();
         for queue in queues {
@@ -216,6 +220,14 @@ mod tests {
 
     fn queues<const N: usize>(ids: [i32; N]) -> BTreeSet<MessageQueue> {
         ids.map(|queue_id| MessageQueue { broker_name: "b".into(), queue_id, topic: "T".into() }).into()
+    }
+
+    #[test]
+    fn a_lock_expires_a_minute_after_the_clock_went_back() {
+        let locks = QueueLocks::default();
+        locks.lock("g", "a", queues([0]), 86_400_000);
+        assert!(locks.lock("g", "b", queues([0]), 0).is_empty());
+        assert_eq!(locks.lock("g", "b", queues([0]), 60_001), queues([0]));
     }
 
     /// One owner at a time, until it unlocks, goes, or falls silent for a minute.

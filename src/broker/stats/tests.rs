@@ -149,3 +149,37 @@ fn deleted_topics_and_groups_leave_only_their_totals() {
     );
     assert_eq!((stats.topics_by_group.lock().len(), stats.totals().get_messages), (1, 4));
 }
+
+#[tokio::test(start_paused = true)]
+async fn rates_ignore_changes_of_the_clock() {
+    let kit = crate::broker::tests::kit::Kit::start(&[]).await;
+    let put_rate = async || {
+        let answer =
+            kit.client().await.call(crate::wire::code::request::GET_BROKER_RUNTIME_INFO, &[], "").await;
+        let info: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
+        info["table"]["putTps"].as_str().unwrap().split(' ').next().unwrap().parse::<f64>().unwrap()
+    };
+    let pass = async |seconds| tokio::time::sleep(std::time::Duration::from_secs(seconds)).await;
+    kit.clock.travel(std::time::Duration::from_secs(1_800));
+    pass(30).await;
+    kit.broker.stats.put("T", 3_000, 1);
+    assert!(put_rate().await > 0.0);
+    pass(10).await;
+    kit.clock.return_to(0);
+    pass(30).await;
+    assert_eq!(put_rate().await, 0.0);
+    kit.clock.travel(std::time::Duration::from_secs(86_400));
+    kit.clock.return_to(0);
+    kit.broker.stats.put("T", 3_000, 1);
+    assert!(put_rate().await >= 3_000.0 / 20.0, "copies are at most 10 s apart");
+}
+
+#[test]
+fn days_go_on_after_the_wall_time_went_back() {
+    let stats = stats();
+    stats.sample_at(START_MS, START_MS + 30 * DAY_MS_MAX);
+    stats.sample_at(START_MS, START_MS);
+    stats.put("T", 3, 1);
+    stats.sample_at(START_MS, START_MS + DAY_MS_MAX);
+    assert_eq!(stats.mornings().put_today, 3);
+}

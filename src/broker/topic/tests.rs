@@ -256,6 +256,18 @@ async fn provisional_topics_become_real() {
     }
 }
 
+#[tokio::test]
+async fn a_deletion_does_not_last_longer_after_the_clock_went_back() {
+    let (folder, clock) = (tempfile::tempdir().unwrap(), Clock::starting_at(NOW_MS));
+    let table = TopicTable::load(options(folder.path()), clock.clone()).unwrap();
+    clock.travel(Duration::from_secs(86_400));
+    table.create_in_send("TBW102", "Gone", 4).unwrap();
+    table.delete("Gone");
+    clock.return_to(0);
+    clock.travel(Duration::from_secs(301));
+    assert!(table.provisional("Gone", 4).is_some());
+}
+
 /// Asking for a topic does not create deleted, system or illegal ones. Beyond a certain number, the oldest unused ones go.
 #[tokio::test]
 async fn names_that_asking_does_not_create() {

@@ -23,6 +23,11 @@ pub(super) struct Provisional {
     pub(super) is_requested: bool,
 }
 
+/// Says whether a time is within [`DELETED_MS`]. It is in the future if the clock has gone back since.
+fn is_recent(at_ms: i64, now_ms: i64) -> bool {
+    (now_ms - at_ms).abs() < DELETED_MS
+}
+
 impl TopicTable {
     /// Creates a provisional topic for a client that asks for it, with as many queues as a send would give it.
     ///
@@ -45,7 +50,7 @@ impl TopicTable {
         if let Some(known) = self.get(topic) {
             return Some(known);
         }
-        let deleted = state.deleted.get(topic).is_some_and(|deleted_ms| now_ms - deleted_ms < DELETED_MS);
+        let deleted = state.deleted.get(topic).is_some_and(|deleted_ms| is_recent(*deleted_ms, now_ms));
         if deleted || self.topics.len() >= TOPICS_MAX {
             return None;
         }
@@ -106,8 +111,8 @@ impl TopicTable {
     pub fn expire_provisional(&self) -> Vec<String> {
         let now_ms = self.clock.now_ms();
         let mut state = self.state.lock();
-        state.created.retain(|_, created_ms| now_ms - *created_ms < DELETED_MS);
-        state.deleted.retain(|_, deleted_ms| now_ms - *deleted_ms < DELETED_MS);
+        state.created.retain(|_, created_ms| is_recent(*created_ms, now_ms));
+        state.deleted.retain(|_, deleted_ms| is_recent(*deleted_ms, now_ms));
         let topics = self.topics.pin();
         let old = |topic: &str, since_ms: i64| {
             self.clock.interval_ms() - since_ms >= PROVISIONAL_MS && !self.is_about_to_be_used(topic)
