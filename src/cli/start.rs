@@ -282,7 +282,17 @@ fn boot_success(endpoints: &Endpoints, settings: &Settings) -> Vec<String> {
 
 /// Sends log lines to standard error, coloured on a terminal; and those of the usual level to a file, if there is one.
 pub(super) fn log_to(filter: &str, file: Option<File>) {
-    let mut filter = tracing_subscriber::EnvFilter::try_new(filter).unwrap_or_else(|cause| {
+    // A filter takes any other word for a module, and then hides everything else.
+    let is_word = !filter.contains([',', '=', ':', '[']) && !filter.starts_with("rmq_lite");
+    let directives = if is_word && filter.parse::<LevelFilter>().is_err() {
+        eprintln!(
+            "rmq-lite: \"{filter}\" is not a log level (error, warn, info, debug, trace); using \"info\""
+        );
+        format!("info,{filter}")
+    } else {
+        filter.to_owned()
+    };
+    let mut filter = tracing_subscriber::EnvFilter::try_new(directives).unwrap_or_else(|cause| {
         eprintln!("rmq-lite: invalid log filter \"{filter}\" ({cause}); using \"info\"");
         tracing_subscriber::EnvFilter::new("info")
     });

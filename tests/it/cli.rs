@@ -668,6 +668,13 @@ async fn the_log_has_levels() {
     }
     let wrong = told(&["--log", "rmq_lite=loud"], None);
     assert!(wrong.contains("invalid log filter \"rmq_lite=loud\"") && wrong.contains(" INFO "), "{wrong}");
+    for level in ["warning", "inf0"] {
+        let wrong = told(&["--log", level], None);
+        assert!(
+            wrong.contains(&format!("\"{level}\" is not a log level")) && wrong.contains(" INFO "),
+            "{wrong}"
+        );
+    }
 }
 
 /// An error that the user can correct before trying again is one line and exit code 2, and leaves nothing behind.
