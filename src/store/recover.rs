@@ -118,6 +118,8 @@ pub(crate) fn open(
     let options = options.checked()?;
     let lock = lock(&options.root.join("lock"))?;
     let temporary = Directory::of_store(&options).or_else(|| Directory::for_tests(&options));
+    // That mark is recovered from like a power cut, but does not say whether there was one.
+    let is_exit_unknown = super::abort_file::is_rebuilding(&options.abort_file);
     let mut found = OnDisk::load(Arc::clone(&disk), &options)?;
     let beginning = found.beginning(&options)?;
     let Beginning { from, reached, by_hint } = beginning;
@@ -190,7 +192,7 @@ pub(crate) fn open(
         index.flush()?;
     }
     tracing::info!(
-        ?last_exit,
+        last_exit = %if is_exit_unknown { "Unclean".to_owned() } else { format!("{last_exit:?}") },
         used_hint = by_hint,
         min_offset = log_min,
         checked_from = from,

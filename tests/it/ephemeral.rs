@@ -191,3 +191,15 @@ async fn store_tools_read_queues_that_were_in_memory() {
     let exported = std::fs::read_to_string(killed.path().join("all.jsonl")).unwrap();
     assert_eq!(exported.matches("left-behind").count(), TOPICS);
 }
+
+#[test]
+fn a_killed_server_reports_no_power_cut() {
+    let home = crate::cli::Home::new();
+    let mut killed = home.start(&["--ephemeral"]);
+    home.says("rmq-lite send T x");
+    killed.child.kill().unwrap();
+    killed.child.wait().unwrap();
+    let (_, _, log) = home.start(&["--data-dir", killed.text("data_dir")]).terminate();
+    std::fs::remove_dir_all(killed.text("data_dir")).unwrap();
+    assert!(log.contains(" last_exit=Unclean "), "{log}");
+}
