@@ -211,6 +211,18 @@ impl<'a> Stored<'a> {
     }
 }
 
+/// Returns when a half message was stored, given any of its copies. If the first copy has expired, that of this one counts.
+pub(super) fn first_stored_ms(broker: &Broker, copy: &MessageRecord<'_>) -> i64 {
+    let of_first = || {
+        let origin = QueueOffset(copy.property(PREPARED_QUEUE_OFFSET)?.parse().ok()?);
+        let entry = broker.store.queue_entries(copy.topic, copy.queue_id, origin, 1).pop()?;
+        let bytes = broker.store.read_record(entry.physical_offset).ok()??;
+        let first = MessageRecord::decode(&bytes).ok()?;
+        (first.message_id() == copy.message_id()).then_some(first.store_timestamp)
+    };
+    of_first().unwrap_or(copy.store_timestamp)
+}
+
 /// Returns the number of undecided half messages, and the `max` of them that are due first after a position, each
 /// with its queue offset.
 pub(super) fn first_due(

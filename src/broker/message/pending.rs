@@ -223,8 +223,9 @@ impl Broker {
         let halves = batches.flatten().filter_map(|(queue_offset, half)| {
             let bytes = self.store.read_record(PhysicalOffset(half.physical_offset)).ok()??;
             let record = MessageRecord::decode(&bytes).ok()?;
+            let stored_ms = transaction::first_stored_ms(self, &record);
             let message = HalfMessage {
-                message: PendingMessage::of(&record, half.due_ms),
+                message: PendingMessage { stored_ms, ..PendingMessage::of(&record, half.due_ms) },
                 group: record.property(property_name::PGROUP).unwrap_or_default().to_owned(),
                 checks: half.check_times,
                 parked: half.parked.is_some(),
@@ -409,6 +410,21 @@ mod tests {
         kit.records("T", 0, 3).await;
         let waiting = kit.broker.delayed_messages(10);
         assert_eq!((waiting.total, &*waiting.messages[0].message.id), (2, "K0"));
+    }
+
+    #[tokio::test]
+    async fn a_check_does_not_make_a_half_message_younger() {
+        let kit = Kit::start(&[]).await;
+        let mut client = kit.client().await;
+        client.join("c", "g", "T").await;
+        client
+            .send_message("T", 0, "half", "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}g_p\u{2}UNIQ_KEY\u{1}K1\u{2}")
+            .await;
+        let half = || kit.broker.half_messages(1).messages.remove(0);
+        let stored_ms = half().message.stored_ms;
+        kit.clock.travel_in_order(std::time::Duration::from_secs(70)).await;
+        assert!(half().checks > 0);
+        assert_eq!(half().message.stored_ms, stored_ms);
     }
 
     /// A half message waits until it is decided; the list says whose producers are asked, when, and how often they were.
