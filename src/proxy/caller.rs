@@ -91,7 +91,12 @@ fn text(value: Option<&HeaderValue>) -> Option<&str> {
 /// Returns the version of the client's library, such as `[5, 2, 0]` for "5.2.0-rc1"; zeros where it is unknown.
 pub(super) fn client_version(metadata: &MetadataMap) -> [u32; 3] {
     let text = metadata.get("x-mq-client-version").and_then(|value| value.to_str().ok());
-    let mut numbers = text.unwrap_or_default().trim().split(['.', '-', '+']).map_while(|it| it.parse().ok());
+    parse_version(text.unwrap_or_default())
+}
+
+/// Does the same for a text.
+pub(super) fn parse_version(text: &str) -> [u32; 3] {
+    let mut numbers = text.trim().split(['.', '-', '+']).map_while(|it| it.parse().ok());
     std::array::from_fn(|_| numbers.next().unwrap_or(0))
 }
 

@@ -265,8 +265,8 @@ impl Feed {
 
     /// Returns what a record of the log tells, if the reader wants to know.
     fn of_record(&self, broker: &Broker, record: &MessageRecord<'_>) -> Option<Happening> {
-        let is_of_broker = is_sending_forbidden(record.topic) && !HIDDEN.contains(&record.topic);
-        if is_of_broker
+        let is_of_broker = |topic| is_sending_forbidden(topic) && !HIDDEN.contains(&topic);
+        if [record.topic, meant_for(record)].into_iter().any(is_of_broker)
             || is_of_traces(record.topic)
             || !sys_flag::is_queued(record.sys_flag)
             || !self.interest.has_topic([record.topic, meant_for(record)])

@@ -215,3 +215,31 @@ async fn a_new_master_gets_the_connected_clients_without_a_heartbeat() {
     assert_eq!(endpoint.leave("c").await.0, Code::Ok);
     assert_eq!([&endpoint.kit, &next].map(|kit| kit.is_member("g", "c")), [false; 2]);
 }
+
+#[tokio::test]
+async fn a_member_has_the_version_of_its_library() {
+    let known = [("5.2.0", "V5_2_0"), ("5.0.7-rc1", "V5_0_7"), ("5.9.9", "V5_9_9")];
+    for (version, name) in known.into_iter().chain([("5.0.10", "V5_3_3"), ("", "V5_3_3")]) {
+        let endpoint = Endpoint::start(&[]).await;
+        let user_agent = Some(v2::Ua { version: version.to_owned(), ..v2::Ua::default() });
+        let settings = v2::Settings { user_agent, ..subscribing("g", "T") };
+        telemetry::take_settings(&endpoint.proxy, &client(&endpoint), settings).unwrap();
+        let code = crate::wire::code::request::GET_CONSUMER_CONNECTION_LIST;
+        let answer = endpoint.kit.client().await.call(code, &[("consumerGroup", "g")], "").await;
+        let listed: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
+        let ordinal = listed["connectionSet"][0]["version"].as_i64().unwrap();
+        assert_eq!(crate::wire::code::version_name(ordinal as i32), name);
+    }
+}
+
+#[tokio::test]
+async fn the_timers_of_a_receive_are_no_events() {
+    use crate::broker::message::feed::{Feed, Interest};
+    let endpoint = Endpoint::start(&[]).await;
+    endpoint.sent(vec![message("T", "1", "body")]).await;
+    let mut feed = Feed::new(&endpoint.kit.broker, Interest::default(), None);
+    let (_, got) = endpoint.receive("c", "T", |_| {}).await;
+    assert_eq!(endpoint.ack("T", &handle(&got[0])).await.0, Code::Ok);
+    let happened = feed.read(&endpoint.kit.broker).happened;
+    assert_eq!(happened.iter().map(|(_, it)| it.step.what).collect::<Vec<_>>(), ["delivered", "consumed"]);
+}
