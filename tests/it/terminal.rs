@@ -390,6 +390,48 @@ async fn consume_from() {
     rig.server.stop().await;
 }
 
+#[tokio::test]
+async fn consume_does_not_commit_each_message() {
+    let rig = rig().await;
+    let events = || rig.server.broker().unwrap().subscribe().position();
+    let before = events();
+    assert_eq!(text(&rig, "consume orders -g billing").await.lines().count(), 24);
+    assert!(events() - before < 24, "each commit is an event");
+    assert_eq!(text(&rig, "consume orders -g billing --from begin --count 33").await.lines().count(), 33);
+    assert_eq!(text(&rig, "consume orders -g billing").await.lines().count(), 7);
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn consume_records_which_messages_of_a_pull_were_filtered() {
+    let rig = web::rig().await;
+    text(&rig, "topic create jobs --queues 1").await;
+    for tag in ["no", "yes", "no", "no", "yes", "no"] {
+        text(&rig, &format!("send jobs x --tag {tag}")).await;
+    }
+    assert_eq!(text(&rig, "consume jobs -g g --tag yes").await.lines().count(), 2);
+    let listed = json(&rig, "message list jobs").await;
+    let messages = listed["messages"].as_array().unwrap();
+    assert_eq!(messages.len(), 6);
+    for message in messages {
+        let state = if message["tag"] == "yes" { "consumed" } else { "filtered" };
+        assert_eq!(message["groups"][0]["state"], state, "{message}");
+    }
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn send_explains_its_flags() {
+    let rig = web::rig().await;
+    for (flags, hint) in
+        [("--key 'order 1'", "a space separates keys"), ("--property a", "such as region=eu")]
+    {
+        let said = shell(&rig.server, &format!("rmq-lite send jobs x {flags}")).await.stderr;
+        assert!(String::from_utf8(said).unwrap().contains(hint), "{flags}");
+    }
+    rig.server.stop().await;
+}
+
 /// `--tag` takes what a consumer subscribes with.
 #[tokio::test]
 async fn tag_expressions() {

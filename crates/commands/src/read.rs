@@ -238,7 +238,7 @@ pub(super) async fn consume(
     let consumption = Consumption { cluster, topic, group, from, peek: *peek, nack: *nack };
     let missing = consumption.run(&filter, args.count, args.timeout, &selection.printer()).await?;
     if missing > 0 {
-        warn(&format!("{missing} of the requested messages did not arrive within {:?}", args.timeout));
+        warn(&format!("{missing} of the requested messages were not read within {:?}", args.timeout));
         return Ok(ExitCode::FAILURE);
     }
     Ok(ExitCode::SUCCESS)

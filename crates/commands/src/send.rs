@@ -15,6 +15,7 @@ use rmq_lite_terminal::print_line;
 use rmq_lite_text::suggest::did_you_mean;
 
 use self::rate::RateLimit;
+use super::admin::warn;
 use super::{Target, TypeFlags, key_value};
 
 mod input;
@@ -52,7 +53,7 @@ pub struct SendArgs {
     #[arg(long)]
     pub key: Vec<String>,
     /// User property; can be repeated
-    #[arg(long, value_name = "NAME=VALUE", value_parser = key_value)]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = property)]
     pub property: Vec<(String, String)>,
     /// Deliver the message after this delay, such as 10s
     #[arg(long, value_name = "TIME")]
@@ -86,6 +87,9 @@ pub struct SendArgs {
 /// `rmq-lite send TOPIC BODY`
 pub(super) async fn send(args: SendArgs, types: TypeFlags, target: &dyn Target) -> anyhow::Result<ExitCode> {
     let defaults = NewMessage { priority: types.priority, lite_topic: types.lite_topic, ..args.message()? };
+    for key in args.key.iter().filter(|key| key.trim().contains(' ')) {
+        warn(&format!("a space separates keys, so search for each word of \"{key}\" by itself"));
+    }
     let with_body = |body: &[u8]| NewMessage { body: body.to_vec().into(), ..defaults.clone() };
     let cluster = Cluster::behind(&target.name_servers().await?);
     let Some(mut sender) = Sender::open(&cluster, &args.topic).await? else {
@@ -141,6 +145,10 @@ pub(super) async fn send(args: SendArgs, types: TypeFlags, target: &dyn Target) 
         .await?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn property(text: &str) -> Result<(String, String), &'static str> {
+    key_value(text).map_err(|_| "expected NAME=VALUE, such as region=eu")
 }
 
 impl SendArgs {

@@ -5,6 +5,7 @@ use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::try_join_all;
 use rmq_lite_client::denial::is_denial;
 use rmq_lite_client::{Cluster, Queue, Refused};
 use rmq_lite_protocol::extension::commit;
@@ -166,6 +167,15 @@ pub struct Consumption<'a> {
     pub nack: bool,
 }
 
+/// The records of one pull that are ready to be committed.
+#[derive(Default)]
+struct Handled {
+    /// The offset after the last of them.
+    next: Option<i64>,
+    /// The offsets of those that did not match the filter.
+    filtered: Vec<i64>,
+}
+
 impl Consumption<'_> {
     /// Passes each match to `each`, with the topic that stores it, until there is none left or `count` have come. Returns how
     /// many of `count` had not come after `timeout`.
@@ -202,13 +212,15 @@ impl Consumption<'_> {
                         records => records?,
                     };
                     is_idle &= records.is_none();
-                    for (offset, bytes) in records.unwrap_or_default() {
-                        if self.consume(reader, offset, filter.apply(&bytes), each).await? {
-                            left = left.map(|left| left.saturating_sub(1));
-                        }
-                        if left == Some(0) {
-                            return Ok(0);
-                        }
+                    let mut handled = Handled::default();
+                    let messages =
+                        records.into_iter().flatten().map(|(at, bytes)| (at, filter.apply(&bytes)));
+                    let outcome = self.handle(&reader.queue, messages, each, &mut left, &mut handled).await;
+                    // Also after an error, so that the group does not get the printed messages again.
+                    let committed = self.commit(reader, handled).await;
+                    outcome.and(committed)?;
+                    if left == Some(0) {
+                        return Ok(0);
                     }
                 }
             }
@@ -263,27 +275,46 @@ impl Consumption<'_> {
         Ok(Some(Vec::new()))
     }
 
-    /// Handles the record at an offset, which is a `message` if it matches the filter. Returns whether it does.
-    async fn consume(
+    /// Handles the records of one pull until none is `left`. Each has its offset, and a message if it matches the filter.
+    async fn handle(
         &self,
-        reader: &mut QueueReader,
-        offset: i64,
-        message: Option<Message>,
+        queue: &Queue,
+        records: impl Iterator<Item = (i64, Option<Message>)>,
         each: &dyn Fn(&str, &Message) -> anyhow::Result<()>,
-    ) -> anyhow::Result<bool> {
-        let queue = &reader.queue;
-        if let Some(message) = &message {
-            each(&queue.topic, message)?;
-            if self.nack {
-                self.send_back(queue, message).await?;
+        left: &mut Option<usize>,
+        handled: &mut Handled,
+    ) -> anyhow::Result<()> {
+        for (offset, message) in records {
+            if let Some(message) = &message {
+                each(&queue.topic, message)?;
+                if self.nack {
+                    self.send_back(queue, message).await?;
+                }
+                *left = left.map(|left| left.saturating_sub(1));
+            } else {
+                handled.filtered.push(offset);
+            }
+            handled.next = Some(offset + 1);
+            if *left == Some(0) {
+                break;
             }
         }
-        if !self.peek {
-            let reason = message.is_none().then_some(commit::FILTERED);
-            self.cluster.commit_because(queue, self.group, offset + 1, reason).await?;
-            reader.committed = Some(offset + 1);
-        }
-        Ok(message.is_some())
+        Ok(())
+    }
+
+    /// Commits a whole pull at once, because a persistent broker flushes its offsets before it responds.
+    async fn commit(&self, reader: &mut QueueReader, handled: Handled) -> anyhow::Result<()> {
+        let Some(next) = handled.next.filter(|_| !self.peek) else { return Ok(()) };
+        let commit = |next, reason| self.cluster.commit_because(&reader.queue, self.group, next, reason);
+        let (is_last_filtered, filtered) = match handled.filtered.as_slice() {
+            [earlier @ .., last] if last + 1 == next => (true, earlier),
+            all => (false, all),
+        };
+        // These only record why. A broker may apply them in any order, so the last commit waits for them.
+        try_join_all(filtered.iter().map(|offset| commit(offset + 1, Some(commit::FILTERED)))).await?;
+        commit(next, is_last_filtered.then_some(commit::FILTERED)).await?;
+        reader.committed = Some(next);
+        Ok(())
     }
 
     async fn open(
