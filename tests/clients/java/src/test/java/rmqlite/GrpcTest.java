@@ -391,6 +391,8 @@ class GrpcTest extends ClientTest {
         var api = Admin.of(server).api;
         var connected = api.examineConsumerConnectionInfo(group).getConnectionSet().iterator().next();
         assertEquals("JAVA", connected.getLanguage().name());
+        String version = org.apache.rocketmq.client.java.misc.MetadataUtils.getVersion();
+        assertEquals("V" + version.replace('.', '_'), org.apache.rocketmq.common.MQVersion.getVersionDesc(connected.getVersion()));
         assertEquals(1, api.examineProducerConnectionInfo(topic, topic).getConnectionSet().size());
         assertEquals("CR_SUCCESS", api.consumeMessageDirectly(group, connected.getClientId(), topic, id).getConsumeResult().name());
         assertEquals(2, bodies.size());
