@@ -322,20 +322,16 @@ fn register(broker: &Arc<Broker>, client: &Client, settings: &v2::Settings) -> R
         }
         None => {}
     }
-    Ok(members::register(
-        broker,
-        &client.peer,
-        client.language,
-        version_of(settings).unwrap_or(VERSION),
-        data,
-    )?)
+    let version = version_of(settings).unwrap_or(VERSION);
+    Ok(members::register(broker, &client.peer, client.language, version, data)?)
 }
 
 /// Returns the version of a client's library as an ordinal of `MQVersion`, if that has a name for it.
 fn version_of(settings: &v2::Settings) -> Option<i32> {
+    const V5_0_0: i32 = 413;
     let [major, minor, patch] = super::caller::parse_version(&settings.user_agent.as_ref()?.version);
-    // Each version has two ordinals; `VERSION` is that of 5.3.3.
-    (major == 5 && minor <= 9 && patch <= 9).then(|| VERSION + 2 * ((10 * minor + patch) as i32 - 33))
+    // Each version has two ordinals, one of them for its snapshot.
+    (major == 5 && minor <= 9 && patch <= 9).then(|| V5_0_0 + 2 * (10 * minor + patch) as i32)
 }
 
 /// Returns the consumer group that settings name.
