@@ -359,6 +359,10 @@ impl Node {
             log.append(entry, hard_state.commit)?;
         }
         let waits = !self.unsynced.is_empty() || !ready.entries().is_empty() && log.must_sync();
+        if ready.ss().is_some() {
+            // Before the messages leave, so that no follower names a leader that still shows itself as a candidate.
+            self.publish();
+        }
         // The answer to a heartbeat says nothing of entries, and a slow disk must not cost the leader its lease.
         let is_heartbeat = |message: &Message| message.msg_type == MessageType::MsgHeartbeatResponse;
         let (now, later) = ready.take_persisted_messages().into_iter().partition(is_heartbeat);
@@ -370,7 +374,7 @@ impl Node {
         for confirmed in ready.take_read_states() {
             self.renew_lease(&confirmed.request_ctx);
         }
-        let (committed, has_new_role) = (ready.committed_entries().len(), ready.ss().is_some());
+        let committed = ready.committed_entries().len();
         self.raw.advance_append_async(ready);
         if waits {
             self.unsynced.push_back((round, later));
@@ -385,9 +389,6 @@ impl Node {
             }
         }
         self.raw.advance_apply();
-        if has_new_role {
-            self.publish();
-        }
         Ok(())
     }
 

@@ -358,7 +358,8 @@ async fn members_come_and_go() {
     let joined = Server::start(settings(Role::Broker, Choices::default(), &keys)).await.unwrap();
     caught_up(&server, 2).await;
     assert!(!root.join("commitlog/00000000000000000000").exists());
-    assert!(run(&server, "raft transfer n4").await.starts_with("Raft group broker-a: leader n4,"));
+    let transferred = run(&server, "raft transfer n4").await;
+    assert!(transferred.starts_with("Raft group broker-a: leader n4,"), "{transferred}");
     assert_eq!((send(&server, "Quiet", "next", "").await, send(&server, "T", "next", "").await), (1, 4));
     let group: Value = serde_json::from_str(&run(&server, "raft remove n0 --json").await).unwrap();
     assert_eq!(group["members"].as_array().unwrap().len(), 1);

@@ -1,5 +1,6 @@
 //! One kind of trouble each: sleeping leaders, lost majorities, bad disks, lost and damaged directories, wrong peers.
 
+use ::raft::eraftpb::MessageType;
 use futures_util::FutureExt as _;
 
 use super::group::Group;
@@ -48,6 +49,23 @@ async fn a_leader_that_is_cut_off() {
     assert_eq!(acknowledged(&mut group).await, 0);
     assert_eq!(read(group.store(0), "T", 0), [(0, 1), (1, 52), (2, 53)]);
     assert!(group.store(0).query_message("T", "2", 9, 0, i64::MAX).records.is_empty());
+}
+
+/// Otherwise `raft transfer` could learn of the new leader from a follower, and then find it a candidate.
+#[tokio::test(start_paused = true)]
+async fn new_leader_shows_its_role_before_followers_know_it() {
+    let (mut group, _) = started(FlushDiskType::Async).await;
+    let status = group.member(1).watch();
+    group.tap = Box::new(move |from, frame| {
+        if let (1, Frame::Raft(message)) = (from, frame)
+            && message.msg_type == MessageType::MsgAppend as i32
+        {
+            let shown = status.borrow();
+            assert_eq!((shown.role, shown.term), (Role::Leader, message.term));
+        }
+    });
+    group.node(0).hand_over(Some("n1")).unwrap();
+    assert_eq!(acknowledged(&mut group).await, 1);
 }
 
 /// A leader that has slept acknowledges nothing until a majority has answered again; a jump of the clock is no sleep.
@@ -251,7 +269,7 @@ fn peers_that_do_not_fit() {
 /// Messages that no member sends never reach the library, which would panic at some.
 #[tokio::test(start_paused = true)]
 async fn messages_that_no_member_sends() {
-    use ::raft::eraftpb::MessageType::{MsgAppend, MsgAppendResponse, MsgHeartbeat, MsgPropose, MsgSnapshot};
+    use MessageType::{MsgAppend, MsgAppendResponse, MsgHeartbeat, MsgPropose, MsgSnapshot};
     let (mut group, _) = started(FlushDiskType::Async).await;
     let (term, index) = group.node(0).log().last();
     let of =
