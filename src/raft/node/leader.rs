@@ -268,6 +268,7 @@ impl Node {
                 if ticks >= until {
                     self.step_down();
                 }
+                self.repeat_transfer();
                 return Ok(());
             }
         }
@@ -285,6 +286,15 @@ impl Node {
             let _ = self.hand_over(None);
         }
         Ok(())
+    }
+
+    /// Tells the successor again to start its election. The library does so once, and a member that has not yet applied its
+    /// own promotion to voter ignores that.
+    fn repeat_transfer(&mut self) {
+        let last = self.raw.raft.raft_log.last_index();
+        if let Some(to) = self.raw.raft.lead_transferee.filter(|to| self.matched(*to) == last) {
+            self.raw.raft.send_timeout_now(to);
+        }
     }
 
     /// Says whether a member has answered lately.

@@ -68,6 +68,17 @@ async fn new_leader_shows_its_role_before_followers_know_it() {
     assert_eq!(acknowledged(&mut group).await, 1);
 }
 
+#[tokio::test(start_paused = true)]
+async fn transfer_is_repeated_if_the_successor_misses_it() {
+    let (mut group, _) = started(FlushDiskType::Async).await;
+    group.places[1].is_cut_off = true;
+    group.node(0).hand_over(Some("n1")).unwrap();
+    group.settle();
+    group.places[1].is_cut_off = false;
+    group.ticks(2).await;
+    assert_eq!(group.leader(), Some(1));
+}
+
 /// A leader that has slept acknowledges nothing until a majority has answered again; a jump of the clock is no sleep.
 #[tokio::test(start_paused = true)]
 async fn a_lease_ends_by_time_that_has_passed() {
