@@ -190,10 +190,10 @@ async fn a_group_is_rebalanced() {
 /// While replication is cut a send under SYNC_MASTER waits for the slave in vain; afterwards the slave catches up.
 #[tokio::test(flavor = "multi_thread")]
 async fn replication_is_cut() {
-    let rig = ha::pair(&[("brokerRole", "SYNC_MASTER"), ("slaveTimeout", "500")]).await;
+    let rig = ha::pair(&[("brokerRole", "SYNC_MASTER")]).await;
     assert_eq!(rig.ask(send()).await.code, response::SUCCESS);
     order(&rig, r#"{"name":"cut","then":{"cut_replication":true}}"#).await;
-    assert_eq!(rig.ask(send()).await.code, response::FLUSH_SLAVE_TIMEOUT);
+    assert_eq!(ha::send_unconfirmed(&rig.broker, "cut".to_owned()).await, response::FLUSH_SLAVE_TIMEOUT);
     assert_eq!(web::json(&rig.server, "/api/v1/replication").await["master"]["paused"], true);
     assert_eq!(remove(&rig, "/cut").await, 1);
     assert_eq!(rig.ask(send()).await.code, response::SUCCESS);

@@ -109,6 +109,21 @@ pub async fn send(client: &Client, body: String) -> i32 {
     call(client, send_request("T", 0, "").with_body(body)).await.code
 }
 
+/// Changes the configuration of a running broker.
+pub async fn configure(client: &Client, properties: &'static str) {
+    let answer = call(client, ask(request::UPDATE_BROKER_CONFIG, &[]).with_body(properties)).await;
+    assert_eq!(answer.code, response::SUCCESS, "{properties}: {:?}", answer.remark);
+}
+
+/// Sends a message for which no slave is expected to respond. Only this send has a short `slaveTimeout`, which a working
+/// slave would miss on a busy machine.
+pub async fn send_unconfirmed(master: &Client, body: String) -> i32 {
+    configure(master, "slaveTimeout=100").await;
+    let code = send(master, body).await;
+    configure(master, "slaveTimeout=3000").await;
+    code
+}
+
 /// Repeats a request until the answer is as wanted.
 pub async fn until(
     what: &str,
@@ -189,11 +204,11 @@ pub async fn steer(rig: &Rig, wish: &str) -> Value {
 /// every view of replication shows the lag. After that the slave catches up.
 #[tokio::test(flavor = "multi_thread")]
 async fn replication_is_held_back() {
-    let rig = pair(&[("brokerRole", "SYNC_MASTER"), ("slaveTimeout", "100")]).await;
+    let rig = pair(&[("brokerRole", "SYNC_MASTER")]).await;
     assert_eq!(send(&rig.broker, "before".to_owned()).await, response::SUCCESS);
     let state = steer(&rig, r#"{"paused":true}"#).await;
     assert_eq!((&state["master"]["paused"], &state["slave"]["connected"]), (&true.into(), &true.into()));
-    assert_eq!(send(&rig.broker, "held".to_owned()).await, response::FLUSH_SLAVE_TIMEOUT);
+    assert_eq!(send_unconfirmed(&rig.broker, "held".to_owned()).await, response::FLUSH_SLAVE_TIMEOUT);
     let state = web::json(&rig.server, "/api/v1/replication").await;
     let behind = state["master"]["log_ends"].as_i64().unwrap() - state["slave"]["log_ends"].as_i64().unwrap();
     let slave = &state["master"]["slaves"][0];

@@ -8,7 +8,10 @@ use rmq_lite::server::Server;
 use rmq_lite::wire::code::{request, response};
 use rmq_lite::wire::command::Command;
 
-use crate::ha::{Group, bodies, call, pair, read_all, send, settings, steer, until, until_in_sync};
+use crate::ha::{
+    Group, bodies, call, configure, pair, read_all, send, send_unconfirmed, settings, steer, until,
+    until_in_sync,
+};
 use crate::kit::{LIMIT, left_out, log_files, pull_request, request as ask, send_request};
 use crate::web;
 
@@ -106,27 +109,21 @@ async fn two_slaves_and_their_tables() {
     }
 }
 
-/// Changes the configuration of a running broker.
-async fn configure(client: &Client, properties: &'static str) {
-    let answer = call(client, ask(request::UPDATE_BROKER_CONFIG, &[]).with_body(properties)).await;
-    assert_eq!(answer.code, response::SUCCESS, "{properties}: {:?}", answer.remark);
-}
-
 /// A slave that lags more than `haMaxGapNotInSync` does not count as a copy, so no send waits for it; the message is
 /// stored all the same. Under ASYNC_MASTER no send waits in any case.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slave_that_is_too_far_behind() {
-    let keys = [("brokerRole", "SYNC_MASTER"), ("slaveTimeout", "100"), ("haMaxGapNotInSync", "20000")];
+    let keys = [("brokerRole", "SYNC_MASTER"), ("haMaxGapNotInSync", "20000")];
     let rig = pair(&keys).await;
     let body = |name: &str| name.repeat(15_000 / name.len());
     assert_eq!(send(&rig.broker, body("first")).await, response::SUCCESS);
     steer(&rig, r#"{"paused":true}"#).await;
-    assert_eq!(send(&rig.broker, body("near")).await, response::FLUSH_SLAVE_TIMEOUT);
+    assert_eq!(send_unconfirmed(&rig.broker, body("near")).await, response::FLUSH_SLAVE_TIMEOUT);
     assert_eq!(send(&rig.broker, body("far")).await, response::SLAVE_NOT_AVAILABLE);
     until_in_sync(&rig.broker, 0).await;
     configure(&rig.broker, "haMaxGapNotInSync=1000000").await;
     until_in_sync(&rig.broker, 1).await;
-    assert_eq!(send(&rig.broker, body("near again")).await, response::FLUSH_SLAVE_TIMEOUT);
+    assert_eq!(send_unconfirmed(&rig.broker, body("near again")).await, response::FLUSH_SLAVE_TIMEOUT);
     assert_eq!(read_all(&rig.broker, 4).await[2], body("far"));
     steer(&rig, r#"{"paused":false}"#).await;
     assert_eq!(send(&rig.broker, body("last")).await, response::SUCCESS);
@@ -171,8 +168,12 @@ async fn one_of_two_slaves_goes() {
     let address = master.endpoints().broker_ha.clone().unwrap();
     let keys = [("brokerRole", "SLAVE"), ("brokerId", "3"), ("haMasterAddress", &*address)];
     let third = Server::start(settings(Role::Broker, 0, None, &group.dir.path().join("third"), &keys)).await;
+    let third = third.unwrap();
     until_in_sync(&to_master, 3).await;
-    third.unwrap().stop().await;
+    // A slave with a small lag counts as in sync before it has any message.
+    let has_all = |_: &Command| third.broker().unwrap().ha_view().0 == master.broker().unwrap().ha_view().0;
+    until("the third slave's end", &to_master, || ask(request::GET_BROKER_HA_STATUS, &[]), has_all).await;
+    third.stop().await;
     assert!(group.log("master") == group.log("third"));
 
     for (server, name) in [(&first, "T of the first"), (&second, "T of the second")] {
@@ -271,7 +272,7 @@ async fn the_slaves_disk_is_full() {
         left_out("the slave's disk is full, because only root can mount a volume");
         return;
     }
-    let master = group.broker("master", 0, &[("brokerRole", "SYNC_MASTER"), ("slaveTimeout", "300")]).await;
+    let master = group.master(0).await;
     let to_master = group.client(&master).await;
     let keys = [
         ("brokerRole", "SLAVE"),
@@ -285,6 +286,7 @@ async fn the_slaves_disk_is_full() {
     assert_eq!(send(&to_master, "first".to_owned()).await, response::SUCCESS);
     let knows = |answer: &Command| answer.code != response::TOPIC_NOT_EXIST;
     until("the topic on the slave", &to_slave, || pull_request("T", 0, 0, "*", 0), knows).await;
+    configure(&to_master, "slaveTimeout=300").await;
     let (mut sent, mut refused) = (1, 0);
     while refused < 3 {
         let code = send(&to_master, "x".repeat(20_000)).await;

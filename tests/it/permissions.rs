@@ -50,7 +50,8 @@ async fn the_data_directory_says_it() {
 #[test]
 fn the_directory_of_an_ephemeral_server_is_private() {
     let home = Home::new();
-    let open = r#"rmq-lite send T x > /dev/null && find "$RMQ_LITE_RUN_DATA_DIR" -perm -004"#;
+    // `find` fails if the server renames a file meanwhile, so only its output counts.
+    let open = r#"rmq-lite send T x > /dev/null && cd "${RMQ_LITE_RUN_DATA_DIR:?}" && { find . -perm -004 2> /dev/null; true; }"#;
     assert_eq!(home.says(&format!("umask 022 && rmq-lite run -- sh -c '{open}'")), "");
 }
 
