@@ -16,6 +16,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use futures_util::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 
 use crate::clock::Clock;
@@ -72,6 +73,12 @@ pub trait Neighbour: Send + Sync {
     /// Called when a client gets the route of a topic.
     #[doc(hidden)]
     fn route_sent(&self, _topic: &str, _: &Peer) {}
+
+    /// Returns a bounded wait for a registration that is under way, if there is one.
+    #[doc(hidden)]
+    fn registration_in_flight(&self) -> Option<BoxFuture<'static, ()>> {
+        None
+    }
 
     /// Called with a request code that the NameServer does not serve; returns whether it has recorded it.
     #[doc(hidden)]

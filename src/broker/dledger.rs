@@ -65,15 +65,13 @@ async fn lead(broker: &Arc<Broker>, member: &Member, term: u64, services: Lifecy
     }
     broker.follow_default_queue_nums();
     broker.start_master(&services);
-    broker.role.set_leading(Some(term));
-    broker.registration.all_changed();
+    broker.registration.change_role(|| broker.role.set_leading(Some(term)));
     let name = member.status().id;
     tracing::info!(member = name, term, "became the Raft leader, with broker ID 0");
 
     let _ = member.watch().wait_for(|now| now.may_serve != Some(term)).await;
 
-    broker.role.set_leading(None);
-    broker.registration.all_changed();
+    broker.registration.change_role(|| broker.role.set_leading(None));
     broker.hold.wake_all();
     tracing::info!(member = name, term, "no longer the Raft leader");
     services.stop(SERVICES_LIMIT).await;

@@ -11,6 +11,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use rmq_lite_protocol::extension::registration::RegistrationHeader;
 use tokio::sync::watch;
@@ -103,21 +104,33 @@ impl Registration {
 
     /// Makes every NameServer hear of the whole broker at once.
     pub fn all_changed(&self) {
-        self.send_all(false);
+        self.send_all(false, || ());
+    }
+
+    /// Changes the broker's role and announces that in one step, so that a caller of [`Registration::settled`] who has seen
+    /// the new role waits for its registration. `change` must not block.
+    pub(super) fn change_role(&self, change: impl FnOnce()) {
+        self.send_all(false, change);
     }
 
     /// Like [`Registration::all_changed`], and makes rmq-lite's NameServers drop the routes of topics that are gone.
     pub(super) fn topics_removed(&self) {
-        self.send_all(true);
+        self.send_all(true, || ());
     }
 
-    fn send_all(&self, has_removed: bool) {
-        for server in &self.servers {
-            let mut changed = server.changed.lock();
-            *changed =
-                Changed { all: true, has_removed: has_removed || changed.has_removed, topics: Vec::new() };
-        }
-        self.wanted.send_modify(|number| *number += 1);
+    fn send_all(&self, has_removed: bool, change: impl FnOnce()) {
+        self.wanted.send_modify(|number| {
+            change();
+            for server in &self.servers {
+                let mut changed = server.changed.lock();
+                *changed = Changed {
+                    all: true,
+                    has_removed: has_removed || changed.has_removed,
+                    topics: Vec::new(),
+                };
+            }
+            *number += 1;
+        });
     }
 
     /// Waits until some NameServer has heard of every change so far, at most `limit`; says whether one has.
@@ -133,6 +146,19 @@ impl Registration {
             Box::pin(async move { done.wait_for(|done| *done >= wanted).await.is_ok() })
         });
         tokio::time::timeout(limit, futures_util::future::select_all(any)).await.is_ok()
+    }
+
+    /// Returns a bounded wait for the changes on their way to the first NameServer, which is the one in this process if there
+    /// is one; `None` if it has them all or is not connected.
+    pub(super) fn in_flight(&self) -> Option<BoxFuture<'static, ()>> {
+        let (wanted, server) = (*self.wanted.borrow(), self.servers.first()?);
+        let mut done = server.done.subscribe();
+        if *done.borrow() >= wanted || server.client().is_none() {
+            return None;
+        }
+        Some(Box::pin(async move {
+            let _ = tokio::time::timeout(REGISTRATION_WAIT, done.wait_for(|done| *done >= wanted)).await;
+        }))
     }
 
     /// Asks the NameServers, until one answers, which brokers have a topic; nothing when none does.

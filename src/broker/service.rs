@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
+
 use super::role::Role;
 use super::{Broker, faulty};
 use crate::namesrv::{FirstSight, Neighbour, Requester};
@@ -72,6 +74,10 @@ impl Neighbour for Broker {
 
     fn route_sent(&self, topic: &str, peer: &Peer) {
         self.first_use.answered(topic, peer);
+    }
+
+    fn registration_in_flight(&self) -> Option<BoxFuture<'static, ()>> {
+        self.registration.in_flight()
     }
 
     fn unsupported_at_name_server(&self, code: i32, peer: &Peer) -> bool {

@@ -29,6 +29,9 @@ use crate::wire::command::Request;
 const SHOW: SteerGroupRequestHeader = SteerGroupRequestHeader { add: None, remove: None, transfer: None };
 /// Time between two looks at a group that is electing a leader.
 const ELECTION_PAUSE: Duration = Duration::from_millis(50);
+/// Time that a new leader gets to register as the master, and the time between two checks.
+const REGISTRATION_LIMIT: Duration = Duration::from_secs(5);
+const REGISTRATION_PAUSE: Duration = Duration::from_millis(5);
 /// Time that the remaining members get to respond, once the responses so far describe the group.
 const SLOW_MEMBER_LIMIT: Duration = Duration::from_secs(2);
 
@@ -180,7 +183,11 @@ impl GroupSelector {
             members = self.find().await?;
             has_waited = true;
         }
-        Members::at(&self.cluster, members.addresses).await
+        let members = Members::at(&self.cluster, members.addresses).await?;
+        if change.transfer.is_some() {
+            members.await_master(&self.cluster).await?;
+        }
+        Ok(members)
     }
 }
 
@@ -271,6 +278,32 @@ impl Members {
             bail!("{cause}; the change may still take effect, so check `rmq-lite raft status`");
         }
         Err(cause)
+    }
+
+    /// Waits until the NameServer lists the new leader as the master, so that the next command finds it.
+    async fn await_master(&self, cluster: &Cluster) -> anyhow::Result<()> {
+        let role_at = |address: &String| {
+            self.addresses.iter().position(|known| known == address).map(|index| self.views[index].role)
+        };
+        let deadline = Instant::now() + REGISTRATION_LIMIT;
+        while Instant::now() < deadline {
+            let is_listed = cluster.brokers().await?.broker_addr_table.values().any(|group| {
+                let listed = &group.broker_addrs;
+                // A member that has only just started may be missing from these members.
+                listed.values().any(|address| role_at(address).is_some())
+                    && listed
+                        .get(&0)
+                        .is_some_and(|master| role_at(master).is_none_or(|it| it == Role::Leader))
+            });
+            if is_listed {
+                return Ok(());
+            }
+            tokio::time::sleep(REGISTRATION_PAUSE).await;
+        }
+        eprintln!(
+            "rmq-lite: the NameServer does not list the new leader as the master yet, so sends may fail"
+        );
+        Ok(())
     }
 
     /// Fails unless enough voters are up to elect a leader.

@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use crate::collect::CollectTree as _;
-use crate::remoting::{Answer, Call, Peer, Refusal};
+use crate::remoting::{Answer, Call, Outcome, Peer, Refusal};
 use crate::wire::body::route::{BrokerData, TopicRouteData};
 use crate::wire::body::topic::TopicList;
 use crate::wire::code::response;
@@ -120,23 +120,41 @@ fn disabled() -> Answer {
     Err(Refusal::new(response::SYSTEM_ERROR, "disable"))
 }
 
+/// Lists topics once the broker in the same process has registered its changes so far. A send that creates a topic does not
+/// wait for that.
+fn current_topic_list(
+    namesrv: &Arc<NameServer>,
+    topics: impl FnOnce(&NameServer) -> Vec<String> + Send + 'static,
+) -> Outcome {
+    let Some(registered) = namesrv.neighbour.as_ref().and_then(|broker| broker.registration_in_flight())
+    else {
+        return topic_list(topics(namesrv), None).into();
+    };
+    let namesrv = namesrv.clone();
+    Outcome::later(async move {
+        registered.await;
+        topic_list(topics(&namesrv), None)
+    })
+}
+
 /// GET_ALL_TOPIC_LIST_FROM_NAMESERVER (206).
-pub(super) fn get_all_topic_list_from_nameserver(namesrv: &Arc<NameServer>, _: Call<NoHeader>) -> Answer {
+pub(super) fn get_all_topic_list_from_nameserver(namesrv: &Arc<NameServer>, _: Call<NoHeader>) -> Outcome {
     if !namesrv.keys.load().enable_all_topic_list {
-        return disabled();
+        return disabled().into();
     }
-    topic_list(namesrv.topics(), None)
+    current_topic_list(namesrv, NameServer::topics)
 }
 
 /// GET_TOPICS_BY_CLUSTER (224); empty for a cluster that is not known.
 pub(super) fn get_topics_by_cluster(
     namesrv: &Arc<NameServer>,
     call: Call<GetTopicsByClusterRequestHeader>,
-) -> Answer {
+) -> Outcome {
     if !namesrv.keys.load().enable_topic_list {
-        return disabled();
+        return disabled().into();
     }
-    topic_list(namesrv.read(|table| table.topics_of_cluster(&call.header.cluster)), None)
+    let cluster = call.header.cluster;
+    current_topic_list(namesrv, move |namesrv| namesrv.read(|table| table.topics_of_cluster(&cluster)))
 }
 
 /// GET_SYSTEM_TOPIC_LIST_FROM_NS (304); the client then asks the broker whose address is in the answer.

@@ -24,7 +24,7 @@ use crate::broker::snapshot::{Replacement, Snapshot};
 use crate::faults::{Fault, Faults};
 use crate::lifecycle::{Lifecycle, spawn_blocking};
 use crate::namesrv::{FirstSight, Neighbour, Requester};
-use crate::raft::{ELECTION_LIMIT, Status};
+use crate::raft::{ELECTION_LIMIT, Role, Status};
 use crate::remoting::{Peer, Purpose, Refusal, Routes};
 use crate::store::{self, DeletionKind, Leftovers};
 use crate::web::{self, ClockAdvanceReport, Control, Outcome, Which, no_broker};
@@ -83,6 +83,22 @@ impl BrokerSlots {
         match tokio::time::timeout(ELECTION_LIMIT, any).await {
             Ok(((), leader, _)) => running[leader].broker.registration_settled(REGISTER_LIMIT).await,
             Err(_) => false,
+        }
+    }
+
+    /// Gives a member that has just taken over time to serve and to register, so that the next command finds a master.
+    async fn successor_registered(&self) {
+        for running in self.all.iter().filter_map(|slot| slot.running()) {
+            let (broker, Some(member)) = (&running.broker, running.broker.member()) else { continue };
+            let mut status = member.watch();
+            let registered = async {
+                broker.role_changed(None).await;
+                broker.registration_settled(REGISTER_LIMIT).await;
+            };
+            tokio::select! {
+                _ = status.wait_for(|now| now.role != Role::Leader) => {}
+                _ = tokio::time::timeout(REGISTER_LIMIT, registered) => {}
+            }
         }
     }
 
@@ -437,7 +453,9 @@ impl web::Brokers for BrokerSlots {
     fn stop(&self, which: Which) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let Some(slot) = self.of(which).cloned() else { return };
-            if let Some(broker) = self.broker_of(which).filter(|broker| !broker.is_slave()) {
+            let master = self.broker_of(which).filter(|broker| !broker.is_slave());
+            let is_master = master.is_some();
+            if let Some(broker) = master {
                 self.server_clock.broker_stops(broker).await;
             }
             let (done, over) = oneshot::channel();
@@ -446,6 +464,9 @@ impl web::Brokers for BrokerSlots {
                 let _ = done.send(());
             });
             let _ = over.await;
+            if is_master {
+                self.successor_registered().await;
+            }
         })
     }
 
@@ -494,6 +515,10 @@ impl Neighbour for BrokerSlots {
         if let Some(broker) = self.broker_of(Which::Master) {
             broker.route_sent(topic, peer);
         }
+    }
+
+    fn registration_in_flight(&self) -> Option<BoxFuture<'static, ()>> {
+        self.broker_of(Which::Master)?.registration_in_flight()
     }
 
     fn unsupported_at_name_server(&self, code: i32, peer: &Peer) -> bool {

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use rmq_lite::config::{Choices, Role, Settings};
 use rmq_lite::lifecycle::Lifecycle;
+use rmq_lite::raft;
 use rmq_lite::remoting::client::Client;
 use rmq_lite::server::Server;
 use rmq_lite::wire::body::route::TopicRouteData;
@@ -265,6 +266,25 @@ async fn roles() {
     server.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn route_has_the_next_master_when_the_leader_is_stopped() {
+    let dir = directory();
+    let server = start(dir.path(), Some(3), &[]).await;
+    for _ in 0..5 {
+        let leader = caught_up(&server, 3).await["leader"].take();
+        let steer = async |action: &str| {
+            let body = serde_json::json!({action: leader}).to_string();
+            let (status, text) = web::post(&server, "/api/v1/replication", &body).await;
+            assert_eq!(status, 200, "{text}");
+        };
+        steer("stop").await;
+        let brokers = route(&server).await;
+        assert_eq!(brokers[0].0, 0, "{brokers:?}");
+        steer("start").await;
+    }
+    server.stop().await;
+}
+
 /// A change that is asked for during an election is made by the next leader.
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_wait_for_an_election() {
@@ -276,6 +296,9 @@ async fn changes_wait_for_an_election() {
     }
     until("there is no master", async || route(&server).await.iter().all(|(id, _)| *id != 0).then_some(()))
         .await;
+    // The route also has no master before n1 has registered as the next one.
+    let mut n1 = server.broker().unwrap().member().unwrap().watch();
+    n1.wait_for(|now| now.role != raft::Role::Leader).await.unwrap();
     assert!(refusal(&server, "raft add n3-127.0.0.1:1").await.contains("start a majority of its members"));
     run(&server, "replication start n2").await;
     let group: Value = serde_json::from_str(&run(&server, "raft add n3-127.0.0.1:1 --json").await).unwrap();

@@ -11,7 +11,7 @@ use rmq_lite::lifecycle::Lifecycle;
 use rmq_lite::remoting::client::Client;
 use rmq_lite::server::Server;
 use rmq_lite::wire::body::route::{ClusterInfo, TopicRouteData};
-use rmq_lite::wire::body::topic::TopicConfig;
+use rmq_lite::wire::body::topic::{TopicConfig, TopicList};
 use rmq_lite::wire::code::{request, response};
 use rmq_lite::wire::command::{Command, Reply};
 use rmq_lite::wire::fastjson;
@@ -352,4 +352,18 @@ async fn a_name_server_that_deletes_missing_topics_keeps_the_unchanged_ones() {
     assert_eq!(route.code, response::SUCCESS);
     broker.stop().await;
     namesrv.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn topic_is_listed_as_soon_as_a_send_has_created_it() {
+    let rig = Rig::start().await;
+    let lists = [request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER, request::GET_TOPICS_BY_CLUSTER];
+    for (number, code) in lists.into_iter().cycle().take(200).enumerate() {
+        let topic = format!("T{number}");
+        assert_eq!(rig.send(&topic, 0, "m", "").await.code, response::SUCCESS);
+        let list = rig.namesrv.call(request(code, &[("cluster", "DefaultCluster")]), LIMIT).await.unwrap();
+        let list: TopicList = fastjson::from_slice(&list.body).unwrap();
+        assert!(list.topic_list.contains(&topic), "{topic} is missing from the response to {code}");
+    }
+    rig.server.stop().await;
 }

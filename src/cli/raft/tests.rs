@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
 
 use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpSocket};
@@ -20,6 +22,8 @@ use crate::wire::fields::NoHeader;
 struct ScriptedMember {
     address: String,
     script: Mutex<VecDeque<Result<Status, ChangeError>>>,
+    /// How many more broker lists show it as a slave.
+    lists_without_master: AtomicUsize,
     life: Lifecycle,
 }
 
@@ -31,7 +35,8 @@ impl ScriptedMember {
     async fn start(script: impl Into<VecDeque<Result<Status, ChangeError>>>) -> Arc<Self> {
         let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = socket.local_addr().unwrap().to_string();
-        let member = Arc::new(Self { address, script: Mutex::new(script.into()), life: Lifecycle::new() });
+        let (script, lists_without_master) = (Mutex::new(script.into()), AtomicUsize::new(0));
+        let member = Arc::new(Self { address, script, lists_without_master, life: Lifecycle::new() });
         let routes = Routes::new().on(STEER_GROUP, Lane::Admin, Self::next_step).on(
             request::GET_BROKER_CLUSTER_INFO,
             Lane::Admin,
@@ -43,7 +48,9 @@ impl ScriptedMember {
     }
 
     fn brokers(self: &Arc<Self>, _: Call<NoHeader>) -> Answer {
-        let brokers = json!({"brokerAddrTable": {"g": {"brokerAddrs": {"0": self.address}}}});
+        let left = self.lists_without_master.fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1));
+        let id = if left.is_ok() { "1" } else { "0" };
+        let brokers = json!({"brokerAddrTable": {"g": {"brokerAddrs": {id: self.address}}}});
         Ok(Reply::success().body(brokers.to_string()))
     }
 
@@ -139,6 +146,15 @@ async fn transfer_succeeds_if_its_member_wins_the_election() {
     let led_before = ScriptedMember::start([Ok(leader), already()]).await;
     let error = led_before.transfer_to_n0().await.unwrap_err().to_string();
     assert!(error.ends_with("is already the leader"), "{error}");
+}
+
+#[tokio::test]
+async fn transfer_waits_until_the_leader_is_the_master() {
+    let leader = || Ok(view("n0", Role::Leader, 1));
+    let member = ScriptedMember::start([leader(), leader(), leader()]).await;
+    member.lists_without_master.store(4, SeqCst);
+    member.transfer_to_n0().await.unwrap();
+    assert_eq!(member.lists_without_master.load(SeqCst), 0);
 }
 
 #[test]
