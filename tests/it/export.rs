@@ -137,6 +137,26 @@ fn since_counts_back_and_a_topic_brings_its_own_retries() {
 }
 
 #[test]
+fn handled_dead_letters_stay_handled() {
+    let (home, copy_home) = (Home::new(), Home::new());
+    let server = home.start(&["--ephemeral"]);
+    let fail =
+        |body: &str| format!("rmq-lite send orders {body} && rmq-lite consume orders -g billing --nack");
+    home.says(&format!(
+        "export NAMESRV_ADDR={} && rmq-lite group create billing --retries 0 && {} && rmq-lite dlq purge billing && {}",
+        server.text("namesrv"),
+        fail("purged"),
+        fail("unhandled")
+    ));
+    for flags in ["", "--topic orders", "--last 1"] {
+        export(&home, &server, flags);
+        let copy = start(&copy_home, home.path("out.jsonl").to_str().unwrap(), &[]);
+        let open = copy_home.says(&format!("rmq-lite dlq show billing -n {}", copy.text("namesrv")));
+        assert!(open.contains("unhandled") && !open.contains("purged"), "{flags}: {open}");
+    }
+}
+
+#[test]
 fn the_queues_of_several_brokers_stay_apart() {
     let home = Home::new();
     let server = source(&home, &[]);

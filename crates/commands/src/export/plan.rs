@@ -219,9 +219,12 @@ impl Plan {
     /// Takes the offsets, request modes and read bans of the topics and groups that were taken.
     fn add_progress(&mut self, brokers: &[Broker]) {
         for (index, broker) in brokers.iter().enumerate() {
-            for (topic, group, queues) in
-                broker.progress().filter(|(_, group, _)| self.groups.contains_key(*group))
-            {
+            // The offset of the tools' group in a dead-letter topic marks the dead letters that were resent or purged.
+            let is_exported = |topic: &str, group: &str| {
+                self.groups.contains_key(group)
+                    || group == TOOLS_CONSUMER_GROUP && topic.starts_with(name::DLQ_PREFIX)
+            };
+            for (topic, group, queues) in broker.progress().filter(|it| is_exported(it.0, it.1)) {
                 let is_lite = parent_of(topic).is_some_and(|parent| self.topics.contains_key(parent));
                 for (queue_id, offset) in queues.iter().filter(|(_, offset)| **offset >= 0) {
                     let seed_queue_id = self.queue_ids.get(&(topic.to_owned(), index, *queue_id)).copied();
