@@ -123,7 +123,10 @@ async fn try_run(
     }
     stderr::if_error(github::report(&report));
     if let (Some(file), Ok(status)) = (&args.junit, &ended) {
-        let written = fs::write(file, junit::suite(&args.command, *status, &report));
+        let written = file
+            .parent()
+            .map_or(Ok(()), fs::create_dir_all)
+            .and_then(|()| fs::write(file, junit::suite(&args.command, *status, &report)));
         stderr::if_error(written.with_context(|| format!("cannot write {}", file.display())));
     }
     let (wanted, unwanted) = if has_failed { (evidence, None) } else { (None, evidence) };

@@ -355,7 +355,8 @@ fn a_store_outside_the_evidence_keeps_its_file_sizes() {
 fn users_text_stays_text_in_every_report() {
     let home = home();
     let github = "GITHUB_ACTIONS=true GITHUB_STEP_SUMMARY=summary.md";
-    let run = Run::in_shell(&home, &format!("{github} rmq-lite run --junit report.xml --keep-on-fail kept"));
+    let run =
+        Run::in_shell(&home, &format!("{github} rmq-lite run --junit new/report.xml --keep-on-fail kept"));
     send(&run.web, "unread");
     run.report_failed(
         "a\n::error::b\r::error::c ##[error]d \u{1b}[2J \u{ffff} <img> | [e](f) & \"",
@@ -367,7 +368,7 @@ fn users_text_stays_text_in_every_report() {
     let summary = fs::read_to_string(home.path("summary.md")).unwrap();
     assert!(summary.contains(r"&lt;img&gt; \| \[e\]\(f) &amp;"), "{summary}");
     assert!(summary.lines().skip(3).all(|row| row.starts_with('|') && row.ends_with('|')), "{summary}");
-    let junit = fs::read_to_string(home.path("report.xml")).unwrap();
+    let junit = fs::read_to_string(home.path("new/report.xml")).unwrap();
     assert!(junit.contains(r"\u001b[2J \uffff &lt;img&gt; | [e](f) &amp; &quot;: "), "{junit}");
 }
 
