@@ -184,10 +184,12 @@ impl GroupSelector {
             has_waited = true;
         }
         let members = Members::at(&self.cluster, members.addresses).await?;
-        if change.transfer.is_some() {
-            members.await_master(&self.cluster).await?;
+        if change.transfer.is_none() {
+            return Ok(members);
         }
-        Ok(members)
+        members.await_master(&self.cluster).await?;
+        // By now the new leader knows the other members' positions.
+        Members::at(&self.cluster, members.addresses).await
     }
 }
 

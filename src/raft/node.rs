@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use ::raft::eraftpb::{ConfChange, ConfChangeType, Message, MessageType};
-use ::raft::{CAMPAIGN_TRANSFER, Config, Progress, RawNode, StateRole};
+use ::raft::{CAMPAIGN_TRANSFER, Config, Progress, ProgressState, RawNode, StateRole};
 
 use super::files::Vote;
 use super::frame::{Frame, Hello, RaftMessage};
@@ -441,11 +441,11 @@ impl Node {
     pub(super) fn publish(&self) {
         let (raft, log, state) = (&self.raw.raft, self.log(), self.log().state());
         let members = state.members.iter().map(|(id, peer)| {
-            let matched =
-                raft.prs().get(*id).filter(|_| self.leading.is_some()).map(|progress| progress.matched);
-            let reachable = matched.map(|_| *id == raft.id || self.hears(*id));
-            // A new leader starts at 0 for every member, and learns nothing of one that is down.
-            let matched = matched.filter(|matched| *matched > 0 || reachable == Some(true));
+            let progress = raft.prs().get(*id).filter(|_| self.leading.is_some());
+            let reachable = progress.map(|_| *id == raft.id || self.hears(*id));
+            // A new leader starts at 0 for every member, which is only known to be true of one that needs a snapshot.
+            let is_known = |it: &&Progress| it.matched > 0 || it.state == ProgressState::Snapshot;
+            let matched = progress.filter(is_known).map(|progress| progress.matched);
             PeerStatus {
                 id: peer.name.clone(),
                 address: self.context.options.address_of(*id).unwrap_or(&peer.address).to_owned(),

@@ -69,6 +69,17 @@ async fn new_leader_shows_its_role_before_followers_know_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn new_leader_shows_no_lag_for_a_member_that_has_not_responded() {
+    let (mut group, _) = started(FlushDiskType::Async).await;
+    group.connect(2);
+    group.places[2].is_cut_off = true;
+    group.node(0).hand_over(Some("n1")).unwrap();
+    group.ticks(2).await;
+    let n2 = &group.member(1).status().members[2];
+    assert_eq!((n2.reachable, n2.lag_entries, n2.lag_bytes), (Some(true), None, None));
+}
+
+#[tokio::test(start_paused = true)]
 async fn transfer_is_repeated_if_the_successor_misses_it() {
     let (mut group, _) = started(FlushDiskType::Async).await;
     group.places[1].is_cut_off = true;
