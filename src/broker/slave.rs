@@ -149,7 +149,7 @@ impl Slave {
     }
 
     /// Copies the tables at once, if the master can be reached.
-    pub(super) async fn copy_now(&self) {
+    pub(crate) async fn copy_now(&self) {
         if !self.is_connected.load(Ordering::SeqCst) {
             return;
         }

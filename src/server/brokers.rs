@@ -350,12 +350,16 @@ impl BrokerSlots {
             slave.replica.retry_now();
         }
         self.slave_connected().await;
+        if self.is_group && 2 * self.all.iter().filter_map(|slot| slot.running()).count() > self.all.len() {
+            // Members of other processes may be needed too, so there may be no election.
+            let _ = tokio::time::timeout(REGISTER_LIMIT, self.elected()).await;
+        }
         Ok(())
     }
 }
 
 /// Runs `work` on a thread that may block.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     spawn_blocking(work).await.unwrap_or_else(|panicked| std::panic::resume_unwind(panicked.into_panic()))
 }
 
@@ -457,6 +461,10 @@ impl web::Brokers for BrokerSlots {
             let is_master = master.is_some();
             if let Some(broker) = master {
                 self.server_clock.broker_stops(broker).await;
+                if let Some(slave) = self.broker_of(Which::Slave).and_then(|broker| broker.slave()) {
+                    // Its last copy of topics, groups and offsets can be 3 s old.
+                    slave.copy_now().await;
+                }
             }
             let (done, over) = oneshot::channel();
             self.life.spawn("stop a broker", async move {

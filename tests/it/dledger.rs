@@ -262,7 +262,7 @@ async fn roles() {
     assert_eq!((alone().await, web::get(&server, "/readyz").await.0), (response::SYSTEM_BUSY, 503));
     assert!(refusal(&server, "raft transfer").await.contains("the Raft group has no leader"));
     run(&server, "replication start n2").await;
-    send(&server, "T", "d", "").await;
+    run(&server, "send T d").await;
     server.stop().await;
 }
 
@@ -300,8 +300,12 @@ async fn changes_wait_for_an_election() {
     let mut n1 = server.broker().unwrap().member().unwrap().watch();
     n1.wait_for(|now| now.role != raft::Role::Leader).await.unwrap();
     assert!(refusal(&server, "raft add n3-127.0.0.1:1").await.contains("start a majority of its members"));
-    run(&server, "replication start n2").await;
-    let group: Value = serde_json::from_str(&run(&server, "raft add n3-127.0.0.1:1 --json").await).unwrap();
+    let add = async {
+        until("n2 is in the route", async || (route(&server).await.len() == 2).then_some(())).await;
+        run(&server, "raft add n3-127.0.0.1:1 --json").await
+    };
+    let (_, group) = tokio::join!(run(&server, "replication start n2"), add);
+    let group: Value = serde_json::from_str(&group).unwrap();
     assert_eq!(group["members"][3]["id"], "n3", "{group}");
     server.stop().await;
 }

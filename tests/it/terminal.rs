@@ -3,12 +3,11 @@
 use std::process::{Command, Output, Stdio};
 
 use rmq_lite::server::Server;
-use rmq_lite::wire::code::request;
 use serde_json::{Value, json};
 
 use crate::cli::Home;
 use crate::environment;
-use crate::kit::{LIMIT, Rig, present};
+use crate::kit::{Rig, present};
 use crate::web;
 
 /// Runs a line as a shell does, without a terminal.
@@ -509,25 +508,14 @@ fn errors_name_their_cause() {
 }
 
 /// While the master is stopped everything is read from the slave, and changes are refused with the reason.
-#[tokio::test]
-async fn the_slave_is_read_without_its_master() {
+#[test]
+fn the_slave_is_read_without_its_master() {
     let home = Home::new();
     let server = home.start(&["--slave"]);
     home.says("rmq-lite group create billing && rmq-lite send orders books --key k");
     home.says(&format!("rmq-lite bench catch-up -b {}", server.text("broker")));
-    let began = std::time::Instant::now();
-    let tables = async || {
-        let ask = async |code| crate::cli::ask(server.text("slave"), code, &[]).await.body;
-        let both =
-            [ask(request::GET_ALL_TOPIC_CONFIG).await, ask(request::GET_ALL_SUBSCRIPTIONGROUP_CONFIG).await];
-        String::from_utf8(both.concat()).unwrap()
-    };
     home.says("rmq-lite topic create %DLQ%billing && rmq-lite send %DLQ%billing lost");
-    for name in ["orders", "billing", "%DLQ%billing"] {
-        while !tables().await.contains(name) {
-            assert!(began.elapsed() < LIMIT, "the slave does not copy {name}");
-        }
-    }
+    // The stop gives the slave the current topics and groups.
     home.says("rmq-lite replication stop master");
     for words in [
         "topic create new",
@@ -539,6 +527,7 @@ async fn the_slave_is_read_without_its_master() {
         "offset reset billing --topic orders --to end --yes",
         "send orders x",
         "dlq purge billing",
+        "consume orders --group new",
     ] {
         let said = home.refuses(&format!("rmq-lite {words}"));
         assert!(said.contains("start the master first"), "{words}: {said}");

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use rmq_lite_client::denial::is_denial;
@@ -374,10 +375,11 @@ impl Consumption<'_> {
             known.subscription_group_table.contains_key(group)
         };
         if exists {
-            Ok(())
-        } else {
-            cluster.put_group(&queue.address, &SubscriptionGroupConfig::new(group)).await
+            return Ok(());
         }
+        let has_master = cluster.ensure_masters(std::slice::from_ref(&queue.address)).await;
+        has_master.with_context(|| format!("cannot create group \"{group}\" (`--peek` reads without it)"))?;
+        cluster.put_group(&queue.address, &SubscriptionGroupConfig::new(group)).await
     }
 
     async fn send_back(&self, queue: &Queue, message: &Message) -> anyhow::Result<()> {
