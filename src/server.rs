@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 
 use crate::broker::access::SharedAccess;
+use crate::broker::snapshot::Snapshot;
 use crate::broker::{self, Broker};
 use crate::clock::Clock;
 use crate::config::{NextStart, Role, Settings};
@@ -35,6 +36,7 @@ mod brokers;
 mod clock_advance;
 pub(crate) mod credentials;
 pub(crate) mod ports;
+mod seed_backup;
 mod seed_file;
 mod tls;
 
@@ -164,6 +166,7 @@ pub struct Server {
     back: Lifecycle,
     /// Removes the directory of an ephemeral server when dropped.
     directory: Option<Temporary>,
+    seed_warnings: Vec<String>,
 }
 
 /// The directory of an ephemeral server; removed when dropped.
@@ -310,12 +313,19 @@ impl Server {
             startup_ms: 0,
             env: BTreeMap::new(),
         };
-        let mut server = Self { endpoints, name_server, slots, clock, faults, tls, front, back, directory };
+        let seed_warnings = slots.seed_file.iter().flat_map(|file| file.warnings.clone()).collect();
+        let mut server =
+            Self { endpoints, name_server, slots, clock, faults, tls, front, back, directory, seed_warnings };
         server.tls.start().map_err(tls::unusable)?;
         server.slots.complete_interrupted_restore().await?;
+        let persistent_dir = own_directory.filter(|_| !settings.ephemeral);
         if let Some((seed, path)) = seed.zip(settings.seed.clone()) {
-            let failed = |cause: CodedText| StartError::Seed { path, cause: cause.into() };
-            server.slots.restore_now(Arc::new(seed)).await.map_err(failed)?;
+            server
+                .apply_seed(seed, persistent_dir)
+                .await
+                .map_err(|cause| StartError::Seed { path, cause })?;
+        } else if let Some(data_dir) = persistent_dir {
+            seed_backup::note_unseeded_start(data_dir);
         }
         if let Err(cause) = server.serve(&settings, sockets, &opening).await {
             // Brokers whose tasks have begun hold their stores until they are stopped.
@@ -329,6 +339,19 @@ impl Server {
         }
         server.endpoints.startup_ms = server.clock.elapsed_ns() / 1_000_000;
         Ok(server)
+    }
+
+    /// Replaces the state with the seed, after saving that of a persistent store.
+    async fn apply_seed(&mut self, seed: Snapshot, persistent_dir: Option<&Path>) -> Result<(), String> {
+        let master = self.slots.broker_of(Which::Master).filter(|_| !self.slots.is_group);
+        if let Some((master, data_dir)) = master.zip(persistent_dir.map(Path::to_owned)) {
+            let saved = brokers::blocking(move || seed_backup::save(&master, &data_dir)).await;
+            if let Some(warning) = saved.map_err(|cause| format!("{cause:#}"))? {
+                tracing::warn!(target: SEED_WARNINGS, "{warning}");
+                self.seed_warnings.push(warning);
+            }
+        }
+        Ok(self.slots.restore_now(Arc::new(seed)).await?)
     }
 
     /// Starts what was built and opens its ports, the console's last: until then `opening` serves that port.
@@ -471,9 +494,9 @@ impl Server {
         self.slots.start_faults.store(Arc::new(faults.collect()));
     }
 
-    /// Returns the warnings about the file of `--seed`.
+    /// Returns the warnings about the file of `--seed`, and about the data that it replaced.
     pub(crate) fn seed_warnings(&self) -> &[String] {
-        self.slots.seed_file.as_ref().map_or(&[], |file| &file.warnings)
+        &self.seed_warnings
     }
 
     /// Ends a broker as other servers see a crash: it does not unregister, hand over or finish replicating; its connections

@@ -266,6 +266,13 @@ impl Broker {
         }
     }
 
+    /// Takes a snapshot of a master that has not started, and so has not loaded everything from its store.
+    pub(crate) fn take_snapshot_before_start(&self) -> Snapshot {
+        self.recover_lmq_offsets();
+        self.load_transactions();
+        self.take_snapshot()
+    }
+
     /// Copies the tables and notes where the messages are. Only this step holds the broker's locks.
     fn cut(&self) -> (Snapshot, Cut) {
         let still = self.stand_still();

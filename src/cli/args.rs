@@ -98,8 +98,8 @@ pub struct StartArgs {
     /// Store data in a temporary directory that is deleted on exit
     #[arg(long, env = "RMQ_LITE_EPHEMERAL", help_heading = "Storage")]
     pub ephemeral: bool,
-    /// Start with only the topics, groups and messages in this file. Write it by hand, or with `store export` or
-    /// /api/v1/export
+    /// Start with only the topics, groups and messages in this file, which replace the stored ones. Write it by hand, or with
+    /// `store export` or /api/v1/export
     #[arg(long, value_name = "FILE", env = "RMQ_LITE_SEED", help_heading = "Storage")]
     pub seed: Option<PathBuf>,
     /// Stop when standard input closes, for example when the parent process exits or is killed

@@ -71,6 +71,7 @@ mod run;
 mod scarcity;
 mod screen;
 mod security;
+mod seed_backup;
 mod selection;
 #[cfg(unix)]
 mod signals;
