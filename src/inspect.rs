@@ -11,6 +11,8 @@ pub(crate) mod export;
 pub(crate) mod import;
 pub(crate) mod repair;
 pub(crate) mod seed;
+pub(crate) mod seed_backup;
+pub(crate) mod seed_marker;
 pub(crate) mod sizes;
 pub(crate) mod typed_seed;
 pub(crate) mod users;

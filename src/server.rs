@@ -19,7 +19,6 @@ use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 
 use crate::broker::access::SharedAccess;
-use crate::broker::snapshot::Snapshot;
 use crate::broker::{self, Broker};
 use crate::clock::Clock;
 use crate::config::{NextStart, Role, Settings};
@@ -36,8 +35,8 @@ mod brokers;
 mod clock_advance;
 pub(crate) mod credentials;
 pub(crate) mod ports;
-mod seed_backup;
 mod seed_file;
+mod seeding;
 mod tls;
 
 use broker_slot::{Running, Shared};
@@ -318,14 +317,11 @@ impl Server {
             Self { endpoints, name_server, slots, clock, faults, tls, front, back, directory, seed_warnings };
         server.tls.start().map_err(tls::unusable)?;
         server.slots.complete_interrupted_restore().await?;
-        let persistent_dir = own_directory.filter(|_| !settings.ephemeral);
         if let Some((seed, path)) = seed.zip(settings.seed.clone()) {
-            server
-                .apply_seed(seed, persistent_dir)
-                .await
-                .map_err(|cause| StartError::Seed { path, cause })?;
-        } else if let Some(data_dir) = persistent_dir {
-            seed_backup::note_unseeded_start(data_dir);
+            let applied = seeding::apply(&server.slots, seed, &path).await;
+            server.seed_warnings.extend(applied.map_err(|cause| StartError::Seed { path, cause })?);
+        } else {
+            seeding::note_absence(&server.slots);
         }
         if let Err(cause) = server.serve(&settings, sockets, &opening).await {
             // Brokers whose tasks have begun hold their stores until they are stopped.
@@ -339,19 +335,6 @@ impl Server {
         }
         server.endpoints.startup_ms = server.clock.elapsed_ns() / 1_000_000;
         Ok(server)
-    }
-
-    /// Replaces the state with the seed, after saving that of a persistent store.
-    async fn apply_seed(&mut self, seed: Snapshot, persistent_dir: Option<&Path>) -> Result<(), String> {
-        let master = self.slots.broker_of(Which::Master).filter(|_| !self.slots.is_group);
-        if let Some((master, data_dir)) = master.zip(persistent_dir.map(Path::to_owned)) {
-            let saved = brokers::blocking(move || seed_backup::save(&master, &data_dir)).await;
-            if let Some(warning) = saved.map_err(|cause| format!("{cause:#}"))? {
-                tracing::warn!(target: SEED_WARNINGS, "{warning}");
-                self.seed_warnings.push(warning);
-            }
-        }
-        Ok(self.slots.restore_now(Arc::new(seed)).await?)
     }
 
     /// Starts what was built and opens its ports, the console's last: until then `opening` serves that port.

@@ -222,7 +222,9 @@ fn banner(server: &Server, settings: &Settings) -> String {
         line("console", url);
     }
     if endpoints.broker.is_some() {
-        let kept = if endpoints.ephemeral { "deleted on exit" } else { "persistent" };
+        let is_temporary =
+            endpoints.ephemeral && settings.broker.store_root().starts_with(&settings.data_dir);
+        let kept = if is_temporary { "deleted on exit" } else { "persistent" };
         line("store", &format!("{}   ({kept})", settings.broker.store_path_root_dir));
     }
     if let Some(version) = settings.broker.strict().filter(|_| endpoints.broker.is_some()) {

@@ -135,6 +135,7 @@ pub(crate) fn import(
     }
     let existing = std::fs::read_dir(&options.root).is_ok_and(|mut listed| listed.next().is_some());
     if existing {
+        super::seed_marker::remove(&options.root);
         return fill(file, &plan, options, listener);
     }
     // A new store takes its place when it is complete.
