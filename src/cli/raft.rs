@@ -23,6 +23,7 @@ use crate::broker::dledger::requests::{STEER_GROUP, SteerGroupRequestHeader};
 use crate::config::dledger::PeerAddress;
 use crate::raft::{ChangeError, ELECTION_LIMIT, GroupStatus, MemberStatus, Role, Status};
 use crate::web::api::replication::Replication;
+use crate::wire::body::route::BrokerData;
 use crate::wire::command::Request;
 
 /// The request that changes nothing.
@@ -183,13 +184,29 @@ impl GroupSelector {
             members = self.find().await?;
             has_waited = true;
         }
-        let members = Members::at(&self.cluster, members.addresses).await?;
-        if change.transfer.is_none() {
-            return Ok(members);
+        if change.transfer.is_some() {
+            return self.await_master(members).await;
         }
-        members.await_master(&self.cluster).await?;
-        // By now the new leader knows the other members' positions.
         Members::at(&self.cluster, members.addresses).await
+    }
+
+    /// Waits until the NameServer lists the leader as the master, so that the next command finds it; returns the members then.
+    async fn await_master(&self, mut members: Members) -> anyhow::Result<Members> {
+        let deadline = Instant::now() + REGISTRATION_LIMIT;
+        loop {
+            let groups = self.cluster.brokers().await?.broker_addr_table;
+            members = Members::at(&self.cluster, members.addresses).await?;
+            if groups.values().any(|group| members.have_master_in(group)) {
+                return Ok(members);
+            }
+            if Instant::now() >= deadline {
+                eprintln!(
+                    "rmq-lite: the NameServer does not list the new leader as the master yet, so sends may fail"
+                );
+                return Ok(members);
+            }
+            tokio::time::sleep(REGISTRATION_PAUSE).await;
+        }
     }
 }
 
@@ -282,30 +299,15 @@ impl Members {
         Err(cause)
     }
 
-    /// Waits until the NameServer lists the new leader as the master, so that the next command finds it.
-    async fn await_master(&self, cluster: &Cluster) -> anyhow::Result<()> {
+    /// Says whether a NameServer's entry is that of these members, and has their leader as the master.
+    fn have_master_in(&self, group: &BrokerData) -> bool {
         let role_at = |address: &String| {
             self.addresses.iter().position(|known| known == address).map(|index| self.views[index].role)
         };
-        let deadline = Instant::now() + REGISTRATION_LIMIT;
-        while Instant::now() < deadline {
-            let is_listed = cluster.brokers().await?.broker_addr_table.values().any(|group| {
-                let listed = &group.broker_addrs;
-                // A member that has only just started may be missing from these members.
-                listed.values().any(|address| role_at(address).is_some())
-                    && listed
-                        .get(&0)
-                        .is_some_and(|master| role_at(master).is_none_or(|it| it == Role::Leader))
-            });
-            if is_listed {
-                return Ok(());
-            }
-            tokio::time::sleep(REGISTRATION_PAUSE).await;
-        }
-        eprintln!(
-            "rmq-lite: the NameServer does not list the new leader as the master yet, so sends may fail"
-        );
-        Ok(())
+        let listed = &group.broker_addrs;
+        // A leader that has only just started may be missing from these members.
+        listed.values().any(|address| role_at(address).is_some())
+            && listed.get(&0).is_some_and(|master| role_at(master).is_none_or(|role| role == Role::Leader))
     }
 
     /// Fails unless enough voters are up to elect a leader.

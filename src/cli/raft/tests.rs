@@ -140,7 +140,7 @@ async fn transfer_succeeds_if_its_member_wins_the_election() {
     let already = || Err(ChangeError::AlreadyLeader("n0".to_owned()));
     let candidate = view("n0", Role::Candidate, 1);
     let leads = || Ok(leader.clone());
-    let elected = ScriptedMember::start([Ok(candidate), leads(), already(), leads(), leads()]).await;
+    let elected = ScriptedMember::start([Ok(candidate), leads(), already(), leads()]).await;
     assert_eq!(elected.transfer_to_n0().await.unwrap(), std::slice::from_ref(&leader));
 
     let led_before = ScriptedMember::start([Ok(leader), already()]).await;
@@ -150,8 +150,7 @@ async fn transfer_succeeds_if_its_member_wins_the_election() {
 
 #[tokio::test]
 async fn transfer_waits_until_the_leader_is_the_master() {
-    let leader = || Ok(view("n0", Role::Leader, 1));
-    let member = ScriptedMember::start([leader(), leader(), leader(), leader()]).await;
+    let member = ScriptedMember::start([(); 6].map(|()| Ok(view("n0", Role::Leader, 1)))).await;
     member.lists_without_master.store(4, SeqCst);
     member.transfer_to_n0().await.unwrap();
     assert_eq!(member.lists_without_master.load(SeqCst), 0);
