@@ -558,6 +558,14 @@ fn make_directories(settings: &Settings) -> Result<Option<Temporary>, StartError
     if !settings.ephemeral {
         make_private(&path).map_err(failed)?;
         let broker = &settings.broker;
+        let log_dir = path.join("commitlog");
+        if settings.role == Role::Everything && log_dir.is_dir() && log_dir != broker.commit_log_dir() {
+            tracing::warn!(
+                "the data directory {} is itself a store, which this server does not use; pass it as \
+                 `--set storePathRootDir=DIR` instead of `--data-dir`",
+                path.display()
+            );
+        }
         let places = [
             broker.store_root().to_owned(),
             broker.commit_log_dir(),

@@ -79,6 +79,11 @@ async fn try_run(
         Ok(running) => running,
         Err(code) => return Ok(code),
     };
+    if had_data && settings.seed.is_none() {
+        // A variable or a configuration file may have selected it without the user noticing.
+        let root = settings.broker.store_root().display();
+        stderr::note(&format!("using the existing store {root}; a reset deletes its data"));
+    }
     if let Some(seed) = chaos_seed() {
         running.server.faults().start_chaos(Chaos::new(seed));
     }

@@ -39,14 +39,14 @@ pub enum StoreArgs {
     Dump(dump::DumpArgs),
     /// Export messages, topics, groups, offsets and users to one JSON Lines file
     Export(ExportArgs),
-    /// Import an exported file into a new or existing store
+    /// Import an exported file into a new or existing store; the messages get new store times
     Import(ImportArgs),
 }
 
 /// Selects a store.
 #[derive(Clone, Debug, Default, Args)]
 pub struct StorePlace {
-    /// A storePathRootDir, or an rmq-lite data directory [default: the data directory of the server selected by --name]
+    /// A storePathRootDir, or an rmq-lite data directory [default: that of --name, or else RMQ_LITE_DATA_DIR]
     #[arg(value_name = "DIR")]
     pub dir: Option<PathBuf>,
     /// Name of the server, used when no DIR is given [default: default]
@@ -67,7 +67,7 @@ pub struct CheckArgs {
     /// Which store.
     #[command(flatten)]
     pub place: StorePlace,
-    /// Repair a damaged store, so that it starts and serves the readable messages; removed data is kept in a backup directory
+    /// Repair a damaged log, queues and index, so that the readable messages are served; removed data is kept in a backup directory
     #[arg(long)]
     pub repair: bool,
     /// Print a JSON array with one object per store
@@ -136,6 +136,13 @@ pub(super) fn run(args: &StoreArgs) -> ExitCode {
 }
 
 impl StorePlace {
+    /// Returns the data directory that is meant without DIR.
+    fn data_dir(&self) -> anyhow::Result<PathBuf> {
+        let variable =
+            std::env::var_os("RMQ_LITE_DATA_DIR").filter(|dir| !dir.is_empty() && self.name.is_none());
+        Ok(Instance { name: self.name.clone(), data_dir: variable.map(PathBuf::from) }.dir()?)
+    }
+
     /// Finds the selected stores, at least one.
     fn stores(&self) -> anyhow::Result<Vec<StoreOptions>> {
         self.stores_with_members(1)
@@ -145,7 +152,7 @@ impl StorePlace {
     fn stores_with_members(&self, members_max: usize) -> anyhow::Result<Vec<StoreOptions>> {
         let dir = match &self.dir {
             Some(dir) => std::path::absolute(dir)?,
-            None => Instance { name: self.name.clone(), data_dir: None }.dir()?,
+            None => self.data_dir()?,
         };
         if !dir.is_dir() {
             bail!(
@@ -174,7 +181,7 @@ impl StorePlace {
     fn new_store(&self) -> anyhow::Result<StoreOptions> {
         let dir = match &self.dir {
             Some(dir) => std::path::absolute(dir)?,
-            None => Instance { name: self.name.clone(), data_dir: None }.dir()?.join("broker"),
+            None => self.data_dir()?.join("broker"),
         };
         let broker = dir.join("broker");
         if !is_store(&dir) && broker.is_dir() {
@@ -274,6 +281,13 @@ fn run_check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
             for step in &done.steps {
                 eprintln!("repaired: {step}");
             }
+            let config_dir = options.root.join("config");
+            if report.has_damage_in(&config_dir) {
+                eprintln!(
+                    "not repaired: the files in {}; correct those that are unreadable, or move them away",
+                    config_dir.display()
+                );
+            }
             eprintln!(
                 "the removed data is backed up in {}; start the server, then check again",
                 done.backup.display()
@@ -329,7 +343,7 @@ fn run_export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
     }
     if done.passed_over > 0 {
         println!(
-            "not exported: {} messages of deleted topics or with unreadable properties",
+            "not exported: {} messages that were deleted or compacted away, or have unreadable properties",
             done.passed_over
         );
     }

@@ -79,7 +79,12 @@ pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, PersistError>
             }
             Ok(Some(value))
         }
-        Read::Nothing if missing => Ok(None),
+        Read::Nothing if missing => {
+            if path.exists() {
+                tracing::warn!(file = %path.display(), "the file is empty and has no .bak; continuing without its content");
+            }
+            Ok(None)
+        }
         Read::Nothing | Read::Broken(_) => Err(PersistError::Broken { path: path.to_owned(), problem }),
     }
 }

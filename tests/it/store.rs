@@ -12,6 +12,7 @@ use rmq_lite::wire::message::MessageRecord;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
+use crate::cli::Home;
 use crate::golden::{SIZES, unpack};
 use crate::kit::{LIMIT, Rig, pull_request, request as request_of};
 
@@ -259,4 +260,43 @@ async fn a_reader_that_goes_frees_the_file() {
         tokio::task::yield_now().await;
     }
     rig.server.stop().await;
+}
+
+/// Returns a home whose data directory `data` has a message.
+fn home_with_data() -> Home {
+    let home = Home::new();
+    home.says("rmq-lite run --data-dir data -- rmq-lite send orders kept");
+    home
+}
+
+#[test]
+fn the_data_directory_variable_selects_the_store() {
+    let home = home_with_data();
+    home.says("RMQ_LITE_DATA_DIR=data rmq-lite store export -o all.jsonl");
+    home.says("RMQ_LITE_DATA_DIR=copy rmq-lite store import all.jsonl");
+    let output = home.says("RMQ_LITE_DATA_DIR=copy rmq-lite run -- rmq-lite tail orders 2>&1");
+    assert!(output.contains("kept") && output.contains("using the existing store"), "{output}");
+}
+
+#[test]
+fn a_store_that_is_passed_as_data_directory_is_reported() {
+    let home = home_with_data();
+    let log_of = |dir| home.start(&["--data-dir", dir]).terminate().2;
+    assert!(!log_of("data").contains("is itself a store"));
+    assert!(log_of("data/broker").contains("is itself a store"));
+}
+
+#[test]
+fn check_and_repair_say_what_a_start_does_with_a_damaged_configuration() {
+    let home = home_with_data();
+    let file = home.path("data/broker/config/topics.json");
+    let _ = std::fs::remove_file(file.with_extension("json.bak"));
+    std::fs::write(&file, "{").unwrap();
+    assert!(home.refuses("rmq-lite store check data --repair").contains("not repaired: the files in"));
+
+    std::fs::write(&file, "").unwrap();
+    let report = home.refuses("rmq-lite store check data >&2");
+    assert!(report.contains("the next start will continue without its content"), "{report}");
+    let log = home.start(&["--data-dir", "data"]).terminate().2;
+    assert!(log.contains("the file is empty and has no .bak"), "{log}");
 }

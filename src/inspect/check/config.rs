@@ -46,6 +46,8 @@ impl Check<'_> {
                 let backup = with_suffix(&path, ".bak");
                 let what = if read_json::<Value>(&backup).is_ok() {
                     "the file is unreadable; the next start will use its .bak"
+                } else if is_blank(&path) && is_blank(&backup) {
+                    "the file is empty and has no readable .bak; the next start will continue without its content"
                 } else {
                     "the file is unreadable and has no readable .bak; the server will not start"
                 };
@@ -179,6 +181,14 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
     name.into()
+}
+
+/// Says whether a start treats the file as missing.
+fn is_blank(path: &Path) -> bool {
+    let is_small = |meta: std::fs::Metadata| meta.len() <= CONFIG_BYTES_MAX;
+    !path.exists()
+        || std::fs::metadata(path).is_ok_and(is_small)
+            && std::fs::read(path).is_ok_and(|text| text.iter().all(u8::is_ascii_whitespace))
 }
 
 fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, String> {
