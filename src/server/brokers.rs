@@ -24,7 +24,7 @@ use crate::broker::snapshot::{Replacement, Snapshot};
 use crate::faults::{Fault, Faults};
 use crate::lifecycle::{Lifecycle, spawn_blocking};
 use crate::namesrv::{FirstSight, Neighbour, Requester};
-use crate::raft::{ELECTION_LIMIT, Role, Status};
+use crate::raft::{ELECTION_LIMIT, Status};
 use crate::remoting::{Peer, Purpose, Refusal, Routes};
 use crate::store::{self, DeletionKind, Leftovers};
 use crate::web::{self, ClockAdvanceReport, Control, Outcome, Which, no_broker};
@@ -86,19 +86,11 @@ impl BrokerSlots {
         }
     }
 
-    /// Gives a member that has just taken over time to serve and to register, so that the next command finds a master.
-    async fn successor_registered(&self) {
-        for running in self.all.iter().filter_map(|slot| slot.running()) {
-            let (broker, Some(member)) = (&running.broker, running.broker.member()) else { continue };
-            let mut status = member.watch();
-            let registered = async {
-                broker.role_changed(None).await;
-                broker.registration_settled(REGISTER_LIMIT).await;
-            };
-            tokio::select! {
-                _ = status.wait_for(|now| now.role != Role::Leader) => {}
-                _ = tokio::time::timeout(REGISTER_LIMIT, registered) => {}
-            }
+    /// Gives a group with a running majority time to elect and register a leader, so that the next command finds a master.
+    async fn await_leader(&self) {
+        if self.is_group && 2 * self.all.iter().filter_map(|slot| slot.running()).count() > self.all.len() {
+            // Members of other processes may be needed too, so there may be no election.
+            let _ = tokio::time::timeout(REGISTER_LIMIT, self.elected()).await;
         }
     }
 
@@ -350,10 +342,7 @@ impl BrokerSlots {
             slave.replica.retry_now();
         }
         self.slave_connected().await;
-        if self.is_group && 2 * self.all.iter().filter_map(|slot| slot.running()).count() > self.all.len() {
-            // Members of other processes may be needed too, so there may be no election.
-            let _ = tokio::time::timeout(REGISTER_LIMIT, self.elected()).await;
-        }
+        self.await_leader().await;
         Ok(())
     }
 }
@@ -457,9 +446,7 @@ impl web::Brokers for BrokerSlots {
     fn stop(&self, which: Which) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let Some(slot) = self.of(which).cloned() else { return };
-            let master = self.broker_of(which).filter(|broker| !broker.is_slave());
-            let is_master = master.is_some();
-            if let Some(broker) = master {
+            if let Some(broker) = self.broker_of(which).filter(|broker| !broker.is_slave()) {
                 self.server_clock.broker_stops(broker).await;
                 if let Some(slave) = self.broker_of(Which::Slave).and_then(|broker| broker.slave()) {
                     // Its last copy of topics, groups and offsets can be 3 s old.
@@ -472,9 +459,7 @@ impl web::Brokers for BrokerSlots {
                 let _ = done.send(());
             });
             let _ = over.await;
-            if is_master {
-                self.successor_registered().await;
-            }
+            self.await_leader().await;
         })
     }
 
