@@ -99,6 +99,15 @@ async fn sent_again() {
 }
 
 #[tokio::test]
+async fn a_dead_letter_resent_in_order_by_its_offset_is_not_counted_as_open() {
+    let rig = Rig::start().await;
+    make_letters(&rig, "Orders", "g", &["one", "two", "three"]).await;
+    assert_eq!(json(&rig, &["resend", "g", "--offset", "0", "--json"]).await["resent"], 1);
+    assert_eq!(json(&rig, &["list", "--json"]).await[0]["open"], 2);
+    rig.server.stop().await;
+}
+
+#[tokio::test]
 async fn a_dead_letter_resent_out_of_order_is_not_resent_with_the_rest() {
     let rig = Rig::start().await;
     make_letters(&rig, "Orders", "g", &["one", "two", "three"]).await;

@@ -257,10 +257,8 @@ async fn resend(cluster: &Cluster, args: &ResendArgs) -> anyhow::Result<()> {
         let (range, progress) = (DeadLetterRange { all: args.all, max: args.max }, Progress::new());
         let report = |done| show_progress(&progress, "resending", done, dlq.count(args.all));
         dlq.resend(range, to, &mut resent, report).await.with_context(|| stopped(resent))?;
-    }
-    for offset in &args.offset {
-        dlq.resend_one(*offset, to).await.with_context(|| stopped(resent))?;
-        resent += 1;
+    } else {
+        dlq.resend_offsets(&args.offset, to, &mut resent).await.with_context(|| stopped(resent))?;
     }
     if args.json {
         return print_line(serde_json::to_string(&ResendOutput { group, resent })?);

@@ -277,14 +277,20 @@ impl<'a> DeadLetterQueue<'a> {
         Ok(())
     }
 
-    /// Returns the number of queues; [`Self::resend_one`] needs exactly one.
+    /// Returns the number of queues; [`Self::resend_offsets`] needs exactly one.
     pub fn queue_count(&self) -> usize {
         self.partitions.len()
     }
 
-    /// Resends the dead letter at an offset of the first queue. The offset of the first open one does not move.
-    pub async fn resend_one(&self, offset: i64, to: Option<&str>) -> anyhow::Result<()> {
-        self.resend_at(&self.partitions[0], offset, to).await
+    /// Resends the dead letters at these offsets of the first queue. `resent` counts also when this fails.
+    pub async fn resend_offsets(
+        &self,
+        offsets: &[i64],
+        to: Option<&str>,
+        resent: &mut usize,
+    ) -> anyhow::Result<()> {
+        let letters: Vec<_> = offsets.iter().map(|offset| (0, *offset)).collect();
+        self.resend_found(&letters, to, resent).await
     }
 
     /// Returns the index of the queue and the queue offset of the dead letter with an offset message ID.
