@@ -105,8 +105,9 @@ async fn try_run(
         let command = async {
             let _cancels = over.clone().drop_guard();
             let stdout = recorder.map_or(Stdout::Inherited, |recorder| recorder.stdout);
-            child::run(&args.command, &env, &security::variables_of_outer_server(), stdout, &mut signals)
-                .await
+            let mut unset = security::variables_of_outer_server();
+            unset.extend(variables_of_another_server(&data_dir));
+            child::run(&args.command, &env, &unset, stdout, &mut signals).await
         };
         tokio::join!(command, control.serve(&over)).0
     };
@@ -147,6 +148,15 @@ async fn try_run(
         stderr::if_error(kept.map(|directory| stderr::evidence(&report, &directory)));
     }
     ended.map(child::exit_code)
+}
+
+/// Returns the variables by which commands such as `clock` and `stop` would select a server other than the one in `data_dir`.
+fn variables_of_another_server(data_dir: &Path) -> Vec<String> {
+    let inherited = std::env::var_os("RMQ_LITE_DATA_DIR").and_then(|dir| std::path::absolute(dir).ok());
+    if inherited.is_some_and(|dir| dir == data_dir) {
+        return Vec::new();
+    }
+    ["RMQ_LITE_NAME", "RMQ_LITE_DATA_DIR"].map(str::to_owned).into()
 }
 
 /// Reads the file of `--fault`.

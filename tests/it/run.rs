@@ -373,6 +373,22 @@ fn users_text_stays_text_in_every_report() {
 }
 
 #[test]
+fn an_inherited_name_does_not_lead_commands_to_another_server() {
+    let home = Home::new();
+    let named = home.start(&["--name", "laptop"]);
+    let data_dir = named.text("data_dir");
+    let selections = [
+        "RMQ_LITE_NAME=laptop rmq-lite run".to_owned(),
+        format!("RMQ_LITE_DATA_DIR='{data_dir}' rmq-lite run --data-dir other"),
+    ];
+    for run in selections {
+        home.says(&format!("{run} -- rmq-lite clock advance 2h"));
+    }
+    let clock: Value = serde_json::from_str(&home.says("rmq-lite clock --name laptop --json")).unwrap();
+    assert_eq!(clock["skew_ms"], 0, "{clock}");
+}
+
+#[test]
 fn spring_finds_the_server_and_gets_no_simple_consumer() {
     let home = home();
     for command in ["env", "rmq-lite env --data-dir data"] {
