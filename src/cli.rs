@@ -160,8 +160,17 @@ fn own(words: &[OsString]) -> Result<(Invocation, ServerFlags), clap::Error> {
 }
 
 /// Parses the arguments of one of Apache's launch scripts.
-fn script<A: Parser>(mut words: Vec<OsString>, is_name_server: bool) -> Result<A, clap::Error> {
-    let command = security_flags::added(A::command(), is_name_server);
+fn script<A: Parser>(words: Vec<OsString>, is_name_server: bool) -> Result<A, clap::Error> {
+    script_with(A::command(), words, is_name_server)
+}
+
+/// Does the same with a command that has the flags of `A`, and its own help.
+fn script_with<A: Parser>(
+    command: clap::Command,
+    mut words: Vec<OsString>,
+    is_name_server: bool,
+) -> Result<A, clap::Error> {
+    let command = security_flags::added(command, is_name_server);
     let options: Vec<&clap::Arg> = command.get_arguments().collect();
     let rewritten = rmq_lite_terminal::apache_words::of_server(&options, &words[1..]);
     words.splice(1.., rewritten.words);
@@ -222,7 +231,7 @@ impl Invocation {
             Some("mqbroker") => script(apache_words(words), false).map(|args: BrokerArgs| {
                 Self::Mqbroker(if args.enable_proxy { mqproxy::with_proxy_files(args) } else { args })
             }),
-            Some("mqproxy") => script(apache_words(words), false).map(|args| {
+            Some("mqproxy") => script_with(mqproxy::command(), apache_words(words), false).map(|args| {
                 let args = mqproxy::with_proxy_files(BrokerArgs { enable_proxy: false, ..args });
                 if args.enable_proxy { Self::Mqbroker(args) } else { Self::Mqproxy(args) }
             }),

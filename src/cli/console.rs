@@ -38,7 +38,7 @@ pub struct ConsoleArgs {
     /// Host name that browsers on other machines use to reach the console
     #[arg(long, value_name = "HOST")]
     pub advertise: Option<String>,
-    /// Require this token from other machines for changes
+    /// Require this token from other machines for changes, and also for reading if the console signs in as a user
     #[arg(long, value_name = "TOKEN", env = "RMQ_LITE_WEB_TOKEN", hide_env_values = true)]
     pub web_token: Option<String>,
     /// Give other machines read-only access; ignored with --web-token

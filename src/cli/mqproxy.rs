@@ -39,6 +39,17 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
 /// How the preface of HTTP/2 begins.
 const HTTP2: &[u8] = b"PRI ";
 
+/// Describes the command line, which has the broker's flags for the local mode.
+pub(super) fn command() -> clap::Command {
+    <BrokerArgs as clap::CommandFactory>::command()
+        .about("Start a proxy for the brokers of a cluster or, with `-pm local`, a broker with the gRPC endpoint")
+        .after_help(
+            "Examples:
+  mqproxy -n namesrv:9876            # cluster mode: one address for all masters
+  mqproxy -n namesrv:9876 -pm local  # local mode: a broker with the gRPC port 8081",
+        )
+}
+
 /// Runs the proxy until a signal ends it.
 pub(super) fn run(args: BrokerArgs) -> anyhow::Result<ExitCode> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;

@@ -126,7 +126,8 @@ impl Target {
         }
         self.find(|server| {
             server.endpoints.web.context(if server.file.is_some() {
-                "this command needs the HTTP API, but the server runs without it; use `rmq-lite start` without --headless"
+                "this command needs the HTTP API, but the server runs without it; only `rmq-lite start` and `run` have one, \
+                 unless --headless is given"
             } else {
                 "this command needs the HTTP API of rmq-lite, but none was found for that NameServer; if the server has one, \
                  select it with --web URL"

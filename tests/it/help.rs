@@ -277,3 +277,10 @@ fn help_fits_the_terminal() {
 fn man_pages() {
     assert!(Home::new().says("rmq-lite man pages && cat pages/rmq-lite-topic-create.1").contains("invoices"));
 }
+
+#[test]
+fn mqproxy_has_its_own_help() {
+    let help =
+        rmq_lite::cli::Invocation::parse_from(["mqproxy", "--help"].map(Into::into)).unwrap_err().to_string();
+    assert!(help.starts_with("Start a proxy") && help.contains("-pm local"), "{help}");
+}
