@@ -55,9 +55,9 @@ pub enum Error {
     Full,
 }
 
-/// The broker in the same process, for two questions that have no request on the wire.
+/// The broker in the same process, for questions that have no request on the wire.
 ///
-/// Both are called while a client's request is handled, without a lock held; they must not block.
+/// Its methods are called while a client's request is handled, without a lock held; they must not block.
 pub trait Neighbour: Send + Sync {
     /// Offers a topic that is not registered, when a client asks for its route.
     ///

@@ -78,7 +78,7 @@ pub struct PeerStatus {
     pub reachable: Option<bool>,
     /// The number of entries that the member has not acknowledged.
     pub lag_entries: Option<u64>,
-    /// The lag in commit log bytes; the size of the whole log if the member's position is unknown.
+    /// The lag in commit log bytes; the size of the whole log if the member needs a snapshot.
     pub lag_bytes: Option<i64>,
 }
 
