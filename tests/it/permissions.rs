@@ -50,8 +50,8 @@ async fn the_data_directory_says_it() {
 #[test]
 fn the_directory_of_an_ephemeral_server_is_private() {
     let home = Home::new();
-    // `find` fails if the server renames a file meanwhile, so only its output counts.
-    let open = r#"rmq-lite send T x > /dev/null && cd "${RMQ_LITE_RUN_DATA_DIR:?}" && { find . -perm -004 2> /dev/null; true; }"#;
+    // The server may rename a file under `find`. Any other error is in the output.
+    let open = r#"rmq-lite send T x > /dev/null && cd "${RMQ_LITE_RUN_DATA_DIR:?}" && LC_ALL=C find . -perm -004 2>&1 | sed "/No such file/d""#;
     assert_eq!(home.says(&format!("umask 022 && rmq-lite run -- sh -c '{open}'")), "");
 }
 
