@@ -222,8 +222,7 @@ fn banner(server: &Server, settings: &Settings) -> String {
         line("console", url);
     }
     if endpoints.broker.is_some() {
-        let is_temporary =
-            endpoints.ephemeral && settings.broker.store_root().starts_with(&settings.data_dir);
+        let is_temporary = crate::store::temporary::Directory::of(settings.broker.store_root()).is_some();
         let kept = if is_temporary { "deleted on exit" } else { "persistent" };
         line("store", &format!("{}   ({kept})", settings.broker.store_path_root_dir));
     }

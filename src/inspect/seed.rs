@@ -48,11 +48,7 @@ const OF_TIMERS: [&str; 4] = [TIMER_DELAY_MS, TIMER_DELAY_SEC, TIMER_DELIVER_MS,
 
 /// Writes a snapshot as lines, without passwords; `delay_level_ms` are the delays of the broker's levels.
 pub(crate) fn print(snapshot: &Snapshot, delay_level_ms: &[u64], out: &mut impl Write) -> anyhow::Result<()> {
-    let mut printer = Printer::default();
-    while !printer.is_done() {
-        out.write_all(&printer.next_chunk(snapshot, delay_level_ms)?)?;
-    }
-    Ok(())
+    Printer::default().write_all(snapshot, delay_level_ms, out)
 }
 
 /// Prints a snapshot in chunks, so that the whole text is never in memory.
@@ -69,6 +65,19 @@ pub(crate) struct Printer {
 impl Printer {
     pub(crate) fn new(with_passwords: bool) -> Self {
         Self { with_passwords, ..Self::default() }
+    }
+
+    /// Writes all lines.
+    pub(crate) fn write_all(
+        mut self,
+        snapshot: &Snapshot,
+        delay_level_ms: &[u64],
+        out: &mut impl Write,
+    ) -> anyhow::Result<()> {
+        while !self.is_done() {
+            out.write_all(&self.next_chunk(snapshot, delay_level_ms)?)?;
+        }
+        Ok(())
     }
 
     /// Says whether the last line is printed.

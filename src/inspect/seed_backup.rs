@@ -1,7 +1,7 @@
 //! Saves the data that `--seed` is about to replace in a persistent store, unless it stems from a seeded start itself.
 
 use std::fs;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use super::seed::Printer;
@@ -44,10 +44,7 @@ fn has_data(snapshot: &Snapshot) -> bool {
 fn export(snapshot: &Snapshot, delay_level_ms: &[u64], root: &Path) -> anyhow::Result<PathBuf> {
     let _ = fs::remove_file(root.join(PARTIAL_FILE));
     let mut file = tempfile::Builder::new().prefix(PARTIAL_FILE).rand_bytes(0).tempfile_in(root)?;
-    let mut printer = Printer::new(true);
-    while !printer.is_done() {
-        file.write_all(&printer.next_chunk(snapshot, delay_level_ms)?)?;
-    }
+    Printer::new(true).write_all(snapshot, delay_level_ms, &mut file)?;
     file.as_file().sync_all()?;
     let time = jiff::Zoned::now().strftime("%Y%m%d-%H%M%S%.3f").to_string();
     let path = root.join(format!("{BACKUP_PREFIX}{time}.jsonl"));

@@ -19,6 +19,8 @@ use crate::wire::fastjson;
 
 /// Largest configuration file that is read.
 const CONFIG_BYTES_MAX: u64 = 128 << 20;
+/// The problem of a file that has only whitespace.
+const EMPTY_FILE: &str = "an empty file";
 
 impl Check<'_> {
     /// Reads the configuration files, and keeps the names of topics for the checks that follow.
@@ -185,10 +187,7 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 
 /// Says whether a start treats the file as missing.
 fn is_blank(path: &Path) -> bool {
-    let is_small = |meta: std::fs::Metadata| meta.len() <= CONFIG_BYTES_MAX;
-    !path.exists()
-        || std::fs::metadata(path).is_ok_and(is_small)
-            && std::fs::read(path).is_ok_and(|text| text.iter().all(u8::is_ascii_whitespace))
+    !path.exists() || read_json::<Value>(path).is_err_and(|problem| problem == EMPTY_FILE)
 }
 
 fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, String> {
@@ -198,7 +197,7 @@ fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, String> {
     }
     let text = std::fs::read(path).map_err(|cause| cause.to_string())?;
     if text.iter().all(u8::is_ascii_whitespace) {
-        return Err("an empty file".to_owned());
+        return Err(EMPTY_FILE.to_owned());
     }
     if text.iter().all(|&byte| byte == 0) {
         return Err("only zeros".to_owned());
