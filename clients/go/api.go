@@ -17,7 +17,7 @@ type Messages struct {
 	Property     map[string]string `json:"property"`
 	BodyContains string            `json:"body_contains"`
 	Since        string            `json:"since"`   // the Cursor of an earlier answer: older messages do not count
-	Count        int               `json:"count"`   // so many; for Await at least, and 1 unless set
+	Count        int               `json:"count"`   // Expect: exactly; Await: at least, 1 by default. 0 means not set: use None
 	Timeout      time.Duration     `json:"timeout"` // 5 s unless set, in real time, whatever the server's clock does
 
 	// For Await only.
@@ -26,8 +26,8 @@ type Messages struct {
 
 	// For Expect only.
 	Min    int           `json:"min"`
-	Max    int           `json:"max"`
-	None   bool          `json:"none"` // not a single one
+	Max    int           `json:"max"`  // 0 means not set: use None
+	None   bool          `json:"none"` // expects zero messages
 	Order  Order         `json:"order"`
 	Unique string        `json:"unique"` // key or body: no two messages have the same
 	Settle time.Duration `json:"settle"` // for how long no further message may come; 200 ms unless set
@@ -84,11 +84,11 @@ type At struct {
 
 // When says how often a [Fault] strikes.
 type When struct {
-	Nth         int     `json:"nth"`   // only this time, counted from 1
-	Every       int     `json:"every"` // each second time, third time and so on
-	Times       int     `json:"times"` // at most so often
-	Probability float64 `json:"probability"`
-	Seed        int64   `json:"seed"` // the same one draws the same again
+	Nth         int     `json:"nth"`         // only this time, counted from 1
+	Every       int     `json:"every"`       // each second time, third time and so on
+	Times       int     `json:"times"`       // at most so often
+	Probability float64 `json:"probability"` // 0 means not set, so the fault always fires; to disable a fault, remove it
+	Seed        int64   `json:"seed"`        // the same one draws the same again
 }
 
 // Then says what a [Fault] does; one field is set.

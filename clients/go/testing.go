@@ -163,10 +163,17 @@ func (s *TestServer) Await(what Messages) Found {
 	return ask[Found](s, "POST", "/await", what)
 }
 
-// Expect waits until the messages are what they must be and no further one comes.
+// Expect waits until the messages are what they must be and no further one comes. Without Count, Min, Max, None, Order
+// or Unique it only collects messages, and logs a note if there are any. To expect zero messages, set None.
 func (s *TestServer) Expect(what Messages) Found {
 	s.t.Helper()
-	return ask[Found](s, "POST", "/expect", what)
+	found := ask[Found](s, "POST", "/expect", what)
+	hasCondition := what.Count != 0 || what.Min != 0 || what.Max != 0 || what.None || what.Order != Order{} || what.Unique != ""
+	if !hasCondition && found.Matched > 0 {
+		s.t.Logf("rmq-lite: Expect on topic %q has no condition, so it accepted all matching messages (%d). "+
+			"Count: 0 and Max: 0 mean not set; use None: true to expect zero messages.", what.Topic, found.Matched)
+	}
+	return found
 }
 
 // Idle waits until consumer groups have finished all their messages, and every transaction is decided.
