@@ -5,8 +5,10 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"reflect"
 	"time"
+	"unicode/utf8"
 )
 
 // Messages says which messages of Topic are meant, and what is wanted of them. Only what is set counts.
@@ -106,13 +108,13 @@ type Then struct {
 }
 
 // MarshalJSON leaves out what is not set, as that of the other questions.
-func (q Messages) MarshalJSON() ([]byte, error) { return json.Marshal(set(q)) }
-func (q Order) MarshalJSON() ([]byte, error)    { return json.Marshal(set(q)) }
-func (q Idle) MarshalJSON() ([]byte, error)     { return json.Marshal(set(q)) }
-func (q Fault) MarshalJSON() ([]byte, error)    { return json.Marshal(set(q)) }
-func (q At) MarshalJSON() ([]byte, error)       { return json.Marshal(set(q)) }
-func (q When) MarshalJSON() ([]byte, error)     { return json.Marshal(set(q)) }
-func (q Then) MarshalJSON() ([]byte, error)     { return json.Marshal(set(q)) }
+func (q Messages) MarshalJSON() ([]byte, error) { return marshal(q, set(q)) }
+func (q Order) MarshalJSON() ([]byte, error)    { return marshal(q, set(q)) }
+func (q Idle) MarshalJSON() ([]byte, error)     { return marshal(q, set(q)) }
+func (q Fault) MarshalJSON() ([]byte, error)    { return marshal(q, set(q)) }
+func (q At) MarshalJSON() ([]byte, error)       { return marshal(q, set(q)) }
+func (q When) MarshalJSON() ([]byte, error)     { return marshal(q, set(q)) }
+func (q Then) MarshalJSON() ([]byte, error)     { return marshal(q, set(q)) }
 
 // MarshalJSON writes the body in base64, because JSON has only text.
 func (q NewMessage) MarshalJSON() ([]byte, error) {
@@ -132,6 +134,33 @@ func (q NewMessage) MarshalJSON() ([]byte, error) {
 		delete(members, "json")
 	}
 	members["body"], members["body_encoding"] = body, "base64"
+	q.Body = "" // it may hold any bytes
+	return marshal(q, members)
+}
+
+// marshal encodes the members of a request. It rejects invalid UTF-8 in the request's fields, which encoding/json would
+// silently replace with U+FFFD.
+func marshal(request any, members map[string]any) ([]byte, error) {
+	fields := reflect.ValueOf(request)
+	for i := 0; i < fields.NumField(); i++ {
+		var texts []string
+		switch value := fields.Field(i).Interface().(type) {
+		case string:
+			texts = []string{value}
+		case []string:
+			texts = value
+		case map[string]string:
+			for name, text := range value {
+				texts = append(texts, name, text)
+			}
+		}
+		for _, text := range texts {
+			if !utf8.ValidString(text) {
+				return nil, fmt.Errorf("%s.%s: %.200q is not valid UTF-8; only the Body of a NewMessage may hold other bytes",
+					fields.Type().Name(), fields.Type().Field(i).Name, text)
+			}
+		}
+	}
 	return json.Marshal(members)
 }
 

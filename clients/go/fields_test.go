@@ -33,3 +33,17 @@ func TestExpectWithoutAConditionLogsANote(t *testing.T) {
 		equal(t, fmt.Sprintf("the log of %+v", what), "", logged(what))
 	}
 }
+
+func TestInvalidUTF8IsRejected(t *testing.T) {
+	rmq := rmqlite.Start(t)
+	rmq.Send(rmqlite.NewMessage{Topic: "orders", Body: "a\xffb"})
+	for _, what := range []rmqlite.Messages{
+		{BodyContains: "\xff"}, {Key: "\xff"}, {Order: rmqlite.Order{By: "property:\xff"}},
+		{Property: map[string]string{"a": "\xff"}}, {Property: map[string]string{"\xff": "a"}},
+	} {
+		what.Topic, what.None, what.Settle = "orders", true, time.Millisecond
+		mustFail(t, func(t testing.TB) { rmq.For(t).Expect(what) }, `\xff" is not valid UTF-8`)
+	}
+	message := rmqlite.NewMessage{Topic: "orders", Keys: []string{"\xff"}}
+	mustFail(t, func(t testing.TB) { rmq.For(t).Send(message) }, "NewMessage.Keys", "not valid UTF-8")
+}
