@@ -101,6 +101,31 @@ func TestSharedDoesNotResetAParallelTest(t *testing.T) {
 	}
 }
 
+func TestSharedDoesNotTakeASiblingForAnAncestor(t *testing.T) {
+	for _, name := range []string{"orders", "orders/paid"} {
+		t.Run(name, func(t *testing.T) {
+			rmq := rmqlite.Shared(t)
+			rmq.Send(rmqlite.NewMessage{Topic: "orders", Body: t.Name()})
+			t.Parallel()
+			equal(t, "its messages", t.Name(), bodies(rmq.Expect(orders)))
+		})
+	}
+}
+
+func TestSharedGivesASubtestTheServerOfItsAncestors(t *testing.T) {
+	type embedsTB struct{ testing.TB }
+	type embedsT struct{ *testing.T }
+	top := rmqlite.Shared(t)
+	t.Run("a/b", func(t *testing.T) {
+		equal(t, "child", top.Web, rmqlite.Shared(t).Web)
+		t.Run("c/d", func(t *testing.T) {
+			for _, test := range []testing.TB{t, embedsTB{t}, &embedsTB{t}, embedsT{t}} {
+				equal(t, "grandchild", top.Web, rmqlite.Shared(test).Web)
+			}
+		})
+	})
+}
+
 func TestJSONBodyAndSingleKey(t *testing.T) {
 	rmq, queue := rmqlite.Shared(t), 2
 	rmq.Send(rmqlite.NewMessage{Topic: "orders", Key: "42", QueueID: &queue, JSON: map[string]any{"title": "<订单>"}})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/url"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -103,8 +104,9 @@ func Shared(t testing.TB) *TestServer {
 func useShared(t testing.TB) bool {
 	sharedUsers.Lock()
 	defer sharedUsers.Unlock()
+	names := ownAndAncestorNames(t)
 	for _, user := range sharedUsers.names {
-		if !strings.HasPrefix(t.Name()+"/", user+"/") {
+		if !slices.Contains(names, user) {
 			return false
 		}
 	}
@@ -116,6 +118,40 @@ func useShared(t testing.TB) bool {
 		sharedUsers.names = slices.Delete(sharedUsers.names, at, at+1)
 	})
 	return true
+}
+
+// ownAndAncestorNames returns the names of a test and its ancestors. A subtest's name may contain slashes, so "Test/a" can be
+// the parent or a sibling of "Test/a/b", and only unexported fields of package testing tell which. If those cannot be read,
+// the only known ancestor is the top-level test, and the caller gets a separate server rather than a sibling's.
+func ownAndAncestorNames(t testing.TB) []string {
+	top, _, _ := strings.Cut(t.Name(), "/")
+	names := []string{t.Name(), top}
+	for test := reflect.ValueOf(t); ; {
+		for test.Kind() == reflect.Pointer || test.Kind() == reflect.Interface {
+			test = test.Elem()
+		}
+		if test.Kind() != reflect.Struct {
+			return names
+		}
+		if test.Type().PkgPath() != "testing" {
+			test = embeddedTest(test)
+			continue
+		}
+		if name := test.FieldByName("name"); name.Kind() == reflect.String {
+			names = append(names, name.String())
+		}
+		test = test.FieldByName("parent")
+	}
+}
+
+// embeddedTest returns the test that a wrapper embeds, or the zero Value.
+func embeddedTest(wrapper reflect.Value) reflect.Value {
+	for i := 0; i < wrapper.NumField(); i++ {
+		if field := wrapper.Type().Field(i); field.Anonymous && field.Type.Implements(reflect.TypeOf((*testing.TB)(nil)).Elem()) {
+			return wrapper.Field(i)
+		}
+	}
+	return reflect.Value{}
 }
 
 // Connect returns the server that RMQ_LITE_WEB names: that of `rmq-lite run -- go test ./...`, or one that runs elsewhere.
