@@ -215,6 +215,8 @@ export class RmqLite {
     const credentials = this.token ? Buffer.from(`Bearer ${this.token}`).toString('latin1') : basic;
     const authorization = credentials && { Authorization: credentials };
     const ca = protocol === 'https:' && (this.env.RMQ_LITE_TLS_CA || process.env.RMQ_LITE_TLS_CA);
+    // This can throw, and an abandoned request would later emit an unhandled error.
+    const content = typeof body === 'string' || types.isUint8Array(body) ? body : body && JSON.stringify(body, asJson);
     // Unlike fetch, this has no time-out of its own and no pool of connections that keeps a test process alive.
     const call = (protocol === 'https:' ? https : http).request(`${origin}${pathname.replace(/\/+$/, '')}/api/v1${path}`, {
       method,
@@ -222,7 +224,6 @@ export class RmqLite {
       ca: ca ? await readFile(ca) : undefined,
       headers: { 'Content-Type': 'application/json', ...authorization },
     });
-    const content = typeof body === 'string' || types.isUint8Array(body) ? body : body && JSON.stringify(body, asJson);
     call.end(typeof content === 'string' ? Buffer.from(content) : content);
     const [response] = await once(call, 'response');
     /** @type {any} */

@@ -1,5 +1,6 @@
 // Messages, durations, seeds and states as a JavaScript programmer writes them.
 import assert from 'node:assert/strict';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -65,4 +66,14 @@ test('a seed is text, a file or an array', async t => {
 test('a failure has the finding of the doctor', async () => {
   await rmq.send('Orders', 'two books');
   await assert.rejects(rmq.awaitMessages('Orders', { state: 'consumed', timeout: 1 }), /doctor \(unread-topic\): .*Orders/);
+});
+
+test('a body that JSON cannot encode opens no connection', async t => {
+  let sockets = 0;
+  const count = () => { sockets += 1; };
+  subscribe('net.client.socket', count);
+  t.after(() => unsubscribe('net.client.socket', count));
+  await assert.rejects(rmq.send('Orders', { id: 1n }), { name: 'TypeError', message: /BigInt/ });
+  await rmq.doctor();
+  assert.equal(sockets, 1);
 });
