@@ -56,7 +56,7 @@ export class RmqLite implements AsyncDisposable {
   expect(topic: string, expected?: ExpectRequest): Promise<Messages>;
   /** Waits until a consumer group, or every one, has finished all its messages; returns the groups. */
   idle(what?: IdleRequest): Promise<string[]>;
-  /** Sends a message. An object or an array becomes a JSON body. */
+  /** Sends a message. An ArrayBuffer or a view of one is sent as its bytes; another object or an array becomes a JSON body. */
   send(topic: string, body: string | Uint8Array | object, more?: NewMessage): Promise<SentMessage>;
   /** Returns the server to its seed and its start-up faults; with `seed: false` it is empty. Clients stay connected. */
   reset(but?: { keep?: ('topics' | 'groups' | 'faults' | 'clock')[]; seed?: boolean }): Promise<void>;

@@ -166,8 +166,8 @@ export class RmqLite {
   }
 
   async send(topic, body, more) {
-    const isBytes = ArrayBuffer.isView(body) || types.isAnyArrayBuffer(body);
-    const bytes = isBytes && { body: Buffer.from(/** @type {any} */ (body)).toString('base64'), body_encoding: 'base64' };
+    const binary = asBytes(body);
+    const bytes = binary && { body: binary.toString('base64'), body_encoding: 'base64' };
     const { messages } = await this.request('POST', '/messages', fields({ topic, body, ...more, ...bytes }));
     return messages[0];
   }
@@ -216,7 +216,7 @@ export class RmqLite {
     const authorization = credentials && { Authorization: credentials };
     const ca = protocol === 'https:' && (this.env.RMQ_LITE_TLS_CA || process.env.RMQ_LITE_TLS_CA);
     // This can throw, and an abandoned request would later emit an unhandled error.
-    const content = typeof body === 'string' || types.isUint8Array(body) ? body : body && JSON.stringify(body, asJson);
+    const content = typeof body === 'string' ? body : asBytes(body) ?? (body && JSON.stringify(body, asJson));
     // Unlike fetch, this has no time-out of its own and no pool of connections that keeps a test process alive.
     const call = (protocol === 'https:' ? https : http).request(`${origin}${pathname.replace(/\/+$/, '')}/api/v1${path}`, {
       method,
@@ -351,10 +351,25 @@ function waitFields(request) {
   return fields({ ...request, timeout: request.timeout ?? timeout });
 }
 
-// JSON.stringify writes a Map and a Set as {}.
-function asJson(_name, value) {
+// Returns the bytes of an ArrayBuffer or of any view of one, and undefined for other values.
+function asBytes(value) {
+  if (ArrayBuffer.isView(value)) return Buffer.from(value.buffer, value.byteOffset, value.byteLength);
+  return types.isAnyArrayBuffer(value) ? Buffer.from(value) : undefined;
+}
+
+// JSON.stringify writes most built-in objects as {}. This converts a Map and a Set, and rejects the others.
+function asJson(name, value) {
   if (types.isMap(value)) return Object.fromEntries(/** @type {Map<string, unknown>} */ (value));
-  return types.isSet(value) ? [...value] : value;
+  if (types.isSet(value)) return [...value];
+  const type = typeName(value);
+  if (!['Object', 'Array'].includes(type) && typeof value === 'object' && JSON.stringify(value) === '{}') {
+    throw new TypeError(`JSON cannot encode the ${type} in "${name || 'body'}"; await it or read its content first`);
+  }
+  return value;
+}
+
+function typeName(value) {
+  return Object.prototype.toString.call(value).slice('[object '.length, -1);
 }
 
 // Returns the fields of a request as the server reads them: milliseconds get a unit, and other numbers become text.

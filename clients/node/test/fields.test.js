@@ -77,3 +77,24 @@ test('a body that JSON cannot encode opens no connection', async t => {
   await rmq.doctor();
   assert.equal(sockets, 1);
 });
+
+test('a view is sent as the bytes that it covers', async () => {
+  const { buffer } = Uint8Array.of(0, 1, 255, 254, 253, 252, 6, 7);
+  const views = [new Uint16Array(buffer, 2, 2), new DataView(buffer, 2, 4), new Uint8Array(buffer, 2, 4), buffer.slice(2, 6)];
+  await Promise.all(views.map(view => rmq.send('Orders', view)));
+  const found = await rmq.awaitMessages('Orders', { count: views.length });
+  assert.deepEqual(found.map(({ body }) => Buffer.from(body, 'base64').toString('hex')), views.map(() => 'fffefdfc'));
+  await rmq.seed(new DataView(new TextEncoder().encode('- topic: Seeded\n  body: a\n').buffer));
+  await rmq.expect('Seeded', { count: 1, settle: 1 });
+});
+
+test('an object whose content JSON would lose is rejected', async () => {
+  await assert.rejects(rmq.send('Orders', new Blob(['a'])), { name: 'TypeError', message: /Blob/ });
+  await assert.rejects(rmq.send('Orders', Promise.resolve('a')), { name: 'TypeError', message: /Promise/ });
+  await assert.rejects(rmq.send('Orders', { id: Promise.resolve(1) }), { name: 'TypeError', message: /"id"/ });
+  await assert.rejects(rmq.seed(Promise.resolve([])), TypeError);
+  await assert.rejects(rmq.expect('Orders', { property: /** @type {any} */ (Promise.resolve({})) }), TypeError);
+  await rmq.send('Orders', { empty: {}, list: [], at: new Date(0) });
+  const [order] = await rmq.expect('Orders', { count: 1, settle: 1 });
+  assert.equal(order.body, '{"empty":{},"list":[],"at":"1970-01-01T00:00:00.000Z"}');
+});
