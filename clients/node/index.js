@@ -8,7 +8,7 @@ import { readFile } from 'node:fs/promises';
 import * as http from 'node:http';
 import * as https from 'node:https';
 import { text } from 'node:stream/consumers';
-import { getSystemErrorMap, types } from 'node:util';
+import { getSystemErrorMap, inspect, types } from 'node:util';
 import bundled from './bundled.cjs';
 import { lease, reportFailed } from './run.js';
 import { clientVariables, serverVariables } from './security.js';
@@ -107,7 +107,8 @@ export class RmqLite {
     throw new Error(`${label} exited with code ${code} during startup; see its standard error`);
   }
 
-  static attach(web, { namesrv = '', grpc = '', token = '' } = {}) {
+  static attach(web, options) {
+    const { namesrv = '', grpc = '', token = '' } = checked(options);
     consoleUrl(web);
     const env = {
       NAMESRV_ADDR: namesrv,
@@ -154,26 +155,26 @@ export class RmqLite {
   }
 
   async awaitMessages(topic, wanted) {
-    return found(await this.request('POST', '/await', waitFields({ topic, ...wanted })));
+    return found(await this.request('POST', '/await', waitFields({ topic, ...checked(wanted) })));
   }
 
   async expect(topic, expected) {
-    return found(await this.request('POST', '/expect', waitFields({ topic, ...expected })));
+    return found(await this.request('POST', '/expect', waitFields({ topic, ...withoutInfinite('max', checked(expected)) })));
   }
 
   async idle(what = {}) {
-    return (await this.request('POST', '/idle', waitFields(what))).groups;
+    return (await this.request('POST', '/idle', waitFields(checked(what)))).groups;
   }
 
   async send(topic, body, more) {
     const binary = asBytes(body);
     const bytes = binary && { body: binary.toString('base64'), body_encoding: 'base64' };
-    const { messages } = await this.request('POST', '/messages', fields({ topic, body, ...more, ...bytes }));
+    const { messages } = await this.request('POST', '/messages', fields({ topic, body, ...checked(more), ...bytes }));
     return messages[0];
   }
 
   async reset(but = {}) {
-    await this.request('POST', '/reset', but);
+    await this.request('POST', '/reset', checked(but));
   }
 
   async snapshot(name) {
@@ -200,10 +201,10 @@ export class RmqLite {
 
   async createUser(name, secret, allow = {}) {
     const path = `/acl/users/${encodeURIComponent(name)}`;
+    const policies = Object.entries(checked(allow)).map(([resource, actions]) => ({ resource, actions }));
     // If the user exists and cannot be deleted, the next call fails.
     await this.request('DELETE', path).catch(() => {});
     await this.request('POST', '/acl/users', { name, password: secret });
-    const policies = Object.entries(allow).map(([resource, actions]) => ({ resource, actions }));
     if (policies.length > 0) await this.request('POST', `${path}/policies`, { policies });
   }
 
@@ -216,7 +217,7 @@ export class RmqLite {
     const authorization = credentials && { Authorization: credentials };
     const ca = protocol === 'https:' && (this.env.RMQ_LITE_TLS_CA || process.env.RMQ_LITE_TLS_CA);
     // This can throw, and an abandoned request would later emit an unhandled error.
-    const content = typeof body === 'string' ? body : asBytes(body) ?? (body && JSON.stringify(body, asJson));
+    const content = typeof body === 'string' ? body : asBytes(body) ?? (body && JSON.stringify(body, replacer));
     // Unlike fetch, this has no time-out of its own and no pool of connections that keeps a test process alive.
     const call = (protocol === 'https:' ? https : http).request(`${origin}${pathname.replace(/\/+$/, '')}/api/v1${path}`, {
       method,
@@ -249,15 +250,15 @@ class Clock {
   }
 
   async advance(span, options) {
-    return await this.#server.request('POST', '/clock', fields({ advance: span, ...options }));
+    return await this.#server.request('POST', '/clock', fields({ advance: span, ...checked(options) }));
   }
 
   async advanceToNext(what = 'any', options = {}) {
-    return await this.#server.request('POST', '/clock', { advance_to_next: what, ...options });
+    return await this.#server.request('POST', '/clock', { advance_to_next: what, ...checked(options) });
   }
 
   async to(time, options) {
-    return await this.#server.request('POST', '/clock', { to: time, ...options });
+    return await this.#server.request('POST', '/clock', { to: time, ...checked(options) });
   }
 
   async freeze(frozen = true) {
@@ -277,7 +278,9 @@ class Faults {
   }
 
   async add(name, rule) {
-    return await this.#server.request('POST', '/faults', { name, ...rule, then: rule?.then && fields(rule.then) });
+    const { when, then } = checked(rule);
+    const fault = { name, ...rule, when: withoutInfinite('times', when), then: then && fields(then) };
+    return await this.#server.request('POST', '/faults', fault);
   }
 
   async remove(name) {
@@ -351,6 +354,24 @@ function waitFields(request) {
   return fields({ ...request, timeout: request.timeout ?? timeout });
 }
 
+// Returns a method's options, or throws if spreading would lose them. `false` is what `condition && { ... }` gives.
+function checked(options) {
+  if (options === undefined || options === null || options === false) return {};
+  if (typeName(options) === 'Object') return options;
+  throw new TypeError(`the options must be an object with named fields, not ${inspect(options)}`);
+}
+
+// An upper limit of Infinity is the same as no limit.
+function withoutInfinite(limit, options) {
+  return options?.[limit] === Infinity ? { ...options, [limit]: undefined } : options;
+}
+
+// JSON.stringify writes NaN and Infinity as null, which the server reads as not set.
+function finite(name, value) {
+  if (typeof value !== 'number' || Number.isFinite(value)) return value;
+  throw new TypeError(`"${name}" must be a finite number, not ${value}`);
+}
+
 // Returns the bytes of an ArrayBuffer or of any view of one, and undefined for other values.
 function asBytes(value) {
   if (ArrayBuffer.isView(value)) return Buffer.from(value.buffer, value.byteOffset, value.byteLength);
@@ -365,7 +386,13 @@ function asJson(name, value) {
   if (!['Object', 'Array'].includes(type) && typeof value === 'object' && JSON.stringify(value) === '{}') {
     throw new TypeError(`JSON cannot encode the ${type} in "${name || 'body'}"; await it or read its content first`);
   }
-  return value;
+  return finite(name, value);
+}
+
+/** @this {Record<string, unknown>} the object that holds the value, in which a Date is not yet converted to text or null */
+function replacer(name, value) {
+  if (value === null && types.isDate(this[name])) throw new TypeError(`"${name}" must be a valid date`);
+  return asJson(name, value);
 }
 
 function typeName(value) {
@@ -376,10 +403,10 @@ function typeName(value) {
 function fields(request) {
   return Object.fromEntries(Object.entries(request).map(([name, value]) => {
     if (name === 'property' && value && typeof value === 'object') {
-      const asText = ([key, it]) => [key, ['number', 'boolean'].includes(typeof it) ? String(it) : it];
+      const asText = ([key, it]) => [key, ['number', 'boolean'].includes(typeof it) ? String(finite(key, it)) : it];
       return [name, Object.fromEntries(Object.entries(asJson(name, value)).map(asText))];
     }
-    if (typeof value !== 'number') return [name, value];
+    if (typeof finite(name, value) !== 'number') return [name, value];
     if (DURATIONS.includes(name)) return [name, `${Math.round(value)}ms`];
     return [name, ['key', 'tag', 'body_contains'].includes(name) ? String(value) : value];
   }));

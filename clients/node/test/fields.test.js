@@ -98,3 +98,45 @@ test('an object whose content JSON would lose is rejected', async () => {
   const [order] = await rmq.expect('Orders', { count: 1, settle: 1 });
   assert.equal(order.body, '{"empty":{},"list":[],"at":"1970-01-01T00:00:00.000Z"}');
 });
+
+test('a number that is not finite is rejected', async () => {
+  const calls = [
+    rmq.expect('Orders', { count: NaN }),
+    rmq.expect('Orders', { min: Infinity }),
+    rmq.expect('Orders', { key: NaN, none: true }),
+    rmq.expect('Orders', { property: { price: NaN }, none: true }),
+    rmq.send('Orders', { max: Infinity }),
+    rmq.send('Orders', 'a', { deliver_at: new Date(NaN) }),
+    rmq.clock.advance(NaN),
+    rmq.faults.add('busy', { when: { probability: NaN }, then: { code: 'SYSTEM_BUSY' } }),
+  ];
+  await Promise.all(calls.map(call => assert.rejects(call, { name: 'TypeError', message: /must be a (finite number|valid date)/ })));
+});
+
+test('Infinity as an upper limit means no limit', async () => {
+  await rmq.send('Orders', 'a');
+  await rmq.expect('Orders', { min: 1, max: Infinity, settle: 1 });
+  await rmq.faults.add('busy', { when: { times: Infinity }, then: { code: 'SYSTEM_BUSY' } });
+});
+
+test('options that are not an object are rejected', async () => {
+  /** @type {any[]} */
+  const wrong = [5, 0, true, 'billing', [], new Map([['count', 1]]), Promise.resolve({})];
+  const calls = wrong.flatMap(options => [
+    rmq.expect('Orders', options),
+    rmq.awaitMessages('Orders', options),
+    rmq.idle(options),
+    rmq.send('Orders', 'a', options),
+    rmq.reset(options),
+    rmq.clock.advance(1, options),
+    rmq.clock.advanceToNext('any', options),
+    rmq.clock.to(new Date(), options),
+    rmq.faults.add('busy', options),
+    rmq.createUser('auditor', 'secret', options),
+    (async () => RmqLite.attach(rmq.web, options))(),
+  ]);
+  await Promise.all(calls.map(call => assert.rejects(call, { name: 'TypeError', message: /options must be an object/ })));
+  /** @type {any[]} */
+  const absent = [undefined, null, false];
+  await Promise.all(absent.map(options => rmq.send('Orders', 'a', options)));
+});
