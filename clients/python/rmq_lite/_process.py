@@ -15,6 +15,8 @@ from . import _security
 
 # Most characters of unexpected output that an error shows.
 _QUOTED_MAX = 200
+# Without a reference, the garbage collector would close a server's standard input, which stops it.
+_running: set[subprocess.Popen[bytes]] = set()
 
 
 def start(flags: Sequence[str], variables: Mapping[str, str]) -> tuple[dict[str, str], subprocess.Popen[bytes]]:
@@ -51,7 +53,9 @@ def start(flags: Sequence[str], variables: Mapping[str, str]) -> tuple[dict[str,
     with suppress(ValueError, KeyError, TypeError):
         printed = json.loads(ready)
         if isinstance(printed["env"], dict):
-            return _security.client_variables(printed), process
+            env = _security.client_variables(printed)
+            _running.add(process)
+            return env, process
     process.stdin.close()
     if ready:
         # Another program need not stop when its standard input closes.
@@ -74,6 +78,7 @@ def stop(process: subprocess.Popen[bytes]) -> None:
     if process.stdin:
         process.stdin.close()
     process.wait()
+    _running.discard(process)
 
 
 def _default_flags(flags: Sequence[str]) -> list[str]:

@@ -17,12 +17,15 @@ class Lease:
 
     # The lease whose addresses are in os.environ.
     _exported: ClassVar[Lease | None] = None
+    # Without a reference, the garbage collector would close a lease's socket, which ends it.
+    _open: ClassVar[set[Lease]] = set()
 
     def __init__(self, connection: socket.socket, env: dict[str, str]) -> None:
         self.env = env
         self._connection = connection
         self._owner = os.getpid()
         self._env_before: dict[str, str | None] = {}
+        Lease._open.add(self)
 
     def export(self) -> None:
         """Points ``os.environ`` at this server until the release, unless an earlier lease has done so."""
@@ -33,6 +36,7 @@ class Lease:
 
     def release(self) -> None:
         """Returns the server to ``run``, and waits until it is free or stopped."""
+        Lease._open.discard(self)
         if Lease._exported is self:
             Lease._exported = None
             for name, value in self._env_before.items():

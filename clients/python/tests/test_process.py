@@ -46,6 +46,22 @@ with rmq_lite.RmqLite.join_or_start() as first, rmq_lite.RmqLite.join_or_start()
     subprocess.run([*prefix, sys.executable, "-c", code], check=True, timeout=120)
 
 
+@pytest.mark.parametrize("prefix", [[], [BINARY, "run", "--"]], ids=["started", "leased"])
+def test_garbage_collection_leaves_the_server_running(prefix: list[str]) -> None:
+    code = """
+import gc, warnings, rmq_lite
+# The server would stop some time after its pipe or socket closes, but Python warns about that at once.
+with warnings.catch_warnings(record=True) as caught:
+    warnings.simplefilter("always", ResourceWarning)
+    addresses = [rmq_lite.RmqLite.join_or_start().web for _ in range(2)]
+    gc.collect()
+assert not caught, [str(warning.message) for warning in caught]
+for web in addresses:
+    rmq_lite.RmqLite.attach(web).doctor()
+"""
+    subprocess.run([*prefix, sys.executable, "-c", code], check=True, timeout=120)
+
+
 @pytest.mark.parametrize("flag", ["--ephemeral", "--free-ports", "--json", "--until-stdin-closes", "--log=warn"])
 def test_caller_may_pass_a_flag_that_the_library_sets(flag: str) -> None:
     with RmqLite.start(flag) as rmq:
