@@ -1,5 +1,7 @@
 package io.github.rmqlite;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import com.google.gson.JsonObject;
 import java.util.function.Function;
 
@@ -24,6 +26,27 @@ abstract class Fields<T> {
         JsonObject more = json.has(object) ? json.getAsJsonObject(object).deepCopy() : new JsonObject();
         more.add(name, Api.GSON.toJsonTree(value));
         return with(object, more);
+    }
+
+    /** Sets a field that selects or checks something. */
+    final T withCondition(String name, String value) {
+        return with(name, checked(name, value));
+    }
+
+    /** Sets a condition in an object that is a field itself. */
+    final T withCondition(String object, String name, Object value) {
+        return with(object, checked(object + " name", name), checked(object + " " + name, value));
+    }
+
+    /** Rejects null, which the server reads as no condition, and text that UTF-8 encoding would change. */
+    static <V> V checked(String name, V value) {
+        if (value == null) {
+            throw new IllegalArgumentException("the condition \"" + name + "\" is null; pass a value, or omit the call");
+        }
+        if (value instanceof String && !UTF_8.newEncoder().canEncode((String) value)) {
+            throw new IllegalArgumentException("the condition \"" + name + "\" has an unpaired surrogate, which UTF-8 cannot encode");
+        }
+        return value;
     }
 
     /** Returns the same as JSON. */

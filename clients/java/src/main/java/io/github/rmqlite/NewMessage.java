@@ -4,7 +4,10 @@ import com.google.gson.JsonObject;
 import java.time.Duration;
 import java.time.Instant;
 
-/** A message to send. Begins with {@link RmqLite#message}. */
+/**
+ * A message to send. Begins with {@link RmqLite#message}. Each method returns a copy, and repeating a method replaces its
+ * earlier value. Only {@link #property} adds up, for different names.
+ */
 public final class NewMessage extends Fields<NewMessage> {
     NewMessage(JsonObject json) {
         super(json, NewMessage::new);
@@ -12,7 +15,7 @@ public final class NewMessage extends Fields<NewMessage> {
 
     /** With this tag. */
     public NewMessage tag(String tag) { return with("tag", tag); }
-    /** With these keys. */
+    /** With these keys, instead of earlier ones. Pass several in one call: {@code key("1", "2")}. */
     public NewMessage key(String... keys) { return with("keys", keys); }
     /** With this property, beside others. */
     public NewMessage property(String name, String value) { return with("properties", name, value); }

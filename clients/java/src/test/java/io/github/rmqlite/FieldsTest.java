@@ -1,5 +1,6 @@
 package io.github.rmqlite;
 
+import static io.github.rmqlite.RmqLite.fault;
 import static io.github.rmqlite.RmqLite.message;
 import static io.github.rmqlite.RmqLite.topic;
 import static org.junit.jupiter.api.Assertions.assertEquals;
@@ -11,6 +12,7 @@ import java.time.Instant;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.stream.Stream;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
@@ -61,5 +63,30 @@ class FieldsTest {
         } finally {
             billing.shutdown();
         }
+    }
+
+    @Test
+    void nullConditionIsRejected() {
+        MessageQuery orders = topic("orders");
+        Stream.<org.junit.jupiter.api.function.Executable>of(() -> orders.key(null), () -> orders.tag(null), () -> orders.bodyContains(null),
+            () -> orders.property("a", null), () -> orders.property(null, "a"), () -> orders.consumedBy(null),
+            () -> orders.stateIn("billing", null), () -> orders.unique(null), () -> orders.orderedBy(null),
+            () -> orders.orderedBy("key", null), () -> fault("busy").at("topic", null), () -> fault("busy").when("nth", null)
+        ).forEach(call -> assertTrue(assertThrows(IllegalArgumentException.class, call).getMessage().contains("is null")));
+    }
+
+    @Test
+    void conditionWithHalfASurrogatePairIsRejected() {
+        assertThrows(IllegalArgumentException.class, () -> topic("orders").bodyContains("\ud83d"));
+        topic("orders").bodyContains("\ud83d\ude00");
+    }
+
+    @Test
+    void repeatedCallReplacesTheValueInACopy(RmqLite rmq) {
+        NewMessage first = message("orders", "a").key("1").tag(null);
+        rmq.send(first, first.key("2"));
+        MessageQuery base = topic("orders").key("1").timeout(null);
+        assertEquals(Collections.singletonList("2"), rmq.await(base.key("2")).get(0).keys());
+        assertEquals(Collections.singletonList("1"), rmq.await(base).get(0).keys());
     }
 }
