@@ -158,9 +158,9 @@ public final class RmqLite implements AutoCloseable {
         return message(topic, Base64.getEncoder().encodeToString(body)).with("body_encoding", "base64");
     }
 
-    /** A message for {@link #send} whose body is this map as JSON. */
+    /** A message for {@link #send} whose body is this map as JSON. Objects in it keep their field names. */
     public static NewMessage message(String topic, Map<String, ?> body) {
-        return message(topic, Api.GSON.newBuilder().serializeNulls().create().toJson(body));
+        return message(topic, JsonBody.of(body));
     }
 
     /** A rule for {@link #faults}. */

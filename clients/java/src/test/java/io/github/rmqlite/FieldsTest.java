@@ -32,6 +32,25 @@ class FieldsTest {
         assertEquals(2, order.queueId());
     }
 
+    static final class OrderLine {
+        int unitPrice = 3;
+    }
+
+    @Test
+    void objectInABodyKeepsItsFieldNames(RmqLite rmq) {
+        rmq.send(message("orders", Collections.singletonMap("orderLine", new OrderLine())));
+        assertEquals("{\"orderLine\":{\"unitPrice\":3}}", rmq.await(topic("orders")).get(0).body());
+    }
+
+    @Test
+    @SuppressWarnings("serial")
+    void anonymousMapInABodyKeepsItsEntries(RmqLite rmq) {
+        Map<String, Object> line = new LinkedHashMap<String, Object>() {{ put("id", 42); }};
+        rmq.send(message("orders", new LinkedHashMap<String, Object>() {{ put("lines", Collections.singleton(line)); }}));
+        assertEquals("{\"lines\":[{\"id\":42}]}", rmq.await(topic("orders")).get(0).body());
+        assertThrows(IllegalArgumentException.class, () -> message("orders", Collections.singletonMap("line", new Object() {})));
+    }
+
     @Test
     void seedIsYamlText(RmqLite rmq) {
         rmq.seedText("# 注释\n- topic: orders\n  body: 种子\n");
