@@ -43,13 +43,14 @@ final class Api {
     private static final String[] EVIDENCE = {"messages", "on_their_way", "timeline", "others"};
     private static final int SHOWN_MAX = 10;
 
+    /** Null if the server is headless. */
     private final String url;
     private final String authorization;
     private final String ca;
 
     /** {@code authorization} is the value of that header, and {@code ca} the path of the CA to trust; both may be null. */
     Api(String console, String authorization, String ca) {
-        url = console + "/api/v1/";
+        url = console == null ? null : console.replaceAll("/+$", "") + "/api/v1/";
         this.authorization = authorization;
         this.ca = ca;
     }
@@ -78,6 +79,9 @@ final class Api {
 
     /** Does the same where the answer is no JSON. */
     String text(String method, String path, Object body) {
+        if (url == null) {
+            throw new IllegalStateException("this server has no HTTP API: start it without --headless");
+        }
         try {
             HttpURLConnection connection = (HttpURLConnection) URI.create(url + path).toURL().openConnection(Proxy.NO_PROXY);
             if (connection instanceof HttpsURLConnection && ca != null && !ca.isEmpty()) {

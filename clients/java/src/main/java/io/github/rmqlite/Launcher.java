@@ -23,13 +23,9 @@ final class Launcher implements AutoCloseable {
         String executable = Executable.find();
         boolean isNamed = executable.equals(System.getenv("RMQ_LITE_BIN"));
         String label = isNamed ? executable + " (from RMQ_LITE_BIN)" : executable;
-        List<String> command = new ArrayList<>(Arrays.asList(executable, "start", "--free-ports", "--json"));
-        // The system closes it however a JVM ends: build tools and IDEs kill theirs, and then no shutdown hook runs.
-        command.add("--until-stdin-closes");
+        List<String> command = new ArrayList<>(Arrays.asList(executable, "start"));
+        command.addAll(defaultFlags(flags));
         command.addAll(Arrays.asList(flags));
-        if (command.stream().noneMatch(flag -> flag.startsWith("--data-dir"))) {
-            command.add("--ephemeral");
-        }
         ProcessBuilder builder = new ProcessBuilder(command).redirectErrorStream(true);
         // Not a flag, so that --log can be one of the caller's.
         builder.environment().putIfAbsent("RMQ_LITE_LOG", "error");
@@ -48,6 +44,17 @@ final class Launcher implements AutoCloseable {
                 + " RMQ_LITE_BIN to the executable", cause);
         }
         env = Security.clientVariables(ready(new Scanner(process.getInputStream(), "UTF-8"), label), variables);
+    }
+
+    /** Returns the library's flags, except those that the server would reject beside the caller's. */
+    private static List<String> defaultFlags(String[] flags) {
+        // The system closes standard input however a JVM ends: build tools and IDEs kill theirs, and then no shutdown hook runs.
+        List<String> defaults = new ArrayList<>(Arrays.asList("--ephemeral", "--free-ports", "--json", "--until-stdin-closes"));
+        for (String flag : flags) {
+            String name = flag.split("=", 2)[0];
+            defaults.remove(name.equals("--data-dir") ? "--ephemeral" : name);
+        }
+        return defaults;
     }
 
     /** Waits for the line of JSON that tells where the server listens. What it prints later goes to standard error. */

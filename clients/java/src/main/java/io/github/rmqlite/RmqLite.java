@@ -44,16 +44,12 @@ public final class RmqLite implements AutoCloseable {
     }
 
     private RmqLite(Map<String, String> env, Runnable stop, Duration timeout, String token) {
-        if (!env.containsKey("RMQ_LITE_WEB")) {
-            throw new IllegalStateException("RMQ_LITE_WEB is not set: run the tests with"
-                + " `rmq-lite run -- COMMAND`, and without --headless");
-        }
         this.env = new TreeMap<>(env);
         this.env.keySet().removeIf(name -> !VARIABLES.contains(name) && !name.matches(CREDENTIALS) && !name.equals(CA));
         this.stop = stop;
         this.timeout = timeout;
         this.token = token;
-        api = new Api(consoleUrl().replaceAll("/+$", ""), authorization(), env.getOrDefault(CA, System.getenv(CA)));
+        api = new Api(consoleUrl(), authorization(), env.getOrDefault(CA, System.getenv(CA)));
     }
 
     private String authorization() {
@@ -104,6 +100,10 @@ public final class RmqLite implements AutoCloseable {
      * {@code RMQ_LITE_WEB_TOKEN}, {@code NAMESRV_ADDR} and {@code ROCKETMQ_ENDPOINTS}.
      */
     public static RmqLite current() {
+        if (!System.getenv().containsKey("RMQ_LITE_WEB")) {
+            throw new IllegalStateException("RMQ_LITE_WEB is not set: run the tests with"
+                + " `rmq-lite run -- COMMAND`, and without --headless");
+        }
         return at(System.getenv());
     }
 
@@ -172,7 +172,7 @@ public final class RmqLite implements AutoCloseable {
     public String nameServer() { return env.get("NAMESRV_ADDR"); }
     /** Address for 5.x clients, which speak gRPC, {@code host:port}. */
     public String grpcEndpoint() { return env.get("ROCKETMQ_ENDPOINTS"); }
-    /** Address of the console and the HTTP interface. */
+    /** Address of the console and the HTTP interface; null with {@code --headless}. */
     public String consoleUrl() { return env.get("RMQ_LITE_WEB"); }
     /** The name of a secured server's first user, for the clients under test; otherwise null. */
     public String accessKey() { return env.get("ROCKETMQ_ACCESS_KEY"); }

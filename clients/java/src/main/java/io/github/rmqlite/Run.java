@@ -48,7 +48,7 @@ final class Run {
         JsonObject request = new JsonObject();
         request.addProperty("request", "failed");
         request.addProperty("test", test.substring(0, Math.min(test.length(), NAME_MAX)));
-        request.addProperty("web", web);
+        request.addProperty("web", web == null ? "" : web);
         try (Socket socket = new Socket(Proxy.NO_PROXY)) {
             ask(socket, request);
         } catch (IOException cause) {

@@ -88,6 +88,26 @@ class LifecycleTest {
         assertTrue(wrong.getMessage().contains("--nonsense"), wrong.getMessage());
     }
 
+    @Test
+    void callerMayPassAFlagThatTheLibrarySets() {
+        for (String flag : Arrays.asList("--ephemeral", "--free-ports", "--json", "--until-stdin-closes")) {
+            try (RmqLite rmq = RmqLite.start(flag)) {
+                assertEquals(Collections.emptyList(), rmq.doctor());
+            }
+        }
+    }
+
+    @Test
+    void headlessServerRunsUntilClosedAndHasNoHttpApi() throws IOException {
+        String address;
+        try (RmqLite rmq = RmqLite.start("--headless")) {
+            address = rmq.nameServer();
+            connect(address).close();
+            assertTrue(assertThrows(IllegalStateException.class, rmq::doctor).getMessage().contains("without --headless"));
+        }
+        assertThrows(IOException.class, () -> connect(address).close());
+    }
+
     private static Socket connect(String address) throws IOException {
         int colon = address.lastIndexOf(':');
         return new Socket(address.substring(0, colon), Integer.parseInt(address.substring(colon + 1)));
