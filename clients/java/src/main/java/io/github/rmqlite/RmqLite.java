@@ -2,6 +2,8 @@ package io.github.rmqlite;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.google.gson.FieldNamingPolicy;
+import com.google.gson.Gson;
 import com.google.gson.JsonObject;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -158,9 +160,10 @@ public final class RmqLite implements AutoCloseable {
         return message(topic, Base64.getEncoder().encodeToString(body)).with("body_encoding", "base64");
     }
 
-    /** A message for {@link #send} whose body is this map as JSON. Objects in it keep their field names. */
+    /** A message for {@link #send} whose body is this map as Gson writes it. Objects in it keep their field names. */
     public static NewMessage message(String topic, Map<String, ?> body) {
-        return message(topic, JsonBody.of(body));
+        Gson gson = Api.GSON.newBuilder().setFieldNamingPolicy(FieldNamingPolicy.IDENTITY).serializeNulls().create();
+        return message(topic, gson.toJson(body));
     }
 
     /** A rule for {@link #faults}. */

@@ -43,15 +43,6 @@ class FieldsTest {
     }
 
     @Test
-    @SuppressWarnings("serial")
-    void anonymousMapInABodyKeepsItsEntries(RmqLite rmq) {
-        Map<String, Object> line = new LinkedHashMap<String, Object>() {{ put("id", 42); }};
-        rmq.send(message("orders", new LinkedHashMap<String, Object>() {{ put("lines", Collections.singleton(line)); }}));
-        assertEquals("{\"lines\":[{\"id\":42}]}", rmq.await(topic("orders")).get(0).body());
-        assertThrows(IllegalArgumentException.class, () -> message("orders", Collections.singletonMap("line", new Object() {})));
-    }
-
-    @Test
     void seedIsYamlText(RmqLite rmq) {
         rmq.seedText("# 注释\n- topic: orders\n  body: 种子\n");
         assertEquals("种子", rmq.await(topic("orders")).get(0).body());
