@@ -15,7 +15,12 @@ import org.junit.jupiter.api.extension.ParameterResolver;
 import org.junit.platform.commons.support.AnnotationSupport;
 import org.opentest4j.TestAbortedException;
 
-/** What {@link RmqLiteTest} does, also for {@code @RegisterExtension} with a server that the test chooses. */
+/**
+ * The extension behind {@link RmqLiteTest}, also for {@code @RegisterExtension} with a server that the test chooses.
+ *
+ * <p>It resets the server before each test and sets system properties. If JUnit runs tests in parallel, a class that registers
+ * it needs {@code @ResourceLock(Resources.SYSTEM_PROPERTIES)}, which {@link RmqLiteTest} includes.
+ */
 public final class RmqLiteExtension
     implements BeforeAllCallback, BeforeEachCallback, AfterTestExecutionCallback, AfterEachCallback, ParameterResolver {
     private final Supplier<RmqLite> server;
