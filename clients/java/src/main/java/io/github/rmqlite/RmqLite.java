@@ -234,7 +234,10 @@ public final class RmqLite implements AutoCloseable {
 
     /** Waits until messages are there, or have got so far with a group. */
     public List<StoredMessage> await(MessageQuery wanted) { return messages(post("await", timed(wanted.json))); }
-    /** Checks the messages that are there, and those that come until it is quiet. */
+    /**
+     * Checks the messages that are there, and those that come until it is quiet. Returns at most 1,000 of them, so check their
+     * number with {@link MessageQuery#count}, not with the list's size.
+     */
     public List<StoredMessage> expect(MessageQuery wanted) { return messages(post("expect", timed(wanted.json))); }
     /** Waits until all consumer groups have finished all their messages, retries included. */
     public void idle() { post("idle", timed(new JsonObject())); }
