@@ -25,9 +25,24 @@ pub fn command() -> Command {
 /// Parses a command line whose first word is the program's name, with the same result as [`command`].
 pub(super) fn matches(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
     let noun = words.get(1).and_then(|name| single_command(name.to_str()?));
-    let parsed =
-        noun.and_then(|noun| Command::new("rmq-lite").subcommand(noun).try_get_matches_from(words).ok());
-    parsed.map_or_else(|| command().try_get_matches_from(words), Ok)
+    let parse = |program: Command| with_flags_before_variables(program, words).try_get_matches_from(words);
+    let parsed = noun.and_then(|noun| parse(Command::new("rmq-lite").subcommand(noun)).ok());
+    parsed.map_or_else(|| parse(command()), Ok)
+}
+
+/// Lets `--ephemeral` and `--data-dir` override each other's variable, which clap would report as a conflict.
+fn with_flags_before_variables(program: Command, words: &[OsString]) -> Command {
+    let Some(noun @ ("start" | "run")) = words.get(1).and_then(|word| word.to_str()) else { return program };
+    let mut flags = words.iter().take_while(|word| *word != "--").map(|word| word.to_string_lossy());
+    let overridden = flags.find_map(|flag| match flag.split('=').next() {
+        Some("--ephemeral") => Some("data_dir"),
+        Some("--data-dir") => Some("ephemeral"),
+        _ => None,
+    });
+    let Some(id) = overridden else { return program };
+    program.mut_subcommand(noun, |noun| {
+        noun.mut_args(|arg| if arg.get_id() == id { arg.env(None) } else { arg })
+    })
 }
 
 /// Parses this process's command line.

@@ -1,6 +1,7 @@
 //! Every command finds its server the same way, and its error names the next step when it finds none.
 
 use std::io::{BufRead as _, BufReader};
+use std::path::Path;
 use std::process::Stdio;
 
 use serde_json::Value;
@@ -200,4 +201,21 @@ fn a_host_alone_means_port_9876() {
     assert_eq!(home.says(&format!("rmq-lite ready -n {host}")), format!("ready: NameServer {host}:9876\n"));
     home.says(&format!("rmq-lite topic list -n {host} && NAMESRV_ADDR={host} rmq-lite mqadmin topicList"));
     assert!(home.says(&format!("rmq-lite broker -p -n {host}")).contains("9876\n"));
+}
+
+#[test]
+fn a_storage_flag_overrides_the_variable_of_its_opposite() {
+    let home = Home::new();
+    let directory = home.path("kept");
+    let directory = directory.to_str().unwrap();
+    for (variable, value, flags, is_kept) in [
+        ("RMQ_LITE_DATA_DIR", directory, &["--ephemeral"][..], false),
+        ("RMQ_LITE_EPHEMERAL", "true", &["--data-dir", directory], true),
+    ] {
+        let mut start =
+            home.called(Path::new(env!("CARGO_BIN_EXE_rmq-lite")), &["start", "--json", "--free-ports"]);
+        start.args(flags).env(variable, value);
+        assert_eq!(Started::of(start).terminate().0, Some(0));
+        assert_eq!(home.path("kept").exists(), is_kept, "{variable}");
+    }
 }
