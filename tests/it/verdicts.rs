@@ -11,6 +11,7 @@ use crate::kit::{Rig, present};
 use crate::web;
 
 mod clock;
+mod conditions;
 
 const HALF: &str = "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}p\u{2}CHECK_IMMUNITY_TIME_IN_SECONDS\u{1}";
 

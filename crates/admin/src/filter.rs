@@ -10,6 +10,7 @@ use crate::model::{Message, MessagesQuery};
 use crate::problem::Problem;
 
 mod json_path;
+mod json_value;
 mod text;
 mod wanted;
 

@@ -137,6 +137,7 @@ impl Selection {
     fn filter(&self, types: &TypeFlags) -> anyhow::Result<MessageFilter> {
         let Self { tag, key, sql, json_body: json, .. } = self.clone();
         let wanted = Wanted { key, json, sql, ..Wanted::default() };
+        wanted.check_json()?;
         MessageFilter::new(wanted.of_type(types.priority, types.lite_topic.clone()), tag).context("--sql")
     }
 

@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 use super::search::Search;
 use super::state::{Goal, StateReader};
 use crate::broker::Broker;
+use crate::store::PhysicalOffset;
 use crate::wire::message::MessageRecord;
 
 /// Most matches that are followed at a time; the search pauses while there are so many.
@@ -49,6 +50,24 @@ impl Matches {
     /// Says whether the goal depends on more than the messages' arrival.
     pub(crate) fn is_followed(&self) -> bool {
         self.goal != Goal::Stored
+    }
+
+    /// Starts again if a reset, a restore or an emptied topic has removed the matches, and says whether it did.
+    pub(crate) fn restart_if_cleared(&mut self, broker: &Broker) -> bool {
+        let mut oldest = self.reached.first().into_iter().chain(self.open.front().map(|(offset, _)| offset));
+        if !oldest.any(|offset| broker.store.is_cleared(PhysicalOffset(*offset))) {
+            return false;
+        }
+        let mut search = std::mem::take(&mut self.search);
+        search.restart();
+        *self = Self {
+            search,
+            goal: self.goal,
+            kept_max: self.kept_max,
+            is_limited: self.is_limited,
+            ..Self::default()
+        };
+        true
     }
 
     /// Does one slice of the work; `inspect` sees each new match once. Reads the store, and may wait for it.
@@ -144,5 +163,30 @@ impl Matches {
         open.sort_unstable();
         open.truncate(max);
         open
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::search::{MessageState, Wanted};
+    use super::*;
+    use crate::broker::tests::kit::Kit;
+
+    #[tokio::test]
+    async fn messages_from_before_a_reset_stop_counting() {
+        let kit = Kit::start(&[]).await;
+        let mut client = kit.client().await;
+        let wanted = Wanted { topic: "T".to_owned(), ..Wanted::default() };
+        let mut matches = Matches::new(Search::new(wanted, MessageState::Stored, None, 0), Goal::Stored, 10);
+        let mut advance = || {
+            let restarted = matches.restart_if_cleared(&kit.broker);
+            matches.advance(&kit.broker, &mut |_| 0);
+            (restarted, matches.count())
+        };
+        client.send_message("T", 0, "old", "").await;
+        assert_eq!([advance(), advance()], [(false, 1), (false, 1)]);
+        kit.broker.reset(&[]).unwrap().1.delete();
+        client.send_message("T", 0, "new", "").await;
+        assert_eq!([advance(), advance()], [(true, 1), (false, 1)]);
     }
 }

@@ -53,7 +53,7 @@ impl<'a> Prefilter<'a> {
     }
 
     fn by_tag(&mut self, queue_id: i32, mut unread: Range<i64>) -> Option<i64> {
-        let code = tags_code(self.wanted.tag.as_deref()?);
+        let code = tags_code(self.wanted.single_tag()?);
         // A wider value is no hash, but a delivery time or an address in Apache's extension file.
         let differs = |other: i64| other != code && i32::try_from(other).is_ok();
         let mut batch = BATCH_MIN;

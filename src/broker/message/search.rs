@@ -148,6 +148,13 @@ impl Search {
         (self.back, self.since) = (Some(Before { offset: self.older.take() }), since);
     }
 
+    /// Makes the next look ahead begin where the first one did.
+    pub(super) fn restart(&mut self) {
+        self.next.clear();
+        self.others.clear();
+        (self.others_count, self.unchecked) = (0, 0);
+    }
+
     /// Says whether a look unpacks bodies.
     pub(crate) fn needs_body(&self) -> bool {
         self.wanted.needs_body() || self.text.is_some()

@@ -116,7 +116,7 @@ struct MatchSummary {
     matched: usize,
     /// Pass it as `since` to continue after these messages.
     cursor: String,
-    /// Whether messages were omitted because the response would exceed 64 MiB.
+    /// Whether messages were omitted because the response would exceed 1,000 messages or 64 MiB.
     truncated: bool,
 }
 
@@ -247,7 +247,7 @@ async fn until(
         broker = next;
     };
     if is_reached {
-        return wait.success(since).await;
+        return wait.success(since, count).await;
     }
     require_running(&wait.broker)?;
     Err(read_limited(&EXPLAINERS, move || wait.timed_out(&caller, count, timeout)).await?)
@@ -282,6 +282,7 @@ pub(super) fn search_for(
         );
         return Err(Problem::bad_request(text));
     }
+    wanted.check_json()?;
     let sql = wanted.sql.as_ref().map(|sql| broker.compile_sql(sql)).transpose();
     let sql = sql.map_err(invalid_sql)?;
     let mut search = Search::new(wanted, state, group, since);
@@ -333,6 +334,9 @@ impl Wait {
         let broker = self.broker.clone();
         let (mut matches, mut checks) = (std::mem::take(&mut self.matches), std::mem::take(&mut self.checks));
         let slice = move || {
+            if matches.restart_if_cleared(&broker) {
+                checks.restart();
+            }
             let mut unpacker = Unpacker::default();
             matches.advance(&broker, &mut |record| checks.add(&broker, record, &mut unpacker));
             (matches, checks)
@@ -385,8 +389,8 @@ impl Wait {
         }
     }
 
-    /// Responds with the matches that have reached the goal.
-    async fn success(self, since: i64) -> Result<Response, Problem> {
+    /// Responds with the matches that have reached the goal, of which `requested` were asked for.
+    async fn success(self, since: i64, requested: usize) -> Result<Response, Problem> {
         let (broker, matched, offsets) = (self.broker, self.matches.count(), self.matches.reached());
         let (first_open, group) =
             (self.matches.first_unfinished(), self.matches.search.group().map(str::to_owned));
@@ -395,7 +399,11 @@ impl Wait {
             output.write_messages(&broker, (&offsets, Keep::Oldest), group.as_deref(), |fitted| {
                 // Not past a message that is still on its way.
                 let cursor = fitted.last().map_or(since, |last| last + 1).min(first_open.unwrap_or(i64::MAX));
-                MatchSummary { matched, cursor: cursor.to_string(), truncated: fitted.len() < offsets.len() }
+                MatchSummary {
+                    matched,
+                    cursor: cursor.to_string(),
+                    truncated: fitted.len() < matched.min(requested),
+                }
             })
         })
         .await
@@ -561,7 +569,7 @@ struct ExpectRequest {
     #[serde(default)]
     none: bool,
     order: Option<Order>,
-    /// No two messages may have the same key, or the same body.
+    /// No two messages may have the same first key, or the same body.
     unique: Option<Unique>,
     /// How long to wait without a new message before checking. Default: `200ms`.
     settle: Option<String>,
@@ -645,7 +653,7 @@ async fn expect(
         violations.extend(wait.gaps());
     }
     if violations.is_empty() {
-        return wait.success(since).await;
+        return wait.success(since, count).await;
     }
     Err(read_limited(&EXPLAINERS, move || wait.violated(&caller, violations)).await?)
 }

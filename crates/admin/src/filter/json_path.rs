@@ -1,15 +1,10 @@
 //! Finds the value at a path such as `order.lines[0].sku` in one pass over a JSON text, without building a tree of it.
 
-use std::borrow::Cow;
 use std::fmt;
 
 use serde::Deserialize as _;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde_json::Value;
 use serde_json::value::RawValue;
-
-/// Longest array or object that is parsed to normalize its numbers and escapes. Its tree takes many times as much.
-const PARSED_BYTES_MAX: usize = 64 << 10;
 
 /// Returns the JSON text at a path; an error if `json` is not JSON.
 pub(super) fn find<'a>(json: &'a [u8], path: &str) -> serde_json::Result<Option<&'a RawValue>> {
@@ -19,23 +14,13 @@ pub(super) fn find<'a>(json: &'a [u8], path: &str) -> serde_json::Result<Option<
     Ok(found)
 }
 
-/// Returns a value as it is compared: a string without its quotes, anything else as compact JSON.
-pub(super) fn text(value: &RawValue) -> Cow<'_, str> {
-    let json = value.get();
-    if json.len() > PARSED_BYTES_MAX && !json.starts_with('"') {
-        let (mut in_string, mut is_escaped) = (false, false);
-        let is_kept = |c: &char| {
-            in_string ^= *c == '"' && !is_escaped;
-            is_escaped = *c == '\\' && !is_escaped;
-            in_string || !c.is_ascii_whitespace()
-        };
-        return json.chars().filter(is_kept).collect();
-    }
-    match serde_json::from_str(json) {
-        Ok(Value::String(text)) => text.into(),
-        Ok(other) => other.to_string().into(),
-        Err(_) => json.into(),
-    }
+/// Says whether a path has a comparison, a wildcard or a quoted name, which would silently match nothing.
+pub(super) fn is_unsupported(path: &str, has_value: bool) -> bool {
+    let compares_with_number =
+        path.rsplit_once(['<', '>']).is_some_and(|(_, right)| right.trim().parse::<f64>().is_ok());
+    compares_with_number
+        || has_value && path.ends_with(['!', '<', '>'])
+        || ["[*]", "[?", "['", "[\""].iter().any(|part| path.contains(part))
 }
 
 /// The rest of a path.

@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 
 use memchr::memmem;
+use rmq_lite_protocol::filter::tag::asks_for;
 use rmq_lite_protocol::wire::fields::shorten;
 use rmq_lite_protocol::wire::message::{MessageRecord, property_name};
+use rmq_lite_text::coded;
 use serde::Deserialize;
 
-use super::json_path;
+use super::{json_path, json_value};
 use crate::model::keys_of;
+use crate::problem::Problem;
 
 /// Most keys of a message that an explanation lists.
 const KEYS_SHOWN_MAX: usize = 8;
@@ -19,7 +22,7 @@ const KEYS_SHOWN_MAX: usize = 8;
 pub struct Wanted {
     /// The topic. In a search, an empty value means all user topics.
     pub topic: String,
-    /// The message tag.
+    /// The message tag, or a subscription expression such as `new || paid`.
     pub tag: Option<String>,
     /// A message key, or the message ID.
     pub key: Option<String>,
@@ -45,6 +48,27 @@ impl Wanted {
         self
     }
 
+    /// Rejects a JSON condition whose syntax is not supported.
+    #[doc(hidden)] // for the HTTP API and the commands
+    pub fn check_json(&self) -> Result<(), Problem> {
+        let Some(condition) = &self.json else { return Ok(()) };
+        let (path, value) = path_and_value(condition);
+        if !json_path::is_unsupported(path, value.is_some()) {
+            return Ok(());
+        }
+        Err(Problem::bad_request(coded!(
+            "unsupported-json-condition",
+            "a JSON condition supports only a path and `=`, such as order.lines[0].sku=A1, not {condition}",
+            condition = quoted(condition)
+        )))
+    }
+
+    /// Returns the tag that every match has, unless the condition is an expression.
+    #[doc(hidden)] // for the broker
+    pub fn single_tag(&self) -> Option<&str> {
+        self.tag.as_deref().filter(|tag| tag.trim() != "*" && !tag.contains("||"))
+    }
+
     /// Says what a message lacks to be wanted, in words.
     #[doc(hidden)] // for the broker
     pub fn difference(&self, record: &MessageRecord<'_>, body: &[u8]) -> Option<String> {
@@ -64,6 +88,7 @@ impl Wanted {
         let shown = |value: Option<&str>| value.map_or("missing".to_owned(), quoted);
         if let Some(tag) = &self.tag
             && has(property_name::TAGS) != Some(tag)
+            && (self.single_tag().is_some() || !is_selected(tag, has(property_name::TAGS)))
         {
             return Some(format!("its tag is {}, not {}", shown(has(property_name::TAGS)), quoted(tag)));
         }
@@ -98,23 +123,36 @@ impl Wanted {
     }
 }
 
+/// Says whether a subscription expression selects a tag; only `*` selects a message without one.
+fn is_selected(expression: &str, tag: Option<&str>) -> bool {
+    expression.trim() == "*" || tag.is_some() && asks_for(expression, tag)
+}
+
 /// Quotes the beginning of a text.
 fn quoted(text: &str) -> String {
     let shown = shorten(text);
     format!("\"{shown}{}\"", if shown.len() < text.len() { "…" } else { "" })
 }
 
+fn path_and_value(condition: &str) -> (&str, Option<&str>) {
+    condition.split_once('=').map_or((condition.trim(), None), |(path, value)| (path.trim(), Some(value)))
+}
+
 /// Says what a body lacks to have a place in JSON, with its value if one is wanted.
 fn json_difference(body: &[u8], wanted: &str) -> Option<String> {
-    let (place, value) = wanted.split_once('=').map_or((wanted, None), |(place, value)| (place, Some(value)));
-    let Ok(found) = json_path::find(body, place.trim()) else {
+    let (place, value) = path_and_value(wanted);
+    let Ok(found) = json_path::find(body, place) else {
         return Some("its body is not JSON".to_owned());
     };
-    let place = shorten(place.trim());
+    let place = shorten(place);
     let Some(found) = found else { return Some(format!("its body has no field `{place}`")) };
-    let value = value?.trim();
-    let shown = json_path::text(found);
-    (shown != value).then(|| format!("`{place}` in its body is {}, not {}", shorten(&shown), shorten(value)))
+    // `a==b` is either a comparison with b, or one with the text `=b`.
+    let (value, after_second_sign) = (value?.trim(), value?.strip_prefix('=').map(str::trim));
+    if [Some(value), after_second_sign].into_iter().flatten().any(|value| json_value::equals(found, value)) {
+        return None;
+    }
+    let value = shorten(after_second_sign.unwrap_or(value));
+    Some(format!("`{place}` in its body is {}, not {value}", shorten(&json_value::shown(found))))
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ const VIOLATIONS_MAX: usize = 100;
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, schemars(rename = "ExpectedOrder"))]
 pub(super) struct Order {
-    /// `key`, `sharding_key`, `lite_topic` or `property:<name>`.
+    /// `key` (the first one), `sharding_key`, `lite_topic` or `property:<name>`.
     by: String,
     /// `queue_offset` (the default), or `property:<name>` for a numeric property.
     ascending_by: Option<String>,
@@ -115,6 +115,11 @@ pub(super) struct Checks {
 impl Checks {
     pub(super) fn new(order: Option<Order>, unique: Option<Unique>) -> Self {
         Self { order, unique, ..Self::default() }
+    }
+
+    /// Forgets the messages that were checked.
+    pub(super) fn restart(&mut self) {
+        *self = Self::new(self.order.take(), self.unique);
     }
 
     pub(super) fn needs_body(&self) -> bool {

@@ -1,0 +1,71 @@
+//! `await` and `expect` do not pass because a condition was misread, or because of messages that are gone.
+
+use serde_json::json;
+
+use super::{post, post_ok, send_many, settings};
+use crate::kit::Rig;
+use crate::terminal::shell;
+
+#[tokio::test]
+async fn json_condition_finds_a_value_as_the_body_has_it() {
+    let rig = Rig::with(settings()).await;
+    let body = r#"{"price": 10.50, "id": 18446744073709551617, "status": "paid"}"#;
+    assert_eq!(rig.send("T", 0, body, "").await.code, 0);
+    for condition in
+        ["price=10.50", "price=10.5", "id=18446744073709551617", r#"status="paid""#, "status == paid"]
+    {
+        post_ok(&rig, "await", json!({"topic": "T", "json": condition, "timeout": "1ms"})).await;
+    }
+    let (status, problem) =
+        post(&rig, "await", json!({"topic": "T", "json": "price=11", "timeout": "1ms"})).await;
+    assert_eq!(status, 408);
+    assert!(problem["detail"].as_str().unwrap().contains("is 10.50, not 11"), "{problem}");
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn unsupported_json_condition_is_rejected() {
+    let rig = Rig::with(settings()).await;
+    assert_eq!(rig.send("T", 0, "{}", "").await.code, 0);
+    for condition in ["status!=new", "price > 10", "price<=10", "lines[*].sku=a", "$['status']=paid"] {
+        let request = json!({"topic": "T", "json": condition, "none": true, "settle": "1ms"});
+        let (status, problem) = post(&rig, "expect", request).await;
+        assert_eq!(
+            (status, &problem["type"]),
+            (400, &json!("urn:rmq-lite:unsupported-json-condition")),
+            "{condition}"
+        );
+    }
+    for line in
+        ["rmq-lite message list T --json-body 'a>1'", "rmq-lite tail T --json-body 'a>1'"]
+    {
+        let printed = String::from_utf8(shell(&rig.server, line).await.stderr).unwrap();
+        assert!(printed.contains("supports only"), "{line}: {printed}");
+    }
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn tag_may_be_a_subscription_expression() {
+    let rig = Rig::with(settings()).await;
+    let tag_of = |n| ["paid", "new", "paid || new"].get(n).unwrap_or(&"other");
+    send_many(&rig, "T", 100, |n| format!("TAGS\u{1}{}\u{2}", tag_of(n))).await;
+    send_many(&rig, "T", 20, |_| String::new()).await;
+    for (tag, count) in [("paid", 1), ("new||paid", 2), ("paid || new", 3), ("paid ||", 1), ("*", 120)] {
+        post_ok(&rig, "expect", json!({"topic": "T", "tag": tag, "count": count, "settle": "1ms"})).await;
+    }
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn expect_says_that_it_omits_messages() {
+    let rig = Rig::with(settings()).await;
+    for (added, matched, truncated) in [(1_000, 1_000, false), (1, 1_001, true)] {
+        send_many(&rig, "T", added, |_| String::new()).await;
+        let found = post_ok(&rig, "expect", json!({"topic": "T", "count": matched, "settle": "1ms"})).await;
+        assert_eq!(found["messages"].as_array().unwrap().len(), 1_000);
+        assert_eq!(found["truncated"], truncated);
+    }
+    assert_eq!(post_ok(&rig, "await", json!({"topic": "T", "count": 2})).await["truncated"], false);
+    rig.server.stop().await;
+}
