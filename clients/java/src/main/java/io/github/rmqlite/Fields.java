@@ -38,11 +38,8 @@ abstract class Fields<T> {
         return with(object, checked(object + " name", name), checked(object + " " + name, value));
     }
 
-    /** Rejects null, which the server reads as no condition, and text that UTF-8 encoding would change. */
+    /** Rejects text that UTF-8 encoding would change. */
     static <V> V checked(String name, V value) {
-        if (value == null) {
-            throw new IllegalArgumentException("the condition \"" + name + "\" is null; pass a value, or omit the call");
-        }
         if (value instanceof String && !UTF_8.newEncoder().canEncode((String) value)) {
             throw new IllegalArgumentException("the condition \"" + name + "\" has an unpaired surrogate, which UTF-8 cannot encode");
         }

@@ -10,7 +10,7 @@ import java.time.Duration;
  * only bodies. A query also has only one state and group, so {@code consumedBy("a").deadIn("b")} checks only group b. To check
  * both, use two queries. Only {@link #property} adds up, for different names.
  *
- * <p>A null condition throws {@link IllegalArgumentException}.
+ * <p>Null means no condition: {@code key(null)} selects every key, and {@code consumedBy(null)} any group.
  */
 public final class MessageQuery extends Fields<MessageQuery> {
     MessageQuery(JsonObject json) {

@@ -1,6 +1,5 @@
 package io.github.rmqlite;
 
-import static io.github.rmqlite.RmqLite.fault;
 import static io.github.rmqlite.RmqLite.message;
 import static io.github.rmqlite.RmqLite.topic;
 import static org.junit.jupiter.api.Assertions.assertEquals;
@@ -12,7 +11,6 @@ import java.time.Instant;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.Map;
-import java.util.stream.Stream;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
@@ -76,13 +74,9 @@ class FieldsTest {
     }
 
     @Test
-    void nullConditionIsRejected() {
-        MessageQuery orders = topic("orders");
-        Stream.<org.junit.jupiter.api.function.Executable>of(() -> orders.key(null), () -> orders.tag(null), () -> orders.bodyContains(null),
-            () -> orders.property("a", null), () -> orders.property(null, "a"), () -> orders.consumedBy(null),
-            () -> orders.stateIn("billing", null), () -> orders.unique(null), () -> orders.orderedBy(null),
-            () -> orders.orderedBy("key", null), () -> fault("busy").at("topic", null), () -> fault("busy").when("nth", null)
-        ).forEach(call -> assertTrue(assertThrows(IllegalArgumentException.class, call).getMessage().contains("is null")));
+    void nullMeansNoCondition(RmqLite rmq) {
+        rmq.send(message("orders", "a").key("1").tag("new"));
+        assertEquals(1, rmq.await(topic("orders").key(null).tag(null).bodyContains(null)).size());
     }
 
     @Test
