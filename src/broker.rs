@@ -51,6 +51,7 @@ mod first_use;
 mod fit;
 pub mod group;
 pub(crate) mod held_queues;
+mod hidden_records;
 pub(crate) mod idle;
 mod inner;
 pub(crate) mod intervention;
@@ -659,6 +660,9 @@ impl Broker {
         if self.store.is_discarded() {
             return Unsaved::new();
         }
+        if last {
+            self.pass_hidden_records();
+        }
         let _writing = self.writing_files.lock();
         let mut unsaved = unsaved([
             (GROUPS_FILE, self.groups.save()),
@@ -690,6 +694,7 @@ impl Broker {
         type Save<'a> = &'a (dyn Fn() -> Result<(), String> + Sync);
         let done =
             |saved: Result<bool, persist::PersistError>| saved.map(drop).map_err(|cause| cause.to_string());
+        self.pass_hidden_records();
         let is_master = self.slave().is_none();
         let saves: [Save<'_>; 8] = [
             &|| done(self.access.save(&self.config_dir)),

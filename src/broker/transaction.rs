@@ -47,7 +47,7 @@ pub(super) use table::{Half, Question};
 use table::{HalfTable, TransactionKey};
 
 /// The consumer group under which the progress of both queues is kept (`CID_SYS_RMQ_TRANS`).
-const GROUP: &str = "CID_RMQ_SYS_TRANS";
+pub(super) const GROUP: &str = "CID_RMQ_SYS_TRANS";
 /// The queue of half messages and that of decisions: all are queue 0.
 const QUEUE_ID: i32 = 0;
 /// Most undecided half messages; each takes some 250 bytes of memory.

@@ -63,6 +63,8 @@ struct Check<'a> {
     /// Deleted topics, whose older messages are skipped, and how many were skipped of each.
     deleted: DeletedTopics,
     of_deleted: BTreeMap<String, u64>,
+    /// Whether the log has a removed message of a queue that may have kept its entries.
+    has_hidden_entries: bool,
     /// Topics in topics.json; `None` when there is no such file that can be read.
     topics: Option<BTreeSet<String>>,
     checkpoint: Option<CheckpointFields>,
@@ -98,6 +100,7 @@ pub(crate) fn check(options: &StoreOptions, listener: super::Listener<'_>) -> Re
         tallies: BTreeMap::new(),
         deleted: DeletedTopics::load(options),
         of_deleted: BTreeMap::new(),
+        has_hidden_entries: false,
         topics: None,
         checkpoint: CheckpointFields::load(&options.checkpoint_file)?,
         unclean: options.abort_file.exists(),
@@ -277,6 +280,8 @@ impl Check<'_> {
             self.report.damage(&file.path, position, "the message's properties are not UTF-8");
         }
         self.lmqs.add(record);
+        self.has_hidden_entries |= at < self.deleted.cleared()
+            || self.deleted.emptied().get(record.topic).is_some_and(|end| at < *end);
         if self.deleted.covers(record.topic, at) {
             *self.of_deleted.entry(record.topic.to_owned()).or_default() += 1;
             return Ok(());
@@ -425,6 +430,13 @@ impl Check<'_> {
                 "the commit log has {count} messages of topic \"{topic}\" from before the topic was deleted"
             );
             self.report.note(&dir, text);
+        }
+        if self.has_hidden_entries {
+            self.report.note(
+                &self.options.root.join("topics.deleted"),
+                "Apache RocketMQ ignores this file, so it may serve messages that a reset or restore, or the emptying of their \
+                 topic, has removed; to leave them behind, move the data with `store export` and `store import`",
+            );
         }
         let mut restarted: BTreeMap<&str, i64> = BTreeMap::new();
         for ((topic, _), tally) in &self.tallies {

@@ -36,7 +36,8 @@ import org.apache.rocketmq.remoting.protocol.header.PopMessageRequestHeader;
 
 /**
  * One directory, handed from rmq-lite to a real Apache RocketMQ and back: after a clean stop of each with small files, after
- * kill -9 of each with Apache's usual file sizes. And that of a member of a Raft group, handed to Apache in both ways.
+ * kill -9 of each with Apache's usual file sizes. And that of a member of a Raft group, handed to Apache in both ways, and one
+ * whose data was replaced.
  * {@code HandOver <rmq-lite> <oracle/apache>}, see run.sh.
  */
 @SuppressWarnings("deprecation")
@@ -66,18 +67,21 @@ public final class HandOver extends Scene {
     public static void main(String[] args) throws Exception {
         int status = 0;
         for (boolean kill : new boolean[] {false, true}) {
-            for (boolean member : new boolean[] {false, true}) {
+            // A clean stop saves all that a replacement does, so the replaced store is tested only after a kill.
+            for (String origin : List.of("a master", "a Raft member", "a replaced store").subList(0, kill ? 3 : 2)) {
                 HandOver handOver = new HandOver(args[0], args[1], kill);
                 try {
-                    if (member) {
+                    if (origin.equals("a master")) {
+                        handOver.run();
+                    } else if (origin.equals("a Raft member")) {
                         handOver.runFromRaftGroup();
                     } else {
-                        handOver.run();
+                        handOver.runAfterReplacement();
                     }
                 } catch (Throwable e) {
                     status = 1;
                     handOver.showLogs();
-                    showFailure("hand-over" + (member ? " from a Raft member" : "") + (kill ? " after kill -9" : ""), e);
+                    showFailure("hand-over from " + origin + (kill ? " after kill -9" : ""), e);
                 } finally {
                     handOver.close();
                 }
@@ -194,6 +198,33 @@ public final class HandOver extends Scene {
         send("apache");
         await("Apache's messages are behind the group's", () -> end("Plain") == before.size() + 68);
         step("Apache is the master on a follower's directory, with its topic, messages and offsets");
+    }
+
+    /** A seed replaces the data as a reset or restore does: Apache must not act on the waiting messages that it discarded. */
+    private void runAfterReplacement() throws Exception {
+        System.out.println("-- the same after the data was replaced");
+        Process first = start(lite, "lite-1");
+        sendWaiting("discarded");
+        leaveOpen("discarded");
+        stop(first);
+        Path seed = Files.writeString(work.resolve("seed.yaml"), "topics: [{name: Waiting}, {name: Transactions}]");
+        stop(start(lite, "lite-2", "--seed", seed.toString()));
+
+        start(apache, "apache");
+        // Both queues are in order, so a discarded message would come before these.
+        sendWaiting("apache");
+        leaveOpen("apache open");
+        answerChecks("apache answered", "apache open");
+        awaitDelivered("apache level");
+        check(bodies("Waiting").equals(List.of("apache level")) && !transactional().contains("discarded"),
+            "Apache has delivered " + bodies("Waiting") + " and " + transactional());
+        step("Apache neither delivers nor checks what was discarded");
+    }
+
+    private void leaveOpen(String body) throws Exception {
+        TransactionMQProducer producer = transactions(OPEN_GROUP, any -> LocalTransactionState.UNKNOW, any -> LocalTransactionState.UNKNOW);
+        sent(producer.sendMessageInTransaction(new Message("Transactions", body(body)), null));
+        producer.shutdown();
     }
 
     // What is sent and read.

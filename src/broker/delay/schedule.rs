@@ -313,6 +313,18 @@ impl Schedule {
         self.alarm.ring();
     }
 
+    /// Moves each level to at least its queue's first offset, also one that has never delivered.
+    pub(crate) fn pass_hidden(&self, store: &MessageStore, now_ms: i64) {
+        let mut progress = self.lock();
+        for level in 1..=self.level_max() {
+            let first = store.min_offset_in_queue(SCHEDULE_TOPIC, level - 1).0;
+            if progress.offsets.get(&level).copied().unwrap_or(0) < first {
+                progress.offsets.insert(level, first);
+                progress.version = progress.version.next(now_ms);
+            }
+        }
+    }
+
     /// Writes the file if it lacks a delivery; says whether it did. Also fails while one is not on the disk. Blocks.
     pub fn save(&self, store: &MessageStore) -> Result<bool, PersistError> {
         let snapshot = self.snapshot();

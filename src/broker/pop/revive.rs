@@ -39,7 +39,7 @@ mod discard;
 mod earlier;
 
 /// Group whose offsets are the progress in the revive log.
-const REVIVE_GROUP: &str = "CID_RMQ_SYS_REVIVE_GROUP";
+pub(in crate::broker) const REVIVE_GROUP: &str = "CID_RMQ_SYS_REVIVE_GROUP";
 /// How much earlier than its acknowledgements a check point comes out of the timer (`ackTimeInterval`).
 const CHECK_POINT_AHEAD_MS: i64 = 1_000;
 /// How long a check point from before the start waits for acknowledgements from before the start.

@@ -376,6 +376,22 @@ fn deleted_topics_are_no_damage() {
     noted("from before the topic was deleted and recreated");
 }
 
+#[test]
+fn removed_messages_that_apache_would_serve_get_a_note() {
+    let (_dir, options) = made();
+    let has_note = || {
+        let report = check(&options, UNWATCHED).unwrap();
+        assert_eq!(damages(&report), Vec::<String>::new());
+        report.findings.iter().any(|finding| finding.what.starts_with("Apache RocketMQ ignores this file"))
+    };
+    assert!(!has_note());
+    let store = open(&options).unwrap();
+    store.empty_topic("Orders").unwrap();
+    store.stop();
+    drop(store);
+    assert!(has_note());
+}
+
 /// After a crash, entries may point past the log, but not those whose messages are in it.
 #[test]
 fn an_entry_past_the_log_is_damage_while_its_message_is_there() {

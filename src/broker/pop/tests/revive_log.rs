@@ -47,3 +47,18 @@ async fn earlier_pops_are_loaded_before_the_role_changes() {
     kit.broker.pop.log.load_earlier_pops(&kit.broker);
     assert_eq!((in_flight.len(), kit.broker.pop.log.all_out()), (1, in_flight));
 }
+
+#[tokio::test]
+async fn saved_progress_passes_a_checkpoint_that_a_reset_hides() {
+    let (kit, _client, _) = with_one_popped().await;
+    // The checkpoint enters the log one second before the message is due.
+    kit.clock.travel_in_order(std::time::Duration::from_millis(899_500)).await;
+    kit.broker.reset(&[]).unwrap().1.delete();
+    let (topic, queues) = kit.broker.pop.log.unread(&kit.broker);
+    let passed = (0..queues.len() as i32).filter_map(|queue_id| {
+        let first = kit.broker.store.min_offset_in_queue(topic, queue_id).0;
+        let committed = kit.committed_offset(revive::REVIVE_GROUP, topic, queue_id);
+        (first > 0).then_some((first, committed.map(|offset| offset.0)))
+    });
+    assert_eq!(passed.collect::<Vec<_>>(), [(1, Some(0))]);
+}
