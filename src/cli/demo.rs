@@ -4,6 +4,7 @@
 
 use std::io::Write as _;
 use std::net::{Ipv4Addr, TcpListener};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::rc::Rc;
 
@@ -90,10 +91,14 @@ fn port_of(address: &str) -> Option<u16> {
     address.rsplit(':').next()?.parse().ok()
 }
 
+fn is_running(name: &str, running: &[PathBuf]) -> bool {
+    config::data_dir(Some(name), None).is_ok_and(|dir| running.contains(&dir))
+}
+
 /// Returns a name that no running server has, so that the lesson's suggested commands cannot reach another server.
 fn free_name(former: Option<&Endpoints>) -> String {
     let taken = server_file::all();
-    let is_free = |name: &String| !config::data_dir(Some(name), None).is_ok_and(|dir| taken.contains(&dir));
+    let is_free = |name: &String| !is_running(name, &taken);
     let numbered = (2..=taken.len() + 1).map(|number| format!("{NAME}-{number}"));
     let mut names =
         former.map(|former| former.name.clone()).into_iter().chain([NAME.to_owned()]).chain(numbered);
@@ -158,6 +163,12 @@ fn run_exercise(args: &ExerciseArgs) -> ExitCode {
     if let Some(dir) = &args.starter {
         return exit_code(exercise.write_starter(dir).map(|()| ExitCode::SUCCESS));
     }
+    if is_running(exercise::NAME, &server_file::all()) {
+        eprintln!(
+            "rmq-lite: another exercise is running, and `--name {}` selects that one; quit both, then start this one again",
+            exercise::NAME
+        );
+    }
     match exercise_settings(&exercise) {
         Ok((settings, _seed)) => super::runtime(&settings, None, async |settings| {
             exit_code(Box::pin(serve_exercise(&exercise, settings)).await)
@@ -179,11 +190,8 @@ fn exercise_settings(exercise: &Exercise) -> anyhow::Result<(Settings, tempfile:
         set: exercise::BROKER_KEYS.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
         ..StartArgs::default()
     };
-    let mut choices = flags.choices();
-    // The exercise's clients have neither credentials nor certificates.
-    let secures =
-        |name: &str| ["ACL", "AUTH", "TLS", "USER", "PROXIES", "JAVA"].iter().any(|part| name.contains(part));
-    choices.environment.retain(|(name, _)| !secures(&name.to_uppercase()));
+    // Variables could put the seed into the user's own store, or require credentials that the exercise's clients lack.
+    let choices = Choices { environment: Vec::new(), ..flags.choices() };
     Ok((Settings::resolve(Role::Everything, choices)?, seed))
 }
 

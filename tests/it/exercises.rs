@@ -54,3 +54,25 @@ fn shortcuts_do_not_pass() {
         assert_eq!(exercise.wait().unwrap().code(), Some(1));
     }
 }
+
+#[test]
+fn variables_do_not_lead_an_exercise_to_a_persistent_store() {
+    let home = Home::new();
+    for key in ["storePathRootDir", "storePathCommitLog"] {
+        home.refuses(&format!("echo q | RMQ_LITE_{key}=kept rmq-lite demo exercise 3"));
+        assert!(!home.path("kept").exists(), "{key}");
+    }
+}
+
+#[test]
+fn a_second_exercise_warns_that_its_name_is_taken() {
+    let home = Home::new();
+    let mut shell = home.shell("rmq-lite demo exercise 1");
+    let mut first = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(first.stdout.take().unwrap()).lines().map(Result::unwrap);
+    lines.find(|line| line.starts_with("  server")).unwrap();
+    assert!(home.refuses("echo q | rmq-lite demo exercise 2").contains("another exercise is running"));
+    drop(first.stdin.take());
+    first.wait().unwrap();
+    assert_eq!(home.refuses("echo q | rmq-lite demo exercise 2"), "");
+}

@@ -228,6 +228,15 @@ fn going_back() {
     terminal.keep("going-back");
 }
 
+#[test]
+fn a_disturbed_lesson_names_the_likely_cause() {
+    let mut terminal = Terminal::run("demo broadcast --fast --step", 200);
+    terminal.answer("", ASKED);
+    beside(&terminal, "send prices x");
+    assert_eq!(terminal.end("\r"), Some(1));
+    assert!(terminal.screen().contains("If you have changed the lesson's topics"), "{}", terminal.screen());
+}
+
 /// At a terminal a message is seen waiting, then in its queue, then at its consumer, and only the last picture stays. The lesson
 /// waits for a key without being told to, and a signal leaves the terminal as it was.
 #[test]

@@ -150,9 +150,9 @@ pub(super) static TASKS: [Task; 8] = [
     Task {
         title: ["Recover a poison message", "找回一条毒消息"],
         text: [
-            "invoice-7 in topic \"invoices\" failed 17 times in group \"printers\" and is no longer delivered. Find it, \
+            "invoice-7 failed 17 times in group \"printers\", and has since expired from topic \"invoices\". Find it, \
              fix the consumer and have the same message redelivered. Report it to topic \"done\" with the same key.",
-            "Topic invoices 的 invoice-7 在消费者组 printers 中失败了 17 次，此后再没出现。\
+            "invoice-7 在消费者组 printers 中失败了 17 次，此后已在 Topic invoices 中过期。\
              请找到它，修好消费者，让同一条消息重新投递，并以相同的 key 报告到 Topic done。",
         ],
         hints: [

@@ -204,7 +204,20 @@ impl Stage {
 
     /// Ends a run with an error. A hosted lesson has no terminal for it, so it shows the error and waits for Back or Restart.
     pub(super) async fn fail(&mut self, cause: anyhow::Error) -> anyhow::Result<()> {
-        if !matches!(self.mode, Mode::Hosted) || cause.is::<Interrupted>() {
+        if cause.is::<Interrupted>() {
+            return Err(cause);
+        }
+        let was_paused = !matches!(self.mode, Mode::Automatic) || self.pauses_for_texts;
+        let cause = if was_paused && !self.has_user_client && !cause.is::<io::Error>() {
+            let advice = self.say([
+                "If you have changed the lesson's topics, groups or clock, that may be the cause; restart the lesson.",
+                "如果你改动过本课的 Topic、消费者组或时钟，原因可能在此；请重新开始本课。",
+            ]);
+            anyhow::anyhow!("{cause:#}\n{advice}")
+        } else {
+            cause
+        };
+        if !matches!(self.mode, Mode::Hosted) {
             return Err(cause);
         }
         self.first_shown = self.steps.len();

@@ -22,6 +22,8 @@ public class Clients implements AutoCloseable {
             System.out.println("Running. Press Enter in the exercise's terminal to check, or here to stop.");
             System.in.read();
         }
+        // An orderly consumer leaves a thread running after its shutdown.
+        System.exit(0);
     }
 
     public Clients(String namesrv) throws Exception {
