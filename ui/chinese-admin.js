@@ -77,6 +77,7 @@ export const admin = {
   'topic-without-broker': '没有已注册的 Broker 拥有主题“{topic}”',
   'cluster-connect-failed': '无法连接 {address}：{cause}',
   'cluster-no-response': '{address} 没有响应：{cause}',
+  'send-not-confirmed': '{address} 已存储这条消息，但无法确认它已安全保存（{status}）；再次发送会产生重复消息',
   'cluster-rejected': '{address} 返回 {code}：{remark}',
   'cluster-response-invalid': '无法解析 {address} 对请求 {code} 的响应：{cause}',
   'name-server-not-named': '未指定 NameServer',

@@ -347,6 +347,17 @@ async fn without_a_slave() {
     relaxed.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn send_command_does_not_call_a_stored_message_rejected() {
+    let rig = pair(&[("brokerRole", "SYNC_MASTER")]).await;
+    let line = "rmq-lite topic create T && rmq-lite replication stop slave && rmq-lite send T kept";
+    let sent = crate::terminal::shell(&rig.server, line).await;
+    let said = String::from_utf8(sent.stderr).unwrap();
+    assert!(!sent.status.success() && said.contains("stored the message, but could not confirm"), "{said}");
+    assert_eq!(web::json(&rig.server, "/api/v1/topics/T").await["messages"], 1);
+    rig.server.stop().await;
+}
+
 /// The slave serves its master's messages while the master is stopped, continues when it returns, and starts again when
 /// it returns without its data.
 #[tokio::test(flavor = "multi_thread")]

@@ -146,6 +146,24 @@ impl Cluster {
         Ok(answer)
     }
 
+    /// Does the same for a send. The error tells a message that was stored without a confirmation from a rejected one.
+    pub async fn send(&self, address: &str, request: Request) -> anyhow::Result<Command> {
+        let answer = self.call(address, request).await?;
+        let status = match answer.code {
+            response::SUCCESS => return Ok(answer),
+            response::FLUSH_DISK_TIMEOUT => "FLUSH_DISK_TIMEOUT",
+            response::FLUSH_SLAVE_TIMEOUT => "FLUSH_SLAVE_TIMEOUT",
+            response::SLAVE_NOT_AVAILABLE => "SLAVE_NOT_AVAILABLE",
+            _ => return Err(refused(address, &answer)),
+        };
+        bail!(coded!(
+            "send-not-confirmed",
+            "{address} stored the message, but could not confirm that it is safe ({status}); sending it again makes a duplicate",
+            address,
+            status
+        ))
+    }
+
     /// Does the same as [`Cluster::ask`], and reads the answer's body.
     pub async fn read<T: DeserializeOwned>(
         &self,

@@ -92,24 +92,7 @@ pub(super) async fn send(args: SendArgs, types: TypeFlags, target: &dyn Target) 
     }
     let with_body = |body: &[u8]| NewMessage { body: body.to_vec().into(), ..defaults.clone() };
     let cluster = Cluster::behind(&target.name_servers().await?);
-    let Some(mut sender) = Sender::open(&cluster, &args.topic).await? else {
-        let (topic, known) = (&args.topic, cluster.topics().await?);
-        let brokers: Vec<_> = cluster.queues(topic).await?.into_iter().map(|queue| queue.address).collect();
-        cluster.ensure_masters(&brokers).await?;
-        let operand = rmq_lite_text::escape::shell_operand(topic);
-        if known.contains(topic) {
-            bail!(
-                "topic \"{topic}\" is not writable; enable sends with `rmq-lite topic set --writable true {operand}`"
-            );
-        }
-        let near = did_you_mean(topic, known.iter().map(String::as_str));
-        super::names::check_topic(topic).map_err(|reason| anyhow!("{reason}{near}"))?;
-        if is_system_topic(topic) {
-            bail!("topic name \"{topic}\" is reserved for the broker; use another name");
-        }
-        cluster.running_masters().await?;
-        bail!("topic \"{topic}\" does not exist (create it with `rmq-lite topic create {operand}`){near}");
-    };
+    let mut sender = open_sender(&cluster, &args.topic).await?;
     let mut limit = RateLimit::new(args.rate);
     if let Some(file) = &args.file {
         let body = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
@@ -145,6 +128,33 @@ pub(super) async fn send(args: SendArgs, types: TypeFlags, target: &dyn Target) 
         .await?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns a sender for a topic, or explains why it takes no messages.
+async fn open_sender<'a>(cluster: &'a Cluster, topic: &str) -> anyhow::Result<Sender<'a>> {
+    if let Some(sender) = Sender::open(cluster, topic).await? {
+        return Ok(sender);
+    }
+    let known = cluster.topics().await?;
+    let brokers: Vec<_> = cluster.queues(topic).await?.into_iter().map(|queue| queue.address).collect();
+    cluster.ensure_masters(&brokers).await?;
+    // An election may have ended since the first attempt.
+    if let Some(sender) = Sender::open(cluster, topic).await? {
+        return Ok(sender);
+    }
+    let operand = rmq_lite_text::escape::shell_operand(topic);
+    if known.iter().any(|known| known == topic) {
+        bail!(
+            "topic \"{topic}\" is not writable; enable sends with `rmq-lite topic set --writable true {operand}`"
+        );
+    }
+    let near = did_you_mean(topic, known.iter().map(String::as_str));
+    super::names::check_topic(topic).map_err(|reason| anyhow!("{reason}{near}"))?;
+    if is_system_topic(topic) {
+        bail!("topic name \"{topic}\" is reserved for the broker; use another name");
+    }
+    cluster.running_masters().await?;
+    bail!("topic \"{topic}\" does not exist (create it with `rmq-lite topic create {operand}`){near}");
 }
 
 fn property(text: &str) -> Result<(String, String), &'static str> {

@@ -414,7 +414,7 @@ impl<'a> DeadLetterQueue<'a> {
             body: records.slice_ref(record.body),
             ..Request::new(request::SEND_MESSAGE_V2, &header)
         };
-        self.cluster.ask(&queue.address, request).await.map(drop).map_err(|cause| {
+        self.cluster.send(&queue.address, request).await.map(drop).map_err(|cause| {
             let cause = error_text(&cause);
             coded!(
                 "dead-letter-not-sent",

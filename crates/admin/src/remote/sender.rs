@@ -121,7 +121,7 @@ async fn send_to(
     let id = message.id();
     let PreparedMessage { header, body, commit } = message;
     let response =
-        cluster.ask(address, Request { body, ..Request::new(request::SEND_MESSAGE_V2, &header) }).await?;
+        cluster.send(address, Request { body, ..Request::new(request::SEND_MESSAGE_V2, &header) }).await?;
     let queue_offset = response.fields.get("queueOffset").and_then(|offset| offset.parse().ok());
     if let Some(commit) = commit {
         let (_, commit_log_offset) =
