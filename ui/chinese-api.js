@@ -23,7 +23,7 @@ export const api = {
   'invalid-host-header': '请求必须有且只有一个 Host 头',
   'unknown-host': '此服务不接受主机名“{host}”；请使用 localhost 或其 IP 地址，或用 --advertise 指定名称',
   'token-required': '从其他机器更改需要服务的 --web-token 令牌（`Authorization: Bearer TOKEN`）',
-  'server-read-only': '此服务对其他机器只读；以 --web-token 启动后才允许它们做更改',
+  'server-read-only': '控制台和 HTTP API 对其他机器只读；以 --web-token 启动后才允许它们做更改',
 
   // Limits
   'request-body-timeout': '请求体未在 {seconds} 秒内到达',

@@ -298,8 +298,8 @@ pub struct BrokerArgs {
     /// Print all configuration keys and values, then exit
     #[arg(short = 'p', long = "printConfigItem")]
     pub print_config_item: bool,
-    /// Server name, which other commands select with --name [default: brokerName, or brokerName-brokerId
-    /// for a slave]
+    /// Server name, which other commands select with --name [default: brokerName, brokerName-brokerId
+    /// for a slave, or brokerName-dLegerSelfId for a Raft member]
     #[arg(long, value_name = "NAME", env = "RMQ_LITE_NAME")]
     pub name: Option<String>,
     /// Print the configuration keys that Apache marks as important, then exit

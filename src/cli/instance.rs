@@ -147,6 +147,12 @@ fn text(endpoints: &Endpoints, is_local: bool, runtime: &KVTable) -> String {
         }
         slaves => format!("{} of {slaves} in sync, {lag}", figure("haInSyncSlaveNums")),
     };
+    let replication = match (runtime.table.get("raftSummary"), figure("haMasterConnected")) {
+        (Some(group), _) => ("Raft group", group.clone()),
+        (None, "true") => ("master", format!("connected to {}", figure("haMasterAddress"))),
+        (None, "false") => ("master", "down or not connected".to_owned()),
+        (None, _) => ("slaves", slaves),
+    };
     let lines = [
         ("name", local(endpoints.name.clone())),
         ("NameServer", endpoints.namesrv.clone().unwrap_or("-".to_owned())),
@@ -170,7 +176,7 @@ fn text(endpoints: &Endpoints, is_local: bool, runtime: &KVTable) -> String {
             "commit log",
             format!("offsets {} to {}", figure("commitLogMinOffset"), figure("commitLogMaxOffset")),
         ),
-        runtime.table.get("raftSummary").map_or(("slaves", slaves), |group| ("Raft group", group.clone())),
+        replication,
         ("disk used", known(used)),
     ];
     let of_broker = of_broker.into_iter().filter(|_| !runtime.table.is_empty());
@@ -258,14 +264,17 @@ async fn runtime_info(server: &FoundServer, clock: &Clock) -> anyhow::Result<KVT
             );
         }
     }
-    let mut runtime = KVTable::default();
+    let (mut runtime, mut unreachable) = (KVTable::default(), None);
     let mut brokers = endpoints.broker.iter().chain(endpoints.members.iter().skip(1)).peekable();
     // Of a Raft group the leader tells, or else any member that runs.
     while let Some(address) =
         brokers.next().filter(|_| runtime.table.get("raftRole").is_none_or(|role| role != "leader"))
     {
         let client = match connect(address, clock, &life).await {
-            Err(_) if brokers.peek().is_some() || !runtime.table.is_empty() => continue,
+            Err(cause) if brokers.peek().is_some() || !runtime.table.is_empty() => {
+                unreachable = unreachable.or(Some(format!("cannot connect to {address}: {cause:#}")));
+                continue;
+            }
             client => client.with_context(|| format!("the broker at {address} is down"))?,
         };
         let answer = call(&client, Request::new(request::GET_BROKER_RUNTIME_INFO, &Lookup)).await?;
@@ -274,7 +283,13 @@ async fn runtime_info(server: &FoundServer, clock: &Clock) -> anyhow::Result<KVT
         }
         runtime = fastjson::from_slice(&answer.body)?;
     }
-    Ok(runtime)
+    // A follower is ready while it hears the leader, whether or not clients can reach that.
+    let is_ready_follower = runtime.table.get("raftRole").is_some_and(|role| role != "leader")
+        && !runtime.table.contains_key(REFUSAL_KEY);
+    match unreachable {
+        Some(cause) if is_ready_follower => bail!("only followers of the Raft group respond; {cause}"),
+        _ => Ok(runtime),
+    }
 }
 
 async fn call(client: &Client, request: Request) -> anyhow::Result<Command> {
@@ -327,6 +342,14 @@ mod tests {
             told.contains("delayed by 500 ms") && told.contains("48 seconds by the advanced clock"),
             "{told}"
         );
+        runtime.table.insert("haMasterAddress".to_owned(), "h:10912".to_owned());
+        for (is_connected, line) in
+            [("true", "master     connected to h:10912"), ("false", "master     down or not")]
+        {
+            runtime.table.insert("haMasterConnected".to_owned(), is_connected.to_owned());
+            let told = text(&endpoints, true, &runtime);
+            assert!(told.contains(line) && !told.contains("slaves"), "{told}");
+        }
         let told = text(&endpoints, true, &KVTable::default());
         assert_eq!(told.lines().last(), Some("process    7"), "a stopped broker has no figures");
     }

@@ -254,17 +254,22 @@ impl Members {
     async fn collect(
         mut responses: FuturesUnordered<impl Future<Output = anyhow::Result<Option<(String, Status)>>>>,
     ) -> anyhow::Result<Self> {
-        let mut members = Self::default();
+        let (mut members, mut denial) = (Self::default(), None);
         loop {
             let next = if members.describe_the_group() {
                 tokio::time::timeout(SLOW_MEMBER_LIMIT, responses.next()).await.unwrap_or(None)
             } else {
                 responses.next().await
             };
-            let Some(response) = next else { return Ok(members) };
-            if let Some((address, view)) = response? {
-                members.addresses.push(address);
-                members.views.push(view);
+            match next {
+                // One member with another secret does not hide the group; the leader reports it.
+                None => return denial.filter(|_| !members.describe_the_group()).map_or(Ok(members), Err),
+                Some(Err(cause)) => denial = Some(cause),
+                Some(Ok(None)) => {}
+                Some(Ok(Some((address, view)))) => {
+                    members.addresses.push(address);
+                    members.views.push(view);
+                }
             }
         }
     }

@@ -207,6 +207,17 @@ fn banner(server: &Server, settings: &Settings) -> String {
         let fast = endpoints.broker_fast.as_deref().unwrap_or_default();
         line("broker", &format!("{address}   ({}, VIP channel {fast})", settings.broker.broker_name));
     }
+    let advertised =
+        settings.advertise.as_ref().map(|advertise| &advertise.host).or(settings.broker.broker_ip1.as_ref());
+    if let Some(host) = advertised.filter(|_| endpoints.broker.is_some()) {
+        let is_elsewhere = host.parse().is_ok_and(|ip: std::net::IpAddr| !ip.is_loopback());
+        let note = if is_elsewhere && settings.bind.is_loopback() {
+            "clients connect there, but the broker listens only on loopback; see --bind"
+        } else {
+            "clients connect to the broker there"
+        };
+        line("advertised", &format!("{}   ({note})", escape::line(host)));
+    }
     if !endpoints.members.is_empty() {
         let members =
             endpoints.members.iter().enumerate().map(|(number, address)| format!("n{number} {address}"));

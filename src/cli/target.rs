@@ -197,6 +197,10 @@ impl Target {
 
     /// Adds the next step to the error of a command, if access was denied, the server is not running or a port was mistaken.
     pub(super) async fn explain(&self, error: anyhow::Error) -> anyhow::Error {
+        if matches!(error.downcast_ref(), Some(http::Error::Rejected { code, .. }) if code == "token-required")
+        {
+            return with_hint(&error, "set RMQ_LITE_WEB_TOKEN to that token");
+        }
         if let Some((denial, sign_in)) = Denial::of(&error).zip(self.sign_in.get()) {
             return with_hint(&error, &sign_in.hint(denial));
         }

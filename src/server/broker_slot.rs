@@ -279,6 +279,7 @@ impl BrokerSlot {
         let port = self.advertised_port.unwrap_or(bound.port());
         let mut name_servers: Vec<String> = name_server.iter().copied().map(dialable).collect();
         name_servers.extend(keys.namesrv_addrs());
+        let address = Address::new(host, bound, port).towards(&name_servers, bound);
         let options = broker::store_options(&keys, bound);
         let listener = |line: &_| progress.tell(line);
         let (store, member) = if let Some(group) = keys.group().expect("the keys are resolved") {
@@ -314,7 +315,7 @@ impl BrokerSlot {
             name_servers,
             ha_port: self.bound[2].port(),
             grpc_port: *grpc_port,
-            address: Address::new(host, bound, port),
+            address,
             strict_topics: settings.strict_topics,
             next_start: next_start(settings),
             keys,

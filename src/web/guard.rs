@@ -202,7 +202,7 @@ pub(super) fn refusal(
         WebChanges::Refused => {
             let detail = coded!(
                 "server-read-only",
-                "this server is read-only for other machines; start it with `--web-token` to allow changes from them"
+                "the console and the HTTP API are read-only for other machines; start the server with `--web-token` to allow changes from them"
             );
             Some(Problem::new(StatusCode::FORBIDDEN, detail))
         }

@@ -98,6 +98,8 @@ run_client "$@"
 
 start RMQ_LITE_WEB_TOKEN=secret RMQ_LITE_ADVERTISE=127.0.0.1
 expect_reads_only 401
+said=$("$binary" clock advance 1s --web http://127.0.0.1:8082 2>&1) && fail "the clock advanced without the token"
+[[ $said == *"set RMQ_LITE_WEB_TOKEN"* ]] || fail "the error does not say how to pass the token: $said"
 expect "reset with the token" 200 "$(post reset '{}' -H 'Authorization: Bearer secret')"
 # QueryRoute for topic T by a client that is configured with h:18081. In the response, 18081 is the varint a1 8d 01.
 route=$(printf '\0\0\0\0\x12\x0a\x03\x12\x01T\x12\x0b\x08\x03\x12\x07\x0a\x01h\x10\xa1\x8d\x01' |
@@ -122,4 +124,10 @@ expect_no_port_maps "in Kubernetes"
 install -d "$root/sys/class/net/eth0/device"
 start
 expect_no_port_maps "in the host's network"
+
+# The engine has no default route, like a container in an internal network.
+come_from 172.17.0.3
+ip netns exec engine env "HOME=$IMAGE_SCRATCH" "$binary" broker -n 172.17.0.2:9876 --set brokerName=isolated >> "$log" 2>&1 &
+registered() { ip netns exec engine "$binary" mqadmin clusterList -n 172.17.0.2:9876 | grep -E 'isolated +0 +172.17.0.3:10911' > /dev/null; }
+retry registered || fail "a broker without a default route did not register its address"
 echo "image: clients behind port maps get a reachable address, and can wait for messages without the token"

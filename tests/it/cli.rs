@@ -474,6 +474,22 @@ fn banner_comes_before_the_log() {
     assert!(output.contains(" last_exit=") && last.starts_with("rmq-lite: cannot write"), "{output}");
 }
 
+#[test]
+fn banner_shows_the_advertised_host() {
+    let home = Home::new();
+    for (flags, expected) in [
+        ("--advertise localhost", "advertised localhost   (clients connect to the broker there)"),
+        (
+            "--set brokerIP1=192.0.2.7",
+            "advertised 192.0.2.7   (clients connect there, but the broker listens only on",
+        ),
+    ] {
+        let banner =
+            home.says(&format!("rmq-lite start --free-ports --until-stdin-closes {flags} < /dev/null"));
+        assert!(banner.contains(expected), "{banner}");
+    }
+}
+
 /// A command whose output is closed, as by `head`, prints no error and keeps its exit code.
 #[test]
 fn closed_pipe_is_silent() {

@@ -12,6 +12,7 @@ use rmq_lite::wire::body::route::TopicRouteData;
 use rmq_lite::wire::code::{request, response};
 use rmq_lite::wire::command::{Command, Request};
 use rmq_lite::wire::fastjson;
+use rmq_lite::wire::fields::NoHeader;
 use rmq_lite::wire::message::MessageRecord;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -211,6 +212,27 @@ async fn members_that_are_down_are_reported_truthfully() {
     until("the remaining members reject messages", async || {
         let broker = web::json(&server, "/api/v1/overview").await["broker"].take();
         (broker["accepts_messages"] == false && broker["refusal"].is_string()).then_some(())
+    })
+    .await;
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn group_is_not_ready_while_clients_cannot_reach_its_leader() {
+    let dir = directory();
+    let server = start(dir.path(), Some(3), &[]).await;
+    caught_up(&server, 3).await;
+    run(&server, "ready --wait 30").await;
+    // This changes only the port that the leader registers, and nothing listens on port 1.
+    until("a leader has registered a closed port", async || {
+        let (_, leader) = route(&server).await.into_iter().find(|(id, _)| *id == 0)?;
+        if !leader.ends_with(":1") {
+            let change = Request::new(request::UPDATE_BROKER_CONFIG, &NoHeader).with_body("listenPort=1");
+            assert_eq!(call(&server, &leader, change).await.remark, None);
+            return None;
+        }
+        let said = String::from_utf8(shell(&server, "rmq-lite ready -n $NAMESRV_ADDR").await.stderr).unwrap();
+        said.contains("only followers of the Raft group respond").then_some(())
     })
     .await;
     server.stop().await;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
 use rmq_lite_client::Cluster;
+use rmq_lite_client::denial::Denial;
 use rmq_lite_protocol::wire::body::kv::KVTable;
 use rmq_lite_protocol::wire::code::request;
 use rmq_lite_protocol::wire::fields::NoHeader;
@@ -269,7 +270,16 @@ impl Masters {
     /// Finds the gRPC endpoint of the broker at a remoting address. Its port may change with each start.
     pub(crate) async fn grpc_endpoint(&self, address: &str) -> anyhow::Result<Endpoint> {
         let runtime: KVTable =
-            self.cluster.read(address, request::GET_BROKER_RUNTIME_INFO, &NoHeader).await?;
+            match self.cluster.read(address, request::GET_BROKER_RUNTIME_INFO, &NoHeader).await {
+                Err(cause)
+                    if matches!(Denial::of(&cause), Some(Denial::Authentication | Denial::Authorization)) =>
+                {
+                    bail!(
+                        "the proxy's own request was denied, so give it a super user with `--user`: {cause:#}"
+                    )
+                }
+                runtime => runtime?,
+            };
         let Some(port) = runtime.table.get(GRPC_PORT_KEY) else {
             bail!(
                 "the broker at {address} has no gRPC endpoint; for an Apache RocketMQ broker, use Apache's mqproxy"

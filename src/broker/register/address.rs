@@ -3,7 +3,7 @@
 //! A client is told the address by which it reached us, so that localhost, containers, port maps and a LAN work
 //! without configuration; `--advertise` and `brokerIP1` say otherwise. Apache always says `brokerIP1`.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 
 use crate::os::network::ContainerNetwork;
 use crate::remoting::Peer;
@@ -29,6 +29,21 @@ impl Address {
             host.to_string()
         });
         Self { fixed, registered, port, container: ContainerNetwork::detect() }
+    }
+
+    /// Replaces the loopback address of a machine without a default route with its address towards a NameServer elsewhere.
+    #[must_use]
+    pub(crate) fn towards(mut self, name_servers: &[String], bound: SocketAddr) -> Self {
+        if self.fixed.is_none()
+            && bound.ip().is_unspecified()
+            && self.registered == Ipv4Addr::LOCALHOST.to_string()
+        {
+            let resolved = name_servers.iter().filter_map(|address| address.to_socket_addrs().ok()).flatten();
+            if let Some(ip) = resolved.filter_map(source_ip).find(|ip| !ip.is_loopback()) {
+                self.registered = ip.to_string();
+            }
+        }
+        self
     }
 
     /// Returns these addresses with another fixed host, another port or both, as an administrator wants them registered;
@@ -108,12 +123,15 @@ fn join(host: &str, port: u16) -> String {
 
 /// Returns the address this machine would use towards others; asking sends nothing.
 fn outward_ip() -> IpAddr {
-    let asked = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).and_then(|socket| {
-        // An address kept for documentation: only the routing table is looked at.
-        socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9))?;
-        socket.local_addr()
-    });
-    asked.map_or(Ipv4Addr::LOCALHOST.into(), |address| address.ip())
+    // An address kept for documentation.
+    source_ip((Ipv4Addr::new(192, 0, 2, 1), 9).into()).unwrap_or(Ipv4Addr::LOCALHOST.into())
+}
+
+/// Looks up in the routing table the IPv4 address from which this machine reaches `target`.
+fn source_ip(target: SocketAddr) -> Option<IpAddr> {
+    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
+    socket.connect(target).ok()?;
+    Some(socket.local_addr().ok()?.ip())
 }
 
 #[cfg(test)]

@@ -192,6 +192,19 @@ async fn hung_member_is_awaited_only_if_it_is_needed() {
     }
 }
 
+#[tokio::test]
+async fn denial_by_one_member_counts_only_if_that_member_is_needed() {
+    let follower = Status { leader: Some("n0".to_owned()), ..view("n1", Role::Follower, 3) };
+    for (second, is_described) in [(Some(follower), true), (None, false)] {
+        let respond = async |view: Option<Status>| match view {
+            Some(view) => Ok(Some((String::new(), view))),
+            None => bail!("check signature failed"),
+        };
+        let responses = [None, Some(view("n0", Role::Leader, 3)), second].map(respond);
+        assert_eq!(Members::collect(responses.into_iter().collect()).await.is_ok(), is_described);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn views_include_an_election_during_the_wait_for_a_hung_leader() {
     let began = Instant::now();

@@ -331,6 +331,22 @@ async fn lite_consumer_gets_its_topics_from_a_master_that_appears_later() {
 }
 
 #[tokio::test]
+async fn proxy_without_credentials_says_that_its_own_request_was_denied() {
+    bounded(async {
+        let mut cluster = Cluster::new();
+        cluster.start("a", &["--user", "root:root-secret"]);
+        let proxy = cluster.proxy(&[]);
+        let client = proxy.client().await;
+        until("the error names the proxy's own request", async || {
+            let error = client.send(message(TOPIC, "0", "x")).await.err()?;
+            format!("{error:?}").contains("the proxy's own request was denied").then_some(())
+        })
+        .await;
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn masters_check_the_signature_and_address_of_a_tls_client() {
     bounded(async {
         let mut cluster = Cluster::new();

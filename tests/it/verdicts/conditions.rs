@@ -36,9 +36,7 @@ async fn unsupported_json_condition_is_rejected() {
             "{condition}"
         );
     }
-    for line in
-        ["rmq-lite message list T --json-body 'a>1'", "rmq-lite tail T --json-body 'a>1'"]
-    {
+    for line in ["rmq-lite message list T --json-body 'a>1'", "rmq-lite tail T --json-body 'a>1'"] {
         let printed = String::from_utf8(shell(&rig.server, line).await.stderr).unwrap();
         assert!(printed.contains("supports only"), "{line}: {printed}");
     }
