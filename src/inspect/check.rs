@@ -435,7 +435,7 @@ impl Check<'_> {
             self.report.note(
                 &self.options.root.join("topics.deleted"),
                 "Apache RocketMQ ignores this file, so it may serve messages that a reset or restore, or the emptying of their \
-                 topic, has removed; to leave them behind, move the data with `store export` and `store import`",
+                 topic, has removed; `store export` leaves them out, but also delayed and half messages",
             );
         }
         let mut restarted: BTreeMap<&str, i64> = BTreeMap::new();
