@@ -155,11 +155,11 @@ export class RmqLite {
   }
 
   async awaitMessages(topic, wanted) {
-    return found(await this.request('POST', '/await', waitFields({ topic, ...checked(wanted) })));
+    return found(await this.request('POST', '/await', waitFields({ topic, ...conditions(wanted) })));
   }
 
   async expect(topic, expected) {
-    return found(await this.request('POST', '/expect', waitFields({ topic, ...withoutInfinite('max', checked(expected)) })));
+    return found(await this.request('POST', '/expect', waitFields({ topic, ...withoutInfinite('max', conditions(expected)) })));
   }
 
   async idle(what = {}) {
@@ -354,10 +354,20 @@ function waitFields(request) {
   return fields({ ...request, timeout: request.timeout ?? timeout });
 }
 
-// Returns a method's options, or throws if spreading would lose them. `false` is what `condition && { ... }` gives.
+// Returns a method's options, or throws if spreading would lose them. `condition && { ... }` gives a falsy value, and
+// `map` passes an index.
 function checked(options) {
-  if (options === undefined || options === null || options === false) return {};
-  if (typeName(options) === 'Object') return options;
+  return !options || typeof options === 'number' ? {} : named(options);
+}
+
+// As `checked`, but a number would be a count that the assertion never checks.
+function conditions(options) {
+  return typeof options === 'number' ? named(options) : checked(options);
+}
+
+function named(options) {
+  const hasFields = typeof options === 'object' && !Array.isArray(options) && Object.keys(options).length > 0;
+  if (hasFields || typeName(options) === 'Object') return options;
   throw new TypeError(`the options must be an object with named fields, not ${inspect(options)}`);
 }
 
@@ -384,7 +394,7 @@ function asJson(name, value) {
   if (types.isSet(value)) return [...value];
   const type = typeName(value);
   if (!['Object', 'Array'].includes(type) && typeof value === 'object' && JSON.stringify(value) === '{}') {
-    throw new TypeError(`JSON cannot encode the ${type} in "${name || 'body'}"; await it or read its content first`);
+    throw new TypeError(`JSON cannot encode the ${type} in "${name || 'body'}"; await it, or convert it to plain data`);
   }
   return finite(name, value);
 }

@@ -119,9 +119,20 @@ test('Infinity as an upper limit means no limit', async () => {
   await rmq.faults.add('busy', { when: { times: Infinity }, then: { code: 'SYSTEM_BUSY' } });
 });
 
+test('a number is no options, except that an assertion rejects it', async () => {
+  /** @type {any[]} */
+  const numbers = [0, 5];
+  for (const number of numbers) {
+    await rmq.send('Indexed', 'a', number);
+    await assert.rejects(rmq.expect('Indexed', number), TypeError);
+    await assert.rejects(rmq.awaitMessages('Indexed', number), TypeError);
+  }
+  await rmq.expect('Indexed', { count: 2, settle: 1 });
+});
+
 test('options that are not an object are rejected', async () => {
   /** @type {any[]} */
-  const wrong = [5, 0, true, 'billing', [], new Map([['count', 1]]), Promise.resolve({})];
+  const wrong = [true, 'billing', [], new Map([['count', 1]]), Promise.resolve({})];
   const calls = wrong.flatMap(options => [
     rmq.expect('Orders', options),
     rmq.awaitMessages('Orders', options),
