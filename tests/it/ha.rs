@@ -350,11 +350,18 @@ async fn without_a_slave() {
 #[tokio::test(flavor = "multi_thread")]
 async fn send_command_does_not_call_a_stored_message_rejected() {
     let rig = pair(&[("brokerRole", "SYNC_MASTER")]).await;
-    let line = "rmq-lite topic create T && rmq-lite replication stop slave && rmq-lite send T kept";
-    let sent = crate::terminal::shell(&rig.server, line).await;
-    let said = String::from_utf8(sent.stderr).unwrap();
-    assert!(!sent.status.success() && said.contains("stored the message, but could not confirm"), "{said}");
-    assert_eq!(web::json(&rig.server, "/api/v1/topics/T").await["messages"], 1);
+    crate::dledger::run(&rig.server, "topic create T && rmq-lite replication stop slave").await;
+    for flags in ["", "--transaction commit"] {
+        let sent = crate::terminal::shell(&rig.server, &format!("rmq-lite send T kept {flags}")).await;
+        let said = String::from_utf8(sent.stderr).unwrap();
+        assert!(
+            !sent.status.success() && said.contains("stored the message, but could not confirm"),
+            "{said}"
+        );
+    }
+    let (status, body) =
+        web::post(&rig.server, "/api/v1/await", r#"{"topic": "T", "count": 2, "timeout": "30s"}"#).await;
+    assert_eq!(status, 200, "{body}");
     rig.server.stop().await;
 }
 

@@ -96,7 +96,12 @@ impl From<anyhow::Error> for Problem {
     fn from(cause: anyhow::Error) -> Self {
         match cause.downcast::<Refused>() {
             Ok(refused) => refused.refusal.into(),
-            Err(cause) => Self::new(StatusCode::BAD_GATEWAY, error_text(&cause)),
+            Err(cause) => match error_text(&cause) {
+                text if text.code() == "send-not-confirmed" => {
+                    Self::new(StatusCode::SERVICE_UNAVAILABLE, text)
+                }
+                text => Self::new(StatusCode::BAD_GATEWAY, text),
+            },
         }
     }
 }

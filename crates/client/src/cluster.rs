@@ -146,22 +146,27 @@ impl Cluster {
         Ok(answer)
     }
 
-    /// Does the same for a send. The error tells a message that was stored without a confirmation from a rejected one.
-    pub async fn send(&self, address: &str, request: Request) -> anyhow::Result<Command> {
+    /// Does the same for a send. Also returns a warning if the message was stored, but not confirmed by the disk or a slave.
+    pub async fn send(
+        &self,
+        address: &str,
+        request: Request,
+    ) -> anyhow::Result<(Command, Option<CodedText>)> {
         let answer = self.call(address, request).await?;
         let status = match answer.code {
-            response::SUCCESS => return Ok(answer),
+            response::SUCCESS => return Ok((answer, None)),
             response::FLUSH_DISK_TIMEOUT => "FLUSH_DISK_TIMEOUT",
             response::FLUSH_SLAVE_TIMEOUT => "FLUSH_SLAVE_TIMEOUT",
             response::SLAVE_NOT_AVAILABLE => "SLAVE_NOT_AVAILABLE",
             _ => return Err(refused(address, &answer)),
         };
-        bail!(coded!(
+        let warning = coded!(
             "send-not-confirmed",
             "{address} stored the message, but could not confirm that it is safe ({status}); sending it again makes a duplicate",
             address,
             status
-        ))
+        );
+        Ok((answer, Some(warning)))
     }
 
     /// Does the same as [`Cluster::ask`], and reads the answer's body.

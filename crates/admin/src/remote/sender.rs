@@ -120,7 +120,7 @@ async fn send_to(
 ) -> anyhow::Result<(Option<i32>, Option<i64>)> {
     let id = message.id();
     let PreparedMessage { header, body, commit } = message;
-    let response =
+    let (response, unconfirmed) =
         cluster.send(address, Request { body, ..Request::new(request::SEND_MESSAGE_V2, &header) }).await?;
     let queue_offset = response.fields.get("queueOffset").and_then(|offset| offset.parse().ok());
     if let Some(commit) = commit {
@@ -140,6 +140,9 @@ async fn send_to(
             transaction_id: Some(id.into()),
         };
         cluster.ask(address, Request::new(request::END_TRANSACTION, &header)).await?;
+    }
+    if let Some(warning) = unconfirmed.filter(|_| commit != Some(false)) {
+        return Err(warning.into());
     }
     Ok((response.fields.get("queueId").and_then(|queue_id| queue_id.parse().ok()), queue_offset))
 }
