@@ -210,13 +210,16 @@ fn banner(server: &Server, settings: &Settings) -> String {
     let advertised =
         settings.advertise.as_ref().map(|advertise| &advertise.host).or(settings.broker.broker_ip1.as_ref());
     if let Some(host) = advertised.filter(|_| endpoints.broker.is_some()) {
-        let is_elsewhere = host.parse().is_ok_and(|ip: std::net::IpAddr| !ip.is_loopback());
+        let is_elsewhere =
+            host != "localhost" && !host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback());
+        let port = settings.advertise.as_ref().and_then(|advertise| advertise.port);
+        let port = port.map(|port| format!(", port {port}")).unwrap_or_default();
         let note = if is_elsewhere && settings.bind.is_loopback() {
             "clients connect there, but the broker listens only on loopback; see --bind"
         } else {
             "clients connect to the broker there"
         };
-        line("advertised", &format!("{}   ({note})", escape::line(host)));
+        line("advertised", &format!("{}{port}   ({note})", escape::line(host)));
     }
     if !endpoints.members.is_empty() {
         let members =

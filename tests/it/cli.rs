@@ -478,7 +478,10 @@ fn banner_comes_before_the_log() {
 fn banner_shows_the_advertised_host() {
     let home = Home::new();
     for (flags, expected) in [
-        ("--advertise localhost", "advertised localhost   (clients connect to the broker there)"),
+        (
+            "--advertise localhost:4000",
+            "advertised localhost, port 4000   (clients connect to the broker there)",
+        ),
         (
             "--set brokerIP1=192.0.2.7",
             "advertised 192.0.2.7   (clients connect there, but the broker listens only on",
