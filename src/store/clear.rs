@@ -126,6 +126,11 @@ impl MessageStore {
         self.deleted().end_of(topic) >= self.log.min().max(1)
     }
 
+    /// Says whether a topic's message at this offset is from before the topic was deleted, emptied or cleared.
+    pub(crate) fn is_removed(&self, topic: &str, PhysicalOffset(at): PhysicalOffset) -> bool {
+        at < self.deleted().end_of(topic)
+    }
+
     /// Returns the files of former queues that an earlier process did not get to delete.
     pub(crate) fn earlier_leftovers(&self) -> Vec<Leftovers> {
         let away = self.options.load().consume_queue_dir.with_file_name(AWAY);

@@ -339,13 +339,6 @@ async fn rejections_agree_and_change_nothing() {
         ("GET", "topics/nothing/messages?newest=true", Value::Null, 404, "topic-not-found"),
         ("GET", "topics/orders/messages?newest=true&max=0", Value::Null, 400, "count-out-of-range"),
         ("GET", "topics/orders/messages?newest=true&sql=%3D", Value::Null, 400, "invalid-sql"),
-        (
-            "GET",
-            "topics/orders/messages?newest=true&json=a%3E1",
-            Value::Null,
-            400,
-            "unsupported-json-condition",
-        ),
         ("GET", "topics/orders/messages?before=x", Value::Null, 400, "invalid-cursor"),
         ("GET", "topics?sort=colour", Value::Null, 400, "invalid-sort"),
         ("GET", "overview?since=x", Value::Null, 400, "invalid-position"),

@@ -130,6 +130,7 @@ async fn list(session: &Session, web: Option<&str>, flags: ListArgs) -> anyhow::
         before,
         ..MessagesQuery::default()
     };
+    warn_about_json(&query.conditions());
     let mut page = session.remote.messages(&topic, &query).await?;
     for message in &mut page.messages {
         let Some(MessageWithTimeline { message: known, .. }) = from_server(web, &message.offset_id).await
@@ -300,6 +301,13 @@ fn body(message: &Message) -> String {
         preview(message, 0),
         lines.join("\n")
     )
+}
+
+/// Warns about a `--json-body` that will hardly match what the user means.
+pub(super) fn warn_about_json(wanted: &rmq_lite_admin::filter::Wanted) {
+    if let Err(problem) = wanted.check_json() {
+        super::admin::warn(&problem.to_string());
+    }
 }
 
 /// Returns JSON with a member a line, and other text as it is.

@@ -21,7 +21,7 @@ use rmq_lite_text::escape::shell_word;
 use serde::Serialize;
 
 use super::admin::{parse_position, warn};
-use super::message::preview;
+use super::message::{preview, warn_about_json};
 use super::table::one_line;
 use super::{Target, TypeFlags};
 
@@ -137,7 +137,7 @@ impl Selection {
     fn filter(&self, types: &TypeFlags) -> anyhow::Result<MessageFilter> {
         let Self { tag, key, sql, json_body: json, .. } = self.clone();
         let wanted = Wanted { key, json, sql, ..Wanted::default() };
-        wanted.check_json()?;
+        warn_about_json(&wanted);
         MessageFilter::new(wanted.of_type(types.priority, types.lite_topic.clone()), tag).context("--sql")
     }
 

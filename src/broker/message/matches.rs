@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 use super::search::Search;
 use super::state::{Goal, StateReader};
 use crate::broker::Broker;
+use crate::broker::name::TRANS_HALF_TOPIC;
 use crate::store::PhysicalOffset;
 use crate::wire::message::MessageRecord;
 
@@ -34,6 +35,8 @@ pub(crate) struct Matches {
     has_read_all: bool,
     /// Whether the search ends at `kept_max` matches.
     is_limited: bool,
+    /// How often the search has started again.
+    restarts: usize,
 }
 
 impl Matches {
@@ -52,10 +55,11 @@ impl Matches {
         self.goal != Goal::Stored
     }
 
-    /// Starts again if a reset, a restore or an emptied topic has removed the matches, and says whether it did.
+    /// Starts again if a reset, a restore, or the emptying or deletion of the topic has removed the matches, and says whether it did.
     pub(crate) fn restart_if_cleared(&mut self, broker: &Broker) -> bool {
         let mut oldest = self.reached.first().into_iter().chain(self.open.front().map(|(offset, _)| offset));
-        if !oldest.any(|offset| broker.store.is_cleared(PhysicalOffset(*offset))) {
+        let topic = if self.goal == Goal::RolledBack { TRANS_HALF_TOPIC } else { self.search.topic() };
+        if !oldest.any(|offset| broker.store.is_removed(topic, PhysicalOffset(*offset))) {
             return false;
         }
         let mut search = std::mem::take(&mut self.search);
@@ -65,9 +69,15 @@ impl Matches {
             goal: self.goal,
             kept_max: self.kept_max,
             is_limited: self.is_limited,
+            restarts: self.restarts + 1,
             ..Self::default()
         };
         true
+    }
+
+    /// Returns how often the search has started again.
+    pub(crate) fn restarts(&self) -> usize {
+        self.restarts
     }
 
     /// Does one slice of the work; `inspect` sees each new match once. Reads the store, and may wait for it.
@@ -188,5 +198,7 @@ mod tests {
         kit.broker.reset(&[]).unwrap().1.delete();
         client.send_message("T", 0, "new", "").await;
         assert_eq!([advance(), advance()], [(true, 1), (false, 1)]);
+        kit.broker.store.delete_topic("T").unwrap();
+        assert_eq!([advance(), advance()], [(true, 0), (false, 0)]);
     }
 }

@@ -282,7 +282,6 @@ pub(super) fn search_for(
         );
         return Err(Problem::bad_request(text));
     }
-    wanted.check_json()?;
     let sql = wanted.sql.as_ref().map(|sql| broker.compile_sql(sql)).transpose();
     let sql = sql.map_err(invalid_sql)?;
     let mut search = Search::new(wanted, state, group, since);
@@ -611,6 +610,7 @@ async fn expect(
     let since = cursor("since", request.since.as_deref())?;
     let settle = span("settle", request.settle.as_deref(), Duration::from_millis(200))?;
     let timeout = span("timeout", request.timeout.as_deref(), Duration::from_secs(5))?;
+    let json_syntax = request.wanted.check_json();
     let Watch { broker, search } = Watch::begin(
         running_broker(&state)?,
         request.wanted.of_type(request.priority, request.lite_topic),
@@ -624,13 +624,19 @@ async fn expect(
         move |matches: &Matches| matches.count() > most || matches.count() >= count && matches.has_read_all()
     };
     let deadline = Deadline::after(&state.clock, timeout);
-    let mut came = wait.until(&deadline, GRACE, has_at_least(least)).await?;
     let mut violations = Vec::new();
-    // Each further message restarts the quiet time, until the timeout.
+    let mut came = wait.until(&deadline, GRACE, has_at_least(least)).await?;
+    // Each further message restarts the quiet time, until the timeout. So does a reset, after which the count starts again.
     while came && wait.matches.count() <= most {
-        let count = wait.matches.count();
-        wait.until(&Deadline::after(&state.clock, settle), GRACE, has_at_least(count + 1)).await?;
-        came = wait.matches.count() > count && wait.matches.has_read_all();
+        let (count, restarts) = (wait.matches.count(), wait.matches.restarts());
+        let has_changed =
+            |matches: &Matches| matches.restarts() > restarts || has_at_least(count + 1)(matches);
+        wait.until(&Deadline::after(&state.clock, settle), GRACE, has_changed).await?;
+        came = if wait.matches.restarts() > restarts {
+            wait.until(&deadline, GRACE, has_at_least(least)).await?
+        } else {
+            wait.matches.count() > count && wait.matches.has_read_all()
+        };
         if came && deadline.left().is_zero() && wait.matches.count() <= most {
             violations
                 .push(format!("messages kept arriving: there was no pause of {settle:?} within {timeout:?}"));
@@ -639,6 +645,9 @@ async fn expect(
     }
     require_running(&wait.broker)?;
     let count = wait.matches.count();
+    if count == 0 {
+        json_syntax?;
+    }
     if !(least..=most).contains(&count) {
         let wanted = match (least, most) {
             (least, most) if least == most => least.to_string(),

@@ -24,10 +24,10 @@ async fn json_condition_finds_a_value_as_the_body_has_it() {
 }
 
 #[tokio::test]
-async fn unsupported_json_condition_is_rejected() {
+async fn unsupported_json_condition_proves_no_absence() {
     let rig = Rig::with(settings()).await;
-    assert_eq!(rig.send("T", 0, "{}", "").await.code, 0);
-    for condition in ["status!=new", "price > 10", "price<=10", "lines[*].sku=a", "$['status']=paid"] {
+    assert_eq!(rig.send("T", 0, r#"{"age>18": true}"#, "").await.code, 0);
+    for condition in ["a!=b", "a<>b", "a > 10", "a<=b", "a[*].b=c", "a.*.b", "a[].b", "$..a", "$['a']=b"] {
         let request = json!({"topic": "T", "json": condition, "none": true, "settle": "1ms"});
         let (status, problem) = post(&rig, "expect", request).await;
         assert_eq!(
@@ -36,7 +36,12 @@ async fn unsupported_json_condition_is_rejected() {
             "{condition}"
         );
     }
-    for line in ["rmq-lite message list T --json-body 'a>1'", "rmq-lite tail T --json-body 'a>1'"] {
+    post_ok(&rig, "expect", json!({"topic": "T", "json": "age>18=true", "count": 1, "settle": "1ms"})).await;
+    post_ok(&rig, "expect", json!({"topic": "T", "json": "List<String>=x", "none": true, "settle": "1ms"}))
+        .await;
+    let (_, problem) = post(&rig, "await", json!({"topic": "T", "json": "a>1", "timeout": "1ms"})).await;
+    assert!(problem["detail"].as_str().unwrap().contains("supports only"), "{problem}");
+    for line in ["rmq-lite message list T --json-body 'a>1'", "rmq-lite consume T -g g --json-body 'a>1'"] {
         let printed = String::from_utf8(shell(&rig.server, line).await.stderr).unwrap();
         assert!(printed.contains("supports only"), "{line}: {printed}");
     }

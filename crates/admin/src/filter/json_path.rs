@@ -6,6 +6,8 @@ use serde::Deserialize as _;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
+const SEPARATORS: [char; 3] = ['.', '[', ']'];
+
 /// Returns the JSON text at a path; an error if `json` is not JSON.
 pub(super) fn find<'a>(json: &'a [u8], path: &str) -> serde_json::Result<Option<&'a RawValue>> {
     let mut reader = serde_json::Deserializer::from_slice(json);
@@ -14,13 +16,12 @@ pub(super) fn find<'a>(json: &'a [u8], path: &str) -> serde_json::Result<Option<
     Ok(found)
 }
 
-/// Says whether a path has a comparison, a wildcard or a quoted name, which would silently match nothing.
-pub(super) fn is_unsupported(path: &str, has_value: bool) -> bool {
-    let compares_with_number =
-        path.rsplit_once(['<', '>']).is_some_and(|(_, right)| right.trim().parse::<f64>().is_ok());
-    compares_with_number
-        || has_value && path.ends_with(['!', '<', '>'])
-        || ["[*]", "[?", "['", "[\""].iter().any(|part| path.contains(part))
+/// Says whether a path seems to have a comparison, a wildcard or a quoted name. Each is taken as part of a member's name.
+pub(super) fn seems_unsupported(path: &str, has_value: bool) -> bool {
+    path.contains('<') != path.contains('>')
+        || has_value && path.ends_with('!')
+        || path.split(SEPARATORS).any(|step| step == "*")
+        || ["<>", "..", "[]", "[?", "['", "[\""].iter().any(|part| path.contains(part))
 }
 
 /// The rest of a path.
@@ -30,7 +31,6 @@ struct Path<'p>(&'p str);
 impl<'p> Path<'p> {
     /// Splits off the next member name or index.
     fn split(self) -> Option<(&'p str, Self)> {
-        const SEPARATORS: [char; 3] = ['.', '[', ']'];
         let path = self.0.trim_start_matches(SEPARATORS);
         let (step, rest) = path.split_once(SEPARATORS).unwrap_or((path, ""));
         (!step.is_empty()).then_some((step, Self(rest)))

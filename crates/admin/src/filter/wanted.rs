@@ -48,12 +48,12 @@ impl Wanted {
         self
     }
 
-    /// Rejects a JSON condition whose syntax is not supported.
+    /// Fails if the JSON condition seems to use unsupported syntax. It may still match a member with such a name.
     #[doc(hidden)] // for the HTTP API and the commands
     pub fn check_json(&self) -> Result<(), Problem> {
         let Some(condition) = &self.json else { return Ok(()) };
         let (path, value) = path_and_value(condition);
-        if !json_path::is_unsupported(path, value.is_some()) {
+        if !json_path::seems_unsupported(path, value.is_some()) {
             return Ok(());
         }
         Err(Problem::bad_request(coded!(
@@ -144,10 +144,14 @@ fn json_difference(body: &[u8], wanted: &str) -> Option<String> {
     let Ok(found) = json_path::find(body, place) else {
         return Some("its body is not JSON".to_owned());
     };
-    let place = shorten(place);
-    let Some(found) = found else { return Some(format!("its body has no field `{place}`")) };
+    let (place, is_suspect) = (shorten(place), || json_path::seems_unsupported(place, value.is_some()));
+    let Some(found) = found else {
+        let note = if is_suspect() { " (a JSON condition supports only a path and `=`)" } else { "" };
+        return Some(format!("its body has no field `{place}`{note}"));
+    };
     // `a==b` is either a comparison with b, or one with the text `=b`.
-    let (value, after_second_sign) = (value?.trim(), value?.strip_prefix('=').map(str::trim));
+    let (value, after_second_sign) =
+        (value?.trim(), value?.strip_prefix('=').map(|rest| rest.trim_start_matches('=').trim()));
     if [Some(value), after_second_sign].into_iter().flatten().any(|value| json_value::equals(found, value)) {
         return None;
     }

@@ -44,9 +44,7 @@ impl RemoteBackend {
             );
             return Err(Problem::bad_request(text));
         }
-        let wanted = query.conditions();
-        wanted.check_json()?;
-        let filter = MessageFilter::new(wanted, None).map_err(invalid_sql)?;
+        let filter = MessageFilter::new(query.conditions(), None).map_err(invalid_sql)?;
         let filter = filter.with_text(query.search.as_deref());
         let until_ms = query.until.as_deref().map(|until| time_ms("until", until)).transpose()?;
         let before = query.before.as_deref().map(parse_cursor).transpose()?;
