@@ -383,6 +383,26 @@ fn a_full_volume_is_not_ready() {
     server.terminate();
 }
 
+#[tokio::test]
+async fn bench_times_held_pulls_and_counts_only_existing_messages() {
+    let home = Home::new();
+    let server = home.start(&[]);
+    let bench = |words: &str| {
+        serde_json::from_str::<Value>(&home.says(&format!("rmq-lite bench {words} -t b --json"))).unwrap()
+    };
+    bench("producer --messages 50");
+    let web = server.text("web").strip_prefix("http://").unwrap();
+    assert_eq!(crate::figures::http(web, "POST", "topics/b/empty", &serde_json::json!({})).await.0, 200);
+    bench("producer --messages 10");
+    let filtered = bench("consumer --sql 'a is null'");
+    assert!(
+        filtered["passed"].as_u64() >= Some(10) && filtered["messages"] == filtered["passed"],
+        "{filtered}"
+    );
+    let held = bench("consumer --duration 60 --messages 10");
+    assert!(held["p50_us"].as_f64() > Some(0.0), "{held}");
+}
+
 /// `bench` finds the server that runs here, or the one of NAMESRV_ADDR; each load completes and reports its latencies.
 #[test]
 fn bench_measures() {

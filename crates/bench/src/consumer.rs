@@ -266,7 +266,7 @@ impl<'a> Puller<'a> {
                     if count > 0 && matches!(kind, Kind::Orderly) {
                         queue.consumed = Some(queue.offset);
                     }
-                    if count > 0 && *at_end != AtEnd::Hold {
+                    if count > 0 && stamp.is_none() {
                         outcome.latency.record(now_ns.saturating_sub(asked_ns[slot as usize]));
                     }
                     done += count;
@@ -299,6 +299,7 @@ fn take_answer(
 ) -> anyhow::Result<(u64, bool)> {
     let next = answer.number("nextBeginOffset");
     let next = || next.ok_or_else(|| anyhow::anyhow!("a pull response has no nextBeginOffset"));
+    let first = || answer.number("minOffset").unwrap_or(0);
     match answer.code {
         code::SUCCESS => {
             let mut count = 0;
@@ -313,7 +314,7 @@ fn take_answer(
             outcome.bytes += answer.body.len() as u64;
             if matches!(kind, Kind::Sql(_)) {
                 outcome.passed += count;
-                return Ok((queue.looked_at(next()?, outcome), true));
+                return Ok((queue.looked_at(first(), next()?, outcome), true));
             }
             outcome.messages += count;
             queue.seen += count;
@@ -334,7 +335,7 @@ fn take_answer(
             }
         },
         code::PULL_RETRY_IMMEDIATELY if matches!(kind, Kind::Sql(_)) => {
-            Ok((queue.looked_at(next()?, outcome), true))
+            Ok((queue.looked_at(first(), next()?, outcome), true))
         }
         code::PULL_RETRY_IMMEDIATELY | code::PULL_OFFSET_MOVED => {
             queue.offset = next()?;

@@ -16,6 +16,9 @@ use super::connection::Connection;
 use super::frame::{SendFrame, Varying, code};
 use super::load::{Load, Outcome};
 
+/// Longest sleep of a paced producer, because another one may end the load meanwhile.
+const PAUSE_MAX: Duration = Duration::from_millis(10);
+
 /// Marks the bodies of a latency run: eight bytes of run id, then eight of the time sent.
 pub(super) const STAMP_BYTES: usize = 16;
 
@@ -125,7 +128,7 @@ impl<'a> Producer<'a> {
         }
         let next_ns = self.first_due_ns(interval_ns) + self.sent * interval_ns;
         let until_ns = next_ns.min(self.load.deadline_ns());
-        Some(Duration::from_nanos(until_ns.saturating_sub(now_ns)))
+        Some(Duration::from_nanos(until_ns.saturating_sub(now_ns)).min(PAUSE_MAX))
     }
 
     /// Staggers the producers of a load within one interval.

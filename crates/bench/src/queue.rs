@@ -24,9 +24,9 @@ impl Queue {
         Self { topic, queue_id, offset, seen: 0, consumed: None }
     }
 
-    /// Advances to `next`; returns how many messages the server has examined on the way.
-    pub(super) fn looked_at(&mut self, next: i64, outcome: &mut Outcome) -> u64 {
-        let count = (next - self.offset).max(0).unsigned_abs();
+    /// Advances to `next`; returns how many messages the server has examined on the way. The queue has none before `first`.
+    pub(super) fn looked_at(&mut self, first: i64, next: i64, outcome: &mut Outcome) -> u64 {
+        let count = (next - self.offset.max(first)).max(0).unsigned_abs();
         outcome.messages += count;
         self.seen += count;
         self.offset = next;

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::mem::MaybeUninit;
 use std::path::Path;
 use std::sync::LazyLock;
 
@@ -14,9 +15,6 @@ use super::{Process, portable, unix};
 mod remap;
 
 pub use remap::{flush_protects_pages, prepare_flush};
-
-/// `USER_HZ`, the unit of `/proc/PID/stat`: 100 on every architecture this runs on.
-const TICK_US: u64 = 10_000;
 
 /// Says whether the unit tests were told to do without what only Linux has.
 pub fn is_portable() -> bool {
@@ -137,10 +135,20 @@ pub fn process(id: u32) -> Process {
     }
 }
 
-/// Returns the user and system time that a process has used, in microseconds; it grows in steps of 10 ms.
+/// Returns the user and system time that a process has used, in microseconds.
+#[allow(unsafe_code)]
 pub fn cpu_us(id: u32) -> io::Result<u64> {
-    cpu_us_of(&fs::read_to_string(format!("/proc/{id}/stat"))?)
-        .ok_or_else(|| io::ErrorKind::InvalidData.into())
+    let mut clock = 0;
+    // SAFETY: the call writes only the clock's ID.
+    let code = unsafe { libc::clock_getcpuclockid(id as libc::pid_t, &raw mut clock) };
+    if code != 0 {
+        return Err(io::Error::from_raw_os_error(code));
+    }
+    let mut time = MaybeUninit::uninit();
+    // SAFETY: the call writes only `time`, and has filled it if it returns 0.
+    let time = unsafe { (libc::clock_gettime(clock, time.as_mut_ptr()) == 0).then(|| time.assume_init()) };
+    let time = time.ok_or_else(io::Error::last_os_error)?;
+    Ok(time.tv_sec as u64 * 1_000_000 + time.tv_nsec as u64 / 1_000)
 }
 
 /// Returns the memory of a process in KiB: heap and stacks, not mapped files.
@@ -166,11 +174,6 @@ fn start_of(stat: &str) -> Option<&str> {
     field(stat, 22).filter(|_| !matches!(field(stat, 3), Some("Z" | "X")))
 }
 
-fn cpu_us_of(stat: &str) -> Option<u64> {
-    let ticks = |number| field(stat, number)?.parse::<u64>().ok();
-    Some((ticks(14)? + ticks(15)?) * TICK_US)
-}
-
 fn kib_of(text: &str, label: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(label))?.split_ascii_whitespace().next()?.parse().ok()
 }
@@ -180,11 +183,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cpu_time_is_found_behind_any_process_name() {
-        let stat = "7 (a ) b) R 1 7 7 0 -1 4194304 91 0 0 0 12 34 0 0 20 0 1 0 59 0 0";
-        assert_eq!(cpu_us_of(stat), Some(460_000));
-        assert_eq!(cpu_us_of("7 (a"), None);
-        assert_eq!(cpu_us_of("7 (a) R 1"), None);
+    fn cpu_time_grows_in_steps_below_a_tick() {
+        let own = || cpu_us(std::process::id()).unwrap();
+        assert!((0..100_000).any(|_| own() % 10_000 != 0));
+        assert!(cpu_us(1 << 23).is_err(), "no process has this ID");
     }
 
     #[test]
