@@ -76,6 +76,7 @@ pub mod register;
 pub mod requests;
 pub mod reset;
 pub(crate) mod retry;
+mod returning;
 mod role;
 pub mod routes;
 mod runtime;

@@ -123,16 +123,20 @@ impl Broker {
     pub(super) fn topics_in_use(&self) -> HashSet<String> {
         let slave = self.siblings().slave.lock().upgrade().filter(|_| !self.is_slave());
         let mut topics = slave.map(|slave| slave.topics_in_use()).unwrap_or_default();
-        for group in self.consumers.names() {
-            let subscribed = self
-                .consumers
-                .with_group(&group, |online| online.subscriptions.keys().cloned().collect::<Vec<_>>());
-            let read = self.offsets.read_by(&group);
-            for topic in subscribed.into_iter().flatten().chain(read) {
-                topics.extend(retry_topics(&topic, &group));
-                topics.insert(topic);
-            }
-            topics.insert(retry_topic(&group));
+        topics.extend(self.consumers.names().iter().flat_map(|group| self.topics_known_to(group)));
+        topics.extend(self.siblings().returning.topics(self.clock.liveness_ms()));
+        topics
+    }
+
+    /// Returns the topics of which a group's online consumers may know a queue offset.
+    pub(super) fn topics_known_to(&self, group: &str) -> HashSet<String> {
+        let mut topics = HashSet::from([retry_topic(group)]);
+        let subscribed = self
+            .consumers
+            .with_group(group, |online| online.subscriptions.keys().cloned().collect::<Vec<_>>());
+        for topic in subscribed.into_iter().flatten().chain(self.offsets.read_by(group)) {
+            topics.extend(retry_topics(&topic, group));
+            topics.insert(topic);
         }
         topics
     }

@@ -158,6 +158,7 @@ impl BrokerSlot {
         let backlog = self.keys().server_socket_backlog;
         let sockets = BrokerSockets::bind_again(self.bound, backlog).await?;
         let running = once_unlocked(|| self.build()).await?;
+        running.broker.expect_consumers();
         if let Err(cause) = self.serve(sockets) {
             running.farewell().await;
             running.drain().await;
@@ -184,6 +185,7 @@ impl BrokerSlot {
     pub(super) async fn kill(&self) {
         let _turn = self.turn.lock().await;
         if let Some(running) = self.running() {
+            running.broker.remember_consumers();
             running.back.cancel();
             running.front.cancel();
             running.broker.abort();
@@ -211,6 +213,7 @@ impl BrokerSlot {
 
     async fn stop_in_turn(&self) {
         if let Some(running) = self.running() {
+            running.broker.remember_consumers();
             running.hand_over().await;
             running.farewell().await;
             self.remove(&running).await;

@@ -108,3 +108,20 @@ async fn an_interrupted_wait_is_no_timeout() {
     }
     rig.server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reset_keeps_the_offsets_of_a_consumer_that_has_not_reconnected() {
+    let rig = Rig::with(crate::verdicts::settings()).await;
+    for topic in ["read", "unread"] {
+        assert_eq!(rig.send(topic, 0, "old", "").await.code, response::SUCCESS);
+    }
+    web::join(&rig, "g", "read").await;
+    steer_master(&rig, "stop").await;
+    steer_master(&rig, "start").await;
+    post_ok(&rig, "reset", json!({})).await;
+    for (topic, offset) in [("read", "1"), ("unread", "0")] {
+        let sent = rig.client().await.call(send_request(topic, 0, "").with_body("new"), LIMIT).await.unwrap();
+        assert_eq!(sent.fields.get("queueOffset"), Some(offset), "{topic}");
+    }
+    rig.server.stop().await;
+}
