@@ -1,54 +1,72 @@
-//! Consumers that were connected when a broker of this process stopped, and have not registered again.
+//! Consumers that were connected when the master of this process stopped, and have not registered again.
 //!
 //! They still know their queue offsets. A reset that let their queues begin at 0 would make them skip the next messages.
 
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 
 use super::Broker;
 
-/// How long after the next start a group is expected: two of Apache's heartbeat intervals.
+/// How long the master runs before it stops expecting a consumer: two of Apache's heartbeat intervals.
 const RETURN_MS: i64 = 60_000;
 
-/// The absent groups, by name. Its lock is a leaf.
+/// The absent consumers. Its lock is a leaf.
 #[derive(Default)]
-pub(in crate::broker) struct ReturningGroups(Mutex<HashMap<String, ReturningGroup>>);
+pub(in crate::broker) struct ReturningConsumers(Mutex<Table>);
 
-struct ReturningGroup {
-    topics: HashSet<String>,
-    /// On [`crate::clock::Clock::liveness_ms`]; `None` until a broker starts.
-    until_ms: Option<i64>,
+/// Times are on [`crate::clock::Clock::liveness_ms`].
+#[derive(Default)]
+struct Table {
+    /// By group and client ID: the topics, and until when the consumer is expected.
+    consumers: HashMap<(String, String), (Arc<HashSet<String>>, i64)>,
+    /// When the master stopped, if it has not started since.
+    stopped_ms: Option<i64>,
 }
 
-impl ReturningGroups {
-    /// Notes that a member of the group has registered.
-    pub(in crate::broker) fn returned(&self, group: &str) {
-        self.0.lock().remove(group);
-    }
-
-    /// Returns the topics of the groups that are still expected.
+impl ReturningConsumers {
+    /// Returns the topics of the consumers that are still expected.
     pub(in crate::broker) fn topics(&self, now_ms: i64) -> HashSet<String> {
-        let mut groups = self.0.lock();
-        groups.retain(|_, group| group.until_ms.is_none_or(|until_ms| now_ms < until_ms));
-        groups.values().flat_map(|group| group.topics.iter().cloned()).collect()
+        let table = self.0.lock();
+        let expected = table.consumers.values().filter(|(_, until_ms)| now_ms < *until_ms);
+        expected.flat_map(|(topics, _)| topics.iter().cloned()).collect()
     }
 }
 
 impl Broker {
-    /// Remembers the online groups. Call it before the broker's connections close.
-    pub(crate) fn remember_consumers(&self) {
-        for group in self.consumers.names() {
-            let returning = ReturningGroup { topics: self.topics_known_to(&group), until_ms: None };
-            self.siblings().returning.0.lock().insert(group, returning);
-        }
+    /// Returns the table, except for a slave or a Raft member, whose consumers stay connected to another broker.
+    fn returning(&self) -> Option<&Mutex<Table>> {
+        (self.slave().is_none() && self.member().is_none()).then(|| &self.siblings().returning.0)
     }
 
-    /// Starts the time in which the remembered groups may return.
+    /// Remembers the online consumers. Call it before the broker's connections close.
+    pub(crate) fn remember_consumers(&self) {
+        let Some(table) = self.returning() else { return };
+        let (now_ms, mut online) = (self.clock.liveness_ms(), Vec::new());
+        for (name, group) in self.online_consumer_groups() {
+            let expected = (Arc::new(self.topics_known_to(&name)), now_ms + RETURN_MS);
+            online.extend(
+                group.members.values().map(|it| ((name.clone(), it.client_id.to_string()), expected.clone())),
+            );
+        }
+        let mut table = table.lock();
+        table.consumers.retain(|_, (_, until_ms)| now_ms < *until_ms);
+        table.consumers.extend(online);
+        table.stopped_ms = Some(now_ms);
+    }
+
+    /// Extends the time of the remembered consumers by that for which the master was down.
     pub(crate) fn expect_consumers(&self) {
-        let until_ms = self.clock.liveness_ms() + RETURN_MS;
-        for group in self.siblings().returning.0.lock().values_mut() {
-            group.until_ms.get_or_insert(until_ms);
+        let Some(mut table) = self.returning().map(Mutex::lock) else { return };
+        let down_ms = table.stopped_ms.take().map_or(0, |stopped_ms| self.clock.liveness_ms() - stopped_ms);
+        table.consumers.values_mut().for_each(|(_, until_ms)| *until_ms += down_ms);
+    }
+
+    /// Notes that a consumer has registered.
+    pub(in crate::broker) fn consumer_returned(&self, group: &str, client_id: &str) {
+        if let Some(table) = self.returning() {
+            table.lock().consumers.remove(&(group.to_owned(), client_id.to_owned()));
         }
     }
 }
@@ -58,20 +76,33 @@ mod tests {
     use super::*;
     use crate::broker::tests::kit::Kit;
 
+    fn is_expected(broker: &Broker, after_ms: i64) -> bool {
+        broker.siblings().returning.topics(broker.clock.liveness_ms() + after_ms).contains("T")
+    }
+
     #[tokio::test]
-    async fn a_group_is_expected_until_it_returns_or_its_time_ends() {
+    async fn each_consumer_is_expected_until_it_returns_or_its_time_ends() {
         let kit = Kit::start(&[]).await;
-        let (broker, mut client) = (&kit.broker, kit.client().await);
-        client.join("c", "g", "T").await;
-        let is_expected = |after_ms| {
-            broker.siblings().returning.topics(broker.clock.liveness_ms() + after_ms).contains("T")
-        };
+        let (broker, mut clients) = (&kit.broker, [kit.client().await, kit.client().await]);
+        clients[0].join("first", "g", "T").await;
+        clients[1].join("second", "g", "T").await;
         broker.remember_consumers();
-        assert!(is_expected(2 * RETURN_MS), "no broker has started yet");
+        assert_eq!([is_expected(broker, 0), is_expected(broker, RETURN_MS)], [true, false]);
+        *broker.siblings().returning.0.lock().stopped_ms.as_mut().unwrap() -= 10 * RETURN_MS;
         broker.expect_consumers();
-        assert_eq!([is_expected(0), is_expected(RETURN_MS)], [true, false]);
-        broker.remember_consumers();
-        kit.client().await.join("c", "g", "T").await;
-        assert!(!is_expected(0));
+        assert!(is_expected(broker, 10 * RETURN_MS), "the time for which the master was down does not count");
+        for (client_id, is_still_expected) in [("first", true), ("second", false)] {
+            kit.client().await.join(client_id, "g", "T").await;
+            assert_eq!(is_expected(broker, 0), is_still_expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_slave_remembers_no_consumers() {
+        let kit = Kit::start(&[("brokerRole", "SLAVE"), ("brokerId", "1")]).await;
+        let mut client = kit.client().await;
+        client.join("c", "g", "T").await;
+        kit.broker.remember_consumers();
+        assert!(!is_expected(&kit.broker, 0));
     }
 }

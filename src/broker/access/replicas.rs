@@ -37,7 +37,7 @@ pub(crate) struct Siblings {
     pub(in crate::broker) slave_connection: OwnConnection,
     /// The slave that was started last.
     pub(in crate::broker) slave: parking_lot::Mutex<Weak<Broker>>,
-    pub(in crate::broker) returning: crate::broker::returning::ReturningGroups,
+    pub(in crate::broker) returning: crate::broker::returning::ReturningConsumers,
 }
 
 impl Siblings {

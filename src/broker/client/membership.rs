@@ -113,7 +113,7 @@ fn consumer_heartbeat(broker: &Arc<Broker>, member: &Member, data: ConsumerData)
     let HeartbeatEffect { joined, changed, refiltered_topics } =
         broker.consumers.heartbeat(member.clone(), data);
     if joined {
-        broker.siblings().returning.returned(&group);
+        broker.consumer_returned(&group, &member.client_id);
         broker.events.member(now_ms, &group, true, false, member.peer.address());
     }
     if changed {
