@@ -163,7 +163,7 @@ export class RmqLite {
   }
 
   async idle(what = {}) {
-    return (await this.request('POST', '/idle', waitFields(checked(what)))).groups;
+    return (await this.request('POST', '/idle', waitFields(conditions(what)))).groups;
   }
 
   async send(topic, body, more) {
@@ -360,13 +360,13 @@ function checked(options) {
   return !options || typeof options === 'number' ? {} : named(options);
 }
 
-// As `checked`, but a number would be a count that the assertion never checks.
+// As `checked`, but a number would be a count or a timeout that the assertion ignores.
 function conditions(options) {
   return typeof options === 'number' ? named(options) : checked(options);
 }
 
 function named(options) {
-  const hasFields = typeof options === 'object' && !Array.isArray(options) && Object.keys(options).length > 0;
+  const hasFields = typeof options === 'object' && !(Symbol.iterator in options) && Object.keys(options).length > 0;
   if (hasFields || typeName(options) === 'Object') return options;
   throw new TypeError(`the options must be an object with named fields, not ${inspect(options)}`);
 }

@@ -210,8 +210,8 @@ fn banner(server: &Server, settings: &Settings) -> String {
     let advertised =
         settings.advertise.as_ref().map(|advertise| &advertise.host).or(settings.broker.broker_ip1.as_ref());
     if let Some(host) = advertised.filter(|_| endpoints.broker.is_some()) {
-        let is_elsewhere =
-            host != "localhost" && !host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback());
+        let is_elsewhere = !host.eq_ignore_ascii_case("localhost")
+            && !host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback());
         let port = settings.advertise.as_ref().and_then(|advertise| advertise.port);
         let port = port.map(|port| format!(", port {port}")).unwrap_or_default();
         let note = if is_elsewhere && settings.bind.is_loopback() {

@@ -126,6 +126,7 @@ test('a number is no options, except that an assertion rejects it', async () => 
     await rmq.send('Indexed', 'a', number);
     await assert.rejects(rmq.expect('Indexed', number), TypeError);
     await assert.rejects(rmq.awaitMessages('Indexed', number), TypeError);
+    await assert.rejects(rmq.idle(number), TypeError);
   }
   await rmq.expect('Indexed', { count: 2, settle: 1 });
 });

@@ -637,7 +637,7 @@ async fn expect(
         } else {
             wait.matches.count() > count && wait.matches.has_read_all()
         };
-        if came && deadline.left().is_zero() && wait.matches.count() <= most {
+        if came && deadline.left().is_zero() && (1..=most).contains(&wait.matches.count()) {
             violations
                 .push(format!("messages kept arriving: there was no pause of {settle:?} within {timeout:?}"));
             break;

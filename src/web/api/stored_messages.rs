@@ -89,6 +89,7 @@ async fn messages(
     let (max, wanted) = (query.page_size()?, query.conditions());
     let since = cursor("since", query.since.as_deref())?;
     let deadline = Deadline::after(&state.clock, span("wait", query.wait.as_deref(), Duration::ZERO)?);
+    let json_syntax = wanted.check_json();
     let (broker, topic) = (running_broker(state)?, wanted.topic.clone());
     let before = query.before.as_deref().map(|before| cursor("before", Some(before))).transpose()?;
     // Messages that arrive later cannot match then.
@@ -127,6 +128,9 @@ async fn messages(
         return Err(read(move || topic_not_found(&topic, &broker.admin_view().topic_names())).await?);
     }
     let (search, offsets) = (&wait.matches.search, wait.matches.reached());
+    if offsets.is_empty() && !is_page {
+        json_syntax?;
+    }
     let (older, newer, read_to, unchecked) =
         (search.older(), search.newer(), search.read_to(), search.unchecked());
     respond(move |output| {

@@ -18,7 +18,10 @@ pub(super) fn find<'a>(json: &'a [u8], path: &str) -> serde_json::Result<Option<
 
 /// Says whether a path seems to have a comparison, a wildcard or a quoted name. Each is taken as part of a member's name.
 pub(super) fn seems_unsupported(path: &str, has_value: bool) -> bool {
-    path.contains('<') != path.contains('>')
+    let is_type_name = path.split_once('<').is_some_and(|(name, rest)| {
+        !name.contains('>') && rest.starts_with(char::is_alphabetic) && rest.contains('>')
+    });
+    path.contains(['<', '>']) && !is_type_name
         || has_value && path.ends_with('!')
         || path.split(SEPARATORS).any(|step| step == "*")
         || ["<>", "..", "[]", "[?", "['", "[\""].iter().any(|part| path.contains(part))

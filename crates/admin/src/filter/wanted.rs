@@ -150,12 +150,11 @@ fn json_difference(body: &[u8], wanted: &str) -> Option<String> {
         return Some(format!("its body has no field `{place}`{note}"));
     };
     // `a==b` is either a comparison with b, or one with the text `=b`.
-    let (value, after_second_sign) =
-        (value?.trim(), value?.strip_prefix('=').map(|rest| rest.trim_start_matches('=').trim()));
-    if [Some(value), after_second_sign].into_iter().flatten().any(|value| json_value::equals(found, value)) {
+    let mut readings = std::iter::successors(value, |value| value.strip_prefix('=')).take(3).map(str::trim);
+    let value = shorten(readings.clone().last()?);
+    if readings.any(|value| json_value::equals(found, value)) {
         return None;
     }
-    let value = shorten(after_second_sign.unwrap_or(value));
     Some(format!("`{place}` in its body is {}, not {value}", shorten(&json_value::shown(found))))
 }
 

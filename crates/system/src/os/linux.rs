@@ -183,9 +183,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cpu_time_grows_in_steps_below_a_tick() {
-        let own = || cpu_us(std::process::id()).unwrap();
-        assert!((0..100_000).any(|_| own() % 10_000 != 0));
+    fn cpu_time_is_that_of_the_process_clock() {
+        let clock_us = || {
+            let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
+            time.tv_sec as u64 * 1_000_000 + time.tv_nsec as u64 / 1_000
+        };
+        assert!([clock_us(), cpu_us(std::process::id()).unwrap(), clock_us()].is_sorted());
         assert!(cpu_us(1 << 23).is_err(), "no process has this ID");
     }
 
