@@ -19,18 +19,24 @@ pub(in crate::broker) struct ReturningConsumers(Mutex<Table>);
 /// Times are on [`crate::clock::Clock::liveness_ms`].
 #[derive(Default)]
 struct Table {
-    /// By group and client ID: the topics, and until when the consumer is expected.
-    consumers: HashMap<(String, String), (Arc<HashSet<String>>, i64)>,
+    /// By group and client ID.
+    consumers: HashMap<(String, String), Expected>,
     /// When the master stopped, if it has not started since.
     stopped_ms: Option<i64>,
+}
+
+#[derive(Clone)]
+struct Expected {
+    topics: Arc<HashSet<String>>,
+    until_ms: i64,
 }
 
 impl ReturningConsumers {
     /// Returns the topics of the consumers that are still expected.
     pub(in crate::broker) fn topics(&self, now_ms: i64) -> HashSet<String> {
         let table = self.0.lock();
-        let expected = table.consumers.values().filter(|(_, until_ms)| now_ms < *until_ms);
-        expected.flat_map(|(topics, _)| topics.iter().cloned()).collect()
+        let expected = table.consumers.values().filter(|it| now_ms < it.until_ms);
+        expected.flat_map(|it| it.topics.iter().cloned()).collect()
     }
 }
 
@@ -45,13 +51,14 @@ impl Broker {
         let Some(table) = self.returning() else { return };
         let (now_ms, mut online) = (self.clock.liveness_ms(), Vec::new());
         for (name, group) in self.online_consumer_groups() {
-            let expected = (Arc::new(self.topics_known_to(&name)), now_ms + RETURN_MS);
+            let expected =
+                Expected { topics: Arc::new(self.topics_known_to(&name)), until_ms: now_ms + RETURN_MS };
             online.extend(
-                group.members.values().map(|it| ((name.clone(), it.client_id.to_string()), expected.clone())),
+                group.members.values().map(|it| ((name.clone(), it.client_id.clone()), expected.clone())),
             );
         }
         let mut table = table.lock();
-        table.consumers.retain(|_, (_, until_ms)| now_ms < *until_ms);
+        table.consumers.retain(|_, it| now_ms < it.until_ms);
         table.consumers.extend(online);
         table.stopped_ms = Some(now_ms);
     }
@@ -60,7 +67,7 @@ impl Broker {
     pub(crate) fn expect_consumers(&self) {
         let Some(mut table) = self.returning().map(Mutex::lock) else { return };
         let down_ms = table.stopped_ms.take().map_or(0, |stopped_ms| self.clock.liveness_ms() - stopped_ms);
-        table.consumers.values_mut().for_each(|(_, until_ms)| *until_ms += down_ms);
+        table.consumers.values_mut().for_each(|it| it.until_ms += down_ms);
     }
 
     /// Notes that a consumer has registered.
