@@ -90,8 +90,9 @@ func innerTests(t *testing.T) {
 	test("parallel3", func(t testing.TB) *rmqlite.TestServer { return rmqlite.Start(t) })
 }
 
-func TestSharedDoesNotResetAParallelTest(t *testing.T) {
-	for _, name := range []string{"a", "b"} {
+// expectIsolated runs parallel subtests with these names, each of which must see only its own message.
+func expectIsolated(t *testing.T, names ...string) {
+	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
 			rmq := rmqlite.Shared(t)
 			rmq.Send(rmqlite.NewMessage{Topic: "orders", Body: t.Name()})
@@ -101,15 +102,12 @@ func TestSharedDoesNotResetAParallelTest(t *testing.T) {
 	}
 }
 
+func TestSharedDoesNotResetAParallelTest(t *testing.T) {
+	expectIsolated(t, "a", "b")
+}
+
 func TestSharedDoesNotTakeASiblingForAnAncestor(t *testing.T) {
-	for _, name := range []string{"orders", "orders/paid"} {
-		t.Run(name, func(t *testing.T) {
-			rmq := rmqlite.Shared(t)
-			rmq.Send(rmqlite.NewMessage{Topic: "orders", Body: t.Name()})
-			t.Parallel()
-			equal(t, "its messages", t.Name(), bodies(rmq.Expect(orders)))
-		})
-	}
+	expectIsolated(t, "orders", "orders/paid")
 }
 
 func TestSharedGivesASubtestTheServerOfItsAncestors(t *testing.T) {

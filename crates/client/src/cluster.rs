@@ -153,13 +153,10 @@ impl Cluster {
         request: Request,
     ) -> anyhow::Result<(Command, Option<CodedText>)> {
         let answer = self.call(address, request).await?;
-        let status = match answer.code {
-            response::SUCCESS => return Ok((answer, None)),
-            response::FLUSH_DISK_TIMEOUT => "FLUSH_DISK_TIMEOUT",
-            response::FLUSH_SLAVE_TIMEOUT => "FLUSH_SLAVE_TIMEOUT",
-            response::SLAVE_NOT_AVAILABLE => "SLAVE_NOT_AVAILABLE",
-            _ => return Err(refused(address, &answer)),
-        };
+        if answer.code == response::SUCCESS {
+            return Ok((answer, None));
+        }
+        let status = send_status(answer.code).ok_or_else(|| refused(address, &answer))?;
         let warning = coded!(
             "send-not-confirmed",
             "{address} stored the message, but could not confirm that it is safe ({status}); sending it again makes a duplicate",
@@ -509,6 +506,17 @@ impl Cluster {
             }
             _ => Err(refused(&queue.address, &answer)),
         }
+    }
+}
+
+/// Returns the name of Apache's `SendStatus` for the code of a send's response; `None` if the message was rejected.
+pub fn send_status(code: i32) -> Option<&'static str> {
+    match code {
+        response::SUCCESS => Some("SEND_OK"),
+        response::FLUSH_DISK_TIMEOUT | response::FLUSH_SLAVE_TIMEOUT | response::SLAVE_NOT_AVAILABLE => {
+            response::name(code)
+        }
+        _ => None,
     }
 }
 

@@ -9,4 +9,4 @@ pub mod denial;
 pub mod http;
 pub mod message;
 
-pub use cluster::{Cluster, Pulled, Queue, Refused, error_text, requests};
+pub use cluster::{Cluster, Pulled, Queue, Refused, error_text, requests, send_status};

@@ -11,11 +11,11 @@ use super::flags::{Flag, TOPIC, flag};
 use super::java::Layout;
 use super::messages::{QUEUE, described, select};
 use super::tool::Tool;
-use rmq_lite_client::Queue;
 use rmq_lite_client::denial::unless_failed;
 use rmq_lite_client::message::NewMessage;
+use rmq_lite_client::{Queue, send_status};
 use rmq_lite_protocol::name::AUTO_CREATE_TOPIC;
-use rmq_lite_protocol::wire::code::{request, response};
+use rmq_lite_protocol::wire::code::request;
 use rmq_lite_protocol::wire::command::Request;
 use rmq_lite_protocol::wire::message::{property, property_name};
 use rmq_lite_system::clock::Clock;
@@ -107,12 +107,8 @@ async fn send_to(tool: &Tool, queue: &Queue, message: Value) -> anyhow::Result<S
     header.queue_id = queue.queue_id;
     let asked = Request::new(request::SEND_MESSAGE_V2, &header).with_body(body);
     let answer = tool.cluster.call(&queue.address, asked).await?;
-    let status = match answer.code {
-        response::SUCCESS => "SEND_OK",
-        response::FLUSH_DISK_TIMEOUT => "FLUSH_DISK_TIMEOUT",
-        response::FLUSH_SLAVE_TIMEOUT => "FLUSH_SLAVE_TIMEOUT",
-        response::SLAVE_NOT_AVAILABLE => "SLAVE_NOT_AVAILABLE",
-        code => bail!("{} returned code {code}: {}", queue.address, answer.remark.unwrap_or_default()),
+    let Some(status) = send_status(answer.code) else {
+        bail!("{} returned code {}: {}", queue.address, answer.code, answer.remark.unwrap_or_default());
     };
     let id = property(header.properties.as_deref().unwrap_or_default(), property_name::UNIQ_KEY);
     let [id, offset_id, queue_offset] = [id, answer.fields.get("msgId"), answer.fields.get("queueOffset")]

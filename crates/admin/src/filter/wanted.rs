@@ -140,13 +140,14 @@ fn path_and_value(condition: &str) -> (&str, Option<&str>) {
 
 /// Says what a body lacks to have a place in JSON, with its value if one is wanted.
 fn json_difference(body: &[u8], wanted: &str) -> Option<String> {
-    let (place, value) = path_and_value(wanted);
-    let Ok(found) = json_path::find(body, place) else {
+    let (path, value) = path_and_value(wanted);
+    let Ok(found) = json_path::find(body, path) else {
         return Some("its body is not JSON".to_owned());
     };
-    let (place, is_suspect) = (shorten(place), || json_path::seems_unsupported(place, value.is_some()));
+    let place = shorten(path);
     let Some(found) = found else {
-        let note = if is_suspect() { " (a JSON condition supports only a path and `=`)" } else { "" };
+        let is_suspect = json_path::seems_unsupported(path, value.is_some());
+        let note = if is_suspect { " (a JSON condition supports only a path and `=`)" } else { "" };
         return Some(format!("its body has no field `{place}`{note}"));
     };
     // `a==b` is either a comparison with b, or one with the text `=b`.
