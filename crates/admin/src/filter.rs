@@ -62,6 +62,11 @@ impl MessageFilter {
         Self { wanted: Wanted { key: Some(key.to_owned()), ..Wanted::default() }, ..Self::default() }
     }
 
+    /// Says whether the JSON condition seems to use unsupported syntax.
+    pub(crate) fn seems_mistyped(&self) -> bool {
+        self.wanted.check_json().is_err()
+    }
+
     /// Returns the message of a record, if it matches.
     pub(crate) fn apply(&self, bytes: &[u8]) -> Option<Message> {
         let record = MessageRecord::decode(bytes).ok()?;

@@ -27,9 +27,8 @@ async fn json_condition_finds_a_value_as_the_body_has_it() {
 async fn unsupported_json_condition_proves_no_absence() {
     let rig = Rig::with(settings()).await;
     assert_eq!(rig.send("T", 0, r#"{"age>18": true}"#, "").await.code, 0);
-    for condition in
-        ["a!=b", "a<>b", "a > 10", "a>1 && a<5", "a<=b", "a[*].b=c", "a.*.b", "a[].b", "$..a", "$['a']=b"]
-    {
+    let comparisons = ["a!=b", "a<>b", "a > 10", "a>1 && a<5", "a<=b", "a=>1", "a =< 1.5"];
+    for condition in comparisons.into_iter().chain(["a[*].b=c", "a.*.b", "a[].b", "$..a", "$['a']=b"]) {
         let request = json!({"topic": "T", "json": condition, "none": true, "settle": "1ms"});
         let (status, problem) = post(&rig, "expect", request).await;
         assert_eq!(
@@ -39,14 +38,21 @@ async fn unsupported_json_condition_proves_no_absence() {
         );
     }
     post_ok(&rig, "expect", json!({"topic": "T", "json": "age>18=true", "count": 1, "settle": "1ms"})).await;
-    post_ok(&rig, "expect", json!({"topic": "T", "json": "List<String>=x", "none": true, "settle": "1ms"}))
-        .await;
+    for condition in ["List<String>=x", "html=<p>"] {
+        post_ok(&rig, "expect", json!({"topic": "T", "json": condition, "none": true, "settle": "1ms"}))
+            .await;
+    }
     assert_eq!(crate::web::get(&rig.server, "/api/v1/topics/T/messages?json=a%3E1").await.0, 400);
     let (_, problem) = post(&rig, "await", json!({"topic": "T", "json": "a>1", "timeout": "1ms"})).await;
     assert!(problem["detail"].as_str().unwrap().contains("supports only"), "{problem}");
     for line in ["rmq-lite message list T --json-body 'a>1'", "rmq-lite consume T -g g --json-body 'a>1'"] {
         let printed = String::from_utf8(shell(&rig.server, line).await.stderr).unwrap();
         assert!(printed.contains("supports only"), "{line}: {printed}");
+    }
+    // That condition has left the message to the group. One that matches consumes it, however it looks.
+    for expected in [1, 0] {
+        let printed = shell(&rig.server, "rmq-lite consume T -g g --json-body 'age>18=true'").await.stdout;
+        assert_eq!(String::from_utf8(printed).unwrap().lines().count(), expected);
     }
     rig.server.stop().await;
 }

@@ -16,13 +16,16 @@ pub(super) fn find<'a>(json: &'a [u8], path: &str) -> serde_json::Result<Option<
     Ok(found)
 }
 
-/// Says whether a path seems to have a comparison, a wildcard or a quoted name. Each is taken as part of a member's name.
-pub(super) fn seems_unsupported(path: &str, has_value: bool) -> bool {
+/// Says whether a condition seems to have a comparison, a wildcard or a quoted name. Each is taken as part of a member's name,
+/// or of the value.
+pub(super) fn seems_unsupported(path: &str, value: Option<&str>) -> bool {
+    let bound = value.and_then(|value| value.strip_prefix(['<', '>']));
     let is_type_name = path.split_once('<').is_some_and(|(name, rest)| {
         !name.contains('>') && rest.starts_with(char::is_alphabetic) && rest.contains('>')
     });
     path.contains(['<', '>']) && !is_type_name
-        || has_value && path.ends_with('!')
+        || value.is_some() && path.ends_with('!')
+        || bound.is_some_and(|bound| bound.trim().parse::<f64>().is_ok_and(f64::is_finite))
         || path.split(SEPARATORS).any(|step| step == "*")
         || ["<>", "..", "[]", "[?", "['", "[\""].iter().any(|part| path.contains(part))
 }

@@ -53,7 +53,7 @@ impl Wanted {
     pub fn check_json(&self) -> Result<(), Problem> {
         let Some(condition) = &self.json else { return Ok(()) };
         let (path, value) = path_and_value(condition);
-        if !json_path::seems_unsupported(path, value.is_some()) {
+        if !json_path::seems_unsupported(path, value) {
             return Ok(());
         }
         Err(Problem::bad_request(coded!(
@@ -146,7 +146,7 @@ fn json_difference(body: &[u8], wanted: &str) -> Option<String> {
     };
     let place = shorten(path);
     let Some(found) = found else {
-        let is_suspect = json_path::seems_unsupported(path, value.is_some());
+        let is_suspect = json_path::seems_unsupported(path, value);
         let note = if is_suspect { " (a JSON condition supports only a path and `=`)" } else { "" };
         return Some(format!("its body has no field `{place}`{note}"));
     };

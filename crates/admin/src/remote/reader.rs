@@ -192,6 +192,8 @@ impl Consumption<'_> {
         let mut topics =
             [(self.topic.to_owned(), self.from, Vec::new()), (retry_topic(self.group), None, Vec::new())];
         let mut left = count;
+        // A mistyped filter matches nothing, so it would make the group skip all its messages.
+        let mut may_commit = !filter.seems_mistyped();
         while left != Some(0) {
             let (known, mut is_idle) = (cluster.topics().await?, true);
             // The retry topic is created by the first message that is sent back, so it may appear later.
@@ -214,11 +216,14 @@ impl Consumption<'_> {
                     };
                     is_idle &= records.is_none();
                     let mut handled = Handled::default();
-                    let messages =
-                        records.into_iter().flatten().map(|(at, bytes)| (at, filter.apply(&bytes)));
+                    let messages = records
+                        .into_iter()
+                        .flatten()
+                        .map(|(at, bytes)| (at, filter.apply(&bytes)))
+                        .inspect(|(_, message)| may_commit |= message.is_some());
                     let outcome = self.handle(&reader.queue, messages, each, &mut left, &mut handled).await;
                     // Also after an error, so that the group does not get the printed messages again.
-                    let committed = self.commit(reader, handled).await;
+                    let committed = if may_commit { self.commit(reader, handled).await } else { Ok(()) };
                     outcome.and(committed)?;
                     if left == Some(0) {
                         return Ok(0);
