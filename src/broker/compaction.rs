@@ -7,11 +7,13 @@
 //! the commit log's files through [`copy_forward`]. Takes the place of `CompactionService`.
 
 use std::collections::HashSet;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use bytes::Bytes;
 use rmq_lite_text::{CodedText, coded};
 
 use super::name::COMPACTION_GROUP;
@@ -21,8 +23,9 @@ use super::topic::{Change, queue_ids};
 use super::{Broker, OFFSETS_FILE};
 use crate::clock::{Alarm, NEVER_MS};
 use crate::lifecycle::spawn_blocking;
-use crate::store::{self, Arrival, QueueOffset};
+use crate::store::{self, Arrival, QueueOffset, ReadOutcome};
 use crate::wire::body::topic::TopicConfig;
+use crate::wire::message::{MessageRecord, property_name};
 
 mod copy_forward;
 
@@ -142,6 +145,38 @@ impl Broker {
         self.compaction.reschedule();
         self.saving.flush(&[OFFSETS_FILE]).await?;
         Ok(removed)
+    }
+
+    /// Returns the removed offsets that a read from `from` has passed. Costs one load unless a topic is compacted.
+    #[inline]
+    pub(super) fn gaps_passed(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        from: QueueOffset,
+        found: &ReadOutcome,
+    ) -> Vec<Range<i64>> {
+        if !self.compaction.is_used.load(Ordering::Relaxed) {
+            return Vec::new();
+        }
+        without_found(self.store.gaps_in(topic, queue_id, &(from.0..found.next_begin_offset.0)), found)
+    }
+
+    /// Returns the records with a message ID that compaction has removed from a topic, among the newest `max` with that ID.
+    pub(super) fn removed_with_id(&self, topic: &str, id: &str, max: usize) -> Vec<Bytes> {
+        if !self.compaction.is_used.load(Ordering::Relaxed) {
+            return Vec::new();
+        }
+        let is_removed = |record: MessageRecord<'_>| {
+            let (queue_id, offset) = (record.queue_id, record.queue_offset);
+            record.property(property_name::UNIQ_KEY) == Some(id)
+                && self.store.is_compacted_away(topic, queue_id, offset)
+                // The index also has the records of an earlier topic with this name.
+                && (self.store.queue_entries(topic, queue_id, QueueOffset(offset), 1).first())
+                    .is_some_and(|entry| entry.physical_offset.0 == record.physical_offset)
+        };
+        let indexed = self.store.ever_indexed(topic, id, max);
+        indexed.filter(|bytes| MessageRecord::decode(bytes).is_ok_and(is_removed)).collect()
     }
 
     fn compacted_topics(&self) -> Vec<Arc<TopicConfig>> {
@@ -270,6 +305,23 @@ impl Broker {
     }
 }
 
+/// Takes the messages that a read has found out of the gaps. A compaction may have removed them since.
+fn without_found(gaps: Vec<Range<i64>>, found: &ReadOutcome) -> Vec<Range<i64>> {
+    let records = found.records.iter().flat_map(|piece| MessageRecord::decode_with_bytes(piece));
+    let mut offsets = records.filter_map(|(_, record)| Some(record.ok()?.queue_offset)).peekable();
+    let mut passed = Vec::new();
+    for Range { mut start, end } in gaps {
+        while let Some(offset) = offsets.next_if(|offset| *offset < end) {
+            if offset >= start {
+                passed.push(start..offset);
+                start = offset + 1;
+            }
+        }
+        passed.push(start..end);
+    }
+    passed
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -288,6 +340,15 @@ mod tests {
             broker.compact_due_topics();
             assert_eq!(broker.store.is_compacted_away("T", 0, 0), is_hidden);
         }
+    }
+
+    #[tokio::test]
+    async fn a_message_that_was_read_just_before_its_removal_is_in_no_gap() {
+        let kit = Kit::start(&[]).await;
+        kit.put("T", 0, &["0", "1", "2", "3", "4", "5"], "");
+        let limits = store::ReadLimits::messages(2);
+        let found = kit.broker.store.read("T", 0, QueueOffset(2), &limits, &|_| true, None);
+        assert_eq!(without_found(vec![0..3, 4..6], &found), [0..2, 3..3, 4..6]);
     }
 
     #[tokio::test]

@@ -641,6 +641,7 @@ mod tests {
                 topic: &topic,
                 queue_id: 1,
                 offsets: 2..3,
+                gaps: &[],
                 client: client(at),
                 filter,
                 expression: "",

@@ -463,6 +463,7 @@ impl Pull {
             topic: &self.topic,
             queue_id: self.queue_id,
             offsets: self.offset.0..found.next_begin_offset.0,
+            gaps: &broker.gaps_passed(&self.topic, self.queue_id, self.offset, found),
             client: self.client,
             filter: &self.filter,
             expression: &self.expression,

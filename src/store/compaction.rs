@@ -85,6 +85,12 @@ impl MessageStore {
         queue.and_then(|queue| queue.gaps.get()).map_or(0, |gaps| gaps.count(&offsets))
     }
 
+    /// Returns the offsets in a range of a queue that compaction has removed, ascending.
+    pub(crate) fn gaps_in(&self, topic: &str, queue_id: i32, offsets: &Range<i64>) -> Vec<Range<i64>> {
+        let queue = self.queues.get(topic, queue_id).ok().flatten();
+        queue.and_then(|queue| queue.gaps.get()).map_or_else(Vec::new, |gaps| gaps.within(offsets))
+    }
+
     /// Says whether compaction has removed a message. Its entry and its record can still be read by their offsets.
     pub(crate) fn is_compacted_away(&self, topic: &str, queue_id: i32, offset: i64) -> bool {
         self.compacted_in(topic, queue_id, offset..offset.saturating_add(1)) > 0

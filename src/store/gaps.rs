@@ -44,6 +44,15 @@ impl Gaps {
         }
     }
 
+    /// Returns the runs of removed offsets in a range, cut to it.
+    pub(super) fn within(&self, range: &Range<i64>) -> Vec<Range<i64>> {
+        let later = self.runs[self.runs.partition_point(|run| run.offsets.end <= range.start)..].iter();
+        later
+            .map(|run| run.offsets.start.max(range.start)..run.offsets.end.min(range.end))
+            .take_while(|offsets| !offsets.is_empty())
+            .collect()
+    }
+
     /// Counts the removed offsets in a range.
     pub(super) fn count(&self, range: &Range<i64>) -> i64 {
         (self.count_before(range.end) - self.count_before(range.start)).max(0)

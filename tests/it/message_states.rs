@@ -1,6 +1,7 @@
 //! The state of a message for each consumer group, as waits, lists and timelines report it.
 
 mod client_filters;
+mod compaction;
 mod dead_letters;
 mod inspection;
 mod receipts;

@@ -46,6 +46,8 @@ pub(crate) struct QueueRead<'a> {
     pub(crate) queue_id: i32,
     /// All queue offsets that it passed, including those of messages that it filtered out.
     pub(crate) offsets: Range<i64>,
+    /// The parts of `offsets` that compaction had removed, ascending.
+    pub(crate) gaps: &'a [Range<i64>],
     pub(crate) client: SocketAddr,
     /// The filter that the broker applied.
     pub(crate) filter: &'a Arc<Filter>,
@@ -53,6 +55,15 @@ pub(crate) struct QueueRead<'a> {
     pub(crate) expression: &'a str,
     /// The tags that this client keeps, if it subscribes to others than its group does; otherwise empty.
     pub(crate) client_tags: &'a str,
+}
+
+impl QueueRead<'_> {
+    /// Returns the offsets between the gaps.
+    fn runs(&self) -> impl Iterator<Item = Range<i64>> {
+        let starts = [self.offsets.start].into_iter().chain(self.gaps.iter().map(|gap| gap.end));
+        let ends = self.gaps.iter().map(|gap| gap.start).chain([self.offsets.end]);
+        starts.zip(ends).map(|(start, end)| start..end)
+    }
 }
 
 /// The filter with which a group has read a message.
@@ -218,16 +229,18 @@ pub(super) type GroupQueue<'a> = (&'a str, &'a str, i32);
 impl Ledger {
     /// Records a pull, and returns the number of its filter.
     pub(super) fn pulled(&mut self, read: &QueueRead<'_>) -> u32 {
-        let (filter, Range { start, end }) = (self.filter_number(read), read.offsets.clone());
+        let filter = self.filter_number(read);
         let pulled = Mark::new(ReadOutcome::Pulled, filter);
         self.change((read.group, read.topic, read.queue_id), |queue| {
             // A second read of committed messages with the same filter changes nothing for the group.
-            let uncommitted = queue.committed.min(end).max(start);
             let is_settled =
                 |old: &Mark| old.filter == filter && !matches!(old.outcome, ReadOutcome::Skipped { .. });
-            queue.spans.update(start..uncommitted, |old| old.filter(is_settled).or(Some(pulled)));
-            queue.spans.update(uncommitted..end, |_| Some(pulled));
-            queue.pulled_from = queue.pulled_from.min(start);
+            for Range { start, end } in read.runs() {
+                let uncommitted = queue.committed.min(end).max(start);
+                queue.spans.update(start..uncommitted, |old| old.filter(is_settled).or(Some(pulled)));
+                queue.spans.update(uncommitted..end, |_| Some(pulled));
+            }
+            queue.pulled_from = queue.pulled_from.min(read.offsets.start);
         });
         filter
     }
@@ -241,18 +254,20 @@ impl Ledger {
         };
         self.change((read.group, read.topic, read.queue_id), |queue| {
             if filter == NO_FILTER {
-                queue.spans.update(read.offsets.clone(), pop);
+                read.runs().for_each(|run| queue.spans.update(run, pop));
                 return;
             }
             // The filter decides the state of the messages in between. With this outcome they merge with their neighbours.
             let passed = |_| Some(Mark::new(ReadOutcome::Acknowledged, filter));
-            let mut next = read.offsets.start;
-            for &offset in taken {
-                queue.spans.update(next..offset, passed);
-                next = offset + 1;
-                queue.spans.update(offset..next, pop);
+            let mut taken = taken.iter().copied().peekable();
+            for Range { start: mut next, end } in read.runs() {
+                while let Some(offset) = taken.next_if(|offset| *offset < end) {
+                    queue.spans.update(next..offset, passed);
+                    next = offset + 1;
+                    queue.spans.update(offset..next, pop);
+                }
+                queue.spans.update(next..end, passed);
             }
-            queue.spans.update(next..read.offsets.end, passed);
         });
         filter
     }
@@ -483,6 +498,7 @@ mod tests {
             topic: "T",
             queue_id: 0,
             offsets,
+            gaps: &[],
             client: NOBODY,
             filter,
             expression,

@@ -274,6 +274,7 @@ impl Broker {
                 topic: request.topic,
                 queue_id: parent.0,
                 offsets: parent.1..parent.1 + 1,
+                gaps: &[],
                 client: request.client,
                 filter: &self.lite.no_filter,
                 expression: "",

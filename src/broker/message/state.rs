@@ -111,6 +111,9 @@ pub(crate) struct GroupState {
     /// Only for a lite group.
     #[serde(skip)]
     lite: Option<LitePosition>,
+    /// Whether compaction removed the message before the group read it.
+    #[serde(skip)]
+    is_replaced: bool,
 }
 
 fn serialize_name<S: Serializer>(name: &str, serializer: S) -> Result<S::Ok, S::Error> {
@@ -120,7 +123,15 @@ fn serialize_name<S: Serializer>(name: &str, serializer: S) -> Result<S::Ok, S::
 impl GroupState {
     pub(crate) fn new(group: Arc<str>, state: State) -> Self {
         let has_failed = matches!(state, State::Retrying | State::Dead);
-        Self { group, state, was_delivered: has_failed, has_failed, filter: ReadFilter::All, lite: None }
+        Self {
+            group,
+            state,
+            was_delivered: has_failed,
+            has_failed,
+            filter: ReadFilter::All,
+            lite: None,
+            is_replaced: false,
+        }
     }
 
     /// Explains a state that a test is unlikely to expect.
@@ -133,6 +144,11 @@ impl GroupState {
             }
             (State::Pending, _) if self.lite == Some(LitePosition::Unsubscribed) => {
                 format!("no consumer of group \"{group}\" subscribes to lite topic {:?}", lite_topic())
+            }
+            (State::Skipped, _) if self.is_replaced => {
+                format!(
+                    "compaction removed it before group \"{group}\" read it, because a newer message has its key"
+                )
             }
             (State::Skipped, _) if self.lite.is_some() => {
                 format!(
@@ -472,7 +488,9 @@ impl<'a> StateReader<'a> {
                 }
             }
         };
-        if state == State::Pending && self.broker.store.is_compacted_away(topic, queue_id, offset) {
+        let is_replaced = (state == State::Pending || state == State::Skipped && entry.outcome.is_none())
+            && self.broker.store.is_compacted_away(topic, queue_id, offset);
+        if is_replaced {
             state = State::Skipped;
         }
         let is_retry = topic.starts_with(RETRY_PREFIX) && record.reconsume_times > 0;
@@ -482,7 +500,7 @@ impl<'a> StateReader<'a> {
         let mut found = GroupState::new(group.clone(), state);
         found.was_delivered |= admitted == Some(true) && is_delivered;
         found.has_failed |= is_retry || entry.is_repeated;
-        (found.filter, found.lite) = (entry.filter.clone(), lite);
+        (found.filter, found.lite, found.is_replaced) = (entry.filter.clone(), lite, is_replaced);
         (found, entry)
     }
 

@@ -238,6 +238,7 @@ impl Broker {
         let places = scope.topics_with_key(&self.store, &id);
         let mut found: Vec<Bytes> =
             places.iter().flat_map(|place| self.records_with_id(place, &id)).collect();
+        self.add_removed(&mut found, scope, &id);
         if found.is_empty() {
             // A message without an id of its own can only be found by its offset.
             found.extend(self.record_named(&id));
@@ -296,6 +297,17 @@ impl Broker {
         Some((timeline, history, latest))
     }
 
+    /// Adds the record that compaction has removed, if only copies of the message were found, or nothing in a named topic.
+    fn add_removed(&self, found: &mut Vec<Bytes>, scope: &Scope<'_>, id: &str) {
+        let records: Vec<_> = found.iter().filter_map(|bytes| MessageRecord::decode(bytes).ok()).collect();
+        let topic = records.first().map(meant_for).or(scope.named.last().copied());
+        let Some(topic) = topic.filter(|topic| records.iter().all(|record| record.topic != *topic)) else {
+            return;
+        };
+        let removed = self.removed_with_id(topic, id, RECORDS_MAX);
+        found.extend(removed);
+    }
+
     /// Adds the steps in which groups received a record, and passed it. Says whether any are missing.
     fn consumption(
         &self,
@@ -309,6 +321,7 @@ impl Broker {
         let entries: BTreeMap<&str, _> =
             readers.iter().map(|group| (&**group, self.events.entry(group, record))).collect_tree();
         let (offset, is_observed) = (record.queue_offset, self.events.has_observed(record.physical_offset));
+        let is_removed = self.store.is_compacted_away(record.topic, record.queue_id, offset);
         let mut seen = BTreeSet::new();
         let mut add = |(at_ms, sequence), what, group: &str, client: Option<SocketAddr>| {
             let (group, client) = (Some(group.to_owned()), client.map(|client| client.to_string()));
@@ -324,7 +337,11 @@ impl Broker {
                 continue;
             }
             let group = &*names.group;
-            let Some(entry) = entries.get(group) else { continue };
+            // The range of a read includes the gaps that it passed.
+            let Some(entry) = entries.get(group).filter(|entry| !is_removed || entry.outcome.is_some())
+            else {
+                continue;
+            };
             let when = (event.at_ms, Sequence { log_end: event.log_end, event: Some(position) });
             match event.what {
                 What::Delivered if (event.from..event.to).contains(&offset) => {

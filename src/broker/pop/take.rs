@@ -128,7 +128,7 @@ impl Request {
         let next = found.next_begin_offset;
         popped.is_closed =
             popped.queue_order == QueueOrder::Priority && offset < next && next < found.max_offset;
-        let offsets = scan.offsets;
+        let (offsets, gaps) = (scan.offsets, broker.gaps_passed(topic, queue_id, offset, &found));
         // Recorded before the committed offset passes the messages, which would look skipped otherwise.
         let read = || QueueRead {
             // A message can be stored after the pop began.
@@ -137,6 +137,7 @@ impl Request {
             topic,
             queue_id,
             offsets: offset.0..next.0,
+            gaps: &gaps,
             client: self.client,
             filter: &self.filter,
             expression: &self.expression,

@@ -110,7 +110,10 @@ impl RemoteBackend {
         if found.is_empty() {
             confirm_absent(&*snapshot, None, key)?;
         }
-        found.sort_by_key(Found::order);
+        // A message of which only retries or dead letters remain has expired or was replaced, so it is older than the others.
+        let originals = found.iter().filter(|it| it.message.reconsume_times == 0);
+        let originals: HashSet<String> = originals.map(|it| it.message.id.clone()).collect();
+        found.sort_by_key(|it| (originals.contains(&it.message.id), it.order()));
         let mut dead_in: HashMap<String, Vec<String>> = HashMap::new();
         for Found { message, stored_in } in &found {
             if let Some(group) = stored_in.strip_prefix(DLQ_PREFIX)
