@@ -124,6 +124,7 @@ struct Queues {
     count: i32,
     next: i32,
     is_compacted: bool,
+    has_merged_priorities: bool,
     /// The number of messages in each queue; `None` if a line of an export places its message itself.
     lengths: Option<HashMap<i32, i64>>,
 }
@@ -197,6 +198,7 @@ impl Reader<'_> {
             count: NEW_TOPIC_QUEUES,
             next: 0,
             is_compacted: false,
+            has_merged_priorities: false,
             lengths: Some(HashMap::new()),
         };
         self.topics.entry(topic.to_owned()).or_insert_with(new)
@@ -350,6 +352,7 @@ impl Reader<'_> {
             return self.emit(number, Line::Topic { config });
         }
         let line = self.line_of(&message, stored).map_err(|text| Error::new(number, text))?;
+        self.warn_of_merged_priority(&message);
         self.emit(number, Line::Message(line))
     }
 
@@ -365,6 +368,22 @@ impl Reader<'_> {
             self.warn(
                 message.line,
                 format_args!("this message creates topic \"{topic}\"; did you mean \"{other}\"?"),
+            );
+        }
+    }
+
+    /// Warns once per topic when a priority is above the last queue's.
+    fn warn_of_merged_priority(&mut self, message: &NewMessage) {
+        let Some(priority) = message.priority else { return };
+        let (topic, queues) = (&message.topic, self.queues(&message.topic));
+        let last = queues.count - 1;
+        if priority > last && !std::mem::replace(&mut queues.has_merged_priorities, true) {
+            self.warn(
+                message.line,
+                format_args!(
+                    "priority {priority} counts as {last}, because that is the last queue of topic \"{topic}\"; give the \
+                     topic a queue for each priority with `queues` in `topics`"
+                ),
             );
         }
     }

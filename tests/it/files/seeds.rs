@@ -131,3 +131,15 @@ async fn an_offset_that_points_at_nothing_gets_a_warning() {
     }
     rig.server.stop().await;
 }
+
+#[tokio::test]
+async fn a_priority_above_the_last_queue_gets_a_warning() {
+    let rig = rig().await;
+    let messages = "messages: [{topic: T, body: a, priority: 3}, {topic: T, body: b, priority: 5}, {topic: T, body: c, priority: 9}]";
+    let response = post(&rig, "/seed", messages.to_owned()).await;
+    assert_eq!(response["warnings"].as_array().unwrap().len(), 1, "{response}");
+    assert!(response["warnings"][0].as_str().unwrap().contains("priority 5 counts as 3"), "{response}");
+    let response = post(&rig, "/seed", format!("topics: [{{name: T, queues: 10}}]\n{messages}")).await;
+    assert!(response["warnings"].is_null(), "{response}");
+    rig.server.stop().await;
+}
