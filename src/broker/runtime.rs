@@ -80,7 +80,7 @@ impl Broker {
         put(table, "brokerVersion", VERSION);
         put(table, "bootTimestamp", self.stats.boot_ms());
         put(table, "clockSkewMs", self.clock().skew_ms());
-        put(table, "runtime", run_time(now_ms - self.stats.boot_ms()));
+        put(table, "runtime", run_time(self.stats.uptime_ms(now_ms, self.clock.liveness_ms())));
         put(table, "startAcceptSendRequestTimeStamp", self.keys().start_accept_send_request_time_stamp);
         let rates = self.stats.rates(self.clock.liveness_ms());
         let total = [0, 1, 2].map(|window| rates.found[window] + rates.missed[window]);

@@ -372,6 +372,11 @@ impl Stats {
         Self { counted_from_ms: now_ms, ..self }
     }
 
+    /// Returns how long the broker has run by the wall time, and at least by the other time, since the clock can go back.
+    pub(super) fn uptime_ms(&self, wall_ms: i64, now_ms: i64) -> i64 {
+        (wall_ms - self.boot_ms).max(now_ms - self.counted_from_ms)
+    }
+
     /// Returns when the broker started, in milliseconds since 1970.
     pub fn boot_ms(&self) -> i64 {
         self.boot_ms

@@ -183,3 +183,9 @@ fn days_go_on_after_the_wall_time_went_back() {
     stats.sample_at(START_MS, START_MS + DAY_MS_MAX);
     assert_eq!(stats.mornings().put_today, 3);
 }
+
+#[test]
+fn a_clock_that_goes_back_leaves_the_real_uptime() {
+    let stats = Stats::new("C", "b", START_MS).counted_from(0);
+    assert_eq!([-60_000, 60_000].map(|passed_ms| stats.uptime_ms(START_MS + passed_ms, 500)), [500, 60_000]);
+}
