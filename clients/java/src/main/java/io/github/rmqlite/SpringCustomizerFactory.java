@@ -94,6 +94,7 @@ final class SpringCustomizerFactory implements ContextCustomizerFactory {
             context.getEnvironment().getPropertySources()
                 .addLast(new MapPropertySource(CREATED_FOR, Collections.singletonMap(CREATED_FOR, addresses)));
             redirectSimpleConsumer(context);
+            context.addBeanFactoryPostProcessor(beans -> SpringContexts.loading(context, configuration));
         }
     }
 
@@ -111,6 +112,7 @@ final class SpringCustomizerFactory implements ContextCustomizerFactory {
             MapPropertySource addresses = new MapPropertySource(NAME, new HashMap<>(SpringProperties.of(serverFor(context))));
             override(context.getEnvironment(), addresses);
             redirectSimpleConsumer(context);
+            context.addBeanFactoryPostProcessor(beans -> SpringContexts.loading(context, configuration));
         }
 
         private RmqLite serverFor(ConfigurableApplicationContext context) {
