@@ -148,7 +148,7 @@ export class RmqLite {
   async reportIfFailed(context) {
     const { task } = context;
     if (task) {
-      if (task.result?.state === 'fail') await this.reportFailure(vitestName(task));
+      if (vitestFailed(task)) await this.reportFailure(vitestName(task));
     } else if (context.error) {
       await this.reportFailure(context.fullName ?? context.name);
     }
@@ -420,6 +420,14 @@ function fields(request) {
     if (DURATIONS.includes(name)) return [name, `${Math.round(value)}ms`];
     return [name, ['key', 'tag', 'body_contains'].includes(name) ? String(value) : value];
   }));
+}
+
+/** Whether the test will end as failed. Vitest retries, and inverts the state of `test.fails`, only after `afterEach`. */
+function vitestFailed({ fails, retry, result }) {
+  if (fails) return result?.state === 'pass';
+  // A condition may prevent the retry, so any attempt can be the last.
+  const retries = typeof retry === 'number' ? retry : (!retry?.condition && retry?.count) || 0;
+  return result?.state === 'fail' && (result.retryCount ?? 0) >= retries;
 }
 
 function vitestName(task) {

@@ -102,3 +102,30 @@ test('further servers are seeded copies, and an open lease lets the process exit
   assert.equal(status, 7, output);
   assert.match(evidence('a-b-c'), /: more\n/);
 });
+
+test('a Vitest test has evidence only if its final result is a failure', t => {
+  // The task as afterEach gets it: Vitest retries, and inverts the state of `test.fails`, only afterwards.
+  const failed = {
+    'last-attempt': { retry: 2, result: { state: 'fail', retryCount: 2 } },
+    'conditional-retry': { retry: { count: 2, condition: 'timeout' }, result: { state: 'fail', retryCount: 0 } },
+    'unexpected-pass': { fails: true, retry: 2, result: { state: 'pass', retryCount: 0 } },
+  };
+  const notFailed = {
+    'early-attempt': { retry: 2, result: { state: 'fail', retryCount: 1 } },
+    'delayed-retry': { retry: { count: 2, delay: 10 }, result: { state: 'fail', retryCount: 0 } },
+    'passed-on-retry': { retry: 2, result: { state: 'pass', retryCount: 2 } },
+    'expected-failure': { fails: true, result: { state: 'fail', retryCount: 0 } },
+    skipped: { fails: true, result: { state: 'skip' } },
+  };
+  const code = `
+    import { RmqLite } from 'rmq-lite';
+    const rmq = await RmqLite.joinOrStart();
+    for (const [name, task] of Object.entries(${JSON.stringify({ ...failed, ...notFailed })})) {
+      await rmq.reportIfFailed({ task: { name, ...task } });
+    }
+    process.exitCode = 7;`;
+  const { status, output, evidence } = run(t, { 'main.mjs': code }, 'main.mjs');
+  assert.equal(status, 7, output);
+  for (const name of Object.keys(notFailed)) assert.throws(() => evidence(name), { code: 'ENOENT' }, name);
+  for (const name of Object.keys(failed)) assert.match(evidence(name), /: seeded\n/);
+});
