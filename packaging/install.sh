@@ -9,7 +9,8 @@ usage() {
     cat << 'END'
 Usage: install.sh [--from DIR|URL] [--prefix DIR] [--target TARGET]
 
-  --from    directory or URL with SHA256SUMS and the archives (default: this script's directory, or its release)
+  --from    directory or http, https or file URL with SHA256SUMS and the archives
+            (default: this script's directory, or its release)
   --prefix  install into DIR/bin and DIR/share (default: ~/.local)
   --target  the platform, such as aarch64-apple-darwin (default: this machine's)
 
@@ -36,6 +37,35 @@ expand_tilde() {
     \~ | \~/*) printf '%s\n' "$HOME${1#?}" ;;
     *) printf '%s\n' "$1" ;;
     esac
+}
+
+# decode_percent <text>: decodes the %XX escapes of a URL
+decode_percent() {
+    rest=$1
+    while [ -n "$rest" ]; do
+        case $rest in
+        %[0-9A-Fa-f][0-9A-Fa-f]*)
+            digits=${rest%"${rest#???}"}
+            printf '%b' "\\0$(printf %o "0x${digits#?}")"
+            rest=${rest#???} ;;
+        *)
+            printf %s "${rest%"${rest#?}"}"
+            rest=${rest#?} ;;
+        esac
+    done
+}
+
+# file_url_path <URL>: prints the path that a file: URL names
+file_url_path() {
+    case $1 in
+    file:///*) path=${1#file://} ;;
+    file://localhost/*) path=${1#file://localhost} ;;
+    file://*) fail 2 "'$1' is not a local file URL; write file:///absolute/path, or pass a directory" ;;
+    *) path=${1#file:} ;;
+    esac
+    # A Windows drive, as in file:///C:/dist
+    case $path in /[A-Za-z]:/*) path=${path#/} ;; esac
+    decode_percent "$path"
 }
 
 # is_in_path <directory>: compares physical paths, because a directory has many spellings
@@ -128,6 +158,7 @@ main() {
     fi
     from=${from:-$release_url}
     [ -n "$from" ] || fail 2 "SHA256SUMS not found next to this script; pass a directory or URL with --from"
+    case $from in file:/*) from=$(file_url_path "$from") ;; esac
     prefix=${prefix:-$HOME/.local}
     case $prefix in /* | ?:*) ;; *) prefix=$PWD/$prefix ;; esac
     prefix=$(trim_slashes "$prefix")

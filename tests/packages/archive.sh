@@ -53,6 +53,12 @@ serve "$work/site"
 expect 0 Installed sh -s -- --from "$url/redirect/good/" --prefix piped < "$dist/install.sh"
 cmp piped/bin/rmq-lite "$prefix/bin/rmq-lite"
 
+# File URLs, with and without escapes.
+ln -s "$dist" 'site/100% é'
+expect 0 Installed sh "$root/packaging/install.sh" --from "file://${work// /%20}/site/100%25%20%C3%a9/" --prefix from-file-url
+expect 0 Installed sh "$root/packaging/install.sh" --from "file://localhost$work/site/100% é" --prefix from-file-url
+cmp from-file-url/bin/rmq-lite "$prefix/bin/rmq-lite"
+
 # Checksums in binary mode and in upper case, beside a script that has no release.
 mkdir binary-mode
 cp "$dist/$archive" "$root/packaging/install.sh" binary-mode
@@ -79,6 +85,8 @@ expect 2 '--prefix needs a value' sh "$dist/install.sh" --prefix=
 install=(sh "$root/packaging/install.sh" --prefix refused)
 expect 1 'wrong checksum' "${install[@]}" --from site/tampered
 expect 1 'wrong checksum' "${install[@]}" --from "$url/tampered"
+expect 1 'wrong checksum' "${install[@]}" --from "file:$work/site/tampered"
+expect 2 'not a local file URL' "${install[@]}" --from file://site/good
 expect 3 'does not list' "${install[@]}" --from "$url/unlisted"
 expect 3 'cannot get' "${install[@]}" --from "$url/empty"
 expect 3 'does not list' "${install[@]}" --from "$dist" --target riscv64gc-unknown-linux-musl
