@@ -14,10 +14,10 @@ use super::Broker;
 use super::name::{RETRY_PREFIX, is_group_topic, is_system_group};
 use super::topic::queue_ids;
 use crate::remoting::{Answer, Call, CodedRefusal, Outcome, Peer, Protocol};
-use crate::store::{QueueOffset, ReadOutcome};
+use crate::store::{PhysicalOffset, QueueOffset, ReadOutcome};
 use crate::wire::body::heartbeat::{ConsumeType, MessageModel};
 use crate::wire::code::{request, response};
-use crate::wire::command::Body;
+use crate::wire::command::{Body, Reply};
 use crate::wire::fields::shorten;
 use crate::wire::header::pull::PullMessageRequestHeader;
 use crate::wire::header::send::SendMessageRequestHeader;
@@ -25,7 +25,7 @@ use crate::wire::message::{MessageRecord, property, property_name};
 
 /// Time for a client to answer an early check, or to finish a message before its duplicate arrives.
 const HEAD_START: Duration = Duration::from_millis(100);
-/// How often a waiting pop or a rebalance looks again.
+/// How often a waiting pop, a held response or a rebalance looks again.
 const POLL: Duration = Duration::from_millis(20);
 /// How many times [`Chaos::hold`] a rebalance waits at each step. Java clients rebalance at most once a second.
 const PATIENCE: u32 = 10;
@@ -164,13 +164,29 @@ impl Broker {
     fn disturb_pull(self: &Arc<Self>, puller: Puller, is_lite: bool, outcome: Outcome) -> Outcome {
         let broker = self.clone();
         Outcome::later(async move {
-            let answer = outcome.answer().await;
-            if let Some(delay) = broker.after_pull(&puller, is_lite, &answer).filter(|delay| !delay.is_zero())
-            {
-                tokio::time::sleep(delay).await;
+            let mut answer = outcome.answer().await;
+            let delay = broker.after_pull(&puller, is_lite, &answer).filter(|delay| !delay.is_zero());
+            if let (Some(delay), Ok(reply)) = (delay, &mut answer) {
+                broker.hold_response(reply, delay).await;
             }
             answer
         })
+    }
+
+    /// Waits with a pull's response, but drops its messages as soon as a reset has removed them.
+    async fn hold_response(&self, reply: &mut Reply, delay: Duration) {
+        let Body::Many(pieces) = &reply.body else { return };
+        let Some(Ok(first)) = pieces.first().map(|piece| MessageRecord::decode(piece)) else { return };
+        let (at, end) = (PhysicalOffset(first.physical_offset), tokio::time::Instant::now() + delay);
+        while !self.store.is_cleared(at) {
+            let now = tokio::time::Instant::now();
+            if now >= end {
+                return;
+            }
+            tokio::time::sleep_until(end.min(now + POLL)).await;
+        }
+        (reply.code, reply.remark) = (response::PULL_RETRY_IMMEDIATELY, Some("MESSAGE_WAS_REMOVING".into()));
+        reply.body = Body::default();
     }
 
     /// Starts a rebalance if a pulled message calls for one, and returns how long the response is held back.

@@ -62,7 +62,7 @@ fn masked(flag: &str, value: &str) -> String {
     let secret = match flag {
         "--set" => value.split_once('=').filter(|(key, _)| escape::is_secret(key)).map(|(_, secret)| secret),
         "--user" => value.split_once(':').map(|(_, secret)| secret),
-        "--tls-key-password" => Some(value),
+        "--tls-key-password" | "--web-token" => Some(value),
         _ => None,
     };
     match secret.filter(|secret| !secret.starts_with("env:") && !secret.starts_with("file:")) {

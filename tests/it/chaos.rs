@@ -246,6 +246,34 @@ async fn other_queues_overtake_a_held_message() {
 }
 
 #[tokio::test]
+async fn a_reset_discards_a_held_message() {
+    let rig = Rig::with(Settings { web_port: Some(0), ..Settings::for_test() }).await;
+    prepare(&rig, &[0], "", &[(Kind::Reorder, 0), (Kind::Duplicate, 3), (Kind::Rebalance, 3)]).await;
+    hold(&rig, 1);
+    join(&rig.broker, "a", "CLUSTERING").await;
+    let reset = async {
+        until(|| injected(&rig, "reordering") == 1).await;
+        crate::verdicts::post_ok(&rig, "reset", serde_json::json!({})).await;
+    };
+    let (held, ()) = tokio::join!(rig.ask(pull_request("orders", 0, 0, "*", 0)), reset);
+    assert_eq!((held.code, bodies(&held)), (response::PULL_RETRY_IMMEDIATELY, String::new()));
+    assert_eq!(held.fields.get("nextBeginOffset"), Some("1"));
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn a_wait_names_chaos_as_a_cause_of_a_retry() {
+    let rig = Rig::with(Settings { web_port: Some(0), grpc_port: Some(0), ..Settings::for_test() }).await;
+    prepare(&rig, &[0], "", &[(Kind::Duplicate, 0), (Kind::Reorder, 3)]).await;
+    consume(&connect(&rig).await, "billing", 1).await;
+    let wait = |state| serde_json::json!({"topic": "orders", "state": state, "timeout": "1ms"});
+    let (status, problem) = crate::verdicts::post(&rig, "await", wait("consumed")).await;
+    assert_eq!(status, 408);
+    assert!(problem["detail"].as_str().unwrap().contains("`--chaos` redelivers"), "{problem}");
+    rig.server.stop().await;
+}
+
+#[tokio::test]
 async fn a_send_whose_response_is_lost_is_stored_and_its_retry_succeeds() {
     let rig = start().await;
     prepare(&rig, &[], "", &[(Kind::LostResponse, 1)]).await;
@@ -312,10 +340,13 @@ async fn another_member_joins_and_leaves_and_no_queue_loses_its_position() {
 fn a_run_without_a_seed_prints_its_own_and_commands_are_not_affected() {
     let home = Home::new();
     let command = "sh -c 'for n in 1 2 3 4; do rmq-lite send orders $n || exit 9; done; exit 1'";
-    let stderr = home.refuses(&format!("rmq-lite run --chaos --user root:hunter2 -- {command}"));
+    let stderr =
+        home.refuses(&format!("rmq-lite run --chaos --user root:hunter2 --web-token hunter3 -- {command}"));
     let seed = stderr.lines().find_map(|line| line.strip_prefix("rmq-lite: the chaos seed is ")).unwrap();
     assert!(stderr.contains(&format!("chaos seed {seed} injected 0 events")), "{stderr}");
-    let repeat = format!("to repeat the run: rmq-lite run --chaos={seed} --user root:SECRET -- {command}\n");
+    let repeat = format!(
+        "to repeat the run: rmq-lite run --chaos={seed} --user root:SECRET --web-token SECRET -- {command}\n"
+    );
     assert!(stderr.contains(&repeat), "{stderr}");
     assert!(!home.refuses("rmq-lite run -- sh -c 'exit 1' --chaos").contains("chaos"));
     assert!(home.refuses("rmq-lite run --chaos=x -- true").contains("invalid value 'x'"));

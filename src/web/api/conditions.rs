@@ -38,7 +38,7 @@ use crate::broker::event::{Names, Subscription};
 use crate::broker::message::body::{BODY_BYTES_MAX, Unpacker};
 use crate::broker::message::matches::{FOLLOWED_MAX, Matches};
 use crate::broker::message::search::{FoundMessage, MessageState, OtherMessage, Search, Wanted};
-use crate::broker::message::state::{Goal, StateReader};
+use crate::broker::message::state::{Goal, State as ConsumptionState, StateReader};
 use crate::broker::message::timeline::History;
 use crate::broker::name;
 use crate::broker::outstanding::messages;
@@ -441,6 +441,11 @@ impl Wait {
         parts.extend(
             states.groups.iter().flatten().filter_map(|group| group.explanation(&record)).take(SHOWN_MAX),
         );
+        if states.state == ConsumptionState::Retrying && self.broker.faults().chaos().is_some() {
+            parts.push(
+                "`--chaos` redelivers some acknowledged messages, which looks like such a failure".to_owned(),
+            );
+        }
         let report = self.broker.report_of(&record.offset_message_id());
         if report.as_ref().is_some_and(|report| report.history == History::Evicted) {
             parts.push("older events of its timeline were evicted".to_owned());
