@@ -272,10 +272,13 @@ fn help_fits_the_terminal() {
     assert!(help.replace('\r', "").contains(example), "{help}");
 }
 
-/// The man pages have the same examples.
+/// The man pages have the same examples and variables.
 #[test]
 fn man_pages() {
     assert!(Home::new().says("rmq-lite man pages && cat pages/rmq-lite-topic-create.1").contains("invoices"));
+    assert!(
+        Home::new().says("rmq-lite man pages && cat pages/rmq-lite-start.1").contains("RMQ_LITE_WEB_PORT")
+    );
 }
 
 #[test]
