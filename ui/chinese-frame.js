@@ -118,6 +118,7 @@ export const frame = {
   'Voter': '投票成员',
   'Your session has ended.': '会话已结束。',
   'all caught up': '均已追平',
+  'no lag': '无堆积',
   'and 1 more broker': '另有 1 个 Broker',
   'and {0} more brokers': '另有 {0} 个 Broker',
   'binary, {0}': '二进制，{0}',

@@ -170,6 +170,7 @@ export const messages = {
   'The server\'s clock moves to {0}. All delays, retries and transaction checks due by then fire now. The clock cannot be moved back.': '服务的时钟将快进到 {0}。在此之前到期的延时消息、重试和事务回查会立即触发。时钟无法回拨。',
   'The transaction was rolled back, so no group receives this message.': '事务已回滚，没有消费者组会收到此消息。',
   'They no longer count as open, and the doctor stops reporting them. They stay in the dead-letter queue until they expire.': '它们不再算作未处理，诊断也不再报告。过期之前它们仍保留在死信队列中。',
+  'It is unknown whether this message has reached its topic.': '无法确定此消息是否已到达它的主题。',
   'This delayed message has not been delivered to its topic.': '此延时消息尚未投递到它的主题。',
   'This message': '此消息',
   'Time': '时间',

@@ -109,6 +109,7 @@ export const topics = {
   'Messages past the committed offset, as Apache\'s tools count them': '已提交位点之后的消息数，与 Apache 工具的算法一致',
   'Messages stay ordered across brokers': '跨 Broker 保持消息顺序',
   'Messages stored per second': '每秒存储的消息数',
+  'lag only': '仅含堆积量',
   'Messages that are not consumed yet, in flight or waiting for a retry': '尚未消费、消费中或等待重试的消息',
   'Messages that are still stored': '仍保存着的消息数',
   'Min offset': '最小位点',

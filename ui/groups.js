@@ -39,10 +39,10 @@ export function Groups({filter, live: {overview, rates}}) {
     empty=${html`<${NothingYet} overview=${overview} command="consume my-topic --group my-group">${say`No consumer groups yet.`}<//>`} />`;
 }
 
-/** Describes the pending messages that are more than plain lag, the most important last. @param {Group} group @returns {string[]} */
-function pendingParts({in_flight, retrying, delayed}) {
+/** Describes the pending messages that are more than plain lag, or says that they are unknown; the most important last. @param {Group} group @returns {string[]} */
+function pendingParts({outstanding, lag, in_flight, retrying, delayed}) {
   const failed = (retrying ?? 0) + (delayed ?? 0);
-  return [Boolean(in_flight) && say`${brief(in_flight)} in flight`, failed > 0 && say`${brief(failed)} retrying`].filter(Boolean);
+  return [outstanding === null && lag !== null && say`lag only`, Boolean(in_flight) && say`${brief(in_flight)} in flight`, failed > 0 && say`${brief(failed)} retrying`].filter(Boolean);
 }
 
 /** @param {{group: Group}} props */

@@ -104,7 +104,7 @@ function Glance({live: {rates}, overview}) {
   if (!broker) return null;
   const {store} = broker;
   const groups = blocked > 0 ? (blocked === 1 ? say`1 group blocked` : say`${count(blocked)} groups blocked`)
-    : waiting === 0 ? say`all caught up` : waiting === 1 ? say`in 1 group` : say`in ${count(waiting)} groups`;
+    : waiting === 0 ? (overview.server.cluster ? say`no lag` : say`all caught up`) : waiting === 1 ? say`in 1 group` : say`in ${count(waiting)} groups`;
   const pending = html`<${Tile} label=${say`Pending`} value=${brief(outstanding)} tone=${blocked > 0 ? 'bad' : unhealthy > 0 && outstanding > 0 ? 'warn' : ''}
     note=${failed > 0 ? say`${groups}, ${brief(failed)} retrying` : groups} />`;
   if (!seesCluster(overview)) return html`<div class="tiles"><${Tile} label=${say`Messages`} value=${brief(stored)} />${pending}</div>`;
