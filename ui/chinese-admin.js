@@ -72,6 +72,7 @@ export const admin = {
   'consumers-unreadable': '无法读取消费者组“{group}”的消费者：{cause}',
   'change-needs-broker': '未作任何更改，因为可能需要此更改的 Broker 不可用：{cause}',
   'lookup-needs-broker': '“{name}”可能位于不可用的 Broker 上：{cause}',
+  'slave-lacks-topic': 'Broker "{broker}" 没有主节点，其从节点尚未复制主题 "{topic}"',
   'brokers-unreachable': '没有 Broker 响应：{cause}',
   'two-causes': '{first}；{second}',
   'topic-without-broker': '没有已注册的 Broker 拥有主题“{topic}”',

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use rmq_lite_acl::recording::Lookup;
+use rmq_lite_client::Cluster;
 use rmq_lite_client::access::connect;
 use rmq_lite_client::denial::is_denial;
 
@@ -100,6 +101,13 @@ pub(super) async fn status(args: InstanceArgs, target: &Target) -> anyhow::Resul
     } else {
         print!("{}", text(&server.endpoints, server.file.is_some(), &runtime));
     }
+    if let (None, Some(name_servers)) = (&server.file, &server.endpoints.namesrv)
+        && let Ok(cluster) = Cluster::behind(name_servers).brokers().await
+        && cluster.broker_addr_table.len() > 1
+    {
+        let count = cluster.broker_addr_table.len();
+        eprintln!("rmq-lite: this is the state of one of {count} brokers; `rmq-lite broker list` shows all");
+    }
     Ok(if ready.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
@@ -174,7 +182,12 @@ fn text(endpoints: &Endpoints, is_local: bool, runtime: &KVTable) -> String {
         ),
         (
             "commit log",
-            format!("offsets {} to {}", figure("commitLogMinOffset"), figure("commitLogMaxOffset")),
+            // Apache reports -1 while it has no file.
+            format!(
+                "offsets {} to {}",
+                figure("commitLogMinOffset").replace("-1", "0"),
+                figure("commitLogMaxOffset")
+            ),
         ),
         replication,
         ("disk used", known(used)),

@@ -285,3 +285,14 @@ fn finds_the_server_that_runs_here() {
     );
     assert!(stopped.status.success());
 }
+
+#[tokio::test]
+async fn a_dead_letter_is_not_resent_to_another_topic_twice() {
+    let rig = Rig::start().await;
+    make_letters(&rig, "T", "g", &["one", "two"]).await;
+    for flags in [&["--offset", "1"][..], &[]] {
+        let words = [&["resend", "g", "--to", "review", "--json"], flags].concat();
+        assert_eq!(json(&rig, &words).await["resent"], 1);
+    }
+    assert_eq!(bodies(&rig, "review").await, ["one", "two"]);
+}

@@ -122,3 +122,54 @@ async fn the_queues_of_other_brokers_can_still_be_changed() {
     cluster.expect(404, "GET", "topics/kept", Value::Null).await;
     cluster.missing.server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slave_that_lacks_a_topic_does_not_stand_in_for_its_master() {
+    let cluster = Cluster::start().await;
+    // The master's fault keeps the slave from copying its topics.
+    let flags = "--json --bind 127.0.0.1 --set listenPort=0 --set brokerName=broker-a --set brokerId=1 \
+                 --set brokerRole=SLAVE --set storePathRootDir=s";
+    let _slave =
+        Started::of(cluster.home.shell(&format!("exec {}", cluster.command(&format!("broker {flags}")))));
+    cluster.home.says(&cluster.command("replication stop master"));
+    for words in ["topic set both --queues 2", "topic delete both --yes"] {
+        let error = cluster.home.refuses(&cluster.command(words));
+        assert!(error.contains("its slave has not copied topic"), "{words}: {error}");
+    }
+    let listed = cluster.home.says(&format!("{} 2>&1", cluster.command("topic list")));
+    assert!(listed.contains("broker \"broker-a\" has no master; its slave answered"), "{listed}");
+    cluster.missing.server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_overview_does_not_wait_for_it_once_per_part() {
+    let cluster = Cluster::start().await;
+    let hang =
+        json!({"name": "busy", "at": {"request": "GET_ALL_TOPIC_CONFIG"}, "then": {"no_answer": true}});
+    post_ok(&cluster.missing, "faults", hang).await;
+    let overview = cluster.expect(200, "GET", "overview", Value::Null).await;
+    assert!(overview["broker"]["refusal"].as_str().unwrap().contains("is not responding"), "{overview}");
+    // An overview has three parts.
+    let faults = web::json(&cluster.missing.server, "/api/v1/faults").await;
+    assert!((1..3).contains(&faults["faults"][0]["hits"].as_i64().unwrap()), "{faults}");
+    cluster.missing.server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_say_that_they_leave_a_broker_out() {
+    let cluster = Cluster::start().await;
+    post_ok(
+        &cluster.missing,
+        "faults",
+        json!({"name": "busy", "at": {"request": "QUERY_MESSAGE"}, "then": {"code": "SYSTEM_BUSY"}}),
+    )
+    .await;
+    for (words, warning) in [
+        ("offset reset lost --topic both --to latest --yes", "broker \"broker-b\" is skipped"),
+        ("status", "one of 2 brokers"),
+    ] {
+        let said = cluster.home.says(&format!("{} 2>&1", cluster.command(words)));
+        assert!(said.contains(warning), "{words}: {said}");
+    }
+    cluster.missing.server.stop().await;
+}

@@ -1,13 +1,14 @@
 //! Finds messages over the remoting protocol alone, as `rmq-lite console` does with any cluster.
 
+use rmq_lite::wire::code::request as code;
 use serde_json::{Value, json};
 
 use crate::cli::Home;
 use crate::dlq::make_letters;
 use crate::figures::{console, http};
-use crate::kit::Rig;
+use crate::kit::{Rig, request};
 use crate::terminal::shell;
-use crate::verdicts::post_ok;
+use crate::verdicts::{post_ok, rig_in};
 use crate::web;
 
 async fn get(console: &str, path: &str) -> Value {
@@ -158,4 +159,48 @@ fn a_denied_system_topic_hides_only_its_own_messages() {
     let _server = home.start(&["--user", "root:root-secret", "--acl", "acl.yml"]);
     home.says("rmq-lite send T tomorrow --key k --delay 1h");
     assert!(home.says("rmq-lite message show k --user u:u-secret").contains("tomorrow"));
+}
+
+/// Apache gives all messages of a batch one ID.
+#[tokio::test]
+async fn a_key_selects_one_of_the_messages_with_an_id() {
+    let rig = web::rig().await;
+    for key in ["first", "second"] {
+        assert_eq!(rig.send("T", 0, key, &format!("UNIQ_KEY\u{1}ID\u{2}KEYS\u{1}{key}\u{2}")).await.code, 0);
+    }
+    for key in ["first", "second"] {
+        let shown = shell(&rig.server, &format!("rmq-lite message show {key} --json")).await.stdout;
+        assert_eq!(serde_json::from_slice::<Value>(&shown).unwrap()["body"], key);
+    }
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn offsets_say_nothing_about_a_broadcasting_group() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = directory.path().join("broker/config");
+    std::fs::create_dir_all(&config).unwrap();
+    // As Apache saves it for such a group.
+    std::fs::write(config.join("consumerOffset.json"), r#"{"offsetTable":{"T@all@broadcast":{0:0}}}"#)
+        .unwrap();
+    let rig = rig_in(directory.path()).await;
+    let id = send(&rig, "").await;
+    let consumer = json!({"groupName": "all", "messageModel": "BROADCASTING", "subscriptionDataSet": [{"topic": "T", "subString": "*"}]});
+    let heartbeat = json!({"clientID": "c", "consumerDataSet": [consumer]}).to_string();
+    assert_eq!(rig.ask(request(code::HEART_BEAT, &[]).with_body(heartbeat)).await.code, 0);
+    assert_eq!(
+        rig.ask(request(code::GET_ALL_CONSUMER_OFFSET, &[]))
+            .await
+            .body
+            .iter()
+            .filter(|it| **it == b'@')
+            .count(),
+        2
+    );
+    let (_process, console) = console(&rig).await;
+    assert_eq!(
+        get(&console, &format!("messages/{id}")).await["groups"],
+        json!([{"group": "all", "state": "unknown"}])
+    );
+    rig.server.stop().await;
 }

@@ -91,6 +91,14 @@ impl RemoteBackend {
         latest.iter().flat_map(|snapshot| &snapshot.unreachable).map(ToString::to_string).collect()
     }
 
+    /// Returns the brokers for which a slave answered in the latest snapshot.
+    #[doc(hidden)]
+    pub async fn brokers_without_master(&self) -> Vec<String> {
+        let latest = self.snapshots.latest().await;
+        let slaves = latest.iter().flat_map(|snapshot| &snapshot.brokers).filter(|broker| broker.is_slave);
+        slaves.map(|broker| broker.name.to_string()).collect()
+    }
+
     /// Returns a reason for each user's group of which the latest snapshot does not say whether it is online.
     #[doc(hidden)]
     pub async fn unknown_consumers(&self) -> Vec<String> {

@@ -16,7 +16,7 @@ use rmq_lite_client::http;
 use rmq_lite_system::clock::{Clock, parse_span};
 use rmq_lite_terminal::NameServerOf;
 use rmq_lite_terminal::print_line;
-use rmq_lite_text::CodedText;
+use rmq_lite_text::{CodedText, escape};
 use serde::{Deserialize, Serialize};
 
 use super::Target;
@@ -55,7 +55,14 @@ impl AdminArgs {
         let web = target.web_beside(&name_servers);
         let remote = Arc::new(RemoteBackend::for_command(&name_servers));
         let session = Session { admin: Admin::new(remote.clone()), remote, web, json: self.json };
-        command(&session).await.map_err(with_list_command)?;
+        let outcome = command(&session).await;
+        for broker in session.remote.brokers_without_master().await {
+            let broker = escape::line(&broker);
+            warn(&format!(
+                "broker \"{broker}\" has no master; its slave answered, and may lack the latest changes"
+            ));
+        }
+        outcome.map_err(with_list_command)?;
         for reason in session.remote.unreachable_brokers().await {
             warn(&format!("the results omit an unreachable broker: {reason}"));
         }

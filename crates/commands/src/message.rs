@@ -147,42 +147,38 @@ async fn list(session: &Session, web: Option<&str>, flags: ListArgs) -> anyhow::
 async fn show(session: &Session, web: Option<&str>, id: &str) -> anyhow::Result<()> {
     let (id, found) = match session.remote.message(id).await {
         Err(problem) if problem.text().code() == "message-not-found" => {
-            let id = newest_with_key(session, id).await?;
-            let found = session.remote.message(&id).await?;
-            (id, found)
+            let found = newest_with_key(session, id).await?;
+            (found.message.id.clone(), found)
         }
         found => (id.to_owned(), found?),
     };
     let is_same = |known: &MessageWithTimeline| {
-        known.message.id == found.message.id && known.message.born_ms == found.message.born_ms
+        let (known, found) = (&known.message, &found.message);
+        (&known.id, known.born_ms, &known.keys) == (&found.id, found.born_ms, &found.keys)
     };
     let known = from_server(web, &id).await.filter(is_same);
     session.print(&known.unwrap_or(found), text)
 }
 
-/// Returns the ID of the newest message with a key, and warns if there are others.
-async fn newest_with_key(session: &Session, key: &str) -> anyhow::Result<String> {
-    let mut found = session.remote.timelines(None, key).await?;
-    // A retry or a dead letter is a later copy with the same ID.
-    let mut seen = std::collections::HashSet::new();
-    found.retain(|message| seen.insert(message.id.clone()));
-    let Some(newest) = found.pop() else {
+/// Returns the newest message with a key, and warns if there are others.
+async fn newest_with_key(session: &Session, key: &str) -> anyhow::Result<MessageWithTimeline> {
+    let Some(newest) = session.remote.newest_with_key(key).await? else {
         bail!(
             "no message has the ID or key \"{}\"; search a topic with `rmq-lite message list TOPIC`",
             escape::line(key)
         );
     };
-    if !found.is_empty() {
+    if newest.others > 0 {
         warn(&format!(
             "{}{} messages have the key \"{}\"; showing the newest. To list those that reached its topic: rmq-lite message list {} {}",
             if newest.truncated { "at least " } else { "" },
-            found.len() + 1,
+            newest.others + 1,
             escape::line(key),
             escape::shell_option("--key", key),
-            escape::shell_operand(&newest.topic)
+            escape::shell_operand(&newest.found.message.topic)
         ));
     }
-    Ok(newest.id)
+    Ok(newest.found)
 }
 
 /// Returns the name of a timeline event for a person; the API's names are a released interface.

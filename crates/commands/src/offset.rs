@@ -7,10 +7,11 @@ use clap::{Args, Subcommand};
 use rmq_lite_admin::list::ListQuery;
 use rmq_lite_admin::model::{GroupDetail, MovedOffset, MovedOffsets, ResetOffsetsRequest};
 use rmq_lite_admin::remote::reader::QueuePosition;
+use rmq_lite_text::escape;
 use serde::Serialize;
 
 use super::Target;
-use super::admin::{AdminArgs, Session, confirm, parse_position};
+use super::admin::{AdminArgs, Session, confirm, parse_position, warn};
 use super::table::{counted, table};
 
 /// Flags of `offset`.
@@ -124,7 +125,7 @@ async fn show(session: &Session, group: &str, topic: Option<&str>) -> anyhow::Re
     let if_empty = match summary.lite {
         Some(lite) => format!(
             "lite group \"{group}\" has an offset in each lite topic; run `rmq-lite topic lite {}` to see them",
-            rmq_lite_text::escape::shell_operand(&lite.topic)
+            escape::shell_operand(&lite.topic)
         ),
         None => format!("group \"{group}\" has no offsets{of_topic}"),
     };
@@ -185,6 +186,19 @@ async fn reset(session: &Session, flags: &ResetArgs, to: QueuePosition) -> anyho
         return session.print(&preview, text);
     }
     let queues = admin.topic(topic).await?.queues;
+    if flags.queue.is_none() {
+        let is_reset =
+            |broker: &String| preview.queues.iter().any(|it| it.broker_name.as_ref() == Some(broker));
+        let mut skipped: Vec<_> = queues.iter().filter_map(|queue| queue.broker_name.as_ref()).collect();
+        skipped.dedup();
+        for broker in
+            skipped.into_iter().filter(|broker| !is_reset(broker)).map(|broker| escape::line(broker))
+        {
+            warn(&format!(
+                "broker \"{broker}\" is skipped, because it lacks group \"{group}\" or a readable queue"
+            ));
+        }
+    }
     // Without a committed offset the whole queue counts as not consumed, as in the lag.
     let distance = |moved: &MovedOffset| {
         let queue = queues

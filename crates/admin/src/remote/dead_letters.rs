@@ -170,7 +170,7 @@ impl<'a> DeadLetterQueue<'a> {
             while at < partition.bounds.max && left > 0 {
                 let pulled = self.cluster.pull(&partition.queue, at).await?;
                 for record in self.decode(&pulled.records, &partition.queue) {
-                    if left > 0 && !(skips_resent && self.is_resent(&partition.queue, &record).await?) {
+                    if left > 0 && !(skips_resent && self.is_resent(&partition.queue, &record, None).await?) {
                         each(&partition.queue, &record)?;
                         left -= 1;
                     }
@@ -184,11 +184,17 @@ impl<'a> DeadLetterQueue<'a> {
         Ok(())
     }
 
-    /// Says whether the broker's index has a resent copy of a dead letter.
-    async fn is_resent(&self, queue: &Queue, letter: &MessageRecord<'_>) -> anyhow::Result<bool> {
+    /// Says whether the broker's index has a resent copy of a dead letter, in one of the usual topics or in `to`.
+    async fn is_resent(
+        &self,
+        queue: &Queue,
+        letter: &MessageRecord<'_>,
+        to: Option<&str>,
+    ) -> anyhow::Result<bool> {
         let Some(id) = letter.property(property_name::UNIQ_KEY) else { return Ok(false) };
         let mark = resent_from(letter.topic, letter.queue_id, letter.queue_offset);
-        for topic in resent_topics(letter.topic, letter.property(property_name::RETRY_TOPIC)) {
+        let usual = resent_topics(letter.topic, letter.property(property_name::RETRY_TOPIC));
+        for topic in usual.into_iter().chain(to.map(str::to_owned)) {
             let records = index::query(self.cluster, &queue.address, &topic, id).await?;
             let is_copy = |copy: MessageRecord<'_>| {
                 resent_mark(&copy) == Some(&mark) && copy.physical_offset > letter.physical_offset
@@ -248,7 +254,7 @@ impl<'a> DeadLetterQueue<'a> {
                 for record in self.decode(&pulled.records, queue) {
                     let is_in_range = *resent < range.max && record.queue_offset < partition.bounds.max;
                     if is_in_range && !range.all {
-                        match unless_failed(self.is_resent(queue, &record).await) {
+                        match unless_failed(self.is_resent(queue, &record, to).await) {
                             Ok(Some(true)) => continue,
                             checked => result = checked.map(drop),
                         }

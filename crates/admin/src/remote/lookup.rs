@@ -55,6 +55,16 @@ impl ClusterSnapshot {
     }
 }
 
+/// The newest of the messages with a key.
+#[doc(hidden)]
+pub struct NewestWithKey {
+    pub found: MessageWithTimeline,
+    /// How many older messages were found.
+    pub others: usize,
+    /// Whether there may be more.
+    pub truncated: bool,
+}
+
 /// A message and the topic that has its record. That is not its own while it waits, is retried or is dead.
 struct Found {
     message: Message,
@@ -86,10 +96,34 @@ impl RemoteBackend {
         if found.is_none() {
             found = self.find_hidden(&snapshot, id).await?.into_iter().find(|it| it.has_id(id));
         }
-        let Found { mut message, stored_in } = found.ok_or_else(|| snapshot.unknown_message(id))?;
+        self.with_timeline(&snapshot, found.ok_or_else(|| snapshot.unknown_message(id))?).await
+    }
+
+    /// Returns the newest message with a key. Its ID may not find it, because on Apache the messages of a batch share one.
+    #[doc(hidden)]
+    pub async fn newest_with_key(&self, key: &str) -> Result<Option<NewestWithKey>, Problem> {
+        let snapshot = self.snapshot(Access::Cached).await?;
+        let (mut found, truncated) = self.find_with_key(&snapshot, None, key.trim()).await?;
+        // A retry or a dead letter is a later copy with the same ID.
+        let mut seen = HashSet::new();
+        found.retain(|it| seen.insert(it.message.id.clone()));
+        let Some(newest) = found.pop() else { return Ok(None) };
+        Ok(Some(NewestWithKey {
+            found: self.with_timeline(&snapshot, newest).await?,
+            others: found.len(),
+            truncated,
+        }))
+    }
+
+    async fn with_timeline(
+        &self,
+        snapshot: &ClusterSnapshot,
+        found: Found,
+    ) -> Result<MessageWithTimeline, Problem> {
+        let Found { mut message, stored_in } = found;
         self.message_topics.remember(&message.id, &message.topic);
-        let dead_in = self.groups_with_open_dead_letter(&snapshot, &message, &stored_in).await?;
-        add_states(&snapshot, &mut message, &stored_in, &dead_in);
+        let dead_in = self.groups_with_open_dead_letter(snapshot, &message, &stored_in).await?;
+        add_states(snapshot, &mut message, &stored_in, &dead_in);
         Ok(MessageWithTimeline {
             timeline: steps(&message, &stored_in),
             message,
@@ -99,21 +133,8 @@ impl RemoteBackend {
 
     /// Returns the timelines of the messages with a key or an ID, in one topic or in all.
     pub async fn timelines(&self, topic: Option<&str>, key: &str) -> Result<Vec<Timeline>, Problem> {
-        let (snapshot, key) = (self.snapshot(Access::Cached).await?, key.trim());
-        let mut found = self.find_visible(&snapshot, key).await?;
-        let hidden = self.find_hidden(&snapshot, key).await?;
-        let truncated = found.len().max(hidden.len()) >= SAME_KEY_MAX;
-        // A hidden record stays after its delivery, and each transaction check adds one.
-        let mut ids: HashSet<String> = found.iter().map(|it| it.message.id.clone()).collect();
-        found.extend(hidden.into_iter().filter(|it| ids.insert(it.message.id.clone())));
-        found.retain(|it| topic.is_none_or(|topic| topic == it.message.topic));
-        if found.is_empty() {
-            confirm_absent(&*snapshot, None, key)?;
-        }
-        // A message of which only retries or dead letters remain has expired or was replaced, so it is older than the others.
-        let originals = found.iter().filter(|it| it.message.reconsume_times == 0);
-        let originals: HashSet<String> = originals.map(|it| it.message.id.clone()).collect();
-        found.sort_by_key(|it| (originals.contains(&it.message.id), it.order()));
+        let snapshot = self.snapshot(Access::Cached).await?;
+        let (found, truncated) = self.find_with_key(&snapshot, topic, key.trim()).await?;
         let mut dead_in: HashMap<String, Vec<String>> = HashMap::new();
         for Found { message, stored_in } in &found {
             if let Some(group) = stored_in.strip_prefix(DLQ_PREFIX)
@@ -142,6 +163,30 @@ impl RemoteBackend {
             }
         };
         Ok(found.into_iter().map(timeline).collect())
+    }
+
+    /// Finds the records with a key or an ID, oldest first, and says whether there may be more.
+    async fn find_with_key(
+        &self,
+        snapshot: &ClusterSnapshot,
+        topic: Option<&str>,
+        key: &str,
+    ) -> Result<(Vec<Found>, bool), Problem> {
+        let mut found = self.find_visible(snapshot, key).await?;
+        let hidden = self.find_hidden(snapshot, key).await?;
+        let truncated = found.len().max(hidden.len()) >= SAME_KEY_MAX;
+        // A hidden record stays after its delivery, and each transaction check adds one.
+        let mut ids: HashSet<String> = found.iter().map(|it| it.message.id.clone()).collect();
+        found.extend(hidden.into_iter().filter(|it| ids.insert(it.message.id.clone())));
+        found.retain(|it| topic.is_none_or(|topic| topic == it.message.topic));
+        if found.is_empty() {
+            confirm_absent(snapshot, None, key)?;
+        }
+        // A message of which only retries or dead letters remain has expired or was replaced, so it is older than the others.
+        let originals = found.iter().filter(|it| it.message.reconsume_times == 0);
+        let originals: HashSet<String> = originals.map(|it| it.message.id.clone()).collect();
+        found.sort_by_key(|it| (originals.contains(&it.message.id), it.order()));
+        Ok((found, truncated))
     }
 
     /// Finds a message that consumers can receive, or any record by its offset message ID.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rmq_lite_protocol::dead_letter::{resent_from, resent_mark, resent_topics};
 use rmq_lite_protocol::name::{DLQ_PREFIX, TOOLS_CONSUMER_GROUP, dlq_topic, is_system_group};
+use rmq_lite_protocol::wire::body::heartbeat::MessageModel;
 use rmq_lite_protocol::wire::message::{MessageRecord, property_name};
 
 use super::RemoteBackend;
@@ -32,7 +33,11 @@ pub(super) fn add_states(
     });
     let mut states = BTreeMap::new();
     for group in snapshot.readers(topic).into_iter().filter(|group| !is_system_group(group)) {
+        // Broadcasting consumers keep their offsets themselves.
+        let broadcasts =
+            snapshot.online_group(&group).is_some_and(|it| it.message_model == MessageModel::Broadcasting);
         let is_pending = is_in_topic
+            && !broadcasts
             && queue
                 .as_ref()
                 .is_some_and(|queue| snapshot.committed(&group, topic, queue) <= Some(message.queue_offset));

@@ -52,14 +52,15 @@ pub(super) struct TimeLimits {
 pub(super) struct ClusterSnapshot {
     /// Counts the snapshots.
     pub(super) number: u64,
+    /// When it was complete. Counted from its beginning, one that waited for a broker would be outdated at once.
     pub(super) taken_ns: u64,
     /// Sorted by name.
     pub(super) brokers: Vec<BrokerSnapshot>,
     pub(super) registered: Vec<RegisteredBroker>,
     /// Why each broker that did not respond is missing.
     pub(super) unreachable: Vec<CodedText>,
-    /// While brokers are missing, the watched topics whose routes name none of them.
-    unaffected_topics: BTreeSet<String>,
+    /// While a broker is missing or has no master, the names of the brokers in each watched topic's route.
+    routes: BTreeMap<String, Vec<String>>,
 }
 
 /// The state of a master, or of one of its slaves while the master is down.
@@ -101,7 +102,6 @@ impl ClusterSnapshot {
         previous: Option<&Self>,
         watched: &[String],
     ) -> anyhow::Result<Self> {
-        let taken_ns = clock.elapsed_ns();
         let registered = registered(cluster).await?;
         // The members of a broker are sorted by ID, so the first is the master if there is one.
         let firsts: Vec<_> =
@@ -125,36 +125,32 @@ impl ClusterSnapshot {
         }
         let number = previous.map_or(1, |previous| previous.number + 1);
         let mut snapshot =
-            Self { number, taken_ns, brokers, registered, unreachable, unaffected_topics: BTreeSet::new() };
+            Self { number, taken_ns: 0, brokers, registered, unreachable, routes: BTreeMap::new() };
         if let Some(cause) = snapshot.why_incomplete().filter(|_| snapshot.brokers.is_empty()) {
             return Err(coded!("brokers-unreachable", "no broker is responding: {cause}", cause).into());
         }
-        if !snapshot.unreachable.is_empty() {
-            snapshot.unaffected_topics = snapshot.find_unaffected(cluster, limits.details, watched).await;
+        if !snapshot.unreachable.is_empty() || snapshot.brokers.iter().any(|broker| broker.is_slave) {
+            snapshot.routes = read_routes(cluster, limits.details, watched).await;
         }
         renew_details(cluster, clock, limits.details, watched, &mut snapshot.brokers).await?;
+        snapshot.taken_ns = clock.elapsed_ns();
         Ok(snapshot)
     }
 
-    /// Returns the topics of which a NameServer says within `limit` that no missing broker has them.
-    async fn find_unaffected(
-        &self,
-        cluster: &Cluster,
-        limit: Duration,
-        topics: &[String],
-    ) -> BTreeSet<String> {
-        let is_present = |name: &str| self.brokers.iter().any(|broker| &*broker.name == name);
-        let checks = topics.iter().map(async |topic| {
-            let route = tokio::time::timeout(limit, cluster.route(topic)).await.ok()?.ok()?;
-            let mut queues = route.iter().flat_map(|route| &route.queue_datas);
-            queues.all(|queues| is_present(&queues.broker_name)).then(|| topic.clone())
-        });
-        join_all(checks).await.into_iter().flatten().collect()
-    }
-
-    /// Says whether it is known that no missing broker has a topic.
-    pub(super) fn has_all_brokers_of(&self, topic: &str) -> bool {
-        self.unreachable.is_empty() || self.unaffected_topics.contains(topic)
+    /// Returns why a part of a topic may be missing: its broker does not respond, or has only a slave that lacks the topic.
+    pub(super) fn why_topic_incomplete(&self, topic: &str) -> Option<CodedText> {
+        let Some(route) = self.routes.get(topic) else { return self.why_incomplete() };
+        route.iter().find_map(|name| match self.brokers.iter().find(|broker| *broker.name == **name) {
+            None => self.why_incomplete(),
+            Some(broker) => (broker.is_slave && !broker.topics.contains_key(topic)).then(|| {
+                coded!(
+                    "slave-lacks-topic",
+                    "broker \"{broker}\" has no master, and its slave has not copied topic \"{topic}\"",
+                    broker = name,
+                    topic
+                )
+            }),
+        })
     }
 
     /// Returns why brokers are missing, if any are.
@@ -197,6 +193,16 @@ impl ClusterSnapshot {
     }
 }
 
+/// Returns the names of the brokers of each topic whose route a NameServer gives within `limit`.
+async fn read_routes(cluster: &Cluster, limit: Duration, topics: &[String]) -> BTreeMap<String, Vec<String>> {
+    let reads = topics.iter().map(async |topic| {
+        let route = tokio::time::timeout(limit, cluster.route(topic)).await.ok()?.ok()?;
+        let queues = route.into_iter().flat_map(|route| route.queue_datas);
+        Some((topic.clone(), queues.map(|queues| queues.broker_name).collect()))
+    });
+    join_all(reads).await.into_iter().flatten().collect()
+}
+
 /// Returns the addresses of brokers.
 pub(super) fn addresses<'a>(brokers: impl Iterator<Item = &'a BrokerSnapshot>) -> Vec<String> {
     brokers.map(|broker| broker.address.clone()).collect()
@@ -233,7 +239,10 @@ impl BrokerSnapshot {
         )?;
         let mut offsets: BTreeMap<String, BTreeMap<_, _>> = BTreeMap::new();
         for (key, queues) in committed.offset_table {
-            if let Some((topic, group)) = key.split_once('@').filter(|(_, group)| *group != COMPACTION_GROUP)
+            // Apache keeps the slowest broadcasting consumer's offset as `topic@group@broadcast`.
+            if let Some((topic, group)) = key.split_once('@')
+                && group != COMPACTION_GROUP
+                && !group.contains('@')
             {
                 offsets.entry(group.to_owned()).or_default().insert(topic.to_owned(), queues);
             }

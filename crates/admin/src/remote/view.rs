@@ -57,7 +57,8 @@ impl View for ClusterSnapshot {
     }
 
     fn queues(&self, topic: &str) -> Vec<QueueState> {
-        let has_other_brokers = self.brokers_of(topic).count() > 1 || !self.has_all_brokers_of(topic);
+        let has_other_brokers =
+            self.brokers_of(topic).count() > 1 || self.why_topic_incomplete(topic).is_some();
         let mut queues = Vec::new();
         for broker in self.brokers_of(topic) {
             let config = &broker.topics[topic];
@@ -141,7 +142,7 @@ impl View for ClusterSnapshot {
     }
 
     fn why_brokers_missing(&self, topic: Option<&str>) -> Option<CodedText> {
-        self.why_incomplete().filter(|_| topic.is_none_or(|topic| !self.has_all_brokers_of(topic)))
+        topic.map_or_else(|| self.why_incomplete(), |topic| self.why_topic_incomplete(topic))
     }
 
     fn lite_binding(&self, group: &str) -> Option<LiteBinding> {

@@ -38,7 +38,7 @@ pub enum DlqCommand {
     /// Show a group's open dead letters: those not yet resent or purged
     Show(LettersArgs),
     /// Resend dead letters to their original topic; no consumer needs to be online. Each keeps its message ID, and its
-    /// retry count starts at 0. It is then no longer open
+    /// retry count starts at 0. It is then no longer open, unless it is sent to another topic while an earlier one is open
     Resend(ResendArgs),
     /// Mark the open dead letters as handled, or delete all dead letters
     Purge(PurgeArgs),
