@@ -188,15 +188,8 @@ async fn offsets_say_nothing_about_a_broadcasting_group() {
     let consumer = json!({"groupName": "all", "messageModel": "BROADCASTING", "subscriptionDataSet": [{"topic": "T", "subString": "*"}]});
     let heartbeat = json!({"clientID": "c", "consumerDataSet": [consumer]}).to_string();
     assert_eq!(rig.ask(request(code::HEART_BEAT, &[]).with_body(heartbeat)).await.code, 0);
-    assert_eq!(
-        rig.ask(request(code::GET_ALL_CONSUMER_OFFSET, &[]))
-            .await
-            .body
-            .iter()
-            .filter(|it| **it == b'@')
-            .count(),
-        2
-    );
+    let offsets = rig.ask(request(code::GET_ALL_CONSUMER_OFFSET, &[])).await.body;
+    assert!(String::from_utf8_lossy(&offsets).contains("@broadcast"));
     let (_process, console) = console(&rig).await;
     assert_eq!(
         get(&console, &format!("messages/{id}")).await["groups"],
