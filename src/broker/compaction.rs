@@ -16,6 +16,7 @@ use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use rmq_lite_text::{CodedText, coded};
 
+use super::event::PassedGap;
 use super::name::COMPACTION_GROUP;
 use super::strict::Convenience;
 use super::topic::attributes::is_compacted;
@@ -155,7 +156,7 @@ impl Broker {
         queue_id: i32,
         from: QueueOffset,
         found: &ReadOutcome,
-    ) -> Vec<Range<i64>> {
+    ) -> Vec<PassedGap> {
         if !self.compaction.is_used.load(Ordering::Relaxed) {
             return Vec::new();
         }
@@ -306,18 +307,19 @@ impl Broker {
 }
 
 /// Takes the messages that a read has found out of the gaps. A compaction may have removed them since.
-fn without_found(gaps: Vec<Range<i64>>, found: &ReadOutcome) -> Vec<Range<i64>> {
+fn without_found(gaps: Vec<Range<i64>>, found: &ReadOutcome) -> Vec<PassedGap> {
     let records = found.records.iter().flat_map(|piece| MessageRecord::decode_with_bytes(piece));
     let mut offsets = records.filter_map(|(_, record)| Some(record.ok()?.queue_offset)).peekable();
-    let mut passed = Vec::new();
+    let (mut passed, mut messages_before) = (Vec::new(), 0);
     for Range { mut start, end } in gaps {
         while let Some(offset) = offsets.next_if(|offset| *offset < end) {
             if offset >= start {
-                passed.push(start..offset);
+                passed.push(PassedGap { offsets: start..offset, messages_before });
                 start = offset + 1;
             }
+            messages_before += 1;
         }
-        passed.push(start..end);
+        passed.push(PassedGap { offsets: start..end, messages_before });
     }
     passed
 }
@@ -348,7 +350,9 @@ mod tests {
         kit.put("T", 0, &["0", "1", "2", "3", "4", "5"], "");
         let limits = store::ReadLimits::messages(2);
         let found = kit.broker.store.read("T", 0, QueueOffset(2), &limits, &|_| true, None);
-        assert_eq!(without_found(vec![0..3, 4..6], &found), [0..2, 3..3, 4..6]);
+        let expected = [(0..2, 0), (3..3, 1), (4..6, 2)]
+            .map(|(offsets, messages_before)| PassedGap { offsets, messages_before });
+        assert_eq!(without_found(vec![0..3, 4..6], &found), expected);
     }
 
     #[tokio::test]

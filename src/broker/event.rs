@@ -19,7 +19,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use self::ledger::Ledger;
-pub(crate) use self::ledger::{LedgerEntry, QueueRead, ReadFilter, ReadOutcome};
+pub(crate) use self::ledger::{LedgerEntry, PassedGap, QueueRead, ReadFilter, ReadOutcome};
 use crate::broker::Broker;
 use crate::store::{MessageStore, PhysicalOffset, QueueOffset};
 use crate::wire::message::MessageRecord;
@@ -355,16 +355,23 @@ impl Events {
         self.add_delivery(read, taken.len(), true, i64::from(filter) | ORDERLY);
     }
 
+    /// Adds an event for each run of offsets between the gaps that has any of the messages.
     fn add_delivery(&self, read: &QueueRead<'_>, messages: usize, popped: bool, detail: i64) {
-        if messages == 0 {
-            return;
+        let totals = read.gaps.iter().map(|gap| gap.messages_before).chain([messages]);
+        let mut before = 0;
+        for (run, total) in read.runs().zip(totals) {
+            let messages = total.saturating_sub(std::mem::replace(&mut before, total));
+            if messages == 0 {
+                continue;
+            }
+            let messages = u32::try_from(messages).unwrap_or(u32::MAX);
+            let (from, to, what) = (run.start, run.end, What::Delivered);
+            let mut state = self.state.lock();
+            let names = state.number(read.group, read.topic, read.client);
+            let event =
+                Event { to, messages, popped, ..Event::at(read.at_ms, from, names, read.queue_id, what) };
+            self.add_with_detail(state, event, detail);
         }
-        let messages = u32::try_from(messages).unwrap_or(u32::MAX);
-        let (from, to, what) = (read.offsets.start, read.offsets.end, What::Delivered);
-        let mut state = self.state.lock();
-        let names = state.number(read.group, read.topic, read.client);
-        let event = Event { to, messages, popped, ..Event::at(read.at_ms, from, names, read.queue_id, what) };
-        self.add_with_detail(state, event, detail);
     }
 
     /// Records that a group has consumed everything before `offset`.

@@ -47,7 +47,7 @@ pub(crate) struct QueueRead<'a> {
     /// All queue offsets that it passed, including those of messages that it filtered out.
     pub(crate) offsets: Range<i64>,
     /// The parts of `offsets` that compaction had removed, ascending.
-    pub(crate) gaps: &'a [Range<i64>],
+    pub(crate) gaps: &'a [PassedGap],
     pub(crate) client: SocketAddr,
     /// The filter that the broker applied.
     pub(crate) filter: &'a Arc<Filter>,
@@ -57,11 +57,19 @@ pub(crate) struct QueueRead<'a> {
     pub(crate) client_tags: &'a str,
 }
 
+/// Offsets within a read that compaction had removed.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct PassedGap {
+    pub(crate) offsets: Range<i64>,
+    /// How many of the read's messages precede them.
+    pub(crate) messages_before: usize,
+}
+
 impl QueueRead<'_> {
     /// Returns the offsets between the gaps.
-    fn runs(&self) -> impl Iterator<Item = Range<i64>> {
-        let starts = [self.offsets.start].into_iter().chain(self.gaps.iter().map(|gap| gap.end));
-        let ends = self.gaps.iter().map(|gap| gap.start).chain([self.offsets.end]);
+    pub(super) fn runs(&self) -> impl Iterator<Item = Range<i64>> {
+        let starts = [self.offsets.start].into_iter().chain(self.gaps.iter().map(|gap| gap.offsets.end));
+        let ends = self.gaps.iter().map(|gap| gap.offsets.start).chain([self.offsets.end]);
         starts.zip(ends).map(|(start, end)| start..end)
     }
 }
@@ -239,6 +247,12 @@ impl Ledger {
                 let uncommitted = queue.committed.min(end).max(start);
                 queue.spans.update(start..uncommitted, |old| old.filter(is_settled).or(Some(pulled)));
                 queue.spans.update(uncommitted..end, |_| Some(pulled));
+            }
+            // An earlier consumer that pulled these has not finished them, so the next commit must not.
+            for gap in read.gaps {
+                queue
+                    .spans
+                    .update(gap.offsets.clone(), |old| old.filter(|old| old.outcome != ReadOutcome::Pulled));
             }
             queue.pulled_from = queue.pulled_from.min(read.offsets.start);
         });

@@ -321,7 +321,6 @@ impl Broker {
         let entries: BTreeMap<&str, _> =
             readers.iter().map(|group| (&**group, self.events.entry(group, record))).collect_tree();
         let (offset, is_observed) = (record.queue_offset, self.events.has_observed(record.physical_offset));
-        let is_removed = self.store.is_compacted_away(record.topic, record.queue_id, offset);
         let mut seen = BTreeSet::new();
         let mut add = |(at_ms, sequence), what, group: &str, client: Option<SocketAddr>| {
             let (group, client) = (Some(group.to_owned()), client.map(|client| client.to_string()));
@@ -337,11 +336,7 @@ impl Broker {
                 continue;
             }
             let group = &*names.group;
-            // The range of a read includes the gaps that it passed.
-            let Some(entry) = entries.get(group).filter(|entry| !is_removed || entry.outcome.is_some())
-            else {
-                continue;
-            };
+            let Some(entry) = entries.get(group) else { continue };
             let when = (event.at_ms, Sequence { log_end: event.log_end, event: Some(position) });
             match event.what {
                 What::Delivered if (event.from..event.to).contains(&offset) => {

@@ -29,8 +29,12 @@ async fn a_read_across_a_gap_does_not_deliver_it() {
         offset_ids.push((id, send(&rig, id).await));
     }
     consume(&rig, "early", "T", 0, Some("*")).await;
+    // The consumer that pulls here never commits.
+    pull(&rig, "again", "T", 0, Some("*")).await;
     assert_eq!(ok(&rig, "topics/T/compact", json!({})).await["removed"], 2);
-    consume(&rig, "pull", "T", 0, Some("*")).await;
+    for group in ["pull", "again"] {
+        consume(&rig, group, "T", 0, Some("*")).await;
+    }
     let grpc = Grpc::connect(rig.server.endpoints().grpc.as_ref().unwrap()).await;
     for (group, tags) in [("pop", "*"), ("tags", "t")] {
         let request =
@@ -41,9 +45,9 @@ async fn a_read_across_a_gap_does_not_deliver_it() {
     }
     for (id, offset_id) in &offset_ids {
         let (steps, message) = steps(&rig, offset_id).await;
-        let (state, deliveries) = if ["a1", "c1"].contains(id) { ("skipped", 1) } else { ("consumed", 4) };
-        let states = ["early", "pull", "pop", "tags"].map(|group| state_in(&message, group));
-        assert_eq!(states, ["consumed", state, state, state], "{id}");
+        let (state, deliveries) = if ["a1", "c1"].contains(id) { ("skipped", 2) } else { ("consumed", 6) };
+        let states = ["early", "pull", "again", "pop", "tags"].map(|group| state_in(&message, group));
+        assert_eq!(states, ["consumed", state, state, state, state], "{id}");
         assert_eq!(steps.iter().filter(|step| *step == "delivered").count(), deliveries, "{id}");
     }
     assert_eq!(get(&rig.server, "/api/v1/messages/a1").await.0, 404, "only its offset message ID finds it");
