@@ -9,7 +9,7 @@ export const admin = {
   'invalid-cursor': '`{name}` 必须是之前的响应给出的游标',
   'invalid-position': '`since` 必须是之前的响应给出的 `position`',
   'invalid-sort': '不能按“{sort}”排序；请使用 name, rate, {known} 之一',
-  'unsupported-json-condition': 'JSON 条件只支持路径和 `=`，例如 order.lines[0].sku=A1，而不是 {condition}',
+  'unsupported-json-condition': 'JSON 条件只支持路径和 `=`，例如 order.lines[0].sku=A1，而不是 {condition}；看起来像运算符的值请加双引号',
   'invalid-sql': 'SQL92：{cause}',
   'invalid-time': '{name} 必须是 2027-01-01T00:00:00Z 这样的时间，而不是“{value}”',
 

@@ -126,7 +126,9 @@ async fn the_queues_of_other_brokers_can_still_be_changed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slave_that_lacks_a_topic_does_not_stand_in_for_its_master() {
     let cluster = Cluster::start().await;
-    // The master's fault keeps the slave from copying its topics.
+    // The master's faults keep the slave from copying its topics and groups.
+    let fault = json!({"name": "groups", "at": {"request": "GET_ALL_SUBSCRIPTIONGROUP_CONFIG"}, "then": {"code": "SYSTEM_BUSY"}});
+    post_ok(&cluster.missing, "faults", fault).await;
     let flags = "--json --bind 127.0.0.1 --set listenPort=0 --set brokerName=broker-a --set brokerId=1 \
                  --set brokerRole=SLAVE --set storePathRootDir=s";
     let _slave =
@@ -136,6 +138,8 @@ async fn a_slave_that_lacks_a_topic_does_not_stand_in_for_its_master() {
         let error = cluster.home.refuses(&cluster.command(words));
         assert!(error.contains("its slave has not copied topic"), "{words}: {error}");
     }
+    let error = cluster.home.refuses(&cluster.command("group set g --retries 3"));
+    assert!(error.contains("start the master first"), "{error}");
     let listed = cluster.home.says(&format!("{} 2>&1", cluster.command("topic list")));
     assert!(listed.contains("broker \"broker-a\" has no master; its slave answered"), "{listed}");
     cluster.missing.server.stop().await;
@@ -166,6 +170,7 @@ async fn commands_say_that_they_leave_a_broker_out() {
     .await;
     for (words, warning) in [
         ("offset reset lost --topic both --to latest --yes", "broker \"broker-b\" is skipped"),
+        ("offset reset lost --topic both --to latest --dry-run", "broker \"broker-b\" is skipped"),
         ("status", "one of 2 brokers"),
     ] {
         let said = cluster.home.says(&format!("{} 2>&1", cluster.command(words)));

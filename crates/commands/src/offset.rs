@@ -182,23 +182,22 @@ async fn reset(session: &Session, flags: &ResetArgs, to: QueuePosition) -> anyho
         }
         _ => {}
     }
-    if flags.dry_run {
-        return session.print(&preview, text);
-    }
-    let queues = admin.topic(topic).await?.queues;
-    if flags.queue.is_none() {
+    let queues = admin.topic(topic).await.map(|topic| topic.queues);
+    if let (Ok(queues), None) = (&queues, &flags.queue) {
         let is_reset =
-            |broker: &String| preview.queues.iter().any(|it| it.broker_name.as_ref() == Some(broker));
-        let mut skipped: Vec<_> = queues.iter().filter_map(|queue| queue.broker_name.as_ref()).collect();
-        skipped.dedup();
-        for broker in
-            skipped.into_iter().filter(|broker| !is_reset(broker)).map(|broker| escape::line(broker))
-        {
+            |broker: &str| preview.queues.iter().any(|it| it.broker_name.as_deref() == Some(broker));
+        let mut brokers: Vec<_> = queues.iter().filter_map(|queue| queue.broker_name.as_deref()).collect();
+        brokers.dedup();
+        for broker in brokers.into_iter().filter(|broker| !is_reset(broker)).map(escape::line) {
             warn(&format!(
                 "broker \"{broker}\" is skipped, because it lacks group \"{group}\" or a readable queue"
             ));
         }
     }
+    if flags.dry_run {
+        return session.print(&preview, text);
+    }
+    let queues = queues?;
     // Without a committed offset the whole queue counts as not consumed, as in the lag.
     let distance = |moved: &MovedOffset| {
         let queue = queues

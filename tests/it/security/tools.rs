@@ -267,6 +267,25 @@ fn few_permissions_suffice_and_a_denial_is_never_an_empty_result() {
 }
 
 #[test]
+fn checks_before_a_change_need_no_further_permission() {
+    let home = Home::new();
+    let resender = "
+  - name: resender
+    password: resender-secret
+    policies:
+      - {resources: ['Topic:orders', 'Topic:%DLQ%*', 'Topic:%RETRY%*', 'Group:*', 'Cluster:*'], actions: [All]}
+      - {resources: ['Topic:review'], actions: [Pub]}
+";
+    std::fs::write(home.path("acl.yml"), [ACL, resender].concat()).unwrap();
+    let _server = home.start(&["--user", "root:root-secret", "--acl", "acl.yml", "--log", "off"]);
+    home.says("rmq-lite group create billing --retries 0 && rmq-lite send orders '{\"a>1\": 2}'");
+    let consume = "rmq-lite consume orders -g billing --json-body 'a>1' --nack --user reader:reader-secret";
+    assert_has(&home.says(consume), &["a>1"]);
+    let resend = "rmq-lite dlq resend billing --to review --user resender:resender-secret";
+    assert_has(&home.says(resend), &["resent 1 "]);
+}
+
+#[test]
 fn bench_signs_every_varying_field() {
     let home = Home::new();
     let _server = start(&home, &["--set", "defaultTopicQueueNums=12"]);

@@ -27,7 +27,8 @@ async fn json_condition_finds_a_value_as_the_body_has_it() {
 async fn unsupported_json_condition_proves_no_absence() {
     let rig = Rig::with(settings()).await;
     assert_eq!(rig.send("T", 0, r#"{"age>18": true}"#, "").await.code, 0);
-    let comparisons = ["a!=b", "a<>b", "a > 10", "a>1 && a<5", "a<=b", "a=>1", "a =< 1.5"];
+    let comparisons =
+        ["a!=b", "a<>b", "a > 10", "a>1 && a<5", "a<=b", "a=>1", "a =< 1.5", "a=>=1", "a=*", "a=1 && b=2"];
     for condition in comparisons.into_iter().chain(["a[*].b=c", "a.*.b", "a[].b", "$..a", "$['a']=b"]) {
         let request = json!({"topic": "T", "json": condition, "none": true, "settle": "1ms"});
         let (status, problem) = post(&rig, "expect", request).await;
@@ -38,7 +39,7 @@ async fn unsupported_json_condition_proves_no_absence() {
         );
     }
     post_ok(&rig, "expect", json!({"topic": "T", "json": "age>18=true", "count": 1, "settle": "1ms"})).await;
-    for condition in ["List<String>=x", "html=<p>"] {
+    for condition in ["List<String>=x", "html=<p>", r#"age="<18""#] {
         post_ok(&rig, "expect", json!({"topic": "T", "json": condition, "none": true, "settle": "1ms"}))
             .await;
     }
@@ -49,6 +50,8 @@ async fn unsupported_json_condition_proves_no_absence() {
         let printed = String::from_utf8(shell(&rig.server, line).await.stderr).unwrap();
         assert!(printed.contains("supports only"), "{line}: {printed}");
     }
+    let delivered = json!({"topic": "T", "group": "g", "state": "delivered", "timeout": "1ms"});
+    assert_eq!(post(&rig, "await", delivered).await.0, 408);
     // That condition has left the message to the group. One that matches consumes it, however it looks.
     for expected in [1, 0] {
         let printed = shell(&rig.server, "rmq-lite consume T -g g --json-body 'age>18=true'").await.stdout;

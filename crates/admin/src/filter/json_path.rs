@@ -19,15 +19,22 @@ pub(super) fn find<'a>(json: &'a [u8], path: &str) -> serde_json::Result<Option<
 /// Says whether a condition seems to have a comparison, a wildcard or a quoted name. Each is taken as part of a member's name,
 /// or of the value.
 pub(super) fn seems_unsupported(path: &str, value: Option<&str>) -> bool {
-    let bound = value.and_then(|value| value.strip_prefix(['<', '>']));
     let is_type_name = path.split_once('<').is_some_and(|(name, rest)| {
         !name.contains('>') && rest.starts_with(char::is_alphabetic) && rest.contains('>')
     });
     path.contains(['<', '>']) && !is_type_name
-        || value.is_some() && path.ends_with('!')
-        || bound.is_some_and(|bound| bound.trim().parse::<f64>().is_ok_and(f64::is_finite))
+        || value.is_some_and(|value| path.ends_with('!') || seems_like_operator(value.trim()))
         || path.split(SEPARATORS).any(|step| step == "*")
         || ["<>", "..", "[]", "[?", "['", "[\""].iter().any(|part| path.contains(part))
+}
+
+/// Says whether an unquoted value seems to be a wildcard, the rest of a comparison with a number, or a second condition.
+fn seems_like_operator(value: &str) -> bool {
+    let bound = value.strip_prefix(['<', '>']).map(|rest| rest.trim_start_matches(['>', '=', ' ']));
+    let is_joined = |operator| value.split_once(operator).is_some_and(|(_, rest)| rest.contains('='));
+    value == "*"
+        || bound.is_some_and(|bound| bound.parse().is_ok_and(f64::is_finite))
+        || !value.starts_with(['"', '[', '{']) && (is_joined("&&") || is_joined("||"))
 }
 
 /// The rest of a path.

@@ -58,7 +58,7 @@ impl Wanted {
         }
         Err(Problem::bad_request(coded!(
             "unsupported-json-condition",
-            "a JSON condition supports only a path and `=`, such as order.lines[0].sku=A1, not {condition}",
+            "a JSON condition supports only a path and `=`, such as order.lines[0].sku=A1, not {condition}; put a value that looks like an operator in double quotes",
             condition = quoted(condition)
         )))
     }

@@ -195,7 +195,11 @@ impl<'a> DeadLetterQueue<'a> {
         let mark = resent_from(letter.topic, letter.queue_id, letter.queue_offset);
         let usual = resent_topics(letter.topic, letter.property(property_name::RETRY_TOPIC));
         for topic in usual.into_iter().chain(to.map(str::to_owned)) {
-            let records = index::query(self.cluster, &queue.address, &topic, id).await?;
+            let records = match index::query(self.cluster, &queue.address, &topic, id).await {
+                // A user may be allowed only to send there.
+                Err(cause) if is_denial(&cause) && to == Some(&topic) => continue,
+                records => records?,
+            };
             let is_copy = |copy: MessageRecord<'_>| {
                 resent_mark(&copy) == Some(&mark) && copy.physical_offset > letter.physical_offset
             };

@@ -51,7 +51,7 @@ impl RemoteBackend {
         Ok(())
     }
 
-    /// Returns the brokers that have a group; fails if one of them is a slave.
+    /// Returns the brokers that have a group; if there are any, fails for a slave, whose master may have it too.
     async fn masters_with_group<'a>(
         &self,
         snapshot: &'a ClusterSnapshot,
@@ -59,8 +59,9 @@ impl RemoteBackend {
     ) -> anyhow::Result<Vec<&'a BrokerSnapshot>> {
         let brokers: Vec<_> =
             snapshot.brokers.iter().filter(|broker| broker.groups.contains_key(group)).collect();
-        let addresses = addresses(brokers.iter().copied());
-        self.cluster.ensure_masters(&addresses).await?;
+        if !brokers.is_empty() {
+            self.cluster.ensure_masters(&addresses(snapshot.brokers.iter())).await?;
+        }
         Ok(brokers)
     }
 

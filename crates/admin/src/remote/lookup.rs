@@ -182,10 +182,13 @@ impl RemoteBackend {
         if found.is_empty() {
             confirm_absent(snapshot, None, key)?;
         }
-        // A message of which only retries or dead letters remain has expired or was replaced, so it is older than the others.
+        found.sort_by_key(Found::order);
+        // If only its retries or dead letters remain, their store time is not a message's age.
         let originals = found.iter().filter(|it| it.message.reconsume_times == 0);
         let originals: HashSet<String> = originals.map(|it| it.message.id.clone()).collect();
-        found.sort_by_key(|it| (originals.contains(&it.message.id), it.order()));
+        found.sort_by_key(|it| {
+            if originals.contains(&it.message.id) { it.order() } else { (it.message.born_ms, 0) }
+        });
         Ok((found, truncated))
     }
 

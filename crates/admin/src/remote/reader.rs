@@ -1,5 +1,6 @@
 //! Reads topics of a cluster as messages arrive. Both readers pull as a tool does, without joining a group.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::time::Duration;
@@ -187,13 +188,36 @@ impl Consumption<'_> {
         timeout: Duration,
         each: &dyn Fn(&str, &Message) -> anyhow::Result<()>,
     ) -> anyhow::Result<usize> {
+        let until_ms = Clock::new().now_ms() + timeout.as_millis() as i64;
+        // A mistyped filter matches nothing, so it would make the group skip all its messages.
+        if filter.seems_mistyped() && !self.peek && !matches!(self.from, Some(QueuePosition::End)) {
+            let has_match = Cell::new(false);
+            let note = |_: &str, _: &Message| {
+                has_match.set(true);
+                Ok(())
+            };
+            let peek = Self { peek: true, nack: false, ..*self };
+            match peek.run_until(filter, count.map(|count| count.min(1)), until_ms, &note).await {
+                Ok(_) if !has_match.get() => return Ok(count.unwrap_or(0)),
+                // A restricted user may have no permission on the tools' group.
+                Err(cause) if !is_denial(&cause) => return Err(cause),
+                _ => {}
+            }
+        }
+        self.run_until(filter, count, until_ms, each).await
+    }
+
+    async fn run_until(
+        &self,
+        filter: &MessageFilter,
+        count: Option<usize>,
+        until_ms: i64,
+        each: &dyn Fn(&str, &Message) -> anyhow::Result<()>,
+    ) -> anyhow::Result<usize> {
         let (cluster, clock) = (self.cluster, Clock::new());
-        let until_ms = clock.now_ms() + timeout.as_millis() as i64;
         let mut topics =
             [(self.topic.to_owned(), self.from, Vec::new()), (retry_topic(self.group), None, Vec::new())];
         let mut left = count;
-        // A mistyped filter matches nothing, so it would make the group skip all its messages.
-        let mut may_commit = !filter.seems_mistyped();
         while left != Some(0) {
             let (known, mut is_idle) = (cluster.topics().await?, true);
             // The retry topic is created by the first message that is sent back, so it may appear later.
@@ -216,14 +240,11 @@ impl Consumption<'_> {
                     };
                     is_idle &= records.is_none();
                     let mut handled = Handled::default();
-                    let messages = records
-                        .into_iter()
-                        .flatten()
-                        .map(|(at, bytes)| (at, filter.apply(&bytes)))
-                        .inspect(|(_, message)| may_commit |= message.is_some());
+                    let messages =
+                        records.into_iter().flatten().map(|(at, bytes)| (at, filter.apply(&bytes)));
                     let outcome = self.handle(&reader.queue, messages, each, &mut left, &mut handled).await;
                     // Also after an error, so that the group does not get the printed messages again.
-                    let committed = if may_commit { self.commit(reader, handled).await } else { Ok(()) };
+                    let committed = self.commit(reader, handled).await;
                     outcome.and(committed)?;
                     if left == Some(0) {
                         return Ok(0);
