@@ -177,13 +177,14 @@ impl Broker {
     async fn hold_response(&self, reply: &mut Reply, delay: Duration) {
         let Body::Many(pieces) = &reply.body else { return };
         let Some(Ok(first)) = pieces.first().map(|piece| MessageRecord::decode(piece)) else { return };
-        let (at, end) = (PhysicalOffset(first.physical_offset), tokio::time::Instant::now() + delay);
-        while !self.store.is_cleared(at) {
-            let now = tokio::time::Instant::now();
-            if now >= end {
-                return;
+        let at = PhysicalOffset(first.physical_offset);
+        let removed = async {
+            while !self.store.is_cleared(at) {
+                tokio::time::sleep(POLL).await;
             }
-            tokio::time::sleep_until(end.min(now + POLL)).await;
+        };
+        if tokio::time::timeout(delay, removed).await.is_err() && !self.store.is_cleared(at) {
+            return;
         }
         (reply.code, reply.remark) = (response::PULL_RETRY_IMMEDIATELY, Some("MESSAGE_WAS_REMOVING".into()));
         reply.body = Body::default();
