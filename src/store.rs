@@ -93,6 +93,7 @@ pub use put::QueueSlot;
 pub use quorum::{FindBounds, LogBounds};
 pub use read::RecordFilter;
 pub use receipt::Receipt;
+pub(crate) use recover::has_records;
 pub use replica::ReplicaError;
 pub(crate) use retention::LogHolder;
 pub(crate) use slave_link::SlaveLink;

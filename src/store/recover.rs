@@ -7,7 +7,7 @@
 //!    known to be dispatched. What follows is dispatched again, which changes nothing where that was done before.
 //!    Queues are loaded only when they are used, so the time does not depend on the number of messages. After a clean
 //!    stop the names of their files are compared with those at that stop (see `queue_inventory`).
-//! 2. **Clean, but without a good hint** (another broker wrote the store): all queues are loaded. The log is checked
+//! 2. **Clean, but without a good hint, or after another broker**: all queues are loaded. The log is checked
 //!    from the last file that one of them reaches, and dispatched from the end of the last message that is in a queue.
 //! 3. **After a power cut**, and after another broker was killed: only what the checkpoint guarantees is trusted. The
 //!    log is checked from the last file that it guarantees; queues and index lose every entry of a message from there
@@ -28,7 +28,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 use std::fs::File;
-use std::io::Write;
+use std::io::{Read as _, Write};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
@@ -81,8 +81,10 @@ struct OnDisk {
     last_exit: LastExit,
     /// Queues whose files have disappeared since the last clean stop.
     missing: BTreeSet<QueueName>,
-    /// The LMQs that have a directory in Apache's format, and whether another broker has used the store.
-    lmq_dirs: (HashSet<String>, bool),
+    /// The LMQs that have a directory in Apache's format.
+    lmq_dirs: HashSet<String>,
+    /// Whether another broker may have used the store last.
+    after_apache: bool,
     log_min: i64,
 }
 
@@ -102,6 +104,8 @@ struct Beginning {
 struct Walked {
     /// The end of the last good record.
     end: i64,
+    /// Where the last good record begins, -1 when there was none.
+    last: i64,
     /// Store timestamp of the last good record, 0 when there was none.
     timestamp: i64,
 }
@@ -135,9 +139,7 @@ pub(crate) fn open(
     let from = from.min(walked.end);
     let uncleared = found.first_uncleared(walked.end);
     let appender = found.cut(beginning, walked.end)?;
-    let OnDisk {
-        files, mut queues, index, checkpoint, deleted, last_exit, missing, lmq_dirs, log_min, ..
-    } = found;
+    let OnDisk { files, mut queues, index, checkpoint, deleted, last_exit, missing, log_min, .. } = found;
 
     let log = CommitLog::new(files, appender, walked.end, walked.timestamp);
     if last_exit == LastExit::FlushFailed {
@@ -160,6 +162,7 @@ pub(crate) fn open(
         // A power cut could tear what is entered now, and a start after a clean stop would not look for that.
         super::abort_file::mark_rebuilding(&*disk, &options.abort_file)?;
     }
+    let lmq_dirs = (found.lmq_dirs, found.after_apache && checkpoint.lmq().is_some());
     let lmqs = lmq::Recovery::begin(&disk, &options, &checkpoint, (log_min, walked.end), lmq_dirs)?;
     lmqs.index.log_begins_at(log_min, log_min.max(deleted.cleared()))?;
     let until = bounds.map_or(walked.end, |bounds| bounds.committed.max(dispatched).max(from));
@@ -190,6 +193,10 @@ pub(crate) fn open(
     if dispatched < from {
         // The checkpoint guarantees these entries already.
         index.flush()?;
+    }
+    if found.after_apache && (0..dispatcher.at).contains(&walked.last) {
+        // Replaces the old hint even if no message comes, so that the next start does not use it either.
+        dispatcher.last_record = dispatcher.last_record.max(walked.last);
     }
     tracing::info!(
         last_exit = %if is_exit_unknown { "Unclean".to_owned() } else { format!("{last_exit:?}") },
@@ -274,12 +281,10 @@ impl OnDisk {
         if !has_inventory {
             queue_inventory::discard(&*disk, options)?;
         }
-        let after_apache = checkpoint.lmq().is_some()
-            && match last_exit {
-                LastExit::Clean => !has_inventory,
-                other => other == LastExit::OtherBroker,
-            };
-        let lmq_dirs = (lmq_dirs, after_apache);
+        let after_apache = match last_exit {
+            LastExit::Clean => !has_inventory,
+            other => other == LastExit::OtherBroker,
+        };
         let missing = match last_exit {
             LastExit::Clean if !appenders.is_empty() => queue_inventory::missing(options, &checkpoint),
             _ => BTreeSet::new(),
@@ -307,6 +312,7 @@ impl OnDisk {
             last_exit,
             missing,
             lmq_dirs,
+            after_apache,
             log_min,
         })
     }
@@ -335,7 +341,8 @@ impl OnDisk {
     /// Decides from where on the log is checked, by the quickest way that the last exit allows.
     fn beginning(&mut self, options: &StoreOptions) -> Result<Beginning, Error> {
         let hint = self.checkpoint.get(Field::Confirm);
-        if self.last_exit.lost_nothing() && self.is_good_hint(hint)? {
+        // Apache leaves the hint as it was. Dispatch from there would bring back the topics that Apache has deleted.
+        if self.last_exit.lost_nothing() && !self.after_apache && self.is_good_hint(hint)? {
             let reached = self.indexed_until(hint, options);
             return Ok(Beginning { from: hint, reached, by_hint: true });
         }
@@ -451,11 +458,12 @@ impl OnDisk {
                 && (may_be_torn.is_none_or(|whole| at < whole)
                     || !looks_torn(at, total, topic, record.properties))
         };
-        let mut walked = Walked { end: from, timestamp: 0 };
+        let mut walked = Walked { end: from, last: -1, timestamp: 0 };
         while let Some(bytes) = bytes_at(&mut self.appenders, walked.end) {
             progress.at(walked.end);
             match inspect(bytes, check_crc) {
                 Found::Record(record) if is_whole(&record, walked.end) => {
+                    walked.last = walked.end;
                     walked.end += i64::from(record.total_size);
                     walked.timestamp = record.store_timestamp;
                 }
@@ -588,6 +596,16 @@ pub(super) fn check_files(options: StoreOptions) -> Result<(), Error> {
     }
     super::index_file::names_of(&options.index_dir, options.max_hash_slot_num, options.max_index_num)?;
     check_queue_file(&options)
+}
+
+/// Says whether the commit log of a store that is not open begins with a record; false if it cannot be read.
+pub(crate) fn has_records(options: &StoreOptions) -> bool {
+    let files = list_offsets(&options.commit_log_dir).unwrap_or_default();
+    let mut size = [0; 4];
+    files.first().is_some_and(|first| {
+        let file = File::open(options.commit_log_dir.join(file_name(first.offset)));
+        file.and_then(|mut file| file.read_exact(&mut size)).is_ok() && size != [0; 4]
+    })
 }
 
 /// Checks the consume-queue file size against the first queue that has a file, because queues are loaded later.

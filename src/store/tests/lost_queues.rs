@@ -185,3 +185,21 @@ fn a_second_kill_interrupts_the_rebuild_of_all_queues() {
     std::fs::remove_dir_all(queues.join("B")).unwrap();
     assert_eq!(queue_bodies(&reopen_killed(&dir, store), "B", 0), ["m"]);
 }
+
+/// Apache deletes a topic by removing its queues, and leaves our hint in the checkpoint as it was.
+#[test]
+fn a_topic_that_apache_deleted_stays_deleted() {
+    let (dir, options) = full();
+    let checkpoint = || Checkpoint::open(&options.checkpoint_file, &Disk).unwrap();
+    let hint = checkpoint().get(Field::Confirm);
+    let store = open(options.clone());
+    put(&store, "Deleted", 0, "gone");
+    put(&store, "T0", 0, "kept");
+    drop(reopen_stopped(store));
+    checkpoint().set(Field::Confirm, hint);
+    std::fs::remove_dir_all(dir.path().join("consumequeue/Deleted")).unwrap();
+
+    let store = reopen_killed(&dir, reopen_stopped(open(options)));
+    assert_eq!(store.max_offset_in_queue("Deleted", 0), QueueOffset(0));
+    assert_eq!(queue_bodies(&store, "T0", 0).last().unwrap(), "kept");
+}
