@@ -184,6 +184,20 @@ pub fn check_directory(options: &StoreOptions, member: Option<&RaftOptions>) -> 
     }
 }
 
+/// Fails if one of these members' directories was a standalone master's while another still belongs to a group. The others could
+/// elect a leader that lacks the master's messages.
+pub(crate) fn check_one_history(members: &[StoreOptions]) -> Result<(), Error> {
+    let is_member = |options: &&StoreOptions| options.root.join(DIRECTORY).is_dir();
+    let master = members.iter().find(|options| !is_member(options) && store::has_records(options));
+    let Some((master, member)) = master.zip(members.iter().find(is_member)) else { return Ok(()) };
+    Err(Error::Foreign {
+        path: master.root.clone(),
+        owner: format!("a standalone master, but {} to a Raft group", member.root.display()),
+        remedy: "to keep the master's data, move the directories of all other members away; to keep the group's, move the \
+                 master's directory away",
+    })
+}
+
 impl Member {
     /// Opens and recovers the store of a member. Blocks.
     pub fn open(

@@ -2,6 +2,7 @@
 //!
 //! Console, gRPC endpoint and NameServer ask here for the master, which in a group changes, and order what concerns all brokers.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,15 +17,15 @@ use super::clock_advance::ServerClock;
 use super::ports::{BrokerSockets, dialable, local};
 use super::seed_file::SeedFile;
 use super::{REGISTER_LIMIT, StartError, server_stopping};
-use crate::broker::Broker;
 use crate::broker::access::check_name_server_access;
 use crate::broker::access::replicas::Sibling;
 use crate::broker::reset::Kept;
 use crate::broker::snapshot::{Replacement, Snapshot};
+use crate::broker::{Broker, store_options};
 use crate::faults::{Fault, Faults};
 use crate::lifecycle::{Lifecycle, spawn_blocking};
 use crate::namesrv::{FirstSight, Neighbour, Requester};
-use crate::raft::{ELECTION_LIMIT, Status};
+use crate::raft::{self, ELECTION_LIMIT, Status};
 use crate::remoting::{Peer, Purpose, Refusal, Routes};
 use crate::store::{self, DeletionKind, Leftovers};
 use crate::web::{self, ClockAdvanceReport, Control, Outcome, Which, no_broker};
@@ -560,6 +561,9 @@ pub(super) async fn build_brokers(
         for (number, (keys, ..)) in brokers.iter_mut().enumerate() {
             keys.join_group(number, &addresses);
         }
+        let unbound = SocketAddr::from(([0, 0, 0, 0], 0));
+        let stores: Vec<_> = brokers.iter().map(|(keys, ..)| store_options(keys, unbound)).collect();
+        raft::check_one_history(&stores)?;
     }
     let mut slots = Vec::new();
     for ((keys, config_file, port, faults), sockets) in brokers.into_iter().zip(sockets) {

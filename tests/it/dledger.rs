@@ -367,6 +367,30 @@ async fn from_a_plain_master_and_back() {
     server.stop().await;
 }
 
+/// The old followers are a majority, and would serve what they had before the master ran alone.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_master_does_not_join_its_old_group() {
+    let dir = directory();
+    let server = start(dir.path(), Some(3), &[]).await;
+    send(&server, "T", "in the group", "").await;
+    caught_up(&server, 3).await;
+    server.stop().await;
+    std::fs::remove_dir_all(dir.path().join("broker/raft")).unwrap();
+    let server = start(dir.path(), None, &[]).await;
+    assert_eq!(send(&server, "T", "alone", "").await, 1);
+    server.stop().await;
+
+    let choices = Choices { data_dir: Some(dir.path().to_owned()), raft: Some(3), ..Choices::default() };
+    let said = Server::start(settings(Role::Everything, choices, &[])).await.err().unwrap().to_string();
+    assert!(said.contains("broker belongs to a standalone master") && said.contains("broker-n1"), "{said}");
+    for member in ["broker-n1", "broker-n2"] {
+        std::fs::remove_dir_all(dir.path().join(member)).unwrap();
+    }
+    let server = start(dir.path(), Some(3), &[]).await;
+    assert_eq!(send(&server, "T", "in the new group", "").await, 2);
+    server.stop().await;
+}
+
 /// A broker of its own joins when the first files are gone, takes over, and keeps the offsets of queues that it never saw.
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(target_os = "macos", ignore = "macOS has only one loopback address")]
