@@ -46,9 +46,21 @@ pub(super) struct GroupProgress {
     pub(super) begun: BTreeMap<i32, i64>,
     /// Resets that the group's next pull takes over.
     resets: BTreeMap<i32, i64>,
+    /// Resets that a client was told of, in queues that the group has not pulled since.
+    told: BTreeMap<i32, ToldReset>,
     /// Where a restore has put the group in queues that it has not pulled since. Clients may still be before that.
     restored: BTreeMap<i32, i64>,
     marks: Marks,
+}
+
+/// A reset with which a pull was answered.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ToldReset {
+    /// The number of the client's connection.
+    pub(super) peer: u64,
+    /// Where the client was.
+    pub(super) from: QueueOffset,
+    pub(super) to: QueueOffset,
 }
 
 type ProgressByTopic = HashMap<CompactString, GroupProgress>;
@@ -304,8 +316,28 @@ impl ConsumerOffsets {
             progress.resets.insert(queue_id, offset.0);
             progress.committed.insert(queue_id, offset.0);
             progress.restored.remove(&queue_id);
+            progress.pulled.remove(&queue_id);
         });
         self.changed();
+    }
+
+    /// Remembers for [`ConsumerOffsets::predates_reset`] that a client was told of a reset.
+    pub(super) fn note_told(&self, group: &str, topic: &str, queue_id: i32, reset: ToldReset) {
+        if !is_lite(topic) {
+            self.with(group, topic, |progress| progress.told.insert(queue_id, reset));
+        }
+    }
+
+    /// Says whether a connection commits the progress that it had before a reset. Go and 4.x clients take a reset over only
+    /// ten seconds after they are told of it, and a commit in between would undo it.
+    pub(super) fn predates_reset(
+        &self,
+        (group, topic, queue_id): (&str, &str, i32),
+        peer: u64,
+        offset: QueueOffset,
+    ) -> bool {
+        let told = self.look(group, topic, |progress| progress.told.get(&queue_id).copied());
+        told.is_some_and(|told| told.peer == peer && offset != told.to && offset <= told.from)
     }
 
     /// Removes and returns the reset that waits for this pull.
@@ -341,6 +373,9 @@ impl ConsumerOffsets {
             let reset = if progress.resets.is_empty() { None } else { progress.resets.remove(&queue_id) };
             if let Some(reset) = reset.filter(|reset| *reset != from.0) {
                 return (Some(Moved::ByReset(QueueOffset(reset))), false);
+            }
+            if !progress.told.is_empty() {
+                progress.told.remove(&queue_id);
             }
             let moved = progress.take_restored(queue_id, from);
             if moved.is_some() {
@@ -446,6 +481,7 @@ impl ConsumerOffsets {
                 offsets.insert(queue_id, offset.0);
             }
             progress.resets.remove(&queue_id);
+            progress.told.remove(&queue_id);
         }
         drop(groups);
         // Not locked during `fill`, whose arrivals take a lock under which lite consumers read their offsets.
@@ -671,10 +707,10 @@ mod tests {
         offsets.reset("g", "T", 0, QueueOffset(3));
         assert_eq!(pull(12, 12, Some(15)), Some(Moved::ByReset(QueueOffset(3))));
         assert_eq!(offsets.query("g", "T", 0), Some(QueueOffset(3)));
-        assert_eq!(offsets.last_pulled("g", "T", 0), Some(QueueOffset(12)));
+        assert_eq!(offsets.last_pulled("g", "T", 0), None, "nothing is in flight");
         offsets.reset("g", "T", 0, QueueOffset(4));
         assert_eq!(pull(4, 4, None), None, "it is held");
-        assert_eq!(offsets.last_pulled("g", "T", 0), Some(QueueOffset(12)));
+        assert_eq!(offsets.last_pulled("g", "T", 0), None);
         let version = offsets.version();
         assert_eq!(pull(4, 4, Some(5)), None);
         assert_eq!((offsets.last_pulled("g", "T", 0), offsets.version()), (Some(QueueOffset(5)), version));

@@ -20,7 +20,7 @@ use super::client::Subscription;
 use super::event::QueueRead;
 use super::filter::{Filter, is_tag};
 use super::name;
-use super::offset::Moved;
+use super::offset::{Moved, ToldReset};
 use super::refusal::{filter_not_supported, group_not_exist, subscription_parse_failed};
 use super::topic::{Topic, perm};
 use crate::remoting::{Call, Outcome, Refusal};
@@ -155,6 +155,10 @@ fn start(
     // A client that already pulls from the reset offset is not told of it: 4.x clients would pause for ten seconds.
     let moved = broker.offsets.pull(&pull.group, &pull.topic, pull.queue_id, pull.offset, commit, next);
     if let Some(moved) = moved {
+        if let Moved::ByReset(to) = moved {
+            let reset = ToldReset { peer: pull.peer, from: pull.offset, to };
+            broker.offsets.note_told(&pull.group, &pull.topic, pull.queue_id, reset);
+        }
         return Ok(Outcome::Now(Ok(pull.moved_reply(broker, moved))));
     }
     if let Some(offset) = commit {

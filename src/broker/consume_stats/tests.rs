@@ -124,7 +124,7 @@ async fn corrections_and_clones() {
     assert_eq!(refusal(&refused), (response::SUBSCRIPTION_GROUP_NOT_EXIST, "Group ../g does not exist"));
 }
 
-/// A reset shows at once, ignores commits until the next pull, wakes a held pull, and is taken by it.
+/// A reset shows at once, wakes a held pull, and is taken by the next one. Old progress is ignored until the pull after that.
 #[tokio::test]
 async fn reset_in_the_broker() {
     let kit = kit(&[]).await;
@@ -161,6 +161,13 @@ async fn reset_in_the_broker() {
     assert_eq!(asked.fields.get("offset"), Some("1"));
     let moved = client.call(request::PULL_MESSAGE, &pull("5"), "").await;
     assert_eq!((moved.code, moved.fields.get("nextBeginOffset")), (response::PULL_OFFSET_MOVED, Some("1")));
+    let ignored = client.call(request::UPDATE_CONSUMER_OFFSET, &commit, "").await;
+    assert_eq!(refusal(&ignored), (0, "Offset has been previously reset"));
+    assert_eq!(kit.broker.offsets.query("g", "T", 0), Some(QueueOffset(1)));
+    let taken_over = [("consumerGroup", "g"), ("topic", "T"), ("queueId", "0"), ("commitOffset", "1")];
+    assert_eq!(client.call(request::UPDATE_CONSUMER_OFFSET, &taken_over, "").await.remark, None);
+    assert_eq!(admin.call(request::UPDATE_CONSUMER_OFFSET, &commit, "").await.remark, None);
+    assert_eq!(client.call(request::PULL_MESSAGE, &pull("1"), "").await.code, response::SUCCESS);
     assert_eq!(client.call(request::UPDATE_CONSUMER_OFFSET, &commit, "").await.remark, None);
     let file = kit.broker.config_dir.join("consumerOffset.json");
     assert!(std::fs::read_to_string(file).unwrap().contains("\"T@g\""), "it is on the disk when answered");

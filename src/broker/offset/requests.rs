@@ -69,10 +69,12 @@ pub(in crate::broker) fn update_consumer_offset(
         Some(commit::MOVED) => broker.record_reset(&consumer_group, &topic, queue_id, commit_offset),
         _ => {}
     }
-    if !broker.offsets.commit(&consumer_group, &topic, queue_id, QueueOffset(commit_offset)) {
+    let offset = QueueOffset(commit_offset);
+    let is_stale = reason.is_none()
+        && broker.offsets.predates_reset((&consumer_group, &topic, queue_id), call.peer.id(), offset);
+    if is_stale || !broker.offsets.commit(&consumer_group, &topic, queue_id, offset) {
         return Outcome::Now(Ok(Reply::success().remark("Offset has been previously reset")));
     }
-    let offset = QueueOffset(commit_offset);
     broker.events.committed(broker.clock.now_ms(), &consumer_group, &topic, queue_id, offset);
     if call.oneway {
         broker.saving.soon();
