@@ -98,11 +98,12 @@ fn stuck(look: &Look<'_>) -> Vec<Stuck> {
     old.into_iter().filter_map(judge).collect()
 }
 
-/// Makes one finding for each group and topic of the queues that this holds up.
+/// Makes one finding for each group and topic of the queues that this holds up. `say` gets the queue that has stood longest, the names
+/// of all, its seconds, and how many messages wait in all.
 fn found(
     look: &Look<'_>,
     wanted: Cause,
-    say: impl Fn(&Stuck, &CodedText, i64) -> (CodedText, CodedText),
+    say: impl Fn(&Stuck, &CodedText, i64, CodedText) -> (CodedText, CodedText),
 ) -> Vec<Symptom> {
     let now_ms = look.broker.clock.liveness_ms();
     let mut by_topic: BTreeMap<(String, String), Vec<&Stuck>> = BTreeMap::new();
@@ -115,7 +116,8 @@ fn found(
         let seconds = (now_ms - oldest.stand.since_ms) / 1_000;
         let ids: Vec<i32> = stuck.iter().map(|stuck| stuck.stand.queue_id).collect();
         let queues = queues_of(&topic, &ids);
-        let (detail, remedy) = say(oldest, &queues, seconds);
+        let waiting = waits(stuck.iter().map(|stuck| stuck.stand.waiting).sum());
+        let (detail, remedy) = say(oldest, &queues, seconds, waiting);
         let evidence: Vec<_> = stuck
             .iter()
             .map(|Stuck { stand, client, .. }| {
@@ -145,7 +147,7 @@ fn message_id(look: &Look<'_>, stand: &Stand, offset: i64) -> Option<String> {
 
 /// Queues with messages that no member of an online group reads.
 pub(super) fn queue_without_consumer(look: &Look<'_>) -> Vec<Symptom> {
-    found(look, Cause::Unread, |stuck, queues, seconds| {
+    found(look, Cause::Unread, |stuck, queues, seconds, _| {
         let group = &stuck.group;
         let members =
             look.broker.consumers.with_group(group, |group| group.members.len()).unwrap_or_default();
@@ -169,7 +171,7 @@ pub(super) fn queue_without_consumer(look: &Look<'_>) -> Vec<Symptom> {
 
 /// Queues in which an orderly consumer tries one message again and again.
 pub(super) fn ordered_queue_blocked(look: &Look<'_>) -> Vec<Symptom> {
-    found(look, Cause::Locked, |stuck, queues, seconds| {
+    found(look, Cause::Locked, |stuck, queues, seconds, waiting| {
         let (client, at) = (stuck.client.as_deref().unwrap_or_default(), stuck.stand.at.unwrap_or_default());
         (
             coded!(
@@ -181,7 +183,7 @@ pub(super) fn ordered_queue_blocked(look: &Look<'_>) -> Vec<Symptom> {
                 offset = at,
                 queues,
                 seconds,
-                waiting = waits(stuck.stand.waiting)
+                waiting
             ),
             coded!(
                 "remedy-unblock-ordered-queue",
@@ -194,7 +196,7 @@ pub(super) fn ordered_queue_blocked(look: &Look<'_>) -> Vec<Symptom> {
 
 /// Queues in which a consumer has one message for too long.
 pub(super) fn consumer_stands_still(look: &Look<'_>) -> Vec<Symptom> {
-    found(look, Cause::Held, |stuck, queues, seconds| {
+    found(look, Cause::Held, |stuck, queues, seconds, waiting| {
         let (group, at) = (&stuck.group, stuck.stand.at.unwrap_or_default());
         let client = match &stuck.client {
             Some(client) => coded!("client-named", "consumer \"{client}\"", client),
@@ -210,7 +212,7 @@ pub(super) fn consumer_stands_still(look: &Look<'_>) -> Vec<Symptom> {
                 offset = at,
                 queues,
                 seconds,
-                waiting = waits(stuck.stand.waiting)
+                waiting
             ),
             coded!(
                 "remedy-check-thread-stacks",

@@ -325,6 +325,10 @@ async fn standstill() {
         told[0].starts_with("no consumer in group \"g\" (1 online) has read queue 2 of topic \"T\" for 6"),
         "{told:?}"
     );
+    let queues = BTreeSet::from([MessageQueue::new("T", "b", 0)]);
+    kit.broker.locks.lock("g", "c", queues, kit.clock.now_ms());
+    let told = kit.told("ordered-queue-blocked");
+    assert!(told[0].ends_with("; 3 messages are pending"), "both queues count: {told:?}");
     for queue_id in 0..3 {
         kit.broker.offsets.commit("g", "T", queue_id, QueueOffset(2));
     }
