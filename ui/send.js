@@ -26,6 +26,7 @@ export function Send({topic, message, onClose}) {
   const {busy, problem, run} = useAction();
   const submit = (/** @type {SubmitEvent} */ event) => {
     event.preventDefault();
+    setSent('');
     run(async () => {
       const properties = form.properties.split('\n').filter((line) => line.trim()).map((line) => {
         const at = line.indexOf('=');

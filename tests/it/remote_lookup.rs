@@ -197,3 +197,47 @@ async fn offsets_say_nothing_about_a_broadcasting_group() {
     );
     rig.server.stop().await;
 }
+
+#[tokio::test]
+async fn offsets_of_the_parent_topic_say_nothing_about_a_lite_group() {
+    let rig = web::rig().await;
+    let create = "rmq-lite topic create T --type lite && rmq-lite group create g --bind-topic T";
+    assert!(shell(&rig.server, create).await.status.success());
+    let id = send(&rig, "--lite-topic a").await;
+    let (_process, console) = console(&rig).await;
+    assert_eq!(
+        get(&console, &format!("messages/{id}")).await["groups"],
+        json!([{"group": "g", "state": "unknown"}])
+    );
+    rig.server.stop().await;
+}
+
+#[test]
+fn apaches_own_topics_are_not_the_users() {
+    let home = Home::new();
+    let server = home.start(&[]);
+    for topic in ["orders", "RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC", "DefaultHeartBeatSyncerTopic"] {
+        home.says(&format!("rmq-lite topic create {topic}"));
+    }
+    home.says("rmq-lite group create billing && rmq-lite group create CID_DefaultHeartBeatSyncerTopic");
+    for (command, wanted) in [("topic list", "orders"), ("group list", "billing"), ("export", "billing")] {
+        let text = home.says(&format!("rmq-lite {command} -n {}", server.text("namesrv")));
+        assert!(text.contains(wanted) && !text.contains("ROCKSDB") && !text.contains("Syncer"), "{text}");
+    }
+}
+
+#[test]
+fn a_waiting_message_is_not_said_to_lack_subscribers() {
+    let home = Home::new();
+    let _server = home.start(&[]);
+    for (key, flags, reason) in [
+        ("later", "--delay 1h", "has not been delivered to its topic"),
+        ("open", "--transaction pending", "until its transaction is committed"),
+        ("undone", "--transaction rollback", "was rolled back"),
+        ("plain", "", "no consumer group subscribes"),
+    ] {
+        home.says(&format!("rmq-lite send T m --key {key} {flags}"));
+        let text = home.says(&format!("rmq-lite message show {key}"));
+        assert!(text.contains(reason), "{text}");
+    }
+}

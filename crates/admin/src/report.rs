@@ -268,7 +268,7 @@ fn group(view: &dyn View, name: &str, GroupCounts { pending, lags }: GroupCounts
     Group {
         name: name.to_owned(),
         health: view.why_consumers_unknown(name).map_or(health, |_| GroupHealth::Unknown),
-        system: name::is_system_group(name),
+        system: name::is_system_group(name) || name == name::HEARTBEAT_SYNCER_GROUP,
         online: online.is_some(),
         members: online.as_ref().map_or(0, |online| online.members),
         consume_type: online.as_ref().map(|online| online.consume_type),

@@ -9,7 +9,9 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use flate2::read::GzDecoder;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use rmq_lite_admin::model::{BodyEncoding, History, Message, MessageWithTimeline, Messages, MessagesQuery};
+use rmq_lite_admin::model::{
+    BodyEncoding, History, Message, MessageState, MessageWithTimeline, Messages, MessagesQuery, Step,
+};
 use rmq_lite_client::http;
 use rmq_lite_text::escape;
 use serde_json::Value;
@@ -250,7 +252,7 @@ fn text(MessageWithTimeline { message, timeline, history }: &MessageWithTimeline
     let groups = table(
         message.groups.as_deref().unwrap_or_default(),
         &[("group", |row| row.group.as_str().into()), ("state", |row| Cell::name_of(row.state))],
-        "no consumer group subscribes to the topic",
+        why_no_groups(message, timeline),
     );
     let properties = table(
         &message.properties.iter().collect::<Vec<_>>(),
@@ -278,6 +280,21 @@ fn text(MessageWithTimeline { message, timeline, history }: &MessageWithTimeline
         }
     };
     format!("{summary}\n{groups}\n{properties}\n{steps}{history}\n{}", body(message))
+}
+
+/// Explains why no group has a state for the message.
+fn why_no_groups(message: &Message, timeline: &[Step]) -> &'static str {
+    match (message.state, timeline.last().map_or("", |step| step.what.as_str())) {
+        (MessageState::RolledBack, _) => "the transaction was rolled back, so no group receives this message",
+        (MessageState::Unknown, "half" | "checked" | "delayed") => {
+            "it is unknown whether this message has reached its topic"
+        }
+        (_, "half" | "checked" | "given up") => {
+            "no group receives this message until its transaction is committed"
+        }
+        (_, "delayed") => "this delayed message has not been delivered to its topic",
+        _ => "no consumer group subscribes to the topic",
+    }
 }
 
 /// Returns the body as text, also out of gzip, or else its first bytes in hexadecimal.

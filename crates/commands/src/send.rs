@@ -145,7 +145,8 @@ async fn open_sender<'a>(cluster: &'a Cluster, topic: &str) -> anyhow::Result<Se
     let operand = rmq_lite_text::escape::shell_operand(topic);
     if known.iter().any(|known| known == topic) {
         bail!(
-            "topic \"{topic}\" is not writable; enable sends with `rmq-lite topic set --writable true {operand}`"
+            "topic \"{topic}\" is not writable; enable sends with `rmq-lite topic set --writable true {operand}`, \
+             and check that the broker's brokerPermission is 6"
         );
     }
     let near = did_you_mean(topic, known.iter().map(String::as_str));

@@ -117,6 +117,17 @@ pub fn own_topics(cluster: &str, broker_name: &str) -> [String; 3] {
     [cluster.to_owned(), broker_name.to_owned(), format!("{cluster}_REPLY_TOPIC")]
 }
 
+/// Says whether Apache's broker or proxy makes this topic for itself, although it is not among the system topics.
+#[doc(hidden)]
+pub fn is_apache_internal_topic(topic: &str) -> bool {
+    ["RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC", "RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC", "DefaultHeartBeatSyncerTopic"]
+        .contains(&topic)
+}
+
+/// The group in which Apache's proxies read each other's heartbeats.
+#[doc(hidden)]
+pub const HEARTBEAT_SYNCER_GROUP: &str = "CID_DefaultHeartBeatSyncerTopic";
+
 /// Says whether clients may not send to this topic, because the broker itself reads what is in it.
 ///
 /// These are all system topics except those meant for clients. `TopicValidator.isNotAllowedSendTopic` lists only six,

@@ -36,8 +36,10 @@ pub(super) fn add_states(
         // Broadcasting consumers keep their offsets themselves.
         let broadcasts =
             snapshot.online_group(&group).is_some_and(|it| it.message_model == MessageModel::Broadcasting);
+        // A lite group's offsets are in the lite topics.
         let is_pending = is_in_topic
             && !broadcasts
+            && snapshot.lite_binding(&group).is_none()
             && queue
                 .as_ref()
                 .is_some_and(|queue| snapshot.committed(&group, topic, queue) <= Some(message.queue_offset));

@@ -15,7 +15,7 @@ use rmq_lite_client::denial::{is_denial, unless_failed};
 use rmq_lite_client::{Cluster, Queue, error_text};
 use rmq_lite_protocol::extension::COMPACTION_GROUP;
 use rmq_lite_protocol::extension::progress::{ALL_GROUPS, ProgressReport, RuntimeInfoRequestHeader};
-use rmq_lite_protocol::group_attributes::lite_bind_topic;
+use rmq_lite_protocol::group_attributes::{is_lite_wildcard, lite_bind_topic};
 use rmq_lite_protocol::name::INNER_PRODUCERS;
 use rmq_lite_protocol::wire::body::connection::{ConsumerConnection, ProducerInfo, ProducerTableInfo};
 use rmq_lite_protocol::wire::body::group::{SubscriptionGroupConfig, SubscriptionGroupWrapper};
@@ -277,9 +277,13 @@ impl BrokerSnapshot {
     /// Returns the lag of each lite group, from the report or else from a request of its own.
     async fn read_lite_lags(&self, cluster: &Cluster) -> anyhow::Result<BTreeMap<String, i64>> {
         let bound = self.groups.iter().filter(|(_, config)| lite_bind_topic(config).is_some());
-        let reads = bound.map(async |(group, _)| {
+        let reads = bound.map(async |(group, config)| {
             if let Some(report) = &self.report {
                 return Ok(report.groups.get(group).and_then(|it| Some((group.clone(), it.lite_lag?))));
+            }
+            // Apache's figure for such a group leaves out pending messages.
+            if is_lite_wildcard(config) {
+                return Ok(None);
             }
             let header =
                 GetLiteGroupInfoRequestHeader { group: group.as_str().into(), lite_topic: None, top_k: 1 };

@@ -6,7 +6,7 @@ use rmq_lite_client::message::NEW_TOPIC_QUEUES;
 use rmq_lite_protocol::extension::progress::{GroupCondition, GroupProgress};
 use rmq_lite_protocol::group_attributes::lite_bind_topic;
 use rmq_lite_protocol::message_type::is_lmq;
-use rmq_lite_protocol::name::{is_system_topic, own_topics};
+use rmq_lite_protocol::name::{is_apache_internal_topic, is_system_topic, own_topics};
 use rmq_lite_protocol::wire::body::connection::Connection;
 use rmq_lite_protocol::wire::body::topic::perm;
 use rmq_lite_protocol::wire::code::version_name;
@@ -51,6 +51,7 @@ impl View for ClusterSnapshot {
         Some(TopicState {
             configs: self.brokers_of(topic).map(|broker| broker.topics[topic].clone()).collect(),
             is_system: is_system_topic(topic)
+                || is_apache_internal_topic(topic)
                 || own_topics(&first.cluster, &first.name).iter().any(|own| own == topic),
             is_provisional: false,
         })

@@ -112,8 +112,11 @@ impl Plan {
             ensure!(fits, "topic \"{topic}\" is a system topic, which a seed file cannot have");
             wanted.insert(topic.clone(), None);
         }
-        let is_of_application =
-            |topic: &&&str| !name::is_system_topic(topic) && !own_topics.contains(**topic);
+        let is_of_application = |topic: &&&str| {
+            !name::is_system_topic(topic)
+                && !name::is_apache_internal_topic(topic)
+                && !own_topics.contains(**topic)
+        };
         wanted.extend(
             all.iter().filter(is_of_application).filter(|_| named.is_empty()).map(|it| ((*it).into(), None)),
         );
@@ -141,7 +144,8 @@ impl Plan {
         let mut invalid = BTreeSet::new();
         for (group, config) in brokers.iter().flat_map(|broker| &broker.groups.subscription_group_table) {
             let is_bound = config.attributes.get("lite.bind.topic").is_some_and(|topic| is_named(topic));
-            if name::is_system_group(group) || !(named.is_empty() || is_bound || readers.contains(&**group)) {
+            let is_system = name::is_system_group(group) || group == name::HEARTBEAT_SYNCER_GROUP;
+            if is_system || !(named.is_empty() || is_bound || readers.contains(&**group)) {
                 continue;
             }
             if name::validate_group(group).is_ok() {
