@@ -231,6 +231,8 @@ impl MessageStore {
 
     /// Marks the store as in use and starts its three threads.
     pub fn start(self: &Arc<Self>, lifecycle: &Lifecycle) -> Result<(), Error> {
+        // Replaces a hint that recovery has rejected, before a kill could make it count.
+        drop(self.note_dispatched());
         // A kill loses the queues that a temporary store has in memory.
         let mark = if self.is_temporary() { abort_file::mark_rebuilding } else { abort_file::mark_in_use };
         mark(&*self.disk, &self.options.load().abort_file)?;

@@ -199,7 +199,13 @@ fn a_topic_that_apache_deleted_stays_deleted() {
     checkpoint().set(Field::Confirm, hint);
     std::fs::remove_dir_all(dir.path().join("consumequeue/Deleted")).unwrap();
 
-    let store = reopen_killed(&dir, reopen_stopped(open(options)));
+    let (store, lifecycle) = (open(options.clone()), crate::lifecycle::Lifecycle::new());
+    store.start(&lifecycle).unwrap();
+    assert!(checkpoint().get(Field::Confirm) > hint, "a kill now must not find the old hint");
+    store.stop();
+    lifecycle.join_threads();
+    drop(store);
+    let store = reopen_killed(&dir, open(options.clone()));
     assert_eq!(store.max_offset_in_queue("Deleted", 0), QueueOffset(0));
     assert_eq!(queue_bodies(&store, "T0", 0).last().unwrap(), "kept");
 }
