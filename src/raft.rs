@@ -188,7 +188,10 @@ pub fn check_directory(options: &StoreOptions, member: Option<&RaftOptions>) -> 
 /// elect a leader that lacks the master's messages.
 pub(crate) fn check_one_history(members: &[StoreOptions]) -> Result<(), Error> {
     let is_member = |options: &&StoreOptions| options.root.join(DIRECTORY).is_dir();
-    let master = members.iter().find(|options| !is_member(options) && store::has_records(options));
+    // The first member gets its `raft/` before the others, so without messages it may still have a master's topics and groups.
+    let has_tables = |options: &StoreOptions| options.root.join("config").join("topics.json").exists();
+    let master = members.first().filter(|first| !is_member(first) && has_tables(first));
+    let master = master.or_else(|| members.iter().find(|it| !is_member(it) && store::has_records(it)));
     let Some((master, member)) = master.zip(members.iter().find(is_member)) else { return Ok(()) };
     Err(Error::Foreign {
         path: master.root.clone(),

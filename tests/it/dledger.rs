@@ -391,6 +391,19 @@ async fn a_master_does_not_join_its_old_group() {
     server.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_master_without_messages_keeps_its_topics_from_its_old_group() {
+    let dir = directory();
+    start(dir.path(), Some(3), &[]).await.stop().await;
+    std::fs::remove_dir_all(dir.path().join("broker/raft")).unwrap();
+    let server = start(dir.path(), None, &[]).await;
+    run(&server, "topic create alone").await;
+    server.stop().await;
+    let choices = Choices { data_dir: Some(dir.path().to_owned()), raft: Some(3), ..Choices::default() };
+    let said = Server::start(settings(Role::Everything, choices, &[])).await.err().unwrap().to_string();
+    assert!(said.contains("broker belongs to a standalone master"), "{said}");
+}
+
 /// A broker of its own joins when the first files are gone, takes over, and keeps the offsets of queues that it never saw.
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(target_os = "macos", ignore = "macOS has only one loopback address")]
