@@ -33,6 +33,8 @@ use crate::wire::body::offset::ConsumerOffsetSerializeWrapper;
 
 /// The group whose offsets say how far the revive log is settled.
 pub(crate) const REVIVE_GROUP: &str = "CID_RMQ_SYS_REVIVE_GROUP";
+/// Time within which a client takes over a reset that it was told of.
+const TAKE_OVER_MS: i64 = 20_000;
 /// Most rows of a group that are prefetched.
 const PREFETCHED_MAX: usize = 16;
 
@@ -45,12 +47,28 @@ pub(super) struct GroupProgress {
     /// Where a group began to read that has committed nothing yet.
     pub(super) begun: BTreeMap<i32, i64>,
     /// Resets that the group's next pull takes over.
-    resets: BTreeMap<i32, i64>,
-    /// Resets that a client was told of, in queues that the group has not pulled since.
+    resets: BTreeMap<i32, Reset>,
+    /// Resets that a client was told of, in queues that it has not pulled since.
     told: BTreeMap<i32, ToldReset>,
     /// Where a restore has put the group in queues that it has not pulled since. Clients may still be before that.
     restored: BTreeMap<i32, i64>,
     marks: Marks,
+}
+
+/// A reset that waits for the group's next pull.
+#[derive(Clone, Copy, Debug)]
+struct Reset {
+    to: i64,
+    /// Whether the group had pulled messages that it had not committed.
+    had_in_flight: bool,
+}
+
+impl Reset {
+    /// Says whether the client that pulls from `from` has to be told. One that is there already and has no earlier message left is
+    /// not, because Go and 4.x clients would pause for ten seconds.
+    fn moves(self, from: QueueOffset, commit: Option<QueueOffset>) -> bool {
+        self.to != from.0 || commit.map_or(self.had_in_flight, |commit| commit.0 < self.to)
+    }
 }
 
 /// A reset with which a pull was answered.
@@ -61,6 +79,8 @@ pub(super) struct ToldReset {
     /// Where the client was.
     pub(super) from: QueueOffset,
     pub(super) to: QueueOffset,
+    /// When, by [`Clock::liveness_ms`](crate::clock::Clock::liveness_ms).
+    pub(super) at_ms: i64,
 }
 
 type ProgressByTopic = HashMap<CompactString, GroupProgress>;
@@ -187,7 +207,8 @@ impl ConsumerOffsets {
             return self.lite.lock().get(group, topic).map(QueueOffset);
         }
         self.look(group, topic, |progress| {
-            progress.resets.get(&queue_id).or_else(|| progress.committed.get(&queue_id)).copied()
+            let reset = progress.resets.get(&queue_id).map(|reset| reset.to);
+            reset.or_else(|| progress.committed.get(&queue_id).copied())
         })
         .map(QueueOffset)
     }
@@ -219,7 +240,7 @@ impl ConsumerOffsets {
         }
         self.with(group, topic, |progress| {
             let moved = progress.take_restored(queue_id, from);
-            if moved.is_none() {
+            if moved.is_none() && !progress.resets.contains_key(&queue_id) {
                 progress.pulled.insert(queue_id, next.0);
             }
             moved
@@ -313,10 +334,12 @@ impl ConsumerOffsets {
             return self.changed();
         }
         self.with(group, topic, |progress| {
-            progress.resets.insert(queue_id, offset.0);
-            progress.committed.insert(queue_id, offset.0);
+            let done = progress.committed.insert(queue_id, offset.0);
+            let done = done.or_else(|| progress.begun.get(&queue_id).copied());
+            let had_in_flight = progress.pulled.remove(&queue_id) > done
+                || progress.resets.get(&queue_id).is_some_and(|earlier| earlier.had_in_flight);
+            progress.resets.insert(queue_id, Reset { to: offset.0, had_in_flight });
             progress.restored.remove(&queue_id);
-            progress.pulled.remove(&queue_id);
         });
         self.changed();
     }
@@ -335,9 +358,11 @@ impl ConsumerOffsets {
         (group, topic, queue_id): (&str, &str, i32),
         peer: u64,
         offset: QueueOffset,
+        now_ms: i64,
     ) -> bool {
         let told = self.look(group, topic, |progress| progress.told.get(&queue_id).copied());
-        told.is_some_and(|told| told.peer == peer && offset != told.to && offset <= told.from)
+        told.filter(|told| told.peer == peer && now_ms < told.at_ms + TAKE_OVER_MS)
+            .is_some_and(|told| offset != told.to && offset <= told.from)
     }
 
     /// Removes and returns the reset that waits for this pull.
@@ -347,7 +372,7 @@ impl ConsumerOffsets {
         }
         let mut groups = self.groups.lock();
         let progress = groups.get_mut(group)?.get_mut(topic)?;
-        progress.resets.remove(&queue_id).map(QueueOffset)
+        progress.resets.remove(&queue_id).map(|reset| QueueOffset(reset.to))
     }
 
     /// Applies a pull from `from` in one step. If it must go on elsewhere, returns where, and removes a reset. Otherwise
@@ -361,8 +386,21 @@ impl ConsumerOffsets {
         commit: Option<QueueOffset>,
         next: Option<QueueOffset>,
     ) -> Option<Moved> {
+        self.pull_by(None, (group, topic, queue_id), from, commit, next)
+    }
+
+    /// Does the same for the connection with the number `peer`, whose commits count again afterwards.
+    pub(super) fn pull_by(
+        &self,
+        peer: Option<u64>,
+        (group, topic, queue_id): (&str, &str, i32),
+        from: QueueOffset,
+        commit: Option<QueueOffset>,
+        next: Option<QueueOffset>,
+    ) -> Option<Moved> {
         if is_lite(topic) {
-            let reset = self.take_reset(group, topic, queue_id).filter(|reset| *reset != from);
+            let reset = self.take_reset(group, topic, queue_id);
+            let reset = reset.filter(|to| Reset { to: to.0, had_in_flight: false }.moves(from, commit));
             if let Some(commit) = commit.filter(|_| reset.is_none()) {
                 self.commit(group, topic, queue_id, commit);
             }
@@ -371,10 +409,10 @@ impl ConsumerOffsets {
         let (moved, changed) = self.with(group, topic, |progress| {
             // Nearly always there is no reset.
             let reset = if progress.resets.is_empty() { None } else { progress.resets.remove(&queue_id) };
-            if let Some(reset) = reset.filter(|reset| *reset != from.0) {
-                return (Some(Moved::ByReset(QueueOffset(reset))), false);
+            if let Some(reset) = reset.filter(|reset| reset.moves(from, commit)) {
+                return (Some(Moved::ByReset(QueueOffset(reset.to))), false);
             }
-            if !progress.told.is_empty() {
+            if progress.told.get(&queue_id).is_some_and(|told| Some(told.peer) == peer) {
                 progress.told.remove(&queue_id);
             }
             let moved = progress.take_restored(queue_id, from);
@@ -717,6 +755,38 @@ mod tests {
         assert_eq!(pull(5, 5, Some(6)), None);
         assert_eq!(offsets.query("g", "T", 0), Some(QueueOffset(5)));
         assert_eq!(offsets.version(), version + 1);
+    }
+
+    /// A consumer that has fetched the whole backlog pulls from the end, but must still drop what it has.
+    #[test]
+    fn a_reset_to_the_end_reaches_a_consumer_that_has_fetched_everything() {
+        let end = QueueOffset(200);
+        for (done, commit, is_told) in
+            [(5, Some(7), true), (0, None, true), (5, Some(200), false), (200, None, false)]
+        {
+            let offsets = ConsumerOffsets::default();
+            assert_eq!(offsets.pull("g", "T", 0, QueueOffset(done), None, Some(end)), None);
+            offsets.reset("g", "T", 0, end);
+            // The reset ends the held pull.
+            assert_eq!(offsets.pulled("g", "T", 0, end, end), None);
+            assert_eq!(offsets.last_pulled("g", "T", 0), None);
+            let moved = offsets.pull("g", "T", 0, end, commit.map(QueueOffset), None);
+            assert_eq!(moved, is_told.then_some(Moved::ByReset(end)), "{done} {commit:?}");
+            assert_eq!(offsets.query("g", "T", 0), Some(end));
+        }
+    }
+
+    /// Another member's pull does not make old progress count; the client's own does, and so does time.
+    #[test]
+    fn old_progress_is_ignored_until_the_client_has_moved() {
+        let (offsets, queue) = (ConsumerOffsets::default(), ("g", "T", 0));
+        let (from, to) = (QueueOffset(10), QueueOffset(0));
+        offsets.note_told("g", "T", 0, ToldReset { peer: 1, from, to, at_ms: 0 });
+        offsets.pull_by(Some(2), queue, to, None, None);
+        assert!(offsets.predates_reset(queue, 1, from, TAKE_OVER_MS - 1));
+        assert!(!offsets.predates_reset(queue, 1, from, TAKE_OVER_MS));
+        offsets.pull_by(Some(1), queue, to, None, None);
+        assert!(!offsets.predates_reset(queue, 1, from, 0));
     }
 
     /// Saved offsets can be restored, and a pull alone leaves nothing to save.

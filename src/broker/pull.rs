@@ -152,11 +152,12 @@ fn start(
     let commits = header.sys_flag & sys_flag::COMMIT_OFFSET != 0 && header.commit_offset >= 0;
     let commit = commits.then_some(QueueOffset(header.commit_offset));
     let next = answers.then_some(found.next_begin_offset);
-    // A client that already pulls from the reset offset is not told of it: 4.x clients would pause for ten seconds.
-    let moved = broker.offsets.pull(&pull.group, &pull.topic, pull.queue_id, pull.offset, commit, next);
+    let queue = (&*pull.group, &*pull.topic, pull.queue_id);
+    let moved = broker.offsets.pull_by(Some(pull.peer), queue, pull.offset, commit, next);
     if let Some(moved) = moved {
         if let Moved::ByReset(to) = moved {
-            let reset = ToldReset { peer: pull.peer, from: pull.offset, to };
+            let reset =
+                ToldReset { peer: pull.peer, from: pull.offset, to, at_ms: broker.clock.liveness_ms() };
             broker.offsets.note_told(&pull.group, &pull.topic, pull.queue_id, reset);
         }
         return Ok(Outcome::Now(Ok(pull.moved_reply(broker, moved))));

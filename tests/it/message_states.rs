@@ -246,6 +246,25 @@ async fn offset_resets_skip_and_replay() {
     rig.server.stop().await;
 }
 
+/// Java's lite-pull consumer goes on with the messages that it has, and commits them.
+#[tokio::test]
+async fn a_client_undoes_a_reset() {
+    let rig = rig().await;
+    send(&rig, "pulled", "a").await;
+    pull(&rig, "g", "T", 0, Some("*")).await;
+    send(&rig, "unread", "a").await;
+    reset_offset(&rig, "g", 2).await;
+    for offset in [1, 2] {
+        pull(&rig, "g", "T", offset, Some("*")).await;
+    }
+    for (offset, states) in [(0, ["in_flight", "pending"]), (2, ["consumed", "skipped"])] {
+        commit(&rig, "g", "T", 0, offset).await;
+        assert_state(&rig, "pulled", "g", states[0]).await;
+        assert_state(&rig, "unread", "g", states[1]).await;
+    }
+    rig.server.stop().await;
+}
+
 /// Broadcasting consumers report nothing, and a message whose only consumer has left is pending again.
 #[tokio::test]
 async fn consumers_that_report_nothing() {

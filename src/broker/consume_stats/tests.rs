@@ -124,7 +124,7 @@ async fn corrections_and_clones() {
     assert_eq!(refusal(&refused), (response::SUBSCRIPTION_GROUP_NOT_EXIST, "Group ../g does not exist"));
 }
 
-/// A reset shows at once, wakes a held pull, and is taken by the next one. Old progress is ignored until the pull after that.
+/// A reset shows at once, wakes a held pull, and is taken by the next one. Old progress is ignored until the client's pull after that.
 #[tokio::test]
 async fn reset_in_the_broker() {
     let kit = kit(&[]).await;

@@ -4,6 +4,7 @@
 //! events is too short to say it. The ledger keeps ranges of offsets, so a group that consumes without failures takes two
 //! entries per queue however many messages pass. It is in memory only. [`crate::broker::message`] turns it into states.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -124,6 +125,8 @@ pub(crate) enum ReadOutcome {
     },
     /// Passed by an offset reset at this time, when the commit log ended here.
     Skipped {
+        /// Whether a consumer had pulled the message.
+        was_pulled: bool,
         at_ms: i64,
         log_end: i64,
     },
@@ -291,6 +294,20 @@ impl Ledger {
         let mut before = -1;
         self.change(place, |queue| {
             before = std::mem::replace(&mut queue.committed, offset);
+            if offset < before {
+                // A client that undoes a reset goes on with the messages that it had pulled.
+                let is_undone = Cell::new(false);
+                queue.spans.update(offset..before, |old| match old?.outcome {
+                    ReadOutcome::Skipped { was_pulled: true, .. } => {
+                        is_undone.set(true);
+                        Some(Mark::changed(old, ReadOutcome::Pulled))
+                    }
+                    _ => old,
+                });
+                if is_undone.get() {
+                    queue.pulled_from = queue.pulled_from.min(offset);
+                }
+            }
             queue.spans.update(queue.pulled_from..offset, |old| match old?.outcome {
                 ReadOutcome::Pulled => Some(Mark::changed(old, ReadOutcome::Committed)),
                 _ => old,
@@ -325,8 +342,9 @@ impl Ledger {
         self.change(place, |queue| {
             queue.committed = moved.end;
             queue.spans.update(moved.clone(), |old| match old.map(|old| old.outcome) {
-                None | Some(ReadOutcome::Pulled | ReadOutcome::Popped) => {
-                    Some(Mark::changed(old, ReadOutcome::Skipped { at_ms, log_end }))
+                outcome @ (None | Some(ReadOutcome::Pulled | ReadOutcome::Popped)) => {
+                    let was_pulled = outcome == Some(ReadOutcome::Pulled);
+                    Some(Mark::changed(old, ReadOutcome::Skipped { was_pulled, at_ms, log_end }))
                 }
                 _ => old,
             });

@@ -459,9 +459,12 @@ impl<'a> StateReader<'a> {
             (_, Some(false)) => State::Filtered,
             (Some(ReadOutcome::Failed { dead: true }), _) => State::Dead,
             (Some(ReadOutcome::Failed { dead: false }), _) => State::Retrying,
-            (Some(ReadOutcome::Skipped { .. }), _) => State::Skipped,
             // The client has moved its own offset back.
             (Some(ReadOutcome::Committed), _) if entry.is_uncommitted => State::Pending,
+            (Some(ReadOutcome::Skipped { .. }), _) if entry.is_uncommitted && lite.is_none() => {
+                State::Pending
+            }
+            (Some(ReadOutcome::Skipped { .. }), _) => State::Skipped,
             (Some(ReadOutcome::Committed | ReadOutcome::Acknowledged), _) => State::Consumed,
             (Some(ReadOutcome::Popped), _) if entry.is_repeated => State::Retrying,
             (Some(ReadOutcome::Popped), _) => State::InFlight,

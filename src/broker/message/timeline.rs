@@ -370,7 +370,7 @@ impl Broker {
         let mut is_missing = false;
         for (group, entry) in &entries {
             is_missing |= match entry.outcome {
-                Some(ReadOutcome::Skipped { at_ms, log_end }) => {
+                Some(ReadOutcome::Skipped { at_ms, log_end, .. }) => {
                     // A reset is no event, so its place among the events up to the next record is unknown.
                     add((at_ms, Sequence { log_end, event: Some(usize::MAX) }), "skipped", group, None);
                     false
@@ -405,6 +405,9 @@ impl Broker {
                 step.what = if step.times.is_some() { "checked" } else { "half" };
             }
             TRANS_CHECK_MAX_TIME_TOPIC => step.what = "given up",
+            TIMER_TOPIC if record.property(property_name::TIMER_DEL_UNIQKEY).is_some() => {
+                step.what = "delay canceled";
+            }
             SCHEDULE_TOPIC | TIMER_TOPIC => {
                 step.group = record.property(property_name::REAL_TOPIC).and_then(retried);
                 step.what = if step.group.is_some() { "failed" } else { "delayed" };

@@ -70,8 +70,9 @@ pub(in crate::broker) fn update_consumer_offset(
         _ => {}
     }
     let offset = QueueOffset(commit_offset);
+    let queue = (&*consumer_group, &*topic, queue_id);
     let is_stale = reason.is_none()
-        && broker.offsets.predates_reset((&consumer_group, &topic, queue_id), call.peer.id(), offset);
+        && broker.offsets.predates_reset(queue, call.peer.id(), offset, broker.clock.liveness_ms());
     if is_stale || !broker.offsets.commit(&consumer_group, &topic, queue_id, offset) {
         return Outcome::Now(Ok(Reply::success().remark("Offset has been previously reset")));
     }
