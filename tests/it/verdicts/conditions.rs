@@ -1,8 +1,10 @@
 //! `await` and `expect` do not pass because a condition was misread, or because of messages that are gone.
 
+use rmq_lite::wire::code::request::GET_CONSUME_STATS;
 use serde_json::json;
 
 use super::{post, post_ok, send_many, settings};
+use crate::dledger::until;
 use crate::kit::Rig;
 use crate::terminal::shell;
 
@@ -57,6 +59,29 @@ async fn unsupported_json_condition_proves_no_absence() {
         let printed = shell(&rig.server, "rmq-lite consume T -g g --json-body 'age>18=true'").await.stdout;
         assert_eq!(String::from_utf8(printed).unwrap().lines().count(), expected);
     }
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn mistyped_json_filter_skips_nothing_that_arrives_after_the_latest() {
+    let rig = Rig::with(settings()).await;
+    assert_eq!(rig.send("T", 0, "{}", "").await.code, 0);
+    let line = "rmq-lite consume T -g g --json-body 'age>18=true' --from latest --count 1";
+    let consume = shell(&rig.server, line);
+    let send = async {
+        let reaches = async |group: &str, text: &str| {
+            let fields = [("consumerGroup", group), ("topic", "T")];
+            let stats = rig.ask(crate::kit::request(GET_CONSUME_STATS, &fields)).await.body;
+            String::from_utf8_lossy(&stats).contains(text).then_some(())
+        };
+        until("the group is at the end", async || reaches("g", r#""consumerOffset":1"#).await).await;
+        assert_eq!(rig.send("T", 0, "{}", "").await.code, 0);
+        until("the peek has read it", async || reaches("TOOLS_CONSUMER", r#""pullOffset":2"#).await).await;
+        assert!(reaches("g", r#""consumerOffset":1"#).await.is_some());
+        assert_eq!(rig.send("T", 0, r#"{"age>18": true}"#, "").await.code, 0);
+    };
+    let (output, ()) = tokio::join!(consume, send);
+    assert_eq!(String::from_utf8(output.stdout).unwrap().lines().count(), 1);
     rig.server.stop().await;
 }
 

@@ -189,14 +189,21 @@ impl Consumption<'_> {
         each: &dyn Fn(&str, &Message) -> anyhow::Result<()>,
     ) -> anyhow::Result<usize> {
         let until_ms = Clock::new().now_ms() + timeout.as_millis() as i64;
+        let mut from = self.from;
         // A mistyped filter matches nothing, so it would make the group skip all its messages.
-        if filter.seems_mistyped() && !self.peek && !matches!(self.from, Some(QueuePosition::End)) {
+        if filter.seems_mistyped() && !self.peek {
+            // The end would move between the peek and the read.
+            if let Some(end) = from.take_if(|from| matches!(from, QueuePosition::End)) {
+                for queue in listed_queues(self.cluster, &self.cluster.topics().await?, self.topic).await? {
+                    self.start_offset(&queue, Some(end)).await?;
+                }
+            }
             let has_match = Cell::new(false);
             let note = |_: &str, _: &Message| {
                 has_match.set(true);
                 Ok(())
             };
-            let peek = Self { peek: true, nack: false, ..*self };
+            let peek = Self { from, peek: true, nack: false, ..*self };
             match peek.run_until(filter, count.map(|count| count.min(1)), until_ms, &note).await {
                 Ok(_) if !has_match.get() => return Ok(count.unwrap_or(0)),
                 // A restricted user may have no permission on the tools' group.
@@ -204,7 +211,7 @@ impl Consumption<'_> {
                 _ => {}
             }
         }
-        self.run_until(filter, count, until_ms, each).await
+        Self { from, ..*self }.run_until(filter, count, until_ms, each).await
     }
 
     async fn run_until(
