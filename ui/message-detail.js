@@ -44,6 +44,7 @@ function Parts({message, overview, now}) {
   const noGroups = state === 'rolled_back' ? say`The transaction was rolled back, so no group receives this message.`
     : state === 'unknown' && ['half', 'checked', 'delayed'].includes(last) ? say`It is unknown whether this message has reached its topic.`
     : ['half', 'checked', 'given up'].includes(last) ? say`No group receives this message until its transaction is committed.`
+    : last === 'delay canceled' && timeline.every(({what}) => what !== 'stored') ? say`This delayed message was recalled or canceled, so no group receives it.`
       : last === 'delayed' ? say`This delayed message has not been delivered to its topic.` : say`No consumer group subscribes to topic "${topic}".`;
   return html`<${Panel} id="consumers" title=${say`Consumer groups`}>
       ${groups?.length ? html`<${GroupStates} groups=${groups} steps=${timeline} now=${now} />` : html`<${Nothing}>${noGroups}<//>`}<//>

@@ -30,7 +30,7 @@ export const named = (what) => ({
   'given up': say`discarded`, delayed: say`delayed`, stored: say`stored`, delivered: say`delivered`, filtered: say`filtered out`,
   consumed: say`consumed`, 'offset passed': say`offset committed`, failed: say`failed`, retry: say`retry`, skipped: say`skipped`, dead: say`dead letter`,
   'consumer joined': say`consumer joined`, 'consumer left': say`consumer left`, 'producer joined': say`producer joined`,
-  'producer left': say`producer left`, stopping: say`broker stopping`, resent: say`resent`,
+  'producer left': say`producer left`, stopping: say`broker stopping`, resent: say`resent`, 'delay canceled': say`delay canceled`,
 }[what] ?? what);
 
 /** The state of a message, for one group or for the worst. @param {{state: string}} props */

@@ -137,6 +137,9 @@ async fn the_terminal_sends_shows_and_filters_the_types() {
     for (topic, count) in [("alerts", 2), ("chats", 2)] {
         post_ok(&rig, "await", json!({"topic": topic, "count": count, "timeout": "20s"})).await;
     }
+    let pending =
+        json!({"topic": "chats", "group": "agents", "state": "pending", "count": 2, "timeout": "20s"});
+    post_ok(&rig, "await", pending).await;
     for (line, wanted, unwanted) in [
         ("tail alerts --priority 7", "priority=7  high", "low"),
         ("tail chats --lite-topic ann", "lite=ann  hi", "bob"),

@@ -292,6 +292,9 @@ fn why_no_groups(message: &Message, timeline: &[Step]) -> &'static str {
         (_, "half" | "checked" | "given up") => {
             "no group receives this message until its transaction is committed"
         }
+        (_, "delay canceled") if timeline.iter().all(|step| step.what != "stored") => {
+            "this delayed message was recalled or canceled, so no group receives it"
+        }
         (_, "delayed") => "this delayed message has not been delivered to its topic",
         _ => "no consumer group subscribes to the topic",
     }

@@ -18,7 +18,7 @@ pub(crate) struct LiteTopicView {
     pub(crate) min_offset: i64,
     pub(crate) max_offset: i64,
     pub(crate) last_store_ms: Option<i64>,
-    /// The bound groups that subscribe to it or have an offset in it.
+    /// The bound groups that subscribe to it, have an offset in it, or get all lite topics.
     pub(crate) groups: Vec<LiteProgress>,
 }
 
@@ -97,8 +97,9 @@ impl Broker {
             progress.subscribers.sort_unstable();
             progress.offset = self.offsets.query(&group, &lmq, 0).map(|offset| offset.0);
             progress.lag = queue.as_ref().map_or(0, |queue| self.lite_lag(queue, progress.offset));
-            progress.group = group;
-            (progress.offset.is_some() || !progress.subscribers.is_empty()).then_some(progress)
+            let is_wildcard = || self.groups.with(&group, attributes::is_lite_wildcard) == Some(true);
+            let reads = progress.offset.is_some() || !progress.subscribers.is_empty() || is_wildcard();
+            reads.then_some(LiteProgress { group, ..progress })
         };
         LiteTopicView {
             name: name.to_owned(),

@@ -21,7 +21,8 @@ use crate::wire::message::{MessageRecord, sys_flag};
 use rmq_lite_text::{CodedText, coded};
 
 /// What the log tells.
-const IN_THE_LOG: [&str; 8] = ["stored", "delayed", "half", "checked", "given up", "failed", "retry", "dead"];
+const IN_THE_LOG: [&str; 9] =
+    ["stored", "delayed", "delay canceled", "half", "checked", "given up", "failed", "retry", "dead"];
 /// What only events tell.
 const IN_EVENTS: [&str; 10] = [
     "delivered",

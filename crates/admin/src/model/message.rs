@@ -326,9 +326,9 @@ pub struct Step {
     /// Milliseconds since 1970.
     pub at_ms: i64,
     /// `offset passed`: a group committed an offset past the message, and `groups` says whether it was consumed. `filtered`: the
-    /// group's subscription excluded it. `skipped`: an offset reset passed it. The last five occur only in `/events`;
-    /// `stopping` is the broker.
-    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["sent", "half", "checked", "committed", "rolled back", "given up", "delayed", "stored", "delivered", "filtered", "skipped", "consumed", "offset passed", "failed", "retry", "dead", "consumer joined", "consumer left", "producer joined", "producer left", "stopping"])))]
+    /// group's subscription excluded it. `skipped`: an offset reset passed it. `delay canceled`: the message was recalled, canceled or
+    /// delivered early. The last five occur only in `/events`; `stopping` is the broker.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["sent", "half", "checked", "committed", "rolled back", "given up", "delayed", "delay canceled", "stored", "delivered", "filtered", "skipped", "consumed", "offset passed", "failed", "retry", "dead", "consumer joined", "consumer left", "producer joined", "producer left", "stopping"])))]
     pub what: String,
     /// The topic of the event.
     pub topic: String,

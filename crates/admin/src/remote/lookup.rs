@@ -11,7 +11,7 @@ use rmq_lite_client::denial::is_denial;
 use rmq_lite_protocol::name::{
     DLQ_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, is_system_topic,
 };
-use rmq_lite_protocol::wire::message::{MessageRecord, parse_offset_message_id};
+use rmq_lite_protocol::wire::message::{MessageRecord, parse_offset_message_id, property_name};
 
 use super::RemoteBackend;
 use super::index::{self, SAME_KEY_MAX};
@@ -230,6 +230,8 @@ impl RemoteBackend {
                 records => found.extend(records?),
             }
         }
+        // A recall is a record of its own with the message's ID.
+        found.retain(|it| !it.message.properties.contains_key(property_name::TIMER_DEL_UNIQKEY));
         found.sort_by_key(|it| it.stored_in != TRANS_CHECK_MAX_TIME_TOPIC);
         Ok(found)
     }

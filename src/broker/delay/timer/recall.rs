@@ -217,6 +217,9 @@ mod tests {
         }
         assert_eq!(waiting().messages.iter().map(|it| &*it.message.id).collect::<Vec<_>>(), ["later"]);
         assert_eq!((end("T", "now", true), end("T", "never", true)), (None, None), "it is over");
+        let timeline = kit.broker.timeline(Some("T"), "never").remove(0);
+        let steps: Vec<_> = timeline.steps.iter().map(|step| step.what).collect();
+        assert_eq!(steps, ["sent", "delayed", "delay canceled"]);
         kit.clock.travel(Duration::from_secs(62));
         kit.records("T", 0, 2).await;
         assert_eq!(kit.broker.store.max_offset_in_queue("T", 0).0, 2);
