@@ -59,15 +59,15 @@ pub(super) struct GroupProgress {
 #[derive(Clone, Copy, Debug)]
 struct Reset {
     to: i64,
-    /// Whether the group had pulled messages that it had not committed.
-    had_in_flight: bool,
+    /// The first message that the group had pulled and not committed.
+    first_in_flight: Option<i64>,
 }
 
 impl Reset {
     /// Says whether the client that pulls from `from` has to be told. One that is there already and has no earlier message left is
     /// not, because Go and 4.x clients would pause for ten seconds.
     fn moves(self, from: QueueOffset, commit: Option<QueueOffset>) -> bool {
-        self.to != from.0 || commit.map_or(self.had_in_flight, |commit| commit.0 < self.to)
+        self.to != from.0 || commit.map(|at| at.0).or(self.first_in_flight).is_some_and(|at| at < self.to)
     }
 }
 
@@ -336,9 +336,10 @@ impl ConsumerOffsets {
         self.with(group, topic, |progress| {
             let done = progress.committed.insert(queue_id, offset.0);
             let done = done.or_else(|| progress.begun.get(&queue_id).copied());
-            let had_in_flight = progress.pulled.remove(&queue_id) > done
-                || progress.resets.get(&queue_id).is_some_and(|earlier| earlier.had_in_flight);
-            progress.resets.insert(queue_id, Reset { to: offset.0, had_in_flight });
+            let pulled = progress.pulled.remove(&queue_id);
+            let earlier = progress.resets.get(&queue_id).and_then(|earlier| earlier.first_in_flight);
+            let first_in_flight = earlier.or(done.filter(|done| pulled > Some(*done)));
+            progress.resets.insert(queue_id, Reset { to: offset.0, first_in_flight });
             progress.restored.remove(&queue_id);
         });
         self.changed();
@@ -400,7 +401,7 @@ impl ConsumerOffsets {
     ) -> Option<Moved> {
         if is_lite(topic) {
             let reset = self.take_reset(group, topic, queue_id);
-            let reset = reset.filter(|to| Reset { to: to.0, had_in_flight: false }.moves(from, commit));
+            let reset = reset.filter(|to| Reset { to: to.0, first_in_flight: None }.moves(from, commit));
             if let Some(commit) = commit.filter(|_| reset.is_none()) {
                 self.commit(group, topic, queue_id, commit);
             }
@@ -774,6 +775,15 @@ mod tests {
             assert_eq!(moved, is_told.then_some(Moved::ByReset(end)), "{done} {commit:?}");
             assert_eq!(offsets.query("g", "T", 0), Some(end));
         }
+    }
+
+    /// Clients send no offset to commit while it is 0, so a new one looks like the one that had the messages.
+    #[test]
+    fn a_reset_that_skips_nothing_pauses_no_consumer() {
+        let (offsets, first) = (ConsumerOffsets::default(), QueueOffset(0));
+        assert_eq!(offsets.pull("g", "T", 0, first, None, Some(QueueOffset(20))), None);
+        offsets.reset("g", "T", 0, first);
+        assert_eq!(offsets.pull("g", "T", 0, first, None, None), None);
     }
 
     /// Another member's pull does not make old progress count; the client's own does, and so does time.

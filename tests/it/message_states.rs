@@ -246,6 +246,19 @@ async fn offset_resets_skip_and_replay() {
     rig.server.stop().await;
 }
 
+#[tokio::test]
+async fn consume_reads_on_after_a_reset_past_messages_in_flight() {
+    let rig = rig().await;
+    send(&rig, "skipped", "a").await;
+    send(&rig, "wanted", "a").await;
+    pull(&rig, "g", "T", 0, Some("*")).await;
+    reset_offset(&rig, "g", 1).await;
+    assert!(crate::terminal::shell(&rig.server, "rmq-lite consume T -g g").await.status.success());
+    assert_state(&rig, "skipped", "g", "skipped").await;
+    assert_state(&rig, "wanted", "g", "consumed").await;
+    rig.server.stop().await;
+}
+
 /// Java's lite-pull consumer goes on with the messages that it has, and commits them.
 #[tokio::test]
 async fn a_client_undoes_a_reset() {

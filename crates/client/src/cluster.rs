@@ -498,7 +498,14 @@ impl Cluster {
             expression_type: Some("TAG".into()),
             ..requests::pull_header(queue, group, offset)
         };
-        let answer = self.call(&queue.address, Request::new(request::PULL_MESSAGE, &header)).await?;
+        let pull = async || self.call(&queue.address, Request::new(request::PULL_MESSAGE, &header)).await;
+        let mut answer = pull().await?;
+        // A reset to this very offset would look like the end of the queue.
+        if answer.code == response::PULL_OFFSET_MOVED
+            && PullMessageResponseHeader::decode(&answer.fields)?.next_begin_offset == offset
+        {
+            answer = pull().await?;
+        }
         match answer.code {
             response::SUCCESS => Ok((PullMessageResponseHeader::decode(&answer.fields)?, answer.body)),
             response::PULL_NOT_FOUND | response::PULL_RETRY_IMMEDIATELY | response::PULL_OFFSET_MOVED => {
