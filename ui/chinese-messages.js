@@ -156,6 +156,7 @@ export const messages = {
   'Stored': '存储时间',
   'Stored before': '存储时间早于',
   'Stored from': '存储时间不早于',
+  'Stored in': '所在主题',
   'Tag': 'Tag',
   'Text': '文本',
   'The body is empty.': '消息体为空。',

@@ -54,7 +54,7 @@ function Parts({message, overview, now}) {
     <${Panel} id="facts" title=${say`Details`}><${Facts} facts=${[
       [say`Message ID`, html`<${Copy} text=${id} />`],
       [say`Topic`, html`<a href=${to('topics', topic)}>${topic}</a>`],
-      [say`Queue`, queueName(message)], [say`Offset`, message.queue_offset],
+      [say`Stored in`, storedElsewhere(message)], [say`Queue`, queueName(message)], [say`Offset`, message.queue_offset],
       [say`Priority`, message.priority],
       [say`Lite topic`, message.lite_topic && html`<a href=${to('messages', '', {topic, lite: message.lite_topic})}>${message.lite_topic}</a>`],
       [say`Tag`, tag], [say`Keys`, keys.join(' ')],
@@ -64,6 +64,12 @@ function Parts({message, overview, now}) {
         && html` <${ApiLink} class="under" href=${api.record(id)} name=${`${message.offset_id}.record`} download>${say`Download the raw record`}<//>`}`],
     ]} /><h3>${say`Properties`}</h3><${Facts} facts=${Object.entries(message.properties)} /><//>
     <${Panel} id="code" title=${say`Code to send this message`}><${Tabs} id="same" label=${say`Client`} texts=${snippets(message, overview)} /><//>`;
+}
+
+/** Returns the topic that the message's queue and offset belong to, unless it is the message's own. @param {MessageWithTimeline} message */
+function storedElsewhere({topic, stored_ms, queue_id, queue_offset, timeline}) {
+  const steps = timeline.filter((step) => step.what !== 'sent' && step.at_ms === stored_ms && step.queue_id === queue_id && step.queue_offset === queue_offset);
+  return steps.some((step) => step.topic === topic) ? undefined : steps[0]?.topic;
 }
 
 /** Quotes an argument for the shell. */

@@ -240,12 +240,16 @@ async fn messages_are_found_by_topic_argument_and_by_key() {
 #[tokio::test]
 async fn messages_are_found_outside_their_topic() {
     let rig = rig().await;
-    for (key, flags, last_step) in [
-        ("k1", "--delay 1h", "delayed"),
-        ("k2", "--transaction pending", "half"),
-        ("k3", "--transaction rollback", "rolled back"),
+    for (key, flags, last_step, stored_in) in [
+        ("k1", "--delay 1h", "delayed", Some("rmq_sys_wheel_timer")),
+        ("k2", "--transaction pending", "half", Some("RMQ_SYS_TRANS_HALF_TOPIC")),
+        ("k3", "--transaction rollback", "rolled back", Some("RMQ_SYS_TRANS_HALF_TOPIC")),
+        ("k4", "--transaction commit", "stored", None),
     ] {
         let sent = json(&rig, &format!("send orders m --key {key} {flags}")).await;
+        let shown = text(&rig, &format!("message show {key}")).await;
+        let named = shown.lines().find_map(|line| line.strip_prefix("stored in"));
+        assert_eq!(named.map(str::trim), stored_in, "{shown}");
         for name in [key, sent["id"].as_str().unwrap()] {
             let shown = json(&rig, &format!("message show {name}")).await;
             assert_eq!(shown["id"], sent["id"]);

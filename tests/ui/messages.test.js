@@ -471,6 +471,19 @@ test('delayed messages stay in place under the pointer, and are delivered or can
   await panel(page, 'clock').waitFor();
 });
 
+test('a delayed message says where it is stored, and counts down until it is canceled', async (t) => {
+  const id = await post({topic: 'called-off', body: 'x', delay: '30h'});
+  const page = await show(t, `#/messages/${id}`);
+  await panel(page, 'facts').locator('dd').getByText('rmq_sys_wheel_timer', {exact: true}).waitFor();
+  await panel(page, 'way').getByText(/^due .*, in /).waitFor();
+  await change('POST', `delayed/${id}`, {topic: 'called-off', end: 'cancel'});
+  await panel(page, 'way').getByRole('cell', {name: 'delay canceled'}).waitFor();
+  assert.doesNotMatch(await panel(page, 'way').getByText(/^due /).innerText(), /, in /);
+  await visit(page, `#/messages/${await post({topic: 'called-off', body: 'at once'})}`);
+  await panel(page, 'body').getByText('at once').waitFor();
+  assert.equal(await panel(page, 'facts').getByText('Stored in').count(), 0);
+});
+
 test('delayed messages have pages', async (t) => {
   await change('POST', 'messages', Array.from({length: 101}, (_, at) => ({topic: 'later', body: 'x', keys: [`later-${at}`], delay: `${60 + at}m`})));
   const page = await show(t, '#/waiting?topic=later');

@@ -233,20 +233,21 @@ pub(super) fn preview(message: &Message, chars_max: usize) -> String {
 
 fn text(MessageWithTimeline { message, timeline, history }: &MessageWithTimeline) -> String {
     let summary = fields(
-        message,
+        &(message, stored_elsewhere(message, timeline)),
         &[
-            ("id", |row| row.id.as_str().into()),
-            ("topic", |row| row.topic.as_str().into()),
-            ("broker", |row| row.broker_name.as_ref().into()),
-            ("queue", |row| row.queue_id.into()),
-            ("offset", |row| row.queue_offset.into()),
-            ("priority", |row| row.priority.into()),
-            ("lite topic", |row| row.lite_topic.as_ref().into()),
-            ("tag", |row| row.tag.as_ref().into()),
-            ("keys", |row| row.keys.join(" ").as_str().into()),
-            ("born time", |row| Cell::time(row.born_ms)),
-            ("store time", |row| Cell::time(row.stored_ms)),
-            ("state", |row| Cell::name_of(row.state)),
+            ("id", |(row, _)| row.id.as_str().into()),
+            ("topic", |(row, _)| row.topic.as_str().into()),
+            ("broker", |(row, _)| row.broker_name.as_ref().into()),
+            ("stored in", |(_, topic)| (*topic).into()),
+            ("queue", |(row, _)| row.queue_id.into()),
+            ("offset", |(row, _)| row.queue_offset.into()),
+            ("priority", |(row, _)| row.priority.into()),
+            ("lite topic", |(row, _)| row.lite_topic.as_ref().into()),
+            ("tag", |(row, _)| row.tag.as_ref().into()),
+            ("keys", |(row, _)| row.keys.join(" ").as_str().into()),
+            ("born time", |(row, _)| Cell::time(row.born_ms)),
+            ("store time", |(row, _)| Cell::time(row.stored_ms)),
+            ("state", |(row, _)| Cell::name_of(row.state)),
         ],
     );
     let groups = table(
@@ -280,6 +281,17 @@ fn text(MessageWithTimeline { message, timeline, history }: &MessageWithTimeline
         }
     };
     format!("{summary}\n{groups}\n{properties}\n{steps}{history}\n{}", body(message))
+}
+
+/// Returns the topic that the message's queue and offset belong to, unless it is the message's own.
+fn stored_elsewhere<'a>(message: &Message, timeline: &'a [Step]) -> Option<&'a String> {
+    let place = (message.stored_ms, message.queue_id, message.queue_offset);
+    let is_there = |step: &&Step| (step.at_ms, step.queue_id, step.queue_offset) == place;
+    let mut steps = timeline.iter().filter(|step| step.what != "sent").filter(is_there);
+    if steps.clone().any(|step| step.topic == message.topic) {
+        return None;
+    }
+    steps.next().map(|step| &step.topic)
 }
 
 /// Explains why no group has a state for the message.

@@ -89,6 +89,7 @@ pub struct Message {
     pub offset_id: String,
     /// The topic that it was sent to.
     pub topic: String,
+    /// With `queue_offset`, where it is stored. For a delayed or half message, a retry or a dead letter, that is not in `topic`.
     pub queue_id: i32,
     pub queue_offset: i64,
     /// The born time, milliseconds since 1970.
