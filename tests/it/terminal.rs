@@ -260,6 +260,19 @@ async fn messages_are_found_outside_their_topic() {
 }
 
 #[tokio::test]
+async fn a_message_delayed_by_a_property_has_no_offset_yet() {
+    let rig = rig().await;
+    for (property, is_delayed) in
+        [("DELAY=18", true), ("TIMER_DELAY_SEC=600", true), ("DELAY=0", false), ("TIMER_DELAY_SEC=0", false)]
+    {
+        let send = format!("send orders m --property {property}");
+        assert_eq!(text(&rig, &send).await.starts_with("sent delayed message"), is_delayed, "{property}");
+        assert_eq!(json(&rig, &send).await["queue_offset"].is_i64(), !is_delayed, "{property}");
+    }
+    rig.server.stop().await;
+}
+
+#[tokio::test]
 async fn illegal_names_say_why() {
     let rig = rig().await;
     let long = "a".repeat(128);

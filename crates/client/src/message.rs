@@ -208,7 +208,12 @@ impl NewMessage {
 
     /// Says whether it is delivered later than it is sent.
     pub fn is_delayed(&self) -> bool {
-        self.delay.is_some() || self.deliver_at_ms.is_some()
+        let is_positive = |name| {
+            self.properties.get(name).and_then(|text| text.parse::<i64>().ok()).is_some_and(|it| it > 0)
+        };
+        self.delay.is_some()
+            || self.deliver_at_ms.is_some()
+            || [property_name::DELAY, property_name::TIMER_DELAY_SEC].into_iter().any(is_positive)
     }
 
     /// Returns whether its transaction is committed, or rolled back, at once; `None` if it has none, or stays open.
