@@ -41,11 +41,13 @@ export function MessageDetail({id, other, link, onStep, onClose, overview, now})
 function Parts({message, overview, now}) {
   const {id, topic, tag, keys, groups, timeline, state} = message;
   const last = timeline.at(-1)?.what ?? '';
+  const has = (/** @type {string} */ kind) => timeline.some(({what}) => what === kind);
   const noGroups = state === 'rolled_back' ? say`The transaction was rolled back, so no group receives this message.`
     : state === 'unknown' && ['half', 'checked', 'delayed'].includes(last) ? say`It is unknown whether this message has reached its topic.`
     : ['half', 'checked', 'given up'].includes(last) ? say`No group receives this message until its transaction is committed.`
-    : last === 'delay canceled' && timeline.every(({what}) => what !== 'stored') ? say`This delayed message was recalled or canceled, so no group receives it.`
-      : last === 'delayed' ? say`This delayed message has not been delivered to its topic.` : say`No consumer group subscribes to topic "${topic}".`;
+    : has('stored') || !['delayed', 'delay canceled'].includes(last) ? say`No consumer group subscribes to topic "${topic}".`
+    : has('delay canceled') && timeline.every(({due_ms}) => due_ms === null) ? say`This delayed message was recalled or canceled, so no group receives it.`
+      : say`This delayed message has not been delivered to its topic.`;
   return html`<${Panel} id="consumers" title=${say`Consumer groups`}>
       ${groups?.length ? html`<${GroupStates} groups=${groups} steps=${timeline} now=${now} />` : html`<${Nothing}>${noGroups}<//>`}<//>
     <${Panel} id="way" title=${say`Timeline`}><div class="events" role="group" aria-label=${say`Events`} tabindex="0">

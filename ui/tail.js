@@ -83,5 +83,5 @@ function Row({line, now}) {
     <td class="key" title=${preview?.keys ?? id}>${id && html`<a class="opens" href=${to('messages', id)}>${preview?.keys || id}</a>`}</td>
     <td class="text">${preview?.tag && html`<${Badge} tone="info" title=${say`Tag`}>${preview.tag}<//> `}${preview && (preview.body === null
       ? html`<span class="quiet">${say`binary, ${bytes(preview.body_bytes)}`}</span>` : html`<code>${preview.body}</code>`)}</td>
-    <td class="who-when">${about(line, now)}${(line.messages ?? 0) > 1 && html` · ${say`last of ${line.messages} messages`}`}</td></tr>`;
+    <td class="who-when">${about(line, now, false)}${(line.messages ?? 0) > 1 && html` · ${say`last of ${line.messages} messages`}`}</td></tr>`;
 }

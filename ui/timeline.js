@@ -75,7 +75,6 @@ export function Steps({steps, history = '', now}) {
   // After a dead letter, a message is stored anew only by a resend.
   const firstDead = steps.findIndex(({what}) => what === 'dead');
   const kinds = steps.map(({what, times}, at) => (firstDead >= 0 && at > firstDead && (what === 'stored' || (what === 'retry' && times === 0)) ? 'resent' : what));
-  const canceled = steps.findLastIndex(({what}) => what === 'delay canceled');
   return html`<${Scale} steps=${steps} /><${Sequence} steps=${steps} /><table class="steps cards"><thead class="offscreen"><tr><th scope="col">${say`Time`}</th>
       <th scope="col" class="wide">${say`Elapsed`}</th><th scope="col">${say`Event`}</th><th scope="col">${say`Details`}</th>
       <th scope="col" class="wide place">${say`Location`}</th></tr></thead>
@@ -83,7 +82,7 @@ export function Steps({steps, history = '', now}) {
       <td class="number">${clock(step.at_ms, now)}</td>
       <td class="number wide quiet">${at > 0 && `+${delay(step.at_ms - steps[at - 1].at_ms)}`}</td>
       <td class="what"><${Badge} tone=${TONES[kinds[at]] ?? ''} title=${hints()[step.what]}>${named(kinds[at])}<//></td>
-      <td>${about(step, now, step.what === 'delayed' && at < canceled)}${['stored', 'retry', 'dead'].includes(step.what) && html` <span class="quiet stored-in">${position(step)}</span>`}</td>
+      <td>${about(step, now)}${['stored', 'retry', 'dead'].includes(step.what) && html` <span class="quiet stored-in">${position(step)}</span>`}</td>
       <td class="wide quiet place">${step.what === 'sent' ? '' : position(step)}</td>
     </tr>`)}</tbody>
   </table>${missing && html`<p class="states quiet">${missing}</p>`}`;
@@ -125,14 +124,14 @@ function Sequence({steps}) {
       style=${{gridColumn: `${2 * Math.min(from, to) + 2} / ${2 * Math.max(from, to) + 2}`, gridRow: `${at + 2}`}}>${label}</span>`)}</div>`;
 }
 
-/** Who is concerned by a step, and when. @param {Step} step @param {number} now @param {boolean} isCanceled whether its delay has been ended */
-export function about({what, group, client, due_ms, times}, now, isCanceled = false) {
+/** Who is concerned by a step, and when. @param {Step} step @param {number} now @param {boolean} countsDown false for an event, whose wait may have been ended since */
+export function about({what, group, client, due_ms, times}, now, countsDown = true) {
   const tries = (/** @type {number} */ number) => (['checked', 'committed', 'rolled back'].includes(what)
     ? checkedTimes(number) : failedTimes(number));
   return [
     group && html`<b><a href=${to('groups', group)}>${group}</a></b>`,
     client && html`<span class="quiet">${isByHand(client) ? say`via the HTTP API` : what === 'sent' ? say`from ${client}` : client}</span>`,
     times !== null && times > 0 && tries(times),
-    due_ms !== null && (due_ms > now && !isCanceled ? say`due ${clock(due_ms, now)}, in ${span(due_ms - now)}` : say`due ${clock(due_ms, now)}`),
+    due_ms !== null && (due_ms > now && countsDown ? say`due ${clock(due_ms, now)}, in ${span(due_ms - now)}` : say`due ${clock(due_ms, now)}`),
   ].filter(Boolean).map((part, at) => [at > 0 && ' · ', part]);
 }

@@ -414,3 +414,91 @@ async fn states_of_popped_messages() {
     assert_state(&rig, "slow", "g", "consumed").await;
     rig.server.stop().await;
 }
+
+/// Returns, for each delay or failure of a message, whether its timeline says that it is still due.
+async fn due_waits(rig: &Rig, id: &str) -> Vec<bool> {
+    let (_, message) = steps(rig, id).await;
+    assert_eq!(
+        json(&rig.server, &format!("/api/v1/timeline?key={id}")).await[0]["steps"],
+        message["timeline"]
+    );
+    let steps = message["timeline"].as_array().unwrap().iter();
+    let waits = steps.filter(|step| step["what"] == "delayed" || step["what"] == "failed");
+    waits.map(|step| step["due_ms"].is_i64()).collect()
+}
+
+#[tokio::test]
+async fn an_ended_wait_is_no_longer_due() {
+    let rig = rig().await;
+    let delay = async |id: &str, property: &str| {
+        let sent = rig.send("T", 0, id, &format!("UNIQ_KEY\u{1}{id}\u{2}{property}\u{2}")).await;
+        assert_eq!(sent.code, response::SUCCESS);
+    };
+    for (offset, end) in [(0, "cancel"), (1, "deliver")] {
+        let id = format!("retry-{end}");
+        send(&rig, &id, "a").await;
+        let physical_offset = pull(&rig, "g", "T", offset, Some("*")).await.0[0].to_string();
+        let fields = [("offset", &*physical_offset), ("group", "g"), ("delayLevel", "18")];
+        assert_eq!(rig.ask(request(request::CONSUMER_SEND_MSG_BACK, &fields)).await.code, response::SUCCESS);
+        assert_eq!(due_waits(&rig, &id).await, [true]);
+        ok(&rig, &format!("delayed/{id}"), json!({"topic": "T", "group": "g", "end": end})).await;
+        assert_eq!(due_waits(&rig, &id).await, [false], "{id}");
+    }
+    for end in ["cancel", "deliver"] {
+        for (kind, property) in [("level", "DELAY\u{1}18"), ("timer", "TIMER_DELAY_SEC\u{1}3600")] {
+            let id = format!("{kind}-{end}");
+            delay(&id, property).await;
+            assert_eq!(due_waits(&rig, &id).await, [true]);
+            ok(&rig, &format!("delayed/{id}"), json!({"topic": "T", "end": end})).await;
+            assert_eq!(due_waits(&rig, &id).await, [false], "{id}");
+        }
+    }
+    // A producer that repeats a send stores two timers.
+    delay("twice", "TIMER_DELAY_SEC\u{1}3600").await;
+    delay("twice", "TIMER_DELAY_SEC\u{1}3610").await;
+    ok(&rig, "delayed/twice", json!({"topic": "T", "end": "cancel"})).await;
+    assert_eq!(due_waits(&rig, "twice").await, [false, true]);
+    for (id, words) in [("twice", "has not been delivered"), ("timer-cancel", "recalled or canceled")] {
+        let shown = crate::terminal::shell(&rig.server, &format!("rmq-lite message show {id}")).await;
+        let shown = String::from_utf8(shown.stdout).unwrap();
+        assert!(shown.contains(words), "{shown}");
+    }
+    // A cancellation is for one topic.
+    let at = format!("TIMER_DELIVER_MS\u{1}{}", jiff::Timestamp::now().as_millisecond() + 3_600_000);
+    delay("forwarded", &at).await;
+    assert_eq!(
+        rig.send("U", 0, "m", &format!("UNIQ_KEY\u{1}forwarded\u{2}{at}\u{2}")).await.code,
+        response::SUCCESS
+    );
+    ok(&rig, "delayed/forwarded", json!({"topic": "T", "end": "cancel"})).await;
+    assert_eq!(due_waits(&rig, "forwarded").await, [false, true]);
+    // A cancellation that has passed does not apply to a later timer, and an ended level stays ended.
+    ok(&rig, "clock", json!({"advance": "3h", "wait": false})).await;
+    ok(&rig, "clock", json!({"reset": true})).await;
+    delay("forwarded", &at).await;
+    assert_eq!(due_waits(&rig, "forwarded").await, [false, false, true]);
+    assert_eq!(due_waits(&rig, "level-cancel").await, [false]);
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn retries_and_dead_letters_keep_their_states_when_the_original_is_gone() {
+    let rig = rig().await;
+    ok(&rig, "clock", json!({"advance": "1h", "wait": false})).await;
+    send(&rig, "m", "a").await;
+    let original = pull(&rig, "billing", "T", 0, Some("*")).await.0[0];
+    send_back(&rig, "billing", original, false).await;
+    ok(&rig, "clock", json!({"advance": "2s", "wait": false})).await;
+    ok(&rig, "await", json!({"topic": "%RETRY%billing"})).await;
+    // The dead letter gets an earlier time than the retry.
+    ok(&rig, "clock", json!({"reset": true})).await;
+    send_back(&rig, "billing", pull(&rig, "billing", "%RETRY%billing", 0, Some("*")).await.0[0], true).await;
+    let fields = [("offset", &*original.to_string()), ("group", "shipping"), ("delayLevel", "18")];
+    assert_eq!(rig.ask(request(request::CONSUMER_SEND_MSG_BACK, &fields)).await.code, response::SUCCESS);
+    ok(&rig, "topics/T/empty", json!({})).await;
+    let (_, message) = steps(&rig, "m").await;
+    let states =
+        [message["state"].as_str().unwrap(), state_in(&message, "billing"), state_in(&message, "shipping")];
+    assert_eq!(states, ["dead", "dead", "retrying"]);
+    rig.server.stop().await;
+}

@@ -478,10 +478,15 @@ test('a delayed message says where it is stored, and counts down until it is can
   await panel(page, 'way').getByText(/^due .*, in /).waitFor();
   await change('POST', `delayed/${id}`, {topic: 'called-off', end: 'cancel'});
   await panel(page, 'way').getByRole('cell', {name: 'delay canceled'}).waitFor();
-  assert.doesNotMatch(await panel(page, 'way').getByText(/^due /).innerText(), /, in /);
+  assert.equal(await panel(page, 'way').getByText(/^due /).count(), 0);
+  await panel(page, 'consumers').getByText('was recalled or canceled').waitFor();
   await visit(page, `#/messages/${await post({topic: 'called-off', body: 'at once'})}`);
   await panel(page, 'body').getByText('at once').waitFor();
   assert.equal(await panel(page, 'facts').getByText('Stored in').count(), 0);
+  await visit(page, '#/live');
+  await panel(page, 'tail').getByText('listening').waitFor();
+  await post({topic: 'called-off', body: 'x', delay: '30h'});
+  assert.doesNotMatch(await panel(page, 'tail').getByText(/\bdue /).first().innerText(), /, in /);
 });
 
 test('delayed messages have pages', async (t) => {

@@ -296,6 +296,8 @@ fn stored_elsewhere<'a>(message: &Message, timeline: &'a [Step]) -> Option<&'a S
 
 /// Explains why no group has a state for the message.
 fn why_no_groups(message: &Message, timeline: &[Step]) -> &'static str {
+    let has = |what: &str| timeline.iter().any(|step| step.what == what);
+    let is_due = timeline.iter().any(|step| step.due_ms.is_some());
     match (message.state, timeline.last().map_or("", |step| step.what.as_str())) {
         (MessageState::RolledBack, _) => "the transaction was rolled back, so no group receives this message",
         (MessageState::Unknown, "half" | "checked" | "delayed") => {
@@ -304,10 +306,11 @@ fn why_no_groups(message: &Message, timeline: &[Step]) -> &'static str {
         (_, "half" | "checked" | "given up") => {
             "no group receives this message until its transaction is committed"
         }
-        (_, "delay canceled") if timeline.iter().all(|step| step.what != "stored") => {
+        _ if has("stored") => "no consumer group subscribes to the topic",
+        _ if has("delay canceled") && !is_due => {
             "this delayed message was recalled or canceled, so no group receives it"
         }
-        (_, "delayed") => "this delayed message has not been delivered to its topic",
+        (_, "delayed" | "delay canceled") => "this delayed message has not been delivered to its topic",
         _ => "no consumer group subscribes to the topic",
     }
 }

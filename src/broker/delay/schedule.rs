@@ -112,6 +112,12 @@ impl DelayProgress {
         self.skipped.get(&level).is_some_and(|skipped| skipped.contains(&queue_offset))
     }
 
+    /// Says whether a message of a level is yet to be delivered.
+    pub(crate) fn is_waiting(&self, level: i32, queue_offset: i64) -> bool {
+        queue_offset >= self.offsets.get(&level).copied().unwrap_or(0)
+            && !self.is_skipped(level, queue_offset)
+    }
+
     /// Forgets skipped messages that their level has passed, or that the store does not have.
     fn prune(&mut self, store: &MessageStore) {
         self.skipped.retain(|level, skipped| {
@@ -137,11 +143,9 @@ pub(crate) fn end_wait(
     let mut steps = lives.flat_map(|life| life.steps);
     let mut progress = broker.schedule.lock();
     let waiting = steps.find(|step| {
-        let level = step.queue_id + 1;
         step.topic == SCHEDULE_TOPIC
             && step.group.as_deref() == group
-            && step.queue_offset >= progress.offsets.get(&level).copied().unwrap_or(0)
-            && !progress.is_skipped(level, step.queue_offset)
+            && progress.is_waiting(step.queue_id + 1, step.queue_offset)
     });
     let Some(step) = waiting else { return Ok(None) };
     if deliver {

@@ -279,6 +279,12 @@ impl Timers {
         self.lock().waiting.is_wanted(record)
     }
 
+    /// Says whether a cancellation for one of these times also applies to the other.
+    pub(crate) fn is_same_slot(&self, one_ms: i64, other_ms: i64) -> bool {
+        let waiting = &self.lock().waiting;
+        waiting.slot(one_ms) == waiting.slot(other_ms)
+    }
+
     /// Returns the checkpoint that a slave gets; `None` without timers.
     pub fn checkpoint(&self, now_ms: i64) -> Option<TimerCheckpoint> {
         let state = self.lock();

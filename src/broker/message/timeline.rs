@@ -14,7 +14,7 @@ pub(crate) use rmq_lite_admin::model::{HIDDEN, meant_for};
 use serde::Serialize;
 
 use self::scope::{Scope, group_topics};
-use super::state::{MessageStates, StateReader};
+use super::state::{GroupState, MessageStates, State, StateReader};
 use crate::broker::event::{EventSnapshot, ReadOutcome, What};
 use crate::broker::name::{
     DLQ_PREFIX, RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, TRACE_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC,
@@ -25,6 +25,7 @@ use crate::collect::CollectTree as _;
 use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::message::{self, MessageRecord, property_name};
 
+mod ended_waits;
 mod scope;
 
 /// Prefix of the topics that take the traces of one region.
@@ -141,11 +142,19 @@ impl Broker {
     /// Returns what happened to the messages with this key or id, at most 64 of them; in every topic but those of traces, which
     /// carry the keys of what they trace, unless one is named. Reads the store, and may wait for it.
     pub fn timeline(&self, topic: Option<&str>, key: &str) -> Vec<Timeline> {
-        self.timeline_reports(topic, key).into_iter().map(|report| report.timeline).collect()
+        self.find_reports(topic, key).into_iter().map(|report| report.timeline).collect()
     }
 
-    /// Does the same, with the states of each message.
+    /// Does the same, with the states of each message, and without the due times of waits that were ended.
     pub(crate) fn timeline_reports(&self, topic: Option<&str>, key: &str) -> Vec<TimelineReport> {
+        let mut reports = self.find_reports(topic, key);
+        for report in &mut reports {
+            self.clear_ended_waits(&mut report.timeline.steps);
+        }
+        reports
+    }
+
+    fn find_reports(&self, topic: Option<&str>, key: &str) -> Vec<TimelineReport> {
         let (topics, named) = (self.topics.sorted(), self.topic_and_id(key));
         let scope = Scope::new(&topics, topic, named.as_ref().map(|(topic, _)| &**topic));
         let mut ids: BTreeSet<String> = named.iter().map(|(_, id)| id.clone()).collect_tree();
@@ -179,7 +188,10 @@ impl Broker {
         let (topics, named) = (self.topics.sorted(), self.topic_and_id(id));
         let scope = Scope::new(&topics, None, named.as_ref().map(|(topic, _)| &**topic));
         let id = named.as_ref().map_or(id, |(_, id)| id).to_owned();
-        self.report(&scope, &self.events.snapshot(), &mut StateReader::new(self, None), id)
+        let mut report =
+            self.report(&scope, &self.events.snapshot(), &mut StateReader::new(self, None), id)?;
+        self.clear_ended_waits(&mut report.timeline.steps);
+        Some(report)
     }
 
     /// Returns the topic and the id of the message that `key` names if it is an offset message id.
@@ -196,11 +208,43 @@ impl Broker {
         id: String,
     ) -> Option<TimelineReport> {
         let (timeline, history, latest) = self.timeline_of(scope, events, id)?;
-        let states = reader.group_states(&MessageRecord::decode(&latest).ok()?).shortened();
+        let latest = MessageRecord::decode(&latest).ok()?;
+        let of_copies = (latest.topic != timeline.topic).then(|| self.states_of_copies(&timeline.steps));
+        let states = of_copies.flatten().unwrap_or_else(|| reader.group_states(&latest)).shortened();
         // For example a message that the former leader of a Raft group delivered.
         let is_unrecorded = history == History::Complete && states.lacks_history();
         let history = if is_unrecorded { History::NotRecorded } else { history };
         Some(TimelineReport { timeline, states, history, truncated: false })
+    }
+
+    /// Returns the states of a message whose own record is gone, from each group's last retry or dead letter; `None` if it has none.
+    fn states_of_copies(&self, steps: &[Step]) -> Option<MessageStates> {
+        let copies = steps.iter().filter(|step| ["failed", "retry", "dead"].contains(&step.what));
+        let stored: Vec<_> = copies.filter_map(|step| Some((step, self.record_of(step)?))).collect();
+        let mut records: Vec<_> = stored
+            .iter()
+            .filter_map(|(step, bytes)| Some((*step, MessageRecord::decode(bytes).ok()?)))
+            .collect();
+        // The steps are in the order of the clock, which can go back.
+        records.sort_by_key(|(_, record)| record.physical_offset);
+        let latest: BTreeMap<&str, _> =
+            records.iter().filter_map(|copy| Some((copy.0.group.as_deref()?, copy))).collect_tree();
+        let state_of = |(group, (step, record)): (&str, &(&Step, MessageRecord<'_>))| {
+            if step.what == "failed" {
+                let state = if self.is_waiting(step) { State::Retrying } else { State::Unknown };
+                return Some(GroupState::new(group.into(), state));
+            }
+            StateReader::new(self, Some(group)).group_states(record).groups?.pop()
+        };
+        let groups: Vec<_> = latest.into_iter().filter_map(state_of).collect();
+        (!groups.is_empty()).then(|| MessageStates::of_groups(groups))
+    }
+
+    /// Returns the record at a step's queue offset.
+    fn record_of(&self, step: &Step) -> Option<Bytes> {
+        let entry =
+            self.store.queue_entries(&step.topic, step.queue_id, QueueOffset(step.queue_offset), 1).pop()?;
+        self.record_at(entry.physical_offset.0)
     }
 
     /// Returns what happened to each of these messages, named by topic and id, in their order; nothing for one that is gone.

@@ -89,7 +89,7 @@ pub struct Message {
     pub offset_id: String,
     /// The topic that it was sent to.
     pub topic: String,
-    /// With `queue_offset`, where it is stored. For a delayed or half message, a retry or a dead letter, that is not in `topic`.
+    /// With `queue_offset`, where it is stored. For a delayed or half message, a retry or a dead letter, that can be outside `topic`.
     pub queue_id: i32,
     pub queue_offset: i64,
     /// The born time, milliseconds since 1970.
@@ -339,7 +339,7 @@ pub struct Step {
     pub group: Option<String>,
     /// The address of the client involved, as `host:port`.
     pub client: Option<String>,
-    /// When the next step is due, milliseconds since 1970.
+    /// When the next step is due, milliseconds since 1970. A timeline has null for a wait that was canceled or cut short.
     pub due_ms: Option<i64>,
     /// How many times its consumption had failed by then, or how many transaction checks there were.
     pub times: Option<i32>,

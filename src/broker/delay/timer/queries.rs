@@ -22,6 +22,12 @@ impl Timers {
             .collect()
     }
 
+    /// Says whether a user's timer still waits, and is not cancelled.
+    pub(crate) fn will_deliver(&self, broker: &Broker, record: &MessageRecord<'_>) -> bool {
+        let waiting = &self.up_to_date(broker).waiting;
+        waiting.is_wanted(record) && waiting.of_users().any(|timer| timer.offset == record.queue_offset)
+    }
+
     /// Returns the queue offsets of the broker's own timers, and the first offset that is not read yet. Reads them in any
     /// role, because a new Raft leader asks before it counts as the master.
     pub(crate) fn internal(&self, broker: &Broker) -> (Vec<QueueOffset>, QueueOffset) {

@@ -285,7 +285,7 @@ impl Waiting {
         }
     }
 
-    fn slot(&self, out_ms: i64) -> i64 {
+    pub(super) fn slot(&self, out_ms: i64) -> i64 {
         out_ms.div_euclid(self.slot_ms).saturating_mul(self.slot_ms)
     }
 
