@@ -242,9 +242,7 @@ impl Broker {
 
     /// Returns the record at a step's queue offset.
     fn record_of(&self, step: &Step) -> Option<Bytes> {
-        let entry =
-            self.store.queue_entries(&step.topic, step.queue_id, QueueOffset(step.queue_offset), 1).pop()?;
-        self.record_at(entry.physical_offset.0)
+        self.record_in_queue(&step.topic, step.queue_id, step.queue_offset)
     }
 
     /// Returns what happened to each of these messages, named by topic and id, in their order; nothing for one that is gone.
