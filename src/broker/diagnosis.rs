@@ -9,10 +9,11 @@ use super::name::is_group_topic;
 /// Most findings of one response.
 const FINDINGS_MAX: usize = 3;
 /// Notes that can say why a group gets no message; the other notes cannot.
-const NOTES: [&str; 5] = [
+const NOTES: [&str; 6] = [
     "unread-topic",
     "lite-topic-unsubscribed",
     "empty-topic",
+    "topic-read-only",
     "filter-without-match",
     "messages-before-group",
 ];
@@ -39,7 +40,11 @@ impl Broker {
                     let reads = |topic| self.consumers.groups_of_topic(topic).iter().any(|it| it == named);
                     is_of_group && (group.is_some() || topic.is_none_or(reads))
                 }
-                (None, None) => finding.severity == Severity::Error || finding.id.starts_with("credentials-"),
+                (None, None) => {
+                    finding.severity == Severity::Error
+                        || finding.id.starts_with("credentials-")
+                        || finding.id == "broker-permission-limited"
+                }
             };
             is_of_subject && (finding.severity != Severity::Note || NOTES.contains(&finding.id))
         };

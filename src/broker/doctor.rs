@@ -29,6 +29,7 @@ use rmq_lite_text::{CodedText, coded};
 
 mod access;
 mod apache;
+mod blocked;
 pub(crate) mod brokers;
 mod condition;
 mod connections;
@@ -66,6 +67,7 @@ const EDITS_MAX: usize = 2;
 static KINDS: &[Kind] = &[
     error("master-down", brokers::of_process),
     error("raft-no-leader", brokers::of_process),
+    error("messages-rejected", blocked::messages_rejected),
     error("subscriptions-differ", members::subscriptions_differ).in_memory(),
     error("message-models-differ", members::message_models_differ).in_memory(),
     error("client-id-shared", members::client_id_shared).in_memory(),
@@ -86,6 +88,9 @@ static KINDS: &[Kind] = &[
     warning("replication-paused", brokers::of_process),
     warning("slave-out-of-sync", brokers::of_process),
     warning("settings-rejected", settings::rejected),
+    warning("broker-permission-limited", blocked::broker_permission_limited).in_memory(),
+    warning("consumption-forbidden", blocked::consumption_forbidden).in_memory(),
+    warning("queues-unreadable", blocked::queues_unreadable),
     warning("misspelt-topic", topics::misspelt_topic),
     warning("misspelt-filter", filters::misspelt_filter),
     warning("queue-without-consumer", stuck::queue_without_consumer).in_memory(),
@@ -105,6 +110,7 @@ static KINDS: &[Kind] = &[
     note("unread-topic", topics::unread_topic),
     note("lite-topic-unsubscribed", lite_topics::lite_topic_unsubscribed),
     note("empty-topic", topics::empty_topic),
+    note("topic-read-only", blocked::topic_read_only),
     note("filter-without-match", filters::filter_without_match),
     note("messages-before-group", progress::messages_before_group),
     note("idle-consumers", members::idle_consumers),

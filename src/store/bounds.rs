@@ -48,6 +48,20 @@ impl MessageStore {
         PhysicalOffset(if visited.is_ok() { end } else { i64::MAX })
     }
 
+    /// Returns the ID and the bounds of each of a topic's stored queues, from `first_id` on. Not for LMQs.
+    pub(crate) fn bounds_from(&self, topic: &str, first_id: i32) -> Vec<(i32, QueueBounds)> {
+        let mut all = Vec::new();
+        let visited = self.queues.for_each_of_topic(topic, |queue| {
+            if queue.queue_id >= first_id {
+                all.push((queue.queue_id, QueueBounds::of(queue)));
+            }
+        });
+        if let Err(error) = visited {
+            tracing::error!(%error, topic, "cannot read a consume queue");
+        }
+        all
+    }
+
     /// Returns the bounds of one queue.
     pub(crate) fn queue_bounds(&self, topic: &str, queue_id: i32) -> QueueBounds {
         if queue_id == 0 && is_lmq(topic) {

@@ -6,7 +6,7 @@ use rmq_lite_admin::model::{BrokerHealth, BrokerRole, LocalBroker};
 use rmq_lite_text::{CodedText, coded};
 use serde_json::json;
 
-use super::{CodedFinding, KINDS, Look, Symptom};
+use super::{CodedFinding, KINDS, Look, Symptom, subject};
 
 /// The check of these kinds within one broker, which finds nothing.
 pub(super) fn of_process(_: &Look<'_>) -> Vec<Symptom> {
@@ -76,7 +76,7 @@ fn of_broker(broker: &LocalBroker, is_any_down: bool) -> Option<(&'static str, S
         ),
         BrokerHealth::Healthy | BrokerHealth::Disconnected | BrokerHealth::Unknown => return None,
     };
-    let subject = coded!("subject-broker", "broker {name}", name);
+    let subject = subject::broker(name);
     let evidence = json!({"broker": name, "state": broker.state, "lag_bytes": broker.lag_bytes});
     Some((id, Symptom { subject, detail, remedy, evidence }))
 }

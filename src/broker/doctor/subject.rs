@@ -2,6 +2,10 @@
 
 use rmq_lite_text::{CodedText, coded};
 
+pub(super) fn broker(name: &str) -> CodedText {
+    coded!("subject-broker", "broker {name}", name)
+}
+
 pub(super) fn group(group: &str) -> CodedText {
     coded!("subject-group", "group {group}", group)
 }

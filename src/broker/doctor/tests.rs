@@ -19,6 +19,8 @@ use crate::store::{Announce, NewMessage};
 use crate::wire::body::message_queue::MessageQueue;
 use crate::wire::code::request;
 
+mod blocked;
+
 /// Returns the sentences of this kind.
 fn told(findings: Vec<Finding>, id: &str) -> Vec<String> {
     findings.into_iter().filter(|finding| finding.id == id).map(|finding| finding.detail).collect()

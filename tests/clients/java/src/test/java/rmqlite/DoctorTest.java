@@ -73,6 +73,23 @@ class DoctorTest extends ClientTest {
         assertEquals("{\"findings\":[]}", server.get("/api/v1/doctor"));
     }
 
+    /** A disabled group and an unreadable topic fail silently in the client, and a read-only topic fails without a request. */
+    @Test
+    void permissions() throws Exception {
+        for (String topic : List.of("orders", "hidden", "closed")) {
+            Admin.of(server).createTopic(server, topic, 1);
+        }
+        server.put("/api/v1/groups/billing", "{\"enabled\":false}");
+        server.put("/api/v1/topics/hidden", "{\"readable\":false}");
+        server.put("/api/v1/topics/closed", "{\"writable\":false}");
+        consume(server, "billing", "orders", "*");
+        consume(server, "audit", "hidden", "*");
+        assertThrows(Exception.class, () -> producer(server).send(message("closed", "1")));
+        finds("consumption-forbidden", "group 'billing' is disabled");
+        finds("consumption-forbidden", "group 'audit' subscribes to topic 'hidden', which is not readable");
+        finds("topic-read-only", "topic 'closed' is not writable");
+    }
+
     /** Two applications in one group. */
     @Test
     void membersThatDiffer() throws Exception {

@@ -37,6 +37,7 @@ class ScarcityTest extends ClientTest {
         assertTrue(why.contains("/commitlog has ") && why.contains(" MiB free of 700 MiB"), why);
         assertTrue(acknowledged.size() > 10, acknowledged.size() + " messages fit");
         assertTrue(acknowledged.equals(readAll(server, topic)), "what was acknowledged can be read");
+        DoctorTest.finds(server, "messages-rejected", " MiB free of 700 MiB");
 
         Files.delete(server.filler());
         Until.holds("a send is acknowledged again", SOON,
