@@ -290,7 +290,8 @@ impl Broker {
                 QueueLocks::of_former_members(clock.interval_ms())
             } else {
                 QueueLocks::default()
-            },
+            }
+            .with_clock(clock.clone()),
             timers: Arc::new(Timers::load(&keys, &options.config_dir, &store).map_err(|cause| {
                 let path = options.config_dir.join(TIMERS_FILE);
                 persist::PersistError::Io { action: "read", path, cause }

@@ -1,6 +1,7 @@
 //! Queue locks of orderly consumers: the one client of a group that may consume a queue.
 //!
-//! A lock lives for a minute from its last renewal and ends with the connection of its owner. Mirrors
+//! A lock lives for a minute from its last renewal and ends with the connection of its owner. Clients renew in real time, so
+//! a clock advance does not age a lock; a frozen clock keeps it. Mirrors
 //! `RebalanceLockManager`, with one difference: while a group has members only they can lock its queues, except in the
 //! minute after a start with data of a former run.
 
@@ -11,6 +12,7 @@ use parking_lot::Mutex;
 
 use crate::broker::Broker;
 use crate::broker::refusal::{client_body, needed, needed_name};
+use crate::clock::Clock;
 use crate::remoting::{Answer, Call};
 use crate::wire::body::lock::{LockBatchRequestBody, LockBatchResponseBody, UnlockBatchRequestBody};
 use crate::wire::body::message_queue::MessageQueue;
@@ -22,13 +24,23 @@ use crate::wire::fields::{NoHeader, shorten};
 const GATHERING_MS: i64 = 60_000;
 /// Life of a lock after its last renewal (`rocketmq.broker.rebalance.lockMaxLiveTime`).
 const LOCK_LIVE_MS: i64 = 60_000;
+/// How far a lock's age on the server's clock may exceed its real age before it is corrected.
+const AGE_SLACK_MS: i64 = 1_000;
 
 /// The locks of one broker.
 #[derive(Default)]
 pub struct QueueLocks {
-    groups: Mutex<HashMap<String, HashMap<MessageQueue, Lock>>>,
+    groups: Mutex<HashMap<String, HashMap<MessageQueue, Entry>>>,
+    /// Measures the real age of locks. Without it, only the callers' times count.
+    clock: Option<Clock>,
     /// Until when members from before the start may still be unknown.
     gathering_until_ms: i64,
+}
+
+struct Entry {
+    lock: Lock,
+    /// When it was last renewed, by [`Clock::liveness_ms`].
+    renewed_real_ms: i64,
 }
 
 /// One lock.
@@ -46,6 +58,20 @@ impl QueueLocks {
         Self { gathering_until_ms: now_ms + GATHERING_MS, ..Self::default() }
     }
 
+    /// Keeps advances of this clock from aging the locks.
+    pub(crate) fn with_clock(self, clock: Clock) -> Self {
+        Self { clock: Some(clock), ..self }
+    }
+
+    /// Moves a lock's time forward by the time that the clock has skipped since its renewal.
+    fn correct_age(&self, entry: &mut Entry, now_ms: i64) {
+        let Some(clock) = &self.clock else { return };
+        let renewed_ms = now_ms - (clock.liveness_ms() - entry.renewed_real_ms);
+        if renewed_ms > entry.lock.last_update_ms + AGE_SLACK_MS {
+            entry.lock.last_update_ms = renewed_ms;
+        }
+    }
+
     /// Locks what is free, expired or the client's already; returns the queues it now holds.
     pub fn lock(
         &self,
@@ -56,17 +82,19 @@ impl QueueLocks {
     ) -> BTreeSet<MessageQueue> {
         let mut groups = self.groups.lock();
         let locks = groups.entry(group.to_owned()).or_default();
-        locks.retain(|_, lock| {
+        locks.retain(|_, entry| {
+            self.correct_age(entry, now_ms);
             // The clock may have gone back.
-            lock.last_update_ms = lock.last_update_ms.min(now_ms);
-            !lock.expired(now_ms)
+            entry.lock.last_update_ms = entry.lock.last_update_ms.min(now_ms);
+            !entry.lock.expired(now_ms)
         });
+        let renewed_real_ms = self.clock.as_ref().map_or(now_ms, Clock::liveness_ms);
         let mut held = BTreeSet::new();
         let owner: Arc<str> = client_id.into();
         for queue in queues {
-            if locks.get(&queue).is_none_or(|lock| *lock.client_id == *client_id) {
+            if locks.get(&queue).is_none_or(|entry| *entry.lock.client_id == *client_id) {
                 let lock = Lock { client_id: owner.clone(), last_update_ms: now_ms };
-                locks.insert(queue.clone(), lock);
+                locks.insert(queue.clone(), Entry { lock, renewed_real_ms });
                 held.insert(queue);
             }
         }
@@ -78,7 +106,7 @@ impl QueueLocks {
         let mut groups = self.groups.lock();
         let Some(locks) = groups.get_mut(group) else { return };
         for queue in queues {
-            if locks.get(queue).is_some_and(|lock| *lock.client_id == *client_id) {
+            if locks.get(queue).is_some_and(|entry| *entry.lock.client_id == *client_id) {
                 locks.remove(queue);
             }
         }
@@ -96,7 +124,7 @@ impl QueueLocks {
     pub fn release_client(&self, group: &str, client_id: &str) {
         let mut groups = self.groups.lock();
         let Some(locks) = groups.get_mut(group) else { return };
-        locks.retain(|_, lock| *lock.client_id != *client_id);
+        locks.retain(|_, entry| *entry.lock.client_id != *client_id);
         if locks.is_empty() {
             groups.remove(group);
         }
@@ -107,7 +135,7 @@ impl QueueLocks {
         let mut groups = self.groups.lock();
         let Some(locks) = groups.get_mut(group) else { return };
         let topics: HashSet<&str> = topics.iter().map(String::as_str).collect();
-        locks.retain(|queue, lock| *lock.client_id != *client_id || topics.contains(&*queue.topic));
+        locks.retain(|queue, entry| *entry.lock.client_id != *client_id || topics.contains(&*queue.topic));
         if locks.is_empty() {
             groups.remove(group);
         }
@@ -115,14 +143,22 @@ impl QueueLocks {
 
     /// Says whether some queue of the group is locked now.
     pub fn any_live(&self, group: &str, now_ms: i64) -> bool {
-        self.groups.lock().get(group).is_some_and(|locks| locks.values().any(|lock| !lock.expired(now_ms)))
+        let is_live = |entry: &mut Entry| {
+            self.correct_age(entry, now_ms);
+            !entry.lock.expired(now_ms)
+        };
+        self.groups.lock().get_mut(group).is_some_and(|locks| locks.values_mut().any(is_live))
     }
 
     /// Returns every lock with its group, for people.
     pub fn all(&self) -> Vec<(String, MessageQueue, Lock)> {
-        let groups = self.groups.lock();
-        let locks = groups.iter().flat_map(|(group, locks)| {
-            locks.iter().map(|(queue, lock)| (group.clone(), queue.clone(), lock.clone()))
+        let mut groups = self.groups.lock();
+        let now_ms = self.clock.as_ref().map_or(0, Clock::now_ms);
+        let locks = groups.iter_mut().flat_map(|(group, locks)| {
+            locks.iter_mut().map(move |(queue, entry)| {
+                self.correct_age(entry, now_ms);
+                (group.clone(), queue.clone(), entry.lock.clone())
+            })
         });
         locks.collect()
     }
@@ -342,6 +378,27 @@ mod tests {
             lock(&mut two, "c2", "g", &[("T", 0)]).await,
             (0, "client \"c2\" is not a member of consumer group \"g\"".to_owned())
         );
+    }
+
+    #[tokio::test]
+    async fn a_clock_advance_does_not_end_a_lock() {
+        let kit = Kit::start(&[]).await;
+        kit.broker.topics.create_in_send("TBW102", "T", 1).unwrap();
+        let (mut one, mut two) = (kit.client().await, kit.client().await);
+        one.join("c1", "g", "T").await;
+        two.join("c2", "g", "T").await;
+        assert_eq!(lock(&mut one, "c1", "g", &[("T", 0)]).await.0, 1);
+        kit.clock.travel(std::time::Duration::from_hours(1));
+        assert_eq!(lock(&mut two, "c2", "g", &[("T", 0)]).await.0, 0);
+        let listed = serde_json::to_value(kit.broker.queue_locks()).unwrap();
+        assert_eq!(listed[0]["client_id"], "c1");
+        assert!(listed[0]["expires_ms"].as_i64() >= Some(kit.clock.now_ms()), "{listed}");
+        // The owner has stopped renewing.
+        tokio::time::pause();
+        tokio::time::advance(std::time::Duration::from_secs(61)).await;
+        tokio::time::resume();
+        assert!(kit.broker.queue_locks().is_empty());
+        assert_eq!(lock(&mut two, "c2", "g", &[("T", 0)]).await.0, 1);
     }
 
     /// Only members lock a group's queues, only queues that exist; the end of a connection hands them over at once.

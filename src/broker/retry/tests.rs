@@ -183,9 +183,12 @@ async fn sent_by_the_client() {
         queue_id: 0,
     };
     kit.broker.locks.lock("g", "c", [queue].into(), kit.clock.now_ms());
+    kit.clock.travel(Duration::from_hours(1));
     send(&mut client, "1").await;
     assert_eq!(kit.records("%DLQ%g", 0, 2).await.len(), 2);
-    kit.clock.travel(Duration::from_secs(61));
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(61)).await;
+    tokio::time::resume();
     send(&mut client, "1").await;
     assert_eq!(kit.broker.store.max_offset_in_queue("%DLQ%g", 0).0, 2, "an expired lock is none");
 }
