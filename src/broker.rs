@@ -484,6 +484,7 @@ impl Broker {
     fn start_master(self: &Arc<Self>, life: &Lifecycle) {
         self.recover_lmq_offsets();
         pop::revive::start(self, life);
+        life.spawn_until_cancelled("ordered retries", pop::retries::count_ordered_when_due(self.clone()));
         lite::tasks::start(self, life);
         life.spawn_until_cancelled("delay levels", delay::schedule::run(self.clone()));
         if self.timers.is_enabled() {

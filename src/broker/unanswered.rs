@@ -16,6 +16,8 @@ use serde::{Deserialize, Serialize};
 use super::Broker;
 use super::lag::InvisibleMessages;
 use super::name::RETRY_PREFIX;
+use super::pop::order::GroupQueue;
+use super::pop::retries::OrderedRetries;
 use super::topic::queue_ids;
 use crate::collect::CollectTree as _;
 
@@ -131,7 +133,8 @@ impl Answers {
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(PAUSES.1);
             let popped = broker.pop.log.unanswered_of(&open.iter().map(|open| &*open.place.group).collect());
-            let still = |open: Open| broker.open_at(open.place, open.until, &popped);
+            let retries = OrderedRetries::of(broker);
+            let still = |open: Open| broker.open_at(open.place, open.until, &popped, &retries);
             open = open.into_iter().filter_map(still).collect();
         }
     }
@@ -160,26 +163,32 @@ impl Broker {
     fn open(&self) -> Vec<Open> {
         let groups = self.consumers.push_groups();
         let popped = self.pop.log.unanswered_of(&groups.iter().map(String::as_str).collect());
-        let mut open = Vec::new();
+        let (retries, mut open) = (OrderedRetries::of(self), Vec::new());
         for group in groups {
             for read in self.topics_read_by(&group) {
                 let topic = &read.config.topic_name;
                 open.extend(queue_ids(&read.config).filter_map(|queue_id| {
                     let until = self.store.max_offset_in_queue(topic, queue_id).0;
                     let place = Place { group: group.clone(), topic: topic.clone(), queue_id };
-                    self.open_at(place, until, &popped)
+                    self.open_at(place, until, &popped, &retries)
                 }));
             }
             open.extend(self.active_lite_topics(&group).iter().filter_map(|lmq| {
                 let place = Place { group: group.clone(), topic: lmq.to_string(), queue_id: 0 };
-                self.open_at(place, self.store.max_offset_in_queue(lmq, 0).0, &popped)
+                self.open_at(place, self.store.max_offset_in_queue(lmq, 0).0, &popped, &retries)
             }));
         }
         open
     }
 
     /// Returns the unanswered messages of a queue before `until`; `None` if there are none.
-    fn open_at(&self, place: Place, until: i64, popped: &InvisibleMessages) -> Option<Open> {
+    fn open_at(
+        &self,
+        place: Place,
+        until: i64,
+        popped: &InvisibleMessages,
+        retries: &OrderedRetries,
+    ) -> Option<Open> {
         let Place { group, topic, queue_id } = &place;
         if split_lmq_name(topic).is_some() {
             let first = self.first_unanswered_lite(group, topic).filter(|first| *first < until)?;
@@ -189,6 +198,10 @@ impl Broker {
         let unasked = if topic.starts_with(RETRY_PREFIX) { 0 } else { until };
         let next = self.offsets.begun(group, topic, *queue_id).map_or(unasked, |next| next.0);
         let next = next.max(self.store.min_offset_in_queue(topic, *queue_id).0);
+        if retries.has(GroupQueue { topic, group, queue_id: *queue_id }, next) {
+            // The consumer has reported a failure, and gets nothing of this queue before the retry.
+            return None;
+        }
         let out = popped.of(group, topic, *queue_id);
         let messages = (until - next).max(0) + out.map_or(0, |out| out.messages);
         let first = out.map_or(next, |out| out.first.min(next));

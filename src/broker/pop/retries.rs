@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use foldhash::HashSet;
 use parking_lot::Mutex;
 
 use super::ack::{ack, change_invisible_time};
@@ -17,6 +18,7 @@ use super::points::Met;
 use super::receipt::{ORDERLY, ReceiptHandle};
 use super::revive::revive;
 use crate::broker::{Broker, name};
+use crate::clock::{Alarm, NEVER_MS};
 use crate::remoting::Refusal;
 use crate::store::QueueOffset;
 use crate::wire::message::MessageRecord;
@@ -25,11 +27,17 @@ use crate::wire::message::MessageRecord;
 ///
 /// Lock order: before all other locks of pops, and before those of the store.
 #[derive(Default)]
-pub(crate) struct Retries(Mutex<State>);
+pub(crate) struct Retries {
+    state: Mutex<State>,
+    /// An ordered retry was added.
+    alarm: Alarm,
+}
 
 #[derive(Default)]
 struct State {
     all: ByTime,
+    /// Those of them that block a queue, until they are due.
+    ordered: ByTime,
     /// How many were left when those that no longer wait were last dropped.
     left: usize,
 }
@@ -55,32 +63,78 @@ impl Retries {
     ) {
         let retry = Arc::new(Retry { key: Key::new(queue, &receipt), receipt, queue_offset });
         let due_ms = receipt.revive_time_ms();
-        let State { all, left } = &mut *self.0.lock();
+        let State { all, ordered, left } = &mut *self.state.lock();
         // A consumer that asks for hours and then acknowledges would otherwise leave its receipts here for hours.
         if all.len() > 2 * *left {
             all.retain(|_, former| former.waits(broker));
+            ordered.retain(|_, former| former.is_open(broker));
             *left = all.len();
         }
         if receipt.revive_queue_id == ORDERLY {
             // `waits` hides a replaced receipt unless it is due at the same time.
-            all.extract_if((due_ms, 0)..(due_ms, i64::MAX), |_, former| retry.replaces(former))
-                .for_each(drop);
+            for table in [&mut *all, &mut *ordered] {
+                table
+                    .extract_if((due_ms, 0)..(due_ms, i64::MAX), |_, former| retry.replaces(former))
+                    .for_each(drop);
+            }
+            insert(ordered, retry.clone());
+            self.alarm.ring();
         }
-        let last = all.range((due_ms, 0)..(due_ms, i64::MAX)).next_back();
-        let number = last.map_or(0, |((_, number), _)| number + 1);
-        all.insert((due_ms, number), retry);
+        insert(all, retry);
     }
 
     /// Counts the receipts in memory.
     #[cfg(test)]
     pub(super) fn kept(&self) -> usize {
-        self.0.lock().all.len()
+        self.state.lock().all.len()
+    }
+}
+
+fn insert(table: &mut ByTime, retry: Arc<Retry>) {
+    let due_ms = retry.receipt.revive_time_ms();
+    let last = table.range((due_ms, 0)..(due_ms, i64::MAX)).next_back();
+    let number = last.map_or(0, |((_, number), _)| number + 1);
+    table.insert((due_ms, number), retry);
+}
+
+/// Counts each ordered retry when it is due. It stays in its queue, so nothing else makes a clock advance stop there and wait for
+/// the consumer.
+pub(in crate::broker) async fn count_ordered_when_due(broker: Arc<Broker>) {
+    let retries = &broker.pop.retries;
+    let mut sleeper = retries.alarm.sleeper(&broker.clock);
+    loop {
+        let next_ms = {
+            let ordered = &mut retries.state.lock().ordered;
+            let later = ordered.split_off(&(broker.clock.now_ms() + 1, 0));
+            for _ in std::mem::replace(ordered, later).values().filter(|it| it.has_come_due(&broker)) {
+                broker.due.delivered();
+            }
+            ordered.first_key_value().map_or(NEVER_MS, |((due_ms, _), _)| *due_ms)
+        };
+        sleeper.sleep_until(next_ms).await;
+    }
+}
+
+/// The messages whose ordered retries wait, by group, topic, queue and offset.
+pub(crate) struct OrderedRetries(HashSet<(Arc<str>, Arc<str>, i32, i64)>);
+
+impl OrderedRetries {
+    pub(crate) fn of(broker: &Broker) -> Self {
+        let state = broker.pop.retries.state.lock();
+        let place = |Retry { key, queue_offset, .. }: &Retry| {
+            (key.group.clone(), key.topic.clone(), key.queue_id, *queue_offset)
+        };
+        Self(state.ordered.values().filter(|it| it.waits(broker)).map(|it| place(it)).collect())
+    }
+
+    pub(crate) fn has(&self, GroupQueue { group, topic, queue_id }: GroupQueue<'_>, offset: i64) -> bool {
+        !self.0.is_empty() && self.0.contains(&(group.into(), topic.into(), queue_id, offset))
     }
 }
 
 /// Returns the retries that wait now; takes time in proportion to them.
 pub(crate) fn waiting(broker: &Broker) -> ByTime {
-    let mut all = broker.pop.retries.0.lock().all.clone();
+    let mut all = broker.pop.retries.state.lock().all.clone();
     all.retain(|_, retry| retry.waits(broker));
     all
 }
@@ -98,7 +152,7 @@ pub(crate) fn end_wait(
     let found = waiting(broker).into_values().find(|retry| {
         retry.group() == group && retry.topic() == topic && retry.record(broker).is_some_and(has_id)
     });
-    let _one_at_a_time = broker.pop.retries.0.lock();
+    let _one_at_a_time = broker.pop.retries.state.lock();
     let Some(retry) = found.filter(|retry| retry.waits(broker)) else { return Ok(None) };
     let Retry { key, receipt, queue_offset } = &*retry;
     if deliver && receipt.revive_queue_id == ORDERLY {
@@ -153,16 +207,31 @@ impl Retry {
 
     fn waits(&self, broker: &Broker) -> bool {
         let Self { key, receipt, queue_offset } = self;
-        let due_ms = receipt.revive_time_ms();
-        let is_open = || match receipt.revive_queue_id {
-            ORDERLY => self.in_order(broker).is_some_and(|(visible_ms, _)| visible_ms == due_ms),
-            queue_id => broker.pop.log.meets(queue_id, key, *queue_offset) == Met::Open,
-        };
         let is_stored = || {
             let (begin, end) = broker.queue_bounds(&key.topic, key.queue_id);
             (begin..end).contains(queue_offset)
         };
-        due_ms > broker.clock.now_ms() && is_open() && is_stored() && broker.groups.get(&key.group).is_some()
+        receipt.revive_time_ms() > broker.clock.now_ms()
+            && self.is_open(broker)
+            && is_stored()
+            && broker.groups.get(&key.group).is_some()
+    }
+
+    /// Says whether its receipt is still the message's latest one, and unacknowledged.
+    fn is_open(&self, broker: &Broker) -> bool {
+        let due_ms = self.receipt.revive_time_ms();
+        match self.receipt.revive_queue_id {
+            ORDERLY => self.in_order(broker).is_some_and(|(visible_ms, _)| visible_ms == due_ms),
+            queue_id => broker.pop.log.meets(queue_id, &self.key, self.queue_offset) == Met::Open,
+        }
+    }
+
+    /// Says whether an ordered retry lasted until its time. A waiting pop may have taken the message already.
+    fn has_come_due(&self, broker: &Broker) -> bool {
+        let Key { group, topic, queue_id, .. } = &self.key;
+        let due_ms = self.receipt.revive_time_ms();
+        self.in_order(broker).is_none_or(|(visible_ms, _)| visible_ms == due_ms)
+            && broker.offsets.query(group, topic, *queue_id).is_some_and(|next| next.0 <= self.queue_offset)
     }
 
     fn in_order(&self, broker: &Broker) -> Option<(i64, i32)> {

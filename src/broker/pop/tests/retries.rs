@@ -106,3 +106,21 @@ async fn deleting_a_topic_ends_its_pops() {
     kit.broker.pop.log.load_earlier_pops(&kit.broker);
     assert_eq!(kit.broker.pop.log.all_out(), []);
 }
+
+/// A clock advance neither waits for a queue whose retry is not due, nor passes that retry without waiting.
+#[tokio::test]
+async fn an_ordered_retry_is_unanswered_only_when_it_is_due() {
+    let (kit, mut client) = with_messages(&["a", "b"]).await;
+    client.join("c", "g", "T").await;
+    let unanswered = || kit.broker.unanswered().0.iter().map(|it| it.messages).sum::<i64>();
+    let got = pop(&mut client, &[("order", "true"), ("maxMsgNums", "1")]).await.remove(0);
+    assert_eq!(unanswered(), 2);
+    for invisible in ["300000", "900000"] {
+        change(&mut client, &got, invisible).await;
+    }
+    assert_eq!(unanswered(), 0);
+    kit.clock.travel_in_order(Duration::from_mins(10)).await;
+    assert_eq!((unanswered(), kit.broker.done_when_due().0), (0, 0));
+    kit.clock.travel_in_order(Duration::from_mins(10)).await;
+    assert_eq!((unanswered(), kit.broker.done_when_due().0), (2, 1));
+}
