@@ -33,7 +33,7 @@ pub(super) fn ack_message(
         let handle = Handle::of_client(&broker, &entry.receipt_handle)?;
         let origin = origin_of(&broker, &client, (group, topic), entry.lite_topic.as_deref(), &handle);
         client.in_flight.finish(group, &handle, |handle| {
-            if handle.pop.receipt.revive_time_ms() <= broker.clock().now_ms() {
+            if broker.is_handle_expired(group, topic, &handle.pop) {
                 return Err(Failure::new(Code::InvalidReceiptHandle, "receipt handle is expired"));
             }
             // As on Apache, an entry that lacks its lite topic succeeds and the message is redelivered.

@@ -30,6 +30,18 @@ impl Broker {
         self.pop.log.queue_nums()
     }
 
+    /// Says whether a handle's invisible time is over. An ordered message may have been renewed before a restart, without its
+    /// client getting a new handle.
+    pub(crate) fn is_handle_expired(&self, group: &str, topic: &str, handle: &PopHandle) -> bool {
+        let (receipt, now_ms) = (&handle.receipt, self.clock.now_ms());
+        let is_renewed = || {
+            let queue = GroupQueue { topic, group, queue_id: handle.queue_id };
+            let renewed = self.pop.orders.put_off(queue, handle.queue_offset.0, receipt.pop_time_ms);
+            renewed.is_some_and(|(visible_ms, _)| visible_ms > now_ms)
+        };
+        receipt.revive_time_ms() <= now_ms && !(receipt.is_orderly() && is_renewed())
+    }
+
     /// Acknowledges a message that a group has popped from `topic` or from its retries.
     pub(crate) fn ack_popped(
         &self,

@@ -284,3 +284,17 @@ async fn an_answer_that_nobody_reads() {
     again.sort_unstable();
     assert_eq!(again, ["a", "b"]);
 }
+
+/// The endpoint renews a push consumer's message without giving it the new handle, and forgets that handle at a restart.
+#[tokio::test]
+async fn an_ordered_message_is_acknowledged_with_its_first_handle_while_it_is_renewed() {
+    let endpoint = Endpoint::start(&[]).await;
+    endpoint.sent(["a", "b"].map(|body| in_group(message("T", body, body), "group")).into()).await;
+    let (_, got) = endpoint.receive("c", "T", |_| {}).await;
+    assert_eq!(endpoint.change("T", &handle(&got[0]), 300).await.0.0, Code::Ok);
+    let endpoint = endpoint.restart().await;
+    endpoint.kit.clock.travel(Duration::from_secs(60));
+    assert_eq!(endpoint.ack("T", &handle(&got[1])).await.0, Code::InvalidReceiptHandle);
+    assert_eq!(endpoint.ack("T", &handle(&got[0])).await.0, Code::Ok);
+    assert_eq!(endpoint.bodies("T").await, ["b"]);
+}
