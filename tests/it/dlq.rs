@@ -296,3 +296,33 @@ async fn a_dead_letter_is_not_resent_to_another_topic_twice() {
     }
     assert_eq!(bodies(&rig, "review").await, ["one", "two"]);
 }
+
+/// Both ways of resending put an ordered dead letter into its original's queue, whatever selected that queue.
+#[tokio::test]
+async fn ordered_dead_letters_return_to_their_queue() {
+    let rig = Rig::with(Settings { web_port: Some(0), ..Settings::for_test() }).await;
+    let bodies: Vec<_> = (0..12).map(|number| format!("m{number}")).collect();
+    for (topic, mark) in
+        [("ByKey", "__SHARDINGKEY\u{1}order-42"), ("ByConsumer", "MAX_RECONSUME_TIMES\u{1}2")]
+    {
+        for body in &bodies {
+            let sent = rig.send(topic, 2, body, &format!("UNIQ_KEY\u{1}ID{body}\u{2}{mark}\u{2}")).await;
+            let offset =
+                i64::from_str_radix(&sent.fields.get("msgId").unwrap()[16..], 16).unwrap().to_string();
+            let back = [("offset", offset.as_str()), ("group", topic), ("delayLevel", "-1")];
+            assert_eq!(rig.ask(request(code::CONSUMER_SEND_MSG_BACK, &back)).await.code, 0);
+        }
+        let path = format!("/api/v1/dead-letters/{topic}/resend");
+        assert_eq!(web::post(&rig.server, &path, r#"{"max":6}"#).await.0, 200);
+        assert_eq!(json(&rig, &["resend", topic, "--json"]).await["resent"], 6);
+        let pulled = rig.ask(pull_request(topic, 2, 12, "*", 0)).await;
+        let resent = MessageRecord::decode_all(&pulled.body).map(|record| record.unwrap().body);
+        assert!(resent.eq(bodies.iter().map(String::as_bytes)), "{topic}");
+    }
+    // Without an original there, the message group selects the queue.
+    assert!(rig.send("Other", 0, "first", "").await.code == 0);
+    assert_eq!(json(&rig, &["resend", "ByKey", "--all", "--to", "Other", "--json"]).await["resent"], 12);
+    let pulled = rig.ask(pull_request("Other", 3, 0, "*", 0)).await;
+    assert_eq!(MessageRecord::decode_all(&pulled.body).count(), 12);
+    rig.server.stop().await;
+}

@@ -1,5 +1,8 @@
 //! The properties that a dead letter loses and gains when it is resent.
 
+use bytes::Bytes;
+
+use crate::message_type::consistent_hash;
 use crate::name::{self, DLQ_PREFIX};
 use crate::wire::message::{self, MessageRecord, PROPERTIES_BYTES_MAX, property_name};
 
@@ -67,6 +70,30 @@ pub fn properties_of_copy(letter: &MessageRecord<'_>, properties: &str) -> Strin
         message::append_property(&mut kept, RESENT_FROM, &mark);
     }
     kept
+}
+
+/// Says whether a dead letter has a message group or comes from an orderly consumer, so that its copy's queue matters.
+pub fn is_ordered(letter: &MessageRecord<'_>) -> bool {
+    [property_name::SHARDING_KEY, "MAX_RECONSUME_TIMES"]
+        .into_iter()
+        .any(|name| letter.property(name).is_some())
+}
+
+/// Returns the queue for the copy of an ordered dead letter: that of its original, or else that of its message group.
+///
+/// `same_id` are the target topic's records that the index has for the dead letter's ID.
+pub fn queue_of_copy(letter: &MessageRecord<'_>, same_id: &[Bytes], write_queues: i32) -> Option<i32> {
+    let id = letter.property(property_name::UNIQ_KEY);
+    let records = same_id.iter().filter_map(|bytes| MessageRecord::decode(bytes).ok());
+    let original = records
+        .filter(|it| {
+            it.property(property_name::UNIQ_KEY) == id && it.physical_offset < letter.physical_offset
+        })
+        .max_by_key(|it| it.physical_offset);
+    original.map(|it| it.queue_id).filter(|queue_id| *queue_id < write_queues).or_else(|| {
+        let group = letter.property(property_name::SHARDING_KEY)?;
+        (write_queues > 0).then(|| consistent_hash(message::java_string_hash(group), write_queues))
+    })
 }
 
 /// Returns the topics that a dead letter is resent to unless another one is named: its original topic and its group's retry

@@ -231,7 +231,7 @@ fn origin_topic<'r>(record: &MessageRecord<'r>, group: &str) -> Option<&'r str> 
 
 impl Broker {
     /// Returns the newest records of a topic that have this id, and not merely such a key, in the order of the log.
-    pub(super) fn records_with_id(&self, topic: &str, id: &str) -> Vec<Bytes> {
+    pub(in crate::broker) fn records_with_id(&self, topic: &str, id: &str) -> Vec<Bytes> {
         let mut records = self.store.query_message(topic, id, SAME_ID_MAX, 0, i64::MAX).records;
         records.retain(|bytes| {
             MessageRecord::decode(bytes)

@@ -25,7 +25,7 @@ use crate::wire::code::response;
 use crate::wire::message::{MessageRecord, parse_offset_message_id, property_name, sys_flag};
 use rmq_lite_admin::backend::Bounds;
 use rmq_lite_admin::errors::without_origin;
-use rmq_lite_protocol::dead_letter::properties_of_copy;
+use rmq_lite_protocol::dead_letter::{is_ordered, properties_of_copy, queue_of_copy};
 use rmq_lite_text::{CodedText, coded};
 
 /// Most dead letters that are read at a time.
@@ -285,7 +285,7 @@ impl Broker {
         message.properties = properties_of_copy(record, &message.properties) + &self.keys().own_properties;
         match retries {
             Some(retries) => self.resend_to_group(message, origin.as_deref(), group, retries),
-            None => self.resend(message, origin, record.queue_offset),
+            None => self.resend(message, origin, record),
         }
     }
 
@@ -325,8 +325,9 @@ impl Broker {
         &self,
         message: InnerMessage,
         origin: Option<String>,
-        queue_offset: i64,
+        letter: &MessageRecord<'_>,
     ) -> Result<(), CodedRefusal> {
+        let queue_offset = letter.queue_offset;
         let Some(origin) = origin else {
             let remark = without_origin(&message.topic, queue_offset);
             return Err(CodedRefusal::new(response::MESSAGE_ILLEGAL, remark));
@@ -343,7 +344,12 @@ impl Broker {
         let known = self.topics.get(&origin).or_else(|| self.topics.create_in_send("TBW102", &origin, 4));
         let config = known.ok_or_else(|| topic_not_exist(&origin))?;
         self.topics.confirm(&origin);
-        self.put_anew(message, &config)
+        let queue_id = is_ordered(letter).then(|| {
+            let id = letter.property(property_name::UNIQ_KEY);
+            let same_id = id.map(|id| self.records_with_id(&origin, id)).unwrap_or_default();
+            queue_of_copy(letter, &same_id, config.write_queue_nums)
+        });
+        self.put_anew(message, &config, queue_id.flatten())
     }
 
     /// Sends a dead letter to the retry topic of its group, which then has all its retries again. A group that pops has
@@ -367,7 +373,7 @@ impl Broker {
             // Clients show the message to the application under this topic.
             message.set_property(property_name::RETRY_TOPIC, &origin);
         }
-        self.put_anew(message, retries)
+        self.put_anew(message, retries, None)
     }
 
     /// Says whether a group reads the one topic for all its retries: its members subscribe to that unless they are gRPC
@@ -380,9 +386,14 @@ impl Broker {
         }
     }
 
-    fn put_anew(&self, mut message: InnerMessage, config: &TopicConfig) -> Result<(), CodedRefusal> {
+    fn put_anew(
+        &self,
+        mut message: InnerMessage,
+        config: &TopicConfig,
+        queue_id: Option<i32>,
+    ) -> Result<(), CodedRefusal> {
         message.topic.clone_from(&config.topic_name);
-        message.queue_id = fastrand::i32(0..config.write_queue_nums.max(1));
+        message.queue_id = queue_id.unwrap_or_else(|| fastrand::i32(0..config.write_queue_nums.max(1)));
         message.sys_flag &= !sys_flag::TRANSACTION_ROLLBACK;
         message.reconsume_times = 0;
         message.prepared_transaction_offset = 0;

@@ -12,7 +12,9 @@ use bytes::Bytes;
 use rmq_lite_client::denial::{is_denial, unless_failed};
 use rmq_lite_client::message::NEW_TOPIC_QUEUES;
 use rmq_lite_client::{Cluster, Queue, error_text};
-use rmq_lite_protocol::dead_letter::{properties_of_copy, resent_from, resent_mark, resent_topics};
+use rmq_lite_protocol::dead_letter::{
+    is_ordered, properties_of_copy, queue_of_copy, resent_from, resent_mark, resent_topics,
+};
 use rmq_lite_protocol::name::{self, AUTO_CREATE_TOPIC, DLQ_PREFIX, RETRY_PREFIX};
 use rmq_lite_protocol::wire::code::request;
 use rmq_lite_protocol::wire::command::Request;
@@ -389,6 +391,29 @@ impl<'a> DeadLetterQueue<'a> {
         MessageRecord::decode_all(records).filter_map(|record| record.map_err(report).ok()).collect()
     }
 
+    /// Returns the queue of `topic` in which the copy of an ordered dead letter keeps its order.
+    async fn ordered_queue(
+        &self,
+        queue: &Queue,
+        letter: &MessageRecord<'_>,
+        topic: &str,
+    ) -> anyhow::Result<Option<i32>> {
+        if !is_ordered(letter) || topic.starts_with(RETRY_PREFIX) {
+            return Ok(None);
+        }
+        let same_id = match letter.property(property_name::UNIQ_KEY) {
+            Some(id) => match index::query(self.cluster, &queue.address, topic, id).await {
+                // A user may be allowed only to send there.
+                Err(cause) if is_denial(&cause) => Vec::new(),
+                records => records?,
+            },
+            None => Vec::new(),
+        };
+        let writable = self.cluster.queues_to_write(topic).await?;
+        let on_broker = writable.iter().filter(|it| it.broker_name == queue.broker_name).count();
+        Ok(queue_of_copy(letter, &same_id, on_broker as i32))
+    }
+
     async fn send(
         &self,
         queue: &Queue,
@@ -409,7 +434,7 @@ impl<'a> DeadLetterQueue<'a> {
             topic: topic.into(),
             default_topic: AUTO_CREATE_TOPIC.into(),
             default_topic_queue_nums: NEW_TOPIC_QUEUES,
-            queue_id: -1,
+            queue_id: self.ordered_queue(queue, record, topic).await?.unwrap_or(-1),
             sys_flag: record.sys_flag & !cleared,
             born_timestamp: record.born_timestamp,
             flag: record.flag,
