@@ -94,6 +94,7 @@ export const messages = {
   'No differences.': '没有差异。',
   'No events match.': '没有匹配的事件。',
   'No events yet.': '还没有事件。',
+  'The transaction was discarded after its last check, so no group receives this message.': '事务在最后一次回查后被丢弃，没有消费者组会收到此消息。',
   'No group receives this message until its transaction is committed.': '事务提交之前，没有消费者组会收到此消息。',
   'No group subscribes to that topic.': '没有消费者组订阅该主题。',
   'No groups match.': '没有匹配的消费者组。',

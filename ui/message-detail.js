@@ -44,7 +44,8 @@ function Parts({message, overview, now}) {
   const has = (/** @type {string} */ kind) => timeline.some(({what}) => what === kind);
   const noGroups = state === 'rolled_back' ? say`The transaction was rolled back, so no group receives this message.`
     : state === 'unknown' && ['half', 'checked', 'delayed'].includes(last) ? say`It is unknown whether this message has reached its topic.`
-    : ['half', 'checked', 'given up'].includes(last) ? say`No group receives this message until its transaction is committed.`
+    : ['half', 'checked'].includes(last) ? say`No group receives this message until its transaction is committed.`
+    : last === 'given up' ? say`The transaction was discarded after its last check, so no group receives this message.`
     : has('stored') || !['delayed', 'delay canceled'].includes(last) ? say`No consumer group subscribes to topic "${topic}".`
     : has('delay canceled') && timeline.every(({due_ms}) => due_ms === null) ? say`This delayed message was recalled or canceled, so no group receives it.`
       : say`This delayed message has not been delivered to its topic.`;

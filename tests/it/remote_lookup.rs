@@ -241,3 +241,12 @@ fn a_waiting_message_is_not_said_to_lack_subscribers() {
         assert!(text.contains(reason), "{text}");
     }
 }
+
+#[test]
+fn a_discarded_transaction_is_not_said_to_await_its_commit() {
+    let home = Home::new();
+    let _server = home.start(&["--set", "fileReservedTime=1"]);
+    home.says("rmq-lite send T m --key lost --transaction pending && rmq-lite clock advance 2h");
+    let text = home.says("rmq-lite message show lost");
+    assert!(text.contains("the transaction was discarded"), "{text}");
+}

@@ -303,8 +303,9 @@ fn why_no_groups(message: &Message, timeline: &[Step]) -> &'static str {
         (MessageState::Unknown, "half" | "checked" | "delayed") => {
             "it is unknown whether this message has reached its topic"
         }
-        (_, "half" | "checked" | "given up") => {
-            "no group receives this message until its transaction is committed"
+        (_, "half" | "checked") => "no group receives this message until its transaction is committed",
+        (_, "given up") => {
+            "the transaction was discarded after its last check, so no group receives this message"
         }
         _ if has("stored") => "no consumer group subscribes to the topic",
         _ if has("delay canceled") && !is_due => {

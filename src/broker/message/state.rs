@@ -12,13 +12,13 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use super::copies::{Copies, RetryCopy};
 use super::lite_position::{LitePosition, LitePositions};
-use crate::broker::Broker;
 use crate::broker::event::{LedgerEntry, ReadFilter, ReadOutcome};
 use crate::broker::name::{
     DLQ_PREFIX, RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC,
     is_system_group,
 };
 use crate::broker::retry::resent::ResentFinder;
+use crate::broker::{Broker, transaction};
 use crate::collect::CollectTree as _;
 use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::body::heartbeat::MessageModel;
@@ -378,6 +378,10 @@ impl<'a> StateReader<'a> {
     }
 
     fn of_half_message(&self, record: &MessageRecord<'_>) -> State {
+        let topic = record.property(property_name::REAL_TOPIC).unwrap_or_default();
+        if transaction::undecided(self.broker, topic, &record.message_id()).is_some() {
+            return State::Pending;
+        }
         // Each transaction check stores another copy, and the decision names only one of them.
         let copies = self.broker.records_with_id(TRANS_HALF_TOPIC, &record.message_id());
         let copies = copies.iter().filter_map(|bytes| MessageRecord::decode(bytes).ok());

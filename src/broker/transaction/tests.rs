@@ -736,3 +736,21 @@ async fn delivered_exactly_when_committed() {
         assert_eq!(given_up.len(), of(Fate::GivenUp).count(), "{given_up:?}");
     }
 }
+
+#[tokio::test]
+async fn an_open_transaction_is_pending_after_a_restart() {
+    use crate::broker::message::state::{State, StateReader};
+
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    half(&mut client, "open", "").await;
+    let undone = half(&mut client, "undone", "").await;
+    assert_eq!(end(&mut client, &undone, ROLLBACK, false).await.code, 0);
+    let kit = kit.restart(&[]).await;
+    settled(&kit).await;
+    let state = |bytes: &Bytes| {
+        StateReader::new(&kit.broker, None).states(&MessageRecord::decode(bytes).unwrap()).state
+    };
+    let states: Vec<_> = records(&kit, TRANS_HALF_TOPIC).iter().map(state).collect();
+    assert_eq!(states, [State::Pending, State::Unknown]);
+}
