@@ -34,7 +34,7 @@ const FIELDS: [&[&str]; 13] = [
     &["properties"],
     &["delay"],
     &["deliver_at"],
-    &["sharding_key", "message_group", "order_key"],
+    &["sharding_key", "message_group", "order_key", "grpc_message_group"],
     &["queue_id", "queue"],
     &["transaction"],
     &["priority"],
@@ -68,6 +68,8 @@ pub struct NewMessage {
     pub deliver_at_ms: Option<i64>,
     /// Messages with the same one are in one queue.
     pub sharding_key: Option<String>,
+    /// Whether `sharding_key` selects the queue as a gRPC producer's message group does.
+    pub is_grpc_group: bool,
     pub queue_id: Option<i32>,
     pub transaction: Option<Decision>,
     pub priority: Option<i32>,
@@ -146,6 +148,9 @@ impl NewMessage {
         }
         message.body = body(&fields)?;
         message.read_optional(&fields)?;
+        if fields.has("sharding_key") {
+            message.is_grpc_group = node.get("grpc_message_group").is_some_and(|value| !value.is_null());
+        }
         if is_printed {
             let sharding_key = message.properties.remove(property_name::SHARDING_KEY);
             message.sharding_key = sharding_key.or(message.sharding_key);
@@ -238,10 +243,10 @@ impl NewMessage {
             )),
             Some(queue_id) => Ok(Some(queue_id)),
             None => {
-                let by_key = self.sharding_key.as_ref().map(|key| queue_of_key(key, queues));
-                // As Apache's proxy, so that a lite topic stays on one broker.
+                // As Apache's proxy does for gRPC producers.
                 let by_name = |name: &String| consistent_hash(java_string_hash(name), queues.max(1));
-                Ok(by_key.or_else(|| self.lite_topic.as_ref().map(by_name)))
+                let by_key = |key| if self.is_grpc_group { by_name(key) } else { queue_of_key(key, queues) };
+                Ok(self.sharding_key.as_ref().map(by_key).or_else(|| self.lite_topic.as_ref().map(by_name)))
             }
         }
     }

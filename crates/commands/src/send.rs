@@ -86,7 +86,11 @@ pub struct SendArgs {
 
 /// `rmq-lite send TOPIC BODY`
 pub(super) async fn send(args: SendArgs, types: TypeFlags, target: &dyn Target) -> anyhow::Result<ExitCode> {
-    let defaults = NewMessage { priority: types.priority, lite_topic: types.lite_topic, ..args.message()? };
+    let mut defaults =
+        NewMessage { priority: types.priority, lite_topic: types.lite_topic, ..args.message()? };
+    if types.message_group.is_some() {
+        (defaults.sharding_key, defaults.is_grpc_group) = (types.message_group, true);
+    }
     for key in args.key.iter().filter(|key| key.trim().contains(' ')) {
         warn(&format!("a space separates keys, so search for each word of \"{key}\" by itself"));
     }
@@ -146,7 +150,8 @@ async fn open_sender<'a>(cluster: &'a Cluster, topic: &str) -> anyhow::Result<Se
     if known.iter().any(|known| known == topic) {
         bail!(
             "topic \"{topic}\" is not writable; enable sends with `rmq-lite topic set --writable true {operand}`, \
-             and check that the broker's brokerPermission is 6"
+             and check that it has write queues, that the broker's brokerPermission is 6, and that \
+             `mqadmin addWritePerm` has undone any `wipeWritePerm`"
         );
     }
     let near = did_you_mean(topic, known.iter().map(String::as_str));

@@ -365,10 +365,12 @@ pub struct MessageDocument {
     /// The time at which it is delivered.
     #[cfg_attr(feature = "schema", schemars(extend("format" = "date-time")))]
     pub deliver_at: Option<String>,
-    /// Messages with the same sharding key go to the same queue.
+    /// Messages with the same sharding key go to the same queue: the one that Java's `SelectMessageQueueByHash` selects.
     pub sharding_key: Option<String>,
     /// Another name for `sharding_key`.
     pub message_group: Option<String>,
+    /// Like `sharding_key`, but selects the queue that gRPC producers use for this message group.
+    pub grpc_message_group: Option<String>,
     /// The queue; the server selects one by default.
     #[cfg_attr(feature = "schema", schemars(range(min = 0)))]
     pub queue_id: Option<i32>,
