@@ -290,7 +290,11 @@ impl Broker {
         topics.retain(|config| {
             let (topic, before) = (&config.topic_name, ranges.len());
             let bounds = queue_ids(config).map(|queue_id| (queue_id, self.queue_bounds(topic, queue_id)));
-            let bounds = bounds.filter(|(_, (min, max))| min < max);
+            // Queues that were removed from the topic keep their messages.
+            let mut removed = self.store.bounds_from(topic, queue_ids(config).end);
+            removed.sort_unstable_by_key(|(queue_id, _)| *queue_id);
+            let removed = removed.into_iter().map(|(queue_id, it)| (queue_id, (it.min, it.max)));
+            let bounds = bounds.chain(removed).filter(|(_, (min, max))| min < max);
             ranges.extend(bounds.map(|(queue_id, (min, max))| (topic.clone(), queue_id, min..max)));
             ranges.len() > before || !self.topics.is_system(topic)
         });

@@ -287,3 +287,26 @@ async fn an_offset_counts_from_where_its_lite_topic_began_again() {
     let response = ask(server.text("broker"), request::QUERY_CONSUMER_OFFSET, &fields).await;
     assert_eq!(response.fields.get("offset"), Some("4"));
 }
+
+#[tokio::test]
+async fn a_restore_keeps_the_messages_and_offsets_of_removed_queues() {
+    let home = Home::new();
+    let server = home.start(&["--log", "off"]);
+    let resize = |queues| {
+        home.says(&format!("rmq-lite mqadmin updateTopic -c DefaultCluster -t T -r {queues} -w {queues}"))
+    };
+    resize(4);
+    let send =
+        |body| home.says(&format!(r#"echo '{{"body":"{body}","queue":3}}' | rmq-lite send T --json-lines"#));
+    send("read");
+    home.says("rmq-lite consume T --group g --from earliest --count 1");
+    send("unread");
+    resize(1);
+    for path in ["/api/v1/snapshot", "/api/v1/restore"] {
+        rmq_lite_client::http::post::<Value>(server.text("web"), path, &json!({"name": "s"})).await.unwrap();
+    }
+    resize(4);
+    assert_eq!(home.says("rmq-lite tail T").lines().count(), 2);
+    let next = home.says("rmq-lite consume T --group g --count 1");
+    assert!(next.contains("unread"), "{next}");
+}

@@ -285,7 +285,10 @@ impl Broker {
                 None if is_lmq(topic) && renumbering.queues.contains_key(&(topic, 0)) => 0..1,
                 None => continue,
             };
-            for (&queue_id, &offset) in queues.iter().filter(|(id, _)| ids.contains(*id)) {
+            for (&queue_id, &offset) in queues
+                .iter()
+                .filter(|(id, _)| ids.contains(*id) || renumbering.queues.contains_key(&(topic, **id)))
+            {
                 offsets.push((
                     group,
                     topic,
