@@ -18,7 +18,7 @@ use super::lag::InvisibleMessages;
 use super::name::RETRY_PREFIX;
 use super::pop::order::GroupQueue;
 use super::pop::retries::OrderedRetries;
-use super::topic::queue_ids;
+use super::topic::perm;
 use crate::collect::CollectTree as _;
 
 /// How long consumers may make no progress before they are no longer waited for.
@@ -164,10 +164,15 @@ impl Broker {
         let groups = self.consumers.push_groups();
         let popped = self.pop.log.unanswered_of(&groups.iter().map(String::as_str).collect());
         let (retries, mut open) = (OrderedRetries::of(self), Vec::new());
-        for group in groups {
-            for read in self.topics_read_by(&group) {
+        // A consumer whose reads are rejected has nothing to respond to.
+        let may_read = |group: &String| {
+            self.keys().broker_permission & perm::READ != 0
+                && self.groups.with(group, |it| it.consume_enable) != Some(false)
+        };
+        for group in groups.into_iter().filter(may_read) {
+            for read in self.topics_read_by(&group).iter().filter(|it| it.config.perm & perm::READ != 0) {
                 let topic = &read.config.topic_name;
-                open.extend(queue_ids(&read.config).filter_map(|queue_id| {
+                open.extend((0..read.config.read_queue_nums).filter_map(|queue_id| {
                     let until = self.store.max_offset_in_queue(topic, queue_id).0;
                     let place = Place { group: group.clone(), topic: topic.clone(), queue_id };
                     self.open_at(place, until, &popped, &retries)
@@ -213,7 +218,6 @@ impl Broker {
 mod tests {
     use super::*;
     use crate::broker::tests::kit::Kit;
-    use crate::broker::topic::perm;
     use crate::store::QueueOffset;
 
     /// A retry is waited for although its consumer has not asked for any yet.
@@ -226,6 +230,21 @@ mod tests {
         kit.put("%RETRY%g", 0, &["one"], "");
         let wanted = Unanswered { group: "g".to_owned(), topic: "%RETRY%g".to_owned(), messages: 1 };
         assert_eq!(kit.broker.unanswered(), (vec![wanted], 0));
+    }
+
+    #[tokio::test]
+    async fn a_disabled_group_is_not_waited_for() {
+        let kit = Kit::start(&[]).await;
+        let mut client = kit.client().await;
+        client.join("c", "g", "T").await;
+        kit.broker.topics.create_internal("T", 1, perm::READ | perm::WRITE, false);
+        kit.put("T", 0, &["one"], "");
+        kit.broker.offsets.commit("g", "T", 0, QueueOffset(0));
+        assert_eq!(kit.broker.unanswered().0.len(), 1);
+        let mut config = (*kit.broker.groups.get("g").unwrap()).clone();
+        config.consume_enable = false;
+        kit.broker.groups.update(config).unwrap();
+        assert_eq!(kit.broker.unanswered(), (vec![], 0));
     }
 
     /// A consumer that makes no progress is waited for once, and reported; it is waited for again after it has gone on.
