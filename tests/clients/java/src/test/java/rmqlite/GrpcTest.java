@@ -204,6 +204,70 @@ class GrpcTest extends ClientTest {
         assertEquals(expected, bodies);
     }
 
+    /** The accelerator works on the message groups of one queue in parallel, which takes a batch. */
+    @Test
+    void messageGroupsOfOneQueueAreConsumedInParallel() throws Exception {
+        Server own = closing(Server.own());
+        own.put("/api/v1/topics/T", "{\"queues\":1,\"message_type\":\"FIFO\"}");
+        Producer producer = grpcProducer(own, "T");
+        for (String body : List.of("a1", "b1", "a2", "b2", "a3", "b3")) {
+            producer.send(to("T", body).setMessageGroup(body.substring(0, 1)).build());
+        }
+        List<String> bodies = Collections.synchronizedList(new ArrayList<>());
+        closing(PROVIDER.newPushConsumerBuilder().setClientConfiguration(configuration(own, true)).setConsumerGroup("g")
+            .setSubscriptionExpressions(Map.of("T", FilterExpression.SUB_ALL)).setEnableFifoConsumeAccelerator(true)
+            .setMessageListener(message -> {
+                if (text(message).equals("a1")) {
+                    Until.holds("the other group has passed", SOON, () -> bodies.contains("b3"));
+                }
+                bodies.add(text(message));
+                return ConsumeResult.SUCCESS;
+            }).build());
+        Until.holds("all came", SOON, () -> bodies.size() == 6);
+        assertEquals(List.of("b1", "b2", "b3", "a1", "a2", "a3"), bodies);
+    }
+
+    /** A seed, the HTTP API and a resend put a message group where the producer does. */
+    @Test
+    void aMessageGroupKeepsItsQueue() throws Exception {
+        Server own = closing(Server.own());
+        own.post("/api/v1/seed", "{\"groups\":[{\"name\":\"g\",\"retries\":0}],"
+            + "\"messages\":[{\"topic\":\"T\",\"body\":\"seeded\",\"grpc_message_group\":\"order-42\"}]}", 200);
+        own.post("/api/v1/messages", "{\"topic\":\"T\",\"body\":\"posted\",\"grpc_message_group\":\"order-42\"}", 200);
+        grpcProducer(own, "T").send(to("T", "produced").setMessageGroup("order-42").build());
+        List<String> bodies = Collections.synchronizedList(new ArrayList<>());
+        consumer(own, "g", "T", message -> {
+            bodies.add(text(message));
+            return bodies.size() <= 3 ? ConsumeResult.FAILURE : ConsumeResult.SUCCESS;
+        });
+        Until.holds("all are dead", SOON, () -> readAll(own, "%DLQ%g").size() == 3);
+        own.post("/api/v1/dead-letters/g/resend", "{}", 200);
+        Until.holds("all came twice", SOON, () -> bodies.size() == 6);
+        assertEquals(List.of("seeded", "posted", "produced", "seeded", "posted", "produced"), bodies);
+        String listed = own.get("/api/v1/topics/T/messages");
+        assertEquals(6, listed.split("\"queue_id\":3,", -1).length - 1, listed);
+    }
+
+    /** A consumer that started before its topic had message groups leaves the retries to the server. */
+    @Test
+    void anAdvanceTakesAnOrderedMessageThroughItsRetries() throws Exception {
+        Server own = closing(Server.own());
+        List<String> bodies = Collections.synchronizedList(new ArrayList<>());
+        consumer(own, "g", "T", message -> {
+            bodies.add(text(message));
+            return text(message).equals("never") ? ConsumeResult.FAILURE : ConsumeResult.SUCCESS;
+        });
+        Producer producer = grpcProducer(own, "T");
+        for (String body : List.of("never", "behind")) {
+            producer.send(to("T", body).setMessageGroup("order").build());
+        }
+        Until.holds("it came", SOON, () -> !bodies.isEmpty());
+        own.advance("24h");
+        Until.holds("the next one came", SOON, () -> bodies.contains("behind"));
+        assertEquals(Set.of("never"), readAll(own, "%DLQ%g"));
+        assertEquals(17, bodies.indexOf("behind"));
+    }
+
     /** A message with a delivery time comes then, not before and hardly after. */
     @Test
     void timedMessagesComeInTime() throws Exception {
