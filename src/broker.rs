@@ -73,6 +73,7 @@ mod pull;
 mod put;
 mod refusal;
 pub mod register;
+mod rejected_reads;
 pub mod requests;
 pub mod reset;
 pub(crate) mod retry;
@@ -191,6 +192,7 @@ pub struct Broker {
     stats: Stats,
     events: Arc<event::Events>,
     doctor: doctor::Records,
+    rejected_reads: rejected_reads::RejectedReads,
     requests: requests::Requests,
     snapshots: Arc<snapshot::Snapshots>,
     registration: Arc<Registration>,
@@ -312,6 +314,7 @@ impl Broker {
                 .counted_from(clock.liveness_ms()),
             events: Arc::new(event::Events::new(&store)),
             doctor: doctor::Records::default(),
+            rejected_reads: rejected_reads::RejectedReads::default(),
             requests: requests::Requests::default(),
             snapshots,
             registration: Arc::new(Registration::new(options.name_servers)),

@@ -13,7 +13,7 @@ const NOTES: [&str; 6] = [
     "unread-topic",
     "lite-topic-unsubscribed",
     "empty-topic",
-    "topic-read-only",
+    "topic-permission-limited",
     "filter-without-match",
     "messages-before-group",
 ];

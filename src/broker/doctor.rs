@@ -39,6 +39,7 @@ mod lite_topics;
 mod members;
 mod message_types;
 mod progress;
+mod restrictions;
 mod settings;
 mod standstill;
 mod stuck;
@@ -89,7 +90,8 @@ static KINDS: &[Kind] = &[
     warning("slave-out-of-sync", brokers::of_process),
     warning("settings-rejected", settings::rejected),
     warning("broker-permission-limited", blocked::broker_permission_limited).in_memory(),
-    warning("consumption-forbidden", blocked::consumption_forbidden).in_memory(),
+    warning("consumption-forbidden", restrictions::consumption_forbidden).in_memory(),
+    warning("retries-disabled", blocked::retries_disabled).in_memory(),
     warning("queues-unreadable", blocked::queues_unreadable),
     warning("misspelt-topic", topics::misspelt_topic),
     warning("misspelt-filter", filters::misspelt_filter),
@@ -110,7 +112,7 @@ static KINDS: &[Kind] = &[
     note("unread-topic", topics::unread_topic),
     note("lite-topic-unsubscribed", lite_topics::lite_topic_unsubscribed),
     note("empty-topic", topics::empty_topic),
-    note("topic-read-only", blocked::topic_read_only),
+    note("topic-permission-limited", blocked::topic_permission_limited),
     note("filter-without-match", filters::filter_without_match),
     note("messages-before-group", progress::messages_before_group),
     note("idle-consumers", members::idle_consumers),
@@ -322,6 +324,7 @@ impl Broker {
     pub(super) fn clear_findings(&self) {
         self.doctor.clear();
         self.first_use.clear();
+        self.rejected_reads.clear();
         self.unsupported.reset();
         self.conveniences.uses.reset();
     }

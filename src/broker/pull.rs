@@ -22,6 +22,7 @@ use super::filter::{Filter, is_tag};
 use super::name;
 use super::offset::{Moved, ToldReset};
 use super::refusal::{filter_not_supported, group_not_exist, subscription_parse_failed};
+use super::rejected_reads::Restriction;
 use super::topic::{Topic, perm};
 use crate::remoting::{Call, Outcome, Refusal};
 use crate::store::{GetMessageStatus, QueueOffset, QueueSlot, ReadLimits, ReadOutcome, RecordFilter};
@@ -275,6 +276,7 @@ fn check(
         )));
     }
     if call.code == request::LITE_PULL_MESSAGE && !keys.lite_pull_message_enable {
+        broker.read_rejected(Restriction::LitePullDisabled, &header.consumer_group, &header.topic);
         return Err(no_permission(format!(
             "the broker[{}] for lite pull consumer is forbidden",
             broker.address().host()
@@ -301,6 +303,7 @@ fn check(
             })?,
     };
     if !group_config.consume_enable {
+        broker.read_rejected(Restriction::GroupDisabled, group, topic);
         return Err(no_permission(format!("subscription group no permission, {group}")));
     }
     let counted;
@@ -404,11 +407,13 @@ fn filter_of(
         .consumers
         .with_member_subscription(&header.consumer_group, &header.topic, call.peer.id(), look)?;
     if message_model == MessageModel::Broadcasting && !broadcast_allowed {
+        broker.read_rejected(Restriction::BroadcastingDisabled, &header.consumer_group, &header.topic);
         let remark =
             format!("the consumer group[{}] can not consume by broadcast way", header.consumer_group);
         return Err(Refusal::new(response::NO_PERMISSION, remark));
     }
     if broker.groups.is_forbidden(&header.consumer_group, &header.topic) {
+        broker.read_rejected(Restriction::TopicForbidden, &header.consumer_group, &header.topic);
         let remark =
             format!("the consumer group[{}] is forbidden for topic[{}]", header.consumer_group, header.topic);
         return Err(Refusal::new(response::NO_PERMISSION, remark));

@@ -11,6 +11,7 @@ use super::member::Member;
 use crate::broker::Broker;
 use crate::broker::filter::is_tag;
 use crate::broker::refusal::needed_name;
+use crate::broker::rejected_reads::Restriction;
 use crate::broker::strict::Convenience;
 use crate::remoting::peer::Presence;
 use crate::remoting::{Peer, Refusal};
@@ -91,9 +92,12 @@ fn check_heartbeat(data: &HeartbeatData) -> Result<(), Refusal> {
 
 fn consumer_heartbeat(broker: &Arc<Broker>, member: &Member, data: ConsumerData) {
     let group = data.group_name.clone();
-    // An unknown group that may not be created is skipped silently, as on Apache.
+    // As on Apache, the client gets no error for an unknown group that may not be created.
     let Some(config) = broker.groups.get_or_create(&group, broker.keys().auto_create_subscription_group)
     else {
+        for subscription in &data.subscription_data_set {
+            broker.read_rejected(Restriction::GroupMissing, &group, &subscription.topic);
+        }
         return;
     };
     broker.retry_topic(&group, config.retry_queue_nums);

@@ -1,12 +1,14 @@
 //! Findings about messages that the broker itself keeps from being sent or read: a store that rejects writes, permissions, and
 //! queues beyond a topic's read queues.
 
+use std::sync::Arc;
+
+use rmq_lite_protocol::message_type::type_of;
 use rmq_lite_text::{CodedText, coded};
 use serde_json::json;
 
 use super::{Look, OF_A_KIND_MAX, Symptom, queues_of, subject};
 use crate::broker::Broker;
-use crate::broker::client::ConsumerGroup;
 use crate::broker::outstanding::messages;
 use crate::broker::topic::perm;
 use crate::escape::{shell_operand, shell_word};
@@ -47,17 +49,17 @@ pub(super) fn broker_permission_limited(look: &Look<'_>) -> Vec<Symptom> {
         (true, true) => return Vec::new(),
         (true, false) => coded!(
             "broker-read-only",
-            "brokerPermission is {permission}, so producers find no writable queue on this broker",
+            "the broker has brokerPermission={permission}, so producers find no writable queue",
             permission
         ),
         (false, true) => coded!(
             "broker-write-only",
-            "brokerPermission is {permission}, so consumers cannot read from this broker",
+            "the broker has brokerPermission={permission}, so consumers cannot read from it",
             permission
         ),
         (false, false) => coded!(
             "broker-closed",
-            "brokerPermission is {permission}, so producers and consumers cannot use this broker",
+            "the broker has brokerPermission={permission}, so producers and consumers cannot use it",
             permission
         ),
     };
@@ -69,137 +71,43 @@ pub(super) fn broker_permission_limited(look: &Look<'_>) -> Vec<Symptom> {
     }]
 }
 
-fn set_key(broker: &Broker, key: &str, value: i32) -> CodedText {
+/// Returns the remedy that changes a key on the master and its replicas.
+pub(super) fn set_key(broker: &Broker, key: &str, value: impl ToString) -> CodedText {
     coded!(
         "remedy-set-broker-key",
-        "run `mqadmin updateBrokerConfig -c {cluster} -k {key} -v {value}`, and correct the key in the \
+        "run `mqadmin updateBrokerConfig -c {cluster} -k {key} -v {value} -a true`, and correct the key in the \
          configuration that the server starts with",
         cluster = shell_word(&broker.keys().broker_cluster_name).to_string(),
         key,
-        value
+        value = value.to_string()
     )
 }
 
-/// The setting that keeps an online group from reading a topic.
-#[derive(Clone, Copy)]
-enum Restriction {
-    GroupDisabled,
-    BroadcastingDisabled,
-    TopicUnreadable,
-    TopicForbidden,
-}
-
-fn restriction(broker: &Broker, group: &str, online: &ConsumerGroup, topic: &str) -> Option<Restriction> {
-    let (is_enabled, may_broadcast) = broker
-        .groups
-        .with(group, |it| (it.consume_enable, it.consume_broadcast_enable))
-        .unwrap_or((true, true));
-    // As on Apache, the last two settings apply only to pulls that do not carry their subscription.
-    let is_push = online.consume_type == ConsumeType::ConsumePassively && online.has_remoting_members();
-    if !is_enabled {
-        Some(Restriction::GroupDisabled)
-    } else if broker.topics.with(topic, |known| known.config.perm & perm::READ == 0) == Some(true) {
-        Some(Restriction::TopicUnreadable)
-    } else if is_push && online.message_model == MessageModel::Broadcasting && !may_broadcast {
-        Some(Restriction::BroadcastingDisabled)
-    } else {
-        (is_push && broker.groups.is_forbidden(group, topic)).then_some(Restriction::TopicForbidden)
-    }
-}
-
-/// Says whether a finding of this file explains why a group does not read a queue.
-pub(super) fn explains_unread_queue(look: &Look<'_>, group: &str, topic: &str, queue_id: i32) -> bool {
+/// Online groups whose failed messages are dropped.
+pub(super) fn retries_disabled(look: &Look<'_>) -> Vec<Symptom> {
     let broker = look.broker;
-    let is_beyond = || broker.topics.with(topic, |known| queue_id >= known.config.read_queue_nums);
-    broker.keys().broker_permission & perm::READ == 0
-        || look.group(group).is_some_and(|online| restriction(broker, group, online, topic).is_some())
-        || look.is_own(topic) && is_beyond() == Some(true)
-}
-
-/// Online groups whose reads are rejected because of a setting of the group or of a topic.
-pub(super) fn consumption_forbidden(look: &Look<'_>) -> Vec<Symptom> {
-    let mut all = Vec::new();
-    for group in &look.groups {
-        let Some(online) = look.group(group) else { continue };
-        for topic in online.topics() {
-            let Some(found) = restriction(look.broker, group, online, topic) else { continue };
-            all.push(describe(look.broker, found, group, topic));
-            if all.len() == OF_A_KIND_MAX {
-                return all;
-            }
-            if matches!(found, Restriction::GroupDisabled | Restriction::BroadcastingDisabled) {
-                break;
-            }
-        }
-    }
-    all
-}
-
-fn describe(broker: &Broker, restriction: Restriction, group: &str, topic: &str) -> Symptom {
-    let of_group = |detail, remedy| Symptom {
-        subject: subject::group(group),
-        detail,
-        remedy,
-        evidence: json!({"group": group}),
-    };
-    let of_both = |detail, remedy| Symptom {
-        subject: subject::group_and_topic(group, topic),
-        detail,
-        remedy,
-        evidence: json!({"group": group, "topic": topic}),
-    };
-    match restriction {
-        Restriction::GroupDisabled => of_group(
-            coded!(
-                "group-disabled",
-                "group \"{group}\" is disabled, so its consumers receive nothing",
+    look.in_groups(|group, online| {
+        // gRPC and POP consumers retry through other topics.
+        let sends_back = online.message_model == MessageModel::Clustering
+            && online.consume_type == ConsumeType::ConsumePassively
+            && online.has_remoting_members();
+        (sends_back && broker.groups.with(group, |it| it.retry_queue_nums <= 0)?).then(|| Symptom {
+            subject: subject::group(group),
+            detail: coded!(
+                "retries-disabled",
+                "group \"{group}\" has no retry queue, so a message that its concurrent consumers send back is \
+                 dropped without a dead letter",
                 group
             ),
-            coded!(
-                "remedy-enable-group",
-                "run `rmq-lite group set --enabled true {group_argument}`",
-                group_argument = shell_operand(group)
-            ),
-        ),
-        Restriction::BroadcastingDisabled => of_group(
-            coded!(
-                "broadcasting-disabled",
-                "group \"{group}\" does not allow broadcasting, so its broadcasting consumers receive nothing",
-                group
-            ),
-            coded!(
-                "remedy-enable-broadcasting",
-                "run `mqadmin updateSubGroup -c {cluster} -g {group} -d true` with the group's other settings",
+            remedy: coded!(
+                "remedy-add-retry-queue",
+                "run `mqadmin updateSubGroup -c {cluster} -g {group} -q 1` with the group's other settings",
                 cluster = shell_word(&broker.keys().broker_cluster_name).to_string(),
                 group = shell_word(group).to_string()
             ),
-        ),
-        Restriction::TopicUnreadable => of_both(
-            coded!(
-                "topic-unreadable",
-                "group \"{group}\" subscribes to topic \"{topic}\", which is not readable",
-                group,
-                topic
-            ),
-            coded!(
-                "remedy-make-topic-readable",
-                "run `rmq-lite topic set --readable true {topic_argument}`",
-                topic_argument = shell_operand(topic)
-            ),
-        ),
-        Restriction::TopicForbidden => of_both(
-            coded!(
-                "topic-forbidden-for-group",
-                "group \"{group}\" is forbidden to pull from topic \"{topic}\"",
-                group,
-                topic
-            ),
-            coded!(
-                "remedy-allow-topic-for-group",
-                "allow it with the Java admin client's updateAndGetGroupReadForbidden"
-            ),
-        ),
-    }
+            evidence: json!({"group": group}),
+        })
+    })
 }
 
 /// Topics with queues that consumers do not read, although producers write to them or they have pending messages.
@@ -227,6 +135,10 @@ fn unreadable_queues(broker: &Broker, config: &TopicConfig) -> Option<Symptom> {
     }
     queue_ids.sort_unstable();
     let (needed, queues) = (queue_ids.last()? + 1, queues_of(topic, &queue_ids));
+    if type_of(config) == "LITE" || !broker.groups.bound_to(topic).is_empty() {
+        // Lite consumers read no queue of the parent topic.
+        return None;
+    }
     let detail = if pending > 0 {
         coded!(
             "messages-beyond-read-queues",
@@ -260,22 +172,47 @@ fn unreadable_queues(broker: &Broker, config: &TopicConfig) -> Option<Symptom> {
     })
 }
 
-/// Topics whose route has no writable queue. Producers fail without a request to the broker, so the cause is easy to miss.
-pub(super) fn topic_read_only(look: &Look<'_>) -> Vec<Symptom> {
-    let found = |topic: &str| Symptom {
-        subject: subject::topic(topic),
-        detail: coded!(
-            "topic-read-only",
-            "topic \"{topic}\" is not writable, so producers find no queue to send to",
-            topic
-        ),
-        remedy: coded!(
-            "remedy-make-topic-writable",
-            "unless that is intended, run `rmq-lite topic set --writable true {topic_argument}`",
+/// Topics whose route has no queue for producers or for consumers. Clients then fail without a request to the broker.
+pub(super) fn topic_permission_limited(look: &Look<'_>) -> Vec<Symptom> {
+    let found = |config: Arc<TopicConfig>| {
+        let topic = &config.topic_name;
+        let (detail, flag) = if config.perm & perm::READ == 0 {
+            (
+                coded!(
+                    "topic-write-only",
+                    "topic \"{topic}\" is not readable, so consumers receive nothing",
+                    topic
+                ),
+                "--readable true".to_owned(),
+            )
+        } else if config.perm & perm::WRITE == 0 {
+            (
+                coded!(
+                    "topic-read-only",
+                    "topic \"{topic}\" is not writable, so producers find no queue to send to",
+                    topic
+                ),
+                "--writable true".to_owned(),
+            )
+        } else if config.write_queue_nums <= 0 {
+            (
+                coded!(
+                    "topic-without-write-queues",
+                    "topic \"{topic}\" has no write queues, so producers cannot send to it",
+                    topic
+                ),
+                format!("--queues {}", config.read_queue_nums.max(1)),
+            )
+        } else {
+            return None;
+        };
+        let remedy = coded!(
+            "remedy-open-topic",
+            "unless that is intended, run `rmq-lite topic set {flag} {topic_argument}`",
+            flag,
             topic_argument = shell_operand(topic)
-        ),
-        evidence: json!({"topic": topic}),
+        );
+        Some(Symptom { subject: subject::topic(topic), detail, remedy, evidence: json!({"topic": topic}) })
     };
-    let read_only = look.own_topics().filter(|config| config.perm & perm::WRITE == 0);
-    read_only.take(OF_A_KIND_MAX).map(|config| found(&config.topic_name)).collect()
+    look.own_topics().filter_map(found).take(OF_A_KIND_MAX).collect()
 }

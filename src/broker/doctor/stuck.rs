@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::standstill::{Sample, Stand};
-use super::{Look, Symptom, blocked, queues_of, subject};
+use super::{Look, Symptom, queues_of, restrictions, subject};
 use crate::broker::event::What;
 use crate::escape::shell_word;
 use crate::store::QueueOffset;
@@ -89,7 +89,7 @@ fn stuck(look: &Look<'_>) -> Vec<Stuck> {
         let (cause, client) = match owner.map(|lock| &lock.client_id) {
             // An orderly pop whose client is no longer known.
             Some(None) => (Cause::Held, receiver),
-            _ if !is_given_out && blocked::explains_unread_queue(look, group, topic, *queue_id) => {
+            _ if !is_given_out && restrictions::explains_unread_queue(look, group, topic, *queue_id) => {
                 return None;
             }
             _ if !is_given_out => (Cause::Unread, None),

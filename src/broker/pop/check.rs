@@ -7,6 +7,7 @@ use crate::broker::filter::{Filter, is_tag};
 use crate::broker::refusal::{
     filter_not_supported, group_not_exist, not_endless, subscription_parse_failed, topic_not_exist,
 };
+use crate::broker::rejected_reads::Restriction;
 use crate::broker::topic::perm;
 use crate::broker::{Broker, name};
 use crate::remoting::{Call, Refusal};
@@ -139,6 +140,7 @@ pub(super) fn check_names<H>(
             Ok(()) => group_not_exist(group),
         })?;
     if !group_config.consume_enable {
+        broker.read_rejected(Restriction::GroupDisabled, group, topic);
         let remark = format!("subscription group no permission, {group}");
         return Err(Refusal::new(response::NO_PERMISSION, remark));
     }

@@ -48,7 +48,7 @@ async fn a_limited_broker_permission_explains_a_failed_assertion() {
     {
         let kit = Kit::start(&[("brokerPermission", permission)]).await;
         let found = kit.broker.diagnose(Some("T"), None).findings;
-        let start = format!("brokerPermission is {permission}, so {victims}");
+        let start = format!("the broker has brokerPermission={permission}, so {victims}");
         assert!(found.len() == 1 && found[0].finding.detail.starts_with(&start), "{found:?}");
     }
     let kit = Kit::start(&[("brokerPermission", "7")]).await;
@@ -67,7 +67,7 @@ async fn a_rejected_consumer_gets_the_setting_that_rejects_it() {
     tokio::time::advance(PATIENCE).await;
     tokio::time::resume();
     assert_eq!(ids(&kit.broker.findings(PATIENCE)), ["queue-without-consumer"]);
-    let mut is_rejected_with = async |detail: &str| {
+    let is_rejected_with = async |client: &mut RawClient, detail: &str| {
         // Without a subscription of its own, as a push consumer pulls.
         let pull = [
             ("consumerGroup", "g"),
@@ -81,22 +81,53 @@ async fn a_rejected_consumer_gets_the_setting_that_rejects_it() {
             ("subVersion", "0"),
         ];
         assert_eq!(client.call(request::PULL_MESSAGE, &pull, "").await.code, response::NO_PERMISSION);
-        assert_eq!(ids(&kit.broker.findings(PATIENCE)), ["consumption-forbidden"]);
+        let mut found = ids(&kit.broker.findings(PATIENCE));
+        found.retain(|id| *id != "topic-permission-limited");
+        assert_eq!(found, ["consumption-forbidden"]);
         assert_eq!(kit.told("consumption-forbidden"), [detail]);
     };
     kit.configure_group(|group| group.consume_enable = false);
-    is_rejected_with("group \"g\" is disabled, so its consumers receive nothing").await;
+    is_rejected_with(&mut client, "group \"g\" is disabled, so its consumers receive nothing").await;
     kit.configure_group(|group| group.consume_enable = true);
     kit.configure_queues(1, 1, perm::WRITE);
-    is_rejected_with("group \"g\" subscribes to topic \"T\", which is not readable").await;
+    is_rejected_with(&mut client, "group \"g\" subscribes to topic \"T\", which is not readable").await;
     kit.configure_queues(1, 1, OPEN);
     kit.broker.groups.set_forbidden("g", "T", true);
-    is_rejected_with("group \"g\" is forbidden to pull from topic \"T\"").await;
+    assert_eq!(kit.told("consumption-forbidden"), Vec::<String>::new(), "a pop would be served");
+    is_rejected_with(&mut client, "group \"g\" is forbidden to pull from topic \"T\"").await;
     kit.broker.groups.set_forbidden("g", "T", false);
     kit.configure_group(|group| group.consume_broadcast_enable = false);
-    assert_eq!(kit.told("consumption-forbidden"), Vec::<String>::new());
     client.subscribe("c", "T", ("TAG", "*"), "BROADCASTING").await;
-    assert!(kit.told("consumption-forbidden")[0].starts_with("group \"g\" does not allow broadcasting"));
+    assert_eq!(kit.told("consumption-forbidden"), Vec::<String>::new());
+    let detail = "group \"g\" does not allow broadcasting, so its broadcasting consumers receive nothing";
+    is_rejected_with(&mut client, detail).await;
+}
+
+#[tokio::test]
+async fn a_rejection_explains_a_group_that_is_not_online() {
+    let kit = Kit::start(&[("autoCreateSubscriptionGroup", "false")]).await;
+    let mut client = kit.client().await;
+    kit.topic("T", 1, &["waits"], "");
+    client.join("c", "g", "T").await;
+    let found = kit.broker.diagnose(Some("T"), None).findings;
+    assert!(found[0].finding.detail.starts_with("group \"g\" does not exist"), "{found:?}");
+    kit.configure_group(|group| group.consume_enable = false);
+    assert_eq!(kit.told("consumption-forbidden"), Vec::<String>::new());
+    assert_eq!(client.pull("T", 0, 0).await.code, response::NO_PERMISSION);
+    assert_eq!(kit.told("consumption-forbidden").len(), 1);
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(61)).await;
+    assert_eq!(kit.told("consumption-forbidden"), Vec::<String>::new());
+}
+
+#[tokio::test]
+async fn a_group_without_a_retry_queue_is_reported_while_it_consumes() {
+    let kit = Kit::start(&[]).await;
+    kit.configure_group(|group| group.retry_queue_nums = 0);
+    assert_eq!(kit.told("retries-disabled"), Vec::<String>::new());
+    let mut client = kit.client().await;
+    client.subscribe("c", "T", ("TAG", "*"), "CLUSTERING").await;
+    assert!(kit.told("retries-disabled")[0].starts_with("group \"g\" has no retry queue"));
 }
 
 #[tokio::test]
@@ -124,6 +155,11 @@ async fn queues_beyond_the_read_queues_are_reported_while_they_matter() {
     assert_eq!(kit.told("queues-unreadable"), unreadable("1 message"));
     kit.broker.offsets.commit("g", "T", 3, QueueOffset(3));
     assert_eq!(kit.told("queues-unreadable"), Vec::<String>::new());
+    kit.configure_queues(2, 4, OPEN);
+    kit.broker.groups.get_or_create("lite", true).unwrap();
+    kit.broker.groups.bind("lite", "T").unwrap();
+    assert_eq!(kit.told("queues-unreadable"), Vec::<String>::new(), "lite consumers read no queue");
+    kit.broker.groups.delete("lite").unwrap();
     // The first step of removing queues safely.
     kit.configure_queues(4, 2, OPEN);
     assert_eq!(kit.told("queues-unreadable"), Vec::<String>::new());
@@ -134,7 +170,11 @@ async fn a_read_only_topic_is_a_note_that_explains_a_failed_assertion() {
     let kit = Kit::start(&[]).await;
     kit.configure_queues(1, 2, perm::READ);
     let found = kit.broker.findings(PATIENCE);
-    assert_eq!((ids(&found), found[0].severity), (vec!["topic-read-only"], Severity::Note));
+    assert_eq!((ids(&found), found[0].severity), (vec!["topic-permission-limited"], Severity::Note));
     assert_eq!(kit.broker.diagnose(Some("T"), None).findings.len(), 1);
     assert_eq!(kit.broker.diagnose(Some("other"), None).findings.len(), 0);
+    for (write_queues, perm, flag) in [(2, perm::WRITE, "--readable true"), (0, OPEN, "--queues 2")] {
+        kit.configure_queues(2, write_queues, perm);
+        assert!(kit.broker.findings(PATIENCE)[0].remedy.ends_with(&format!("topic set {flag} T`")), "{flag}");
+    }
 }

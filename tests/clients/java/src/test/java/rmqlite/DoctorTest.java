@@ -87,7 +87,7 @@ class DoctorTest extends ClientTest {
         assertThrows(Exception.class, () -> producer(server).send(message("closed", "1")));
         finds("consumption-forbidden", "group 'billing' is disabled");
         finds("consumption-forbidden", "group 'audit' subscribes to topic 'hidden', which is not readable");
-        finds("topic-read-only", "topic 'closed' is not writable");
+        finds("topic-permission-limited", "topic 'closed' is not writable");
     }
 
     /** Two applications in one group. */
