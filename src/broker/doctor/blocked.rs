@@ -121,7 +121,7 @@ pub(super) fn queues_unreadable(look: &Look<'_>) -> Vec<Symptom> {
 fn unreadable_queues(broker: &Broker, config: &TopicConfig) -> Option<Symptom> {
     let (topic, read_queues) = (&config.topic_name, config.read_queue_nums.max(0));
     let write_queues = if config.perm & perm::WRITE == 0 { 0 } else { config.write_queue_nums };
-    let (mut queue_ids, mut pending) = (Vec::from_iter(read_queues..write_queues), 0);
+    let (mut queue_ids, mut pending) = ((read_queues..write_queues).collect::<Vec<_>>(), 0);
     let mut groups = None;
     for (queue_id, bounds) in broker.store.bounds_from(topic, read_queues) {
         let groups = groups.get_or_insert_with(|| broker.offsets.groups_of_topic(topic));

@@ -6,6 +6,7 @@ use serde_json::json;
 use super::blocked::set_key;
 use super::{Look, OF_A_KIND_MAX, Symptom, subject};
 use crate::broker::Broker;
+use crate::broker::client::ConsumerGroup;
 use crate::broker::rejected_reads::{Rejection, Restriction, rejections};
 use crate::broker::topic::perm;
 use crate::escape::{shell_operand, shell_word};
@@ -32,7 +33,7 @@ fn is_restricted(broker: &Broker, group: &str, topic: &str) -> bool {
 pub(super) fn consumption_forbidden(look: &Look<'_>) -> Vec<Symptom> {
     let (broker, mut all) = (look.broker, rejections(look.broker));
     for group in &look.groups {
-        for topic in look.group(group).into_iter().flat_map(|online| online.topics()) {
+        for topic in look.group(group).into_iter().flat_map(ConsumerGroup::topics) {
             let general = GENERAL.into_iter().find(|it| it.holds(broker, group, topic));
             all.extend(general.map(|it| (group.clone(), it, topic.to_owned())));
         }
