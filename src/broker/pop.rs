@@ -174,15 +174,13 @@ pub(crate) struct PoppedMessage {
 
 /// Pops as POP_MESSAGE does, and returns when that would be answered. Orderly groups get their retries, too: messages may
 /// wait for one that were taken before the topic had an order. With `queues`, only from those and from retries.
-/// With `is_one_queue`, an ordered pop ends after the first queue that has messages.
 pub(crate) async fn pop(
     broker: &Arc<Broker>,
     call: &Call<PopMessageRequestHeader>,
     queues: Option<Vec<i32>>,
-    is_one_queue: bool,
 ) -> Result<PoppedBatch, Refusal> {
     let stops_at_fifo = broker.offers(super::strict::Convenience::FifoWithoutOrderlyGroup);
-    let request = Request { with_retries: true, stops_at_fifo, is_one_queue, queues, ..check(broker, call)? };
+    let request = Request { with_retries: true, stops_at_fifo, queues, ..check(broker, call)? };
     let mut popped = request.pop_to_end(broker, request.pop(broker)).await;
     if !popped.is_final()
         && let Some(limit) = request.poll_limit(broker)
@@ -229,8 +227,6 @@ struct Request {
     with_retries: bool,
     /// Whether FIFO messages are left for an ordered pop.
     stops_at_fifo: bool,
-    /// Whether an ordered pop takes the messages of only one queue.
-    is_one_queue: bool,
 }
 
 impl Request {

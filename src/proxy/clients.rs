@@ -78,8 +78,6 @@ pub(super) struct Client {
 struct State {
     settings: Option<Arc<v2::Settings>>,
     settings_charge: Charge,
-    /// Whether its first settings were answered with a configured order.
-    began_in_order: Option<bool>,
     /// The newest telemetry stream, with its number.
     stream: Option<(u64, Commands)>,
     /// Since when a client that had a stream has none.
@@ -121,18 +119,6 @@ impl Client {
     /// Says whether its settings are those of a simple consumer.
     pub(super) fn is_simple_consumer(&self) -> bool {
         self.state.lock().settings.as_deref().is_some_and(is_simple_consumer)
-    }
-
-    /// Notes whether the answer to its settings has a configured order. Only the first answer counts.
-    pub(super) fn note_order(&self, is_configured: bool) {
-        self.state.lock().began_in_order.get_or_insert(is_configured);
-    }
-
-    /// Says whether it consumes the messages of one response in order. The Java and Go clients wait for their first settings
-    /// before they choose how to consume.
-    pub(super) fn takes_ordered_batches(&self) -> bool {
-        matches!(self.language, LanguageCode::Java | LanguageCode::Go)
-            && self.state.lock().began_in_order == Some(true)
     }
 
     /// Charges unusually large settings to the budget of all clients.

@@ -241,13 +241,14 @@ impl Receive<'_> {
             // A pop that begins again waits only for the rest of the time.
             call.header.poll_time = self.poll_left().as_millis() as i64;
             call.header.order = broker.delivers_in_order(group, &config);
-            if call.header.order && request.auto_renew && !client.takes_ordered_batches() {
+            if call.header.order && request.auto_renew && broker.offers(Convenience::FifoWithoutOrderlyGroup)
+            {
                 // Clients choose once, at their start, whether they consume in order. One that does not know of the order
-                // would hand the messages of one answer to several threads.
+                // would hand the messages of one answer to several threads. A batch also goes on after a reset, and each
+                // of its messages uses up an attempt when the consumer stops.
                 call.header.max_msg_nums = 1;
             }
             let queues = broker.queues_of_grpc_members(group, &config);
-            // A push consumer works through a batch in order, so a failing message would hold up the other queues in it.
             let popped = tokio::select! {
                 biased;
                 // A pop that waits has taken nothing, and begins again with the order.
@@ -256,7 +257,7 @@ impl Receive<'_> {
                     broker.pop_cancelled(group, topic);
                     return Err(clients::terminated_client());
                 }
-                popped = pop::pop(broker, &call, queues, request.auto_renew) => popped?,
+                popped = pop::pop(broker, &call, queues) => popped?,
             };
             if popped.met_fifo {
                 telemetry::announce_order(proxy, broker, topic);

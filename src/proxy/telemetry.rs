@@ -158,8 +158,6 @@ pub(super) fn take_settings(
         .and_then(|()| clients::join(&broker, client, settings.clone()));
     match &joined {
         Ok(()) => {
-            // Before the answer, which is then ordered too.
-            client.note_order(has_configured_order(&broker, &settings));
             client.send_settings(answered(&broker, &client.limits, v2::Settings::clone(&settings)));
             broker.producer_reconnected(&client.peer);
         }
@@ -167,16 +165,6 @@ pub(super) fn take_settings(
         Err(failure) => broker.settings_rejected(clients::group_of(&settings), &client.id, &failure.message),
     }
     joined
-}
-
-/// Says whether a consumer's group is orderly or one of its topics has the type FIFO. An order that was only inferred from
-/// messages does not count: a client that reconnects after a restart may have started before them.
-fn has_configured_order(broker: &Broker, settings: &v2::Settings) -> bool {
-    let Some(PubSub::Subscription(subscription)) = &settings.pub_sub else { return false };
-    let mut topics = subscription.subscriptions.iter().filter_map(|entry| entry.topic.as_ref());
-    subscription.group.as_ref().is_some_and(|group| broker.is_orderly_group(&group.name))
-        || broker.offers(Convenience::FifoWithoutOrderlyGroup)
-            && topics.any(|it| broker.is_fifo_topic(&it.name))
 }
 
 fn check_settings(broker: &Broker, settings: &v2::Settings) -> Result<(), Failure> {

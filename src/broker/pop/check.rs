@@ -98,7 +98,6 @@ pub(super) fn check(broker: &Arc<Broker>, call: &Call<PopMessageRequestHeader>) 
         client: call.peer.address(),
         with_retries: !header.order,
         stops_at_fifo: false,
-        is_one_queue: false,
     })
 }
 

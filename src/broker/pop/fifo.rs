@@ -9,8 +9,6 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use rmq_lite_protocol::message_type::type_of;
-
 use crate::broker::Broker;
 use crate::broker::strict::Convenience;
 use crate::store::QueueOffset;
@@ -40,13 +38,8 @@ impl Broker {
         self.groups.get(group).is_some_and(|group| group.consume_message_orderly)
     }
 
-    /// Says whether a topic has the type FIFO.
-    pub(crate) fn is_fifo_topic(&self, topic: &str) -> bool {
-        self.topics.get(topic).is_some_and(|config| type_of(&config) == "FIFO")
-    }
-
     fn has_message_groups(&self, group: &str, topic: &TopicConfig) -> bool {
-        type_of(topic) == "FIFO"
+        topic.attributes.get("message.type").is_some_and(|kind| kind == "FIFO")
             || self.topics.message_groups(&topic.topic_name).is_some_and(|known| {
                 known
                     .get_or_init(|| self.sample_has_message_group(group, topic).into())

@@ -131,7 +131,6 @@ fn to_look<H>(
         client: call.peer.address(),
         with_retries: true,
         stops_at_fifo: false,
-        is_one_queue: false,
     })
 }
 

@@ -167,7 +167,6 @@ impl Request {
                 popped.rest += found.message_count as i64;
                 return;
             };
-            popped.is_closed |= in_order && self.is_one_queue;
             popped.count += found.message_count;
             popped.bytes += found.message_bytes;
             popped.rest += (found.max_offset.0 - next.0).max(0);

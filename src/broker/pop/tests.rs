@@ -539,7 +539,6 @@ async fn a_message_stored_during_a_pop_is_delivered_after_it_is_stored() {
         client: ([127, 0, 0, 1], 1).into(),
         with_retries: false,
         stops_at_fifo: false,
-        is_one_queue: false,
     };
     let mut popped = super::Popped { time: super::PopTime::at(began_ms), ..Default::default() };
     kit.clock.travel(Duration::from_secs(1));

@@ -243,34 +243,3 @@ async fn the_timers_of_a_receive_are_no_events() {
     let happened = feed.read(&endpoint.kit.broker).happened;
     assert_eq!(happened.iter().map(|(_, it)| it.step.what).collect::<Vec<_>>(), ["delivered", "consumed"]);
 }
-
-/// A push consumer gets batches only if it certainly consumes them in order, and then from one queue at a time.
-#[tokio::test]
-async fn ordered_batches_go_to_a_consumer_that_started_with_a_configured_order() {
-    for (is_typed_first, batch) in [(true, 3), (false, 1)] {
-        let endpoint = Endpoint::start(&[]).await;
-        // These groups are in different queues.
-        for group in ["order-42", "order-2"] {
-            endpoint.sent(["a", "b", "c"].map(|body| in_group(message("T", body, body), group)).into()).await;
-        }
-        let set_type = || {
-            let mut config = (*endpoint.kit.broker.routable_topic("T").unwrap()).clone();
-            config.attributes = [("+message.type".to_owned(), "FIFO".to_owned())].into();
-            endpoint.kit.update_topic(config);
-            assert!(endpoint.kit.broker.is_fifo_topic("T"));
-        };
-        if is_typed_first {
-            set_type();
-        }
-        let client = client(&endpoint);
-        telemetry::take_settings(&endpoint.proxy, &client, subscribing("g", "T")).unwrap();
-        if !is_typed_first {
-            set_type();
-            telemetry::take_settings(&endpoint.proxy, &client, subscribing("g", "T")).unwrap();
-        }
-        for count in [batch, batch, 0] {
-            let (_, got) = endpoint.receive("c", "T", |request| request.auto_renew = true).await;
-            assert_eq!(texts(&got), ["a", "b", "c"][..count]);
-        }
-    }
-}

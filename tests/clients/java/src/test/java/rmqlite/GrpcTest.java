@@ -204,10 +204,11 @@ class GrpcTest extends ClientTest {
         assertEquals(expected, bodies);
     }
 
-    /** The accelerator works on the message groups of one queue in parallel, which takes a batch. */
+    /** The accelerator works on the message groups of one queue in parallel, which takes a batch as Apache gives it. */
     @Test
-    void messageGroupsOfOneQueueAreConsumedInParallel() throws Exception {
-        Server own = closing(Server.own());
+    void inStrictModeMessageGroupsOfOneQueueAreConsumedInParallel() throws Exception {
+        Server own = closing(Server.own("--strict"));
+        own.put("/api/v1/groups/g", "{\"ordered\":true}");
         own.put("/api/v1/topics/T", "{\"queues\":1,\"message_type\":\"FIFO\"}");
         Producer producer = grpcProducer(own, "T");
         for (String body : List.of("a1", "b1", "a2", "b2", "a3", "b3")) {
@@ -225,6 +226,25 @@ class GrpcTest extends ClientTest {
             }).build());
         Until.holds("all came", SOON, () -> bodies.size() == 6);
         assertEquals(List.of("b1", "b2", "b3", "a1", "a2", "a3"), bodies);
+    }
+
+    /** In a batch, the later messages would have used up their only attempt too. */
+    @Test
+    void anOrderedConsumerTakesOnlyTheMessageThatItWorksOn() throws Exception {
+        Server own = closing(Server.own());
+        own.put("/api/v1/topics/T", "{\"queues\":1,\"message_type\":\"FIFO\"}");
+        own.put("/api/v1/groups/g", "{\"ordered\":true,\"retries\":0}");
+        Producer producer = grpcProducer(own, "T");
+        for (String body : List.of("first", "second")) {
+            producer.send(to("T", body).setKeys(body).setMessageGroup("order").build());
+        }
+        List<String> lists = Collections.synchronizedList(new ArrayList<>());
+        consumer(own, "g", "T", message -> {
+            lists.add(own.get("/api/v1/topics/T/messages?key=second"));
+            return ConsumeResult.SUCCESS;
+        });
+        Until.holds("both came", SOON, () -> lists.size() == 2);
+        assertTrue(lists.get(0).contains("\"state\":\"stored\""), lists.get(0));
     }
 
     /** A seed, the HTTP API and a resend put a message group where the producer does. */
