@@ -1,9 +1,8 @@
 //! Queue locks of orderly consumers: the one client of a group that may consume a queue.
 //!
 //! A lock lives for a minute from its last renewal and ends with the connection of its owner. Clients renew in real time, so
-//! a clock advance does not age a lock; a frozen clock keeps it. Mirrors
-//! `RebalanceLockManager`, with one difference: while a group has members only they can lock its queues, except in the
-//! minute after a start with data of a former run.
+//! a clock advance does not age a lock; a frozen clock keeps it. Mirrors `RebalanceLockManager`, with one difference: while a
+//! group has members only they can lock its queues, except in the minute after a start with data of a former run.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
