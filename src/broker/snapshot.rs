@@ -289,13 +289,11 @@ impl Broker {
         let mut ranges = Vec::new();
         topics.retain(|config| {
             let (topic, before) = (&config.topic_name, ranges.len());
-            let bounds = queue_ids(config).map(|queue_id| (queue_id, self.queue_bounds(topic, queue_id)));
             // Queues that were removed from the topic keep their messages.
-            let mut removed = self.store.bounds_from(topic, queue_ids(config).end);
-            removed.sort_unstable_by_key(|(queue_id, _)| *queue_id);
-            let removed = removed.into_iter().map(|(queue_id, it)| (queue_id, (it.min, it.max)));
-            let bounds = bounds.chain(removed).filter(|(_, (min, max))| min < max);
-            ranges.extend(bounds.map(|(queue_id, (min, max))| (topic.clone(), queue_id, min..max)));
+            let removed = self.store.bounds_from(topic, queue_ids(config).end);
+            let queues =
+                (0..).zip(self.topic_bounds(config)).chain(removed).filter(|(_, it)| it.min < it.max);
+            ranges.extend(queues.map(|(queue_id, it)| (topic.clone(), queue_id, it.min..it.max)));
             ranges.len() > before || !self.topics.is_system(topic)
         });
         for (queue_id, from) in (0..).zip(unread) {

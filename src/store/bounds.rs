@@ -48,7 +48,7 @@ impl MessageStore {
         PhysicalOffset(if visited.is_ok() { end } else { i64::MAX })
     }
 
-    /// Returns the ID and the bounds of each of a topic's stored queues, from `first_id` on. Not for LMQs.
+    /// Returns the ID and the bounds of each of a topic's stored queues, in order from `first_id` on. Not for LMQs.
     pub(crate) fn bounds_from(&self, topic: &str, first_id: i32) -> Vec<(i32, QueueBounds)> {
         let mut all = Vec::new();
         let visited = self.queues.for_each_of_topic(topic, |queue| {
