@@ -19,6 +19,7 @@ use serde_json::{Map, Value};
 use super::Broker;
 use super::client::ConsumerGroup;
 use super::name::{DLQ_PREFIX, RETRY_PREFIX, is_system_group};
+use super::rejected_reads::Rejection;
 use super::topic::queue_ids;
 use crate::collect::CollectTree as _;
 use crate::store::{QueueBounds, QueueEntry, QueueOffset};
@@ -294,6 +295,7 @@ struct Look<'a> {
     latest: OnceCell<Vec<topics::Latest>>,
     unmatched: OnceCell<Vec<filters::Unmatched>>,
     stuck: OnceCell<Vec<stuck::Stuck>>,
+    rejections: OnceCell<Vec<Rejection>>,
     access: OnceCell<Vec<rmq_lite_acl::findings::Finding>>,
     /// The kinds of things of which only a part was checked.
     skipped: RefCell<BTreeSet<Skipped>>,
@@ -364,6 +366,7 @@ impl Broker {
             latest: OnceCell::new(),
             unmatched: OnceCell::new(),
             stuck: OnceCell::new(),
+            rejections: OnceCell::new(),
             access: OnceCell::new(),
             skipped: RefCell::default(),
         };

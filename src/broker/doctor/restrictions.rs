@@ -14,24 +14,30 @@ use crate::escape::{shell_operand, shell_word};
 /// These apply to every kind of consumer, so they need no rejection as evidence.
 const GENERAL: [Restriction; 2] = [Restriction::GroupDisabled, Restriction::TopicUnreadable];
 
+impl Look<'_> {
+    fn rejections(&self) -> &[Rejection] {
+        self.rejections.get_or_init(|| rejections(self.broker))
+    }
+}
+
 /// Says whether another finding explains why a group does not read a queue.
 pub(super) fn explains_unread_queue(look: &Look<'_>, group: &str, topic: &str, queue_id: i32) -> bool {
     let broker = look.broker;
     let is_beyond = || broker.topics.with(topic, |known| queue_id >= known.config.read_queue_nums);
     broker.keys().broker_permission & perm::READ == 0
-        || is_restricted(broker, group, topic)
+        || is_restricted(look, group, topic)
         || look.is_own(topic) && is_beyond() == Some(true)
 }
 
 /// Says whether [`consumption_forbidden`] explains why an online group does not read a topic.
-fn is_restricted(broker: &Broker, group: &str, topic: &str) -> bool {
-    GENERAL.iter().any(|it| it.holds(broker, group, topic))
-        || rejections(broker).iter().any(|it| it.0 == group && (it.2 == topic || !it.1.is_of_topic()))
+fn is_restricted(look: &Look<'_>, group: &str, topic: &str) -> bool {
+    GENERAL.iter().any(|it| it.holds(look.broker, group, topic))
+        || look.rejections().iter().any(|it| it.0 == group && (it.2 == topic || !it.1.is_of_topic()))
 }
 
 /// Groups that are online or were just rejected, and that a setting keeps from reading.
 pub(super) fn consumption_forbidden(look: &Look<'_>) -> Vec<Symptom> {
-    let (broker, mut all) = (look.broker, rejections(look.broker));
+    let (broker, mut all) = (look.broker, look.rejections().to_vec());
     for group in &look.groups {
         for topic in look.group(group).into_iter().flat_map(ConsumerGroup::topics) {
             let general = GENERAL.into_iter().find(|it| it.holds(broker, group, topic));
