@@ -57,7 +57,9 @@ async function request(url, how) {
   if (answer.ok) return answer;
   const problem = await answer.json().catch(() => ({}));
   if (['sign-in-required', 'token-invalid', 'read-token-required'].includes(problem.code) && sent === token()) forgetToken(problem.code);
-  throw new Refusal(problem.code, problem.detail ? sayCoded(problem) : say`the server responded with status ${answer.status}`);
+  // The line is that of the JSON which this page wrote, not of the user's input.
+  const sentence = problem.code === 'error-at-line' ? problem.params.cause : problem;
+  throw new Refusal(problem.code, problem.detail ? sayCoded(sentence) : say`the server responded with status ${answer.status}`);
 }
 
 /** @param {string} code */

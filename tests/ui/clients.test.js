@@ -91,7 +91,13 @@ test('a topic is created, changed, emptied, written to and deleted', async () =>
   await java('queues parts', /^1$/);
   await java('send parts emptied');
   await answer('Empty topic', 'Empty topic');
-  await answer('Send a message', 'Send', (dialog) => dialog.getByLabel('Body').fill('typed'));
+  await answer('Send a message', 'Send', async (dialog) => {
+    await dialog.getByLabel('Body').fill('typed');
+    await dialog.getByLabel('Delay').fill('soon');
+    await press(dialog, 'Send');
+    await dialog.getByText(/^delay: invalid duration "soon"/).waitFor();
+    await dialog.getByLabel('Delay').clear();
+  });
   await java('consume stock parts');
   await gets('stock', 'typed');
   await java('stop stock');
