@@ -556,6 +556,23 @@ impl Broker {
     /// Returns why messages are not taken now, in words for a person; `None` when they are. A slave takes messages only
     /// from its master, so for it only a stop counts, and in a Raft group that there is no leader.
     pub(crate) fn unready_reason(&self) -> Option<CodedText> {
+        self.outage().or_else(|| self.accept_time_in_future().filter(|_| !self.is_slave()))
+    }
+
+    /// Returns the reason to reject sends while `startAcceptSendRequestTimeStamp` has not come.
+    pub(crate) fn accept_time_in_future(&self) -> Option<CodedText> {
+        let until_ms = self.keys().start_accept_send_request_time_stamp;
+        (until_ms > self.clock.now_ms()).then(|| {
+            coded!(
+                "accept-time-in-future",
+                "startAcceptSendRequestTimeStamp is {until_ms}, which is in the future",
+                until_ms
+            )
+        })
+    }
+
+    /// Returns the part of [`Self::unready_reason`] that also stops the broker's own writes, such as due delayed messages.
+    pub(crate) fn outage(&self) -> Option<CodedText> {
         if self.is_stopping() {
             return Some(coded!("server-is-stopping", "the server is stopping"));
         }

@@ -348,6 +348,24 @@ fn a_server_is_found_by_its_name() {
     assert!(!home.path(".local").exists());
 }
 
+/// Only sends are rejected until then, so the clock can be advanced to that time.
+#[test]
+fn a_broker_is_not_ready_before_its_accept_time() {
+    let home = Home::new();
+    let key = format!("startAcceptSendRequestTimeStamp={}", Clock::new().now_ms() + 3_600_000);
+    let server = home.start(&["--ephemeral", "--set", &key]);
+    for words in [&["ready"][..], &["status"], &["send", "T", "early"]] {
+        assert_eq!(home.run(words).status.code(), Some(1), "{words:?}");
+    }
+    let reason = err(&home.run(&["ready"]));
+    assert!(reason.contains("not accepting messages: startAcceptSendRequestTimeStamp is "), "{reason}");
+    for words in [&["clock", "advance", "2h"][..], &["ready"], &["status"], &["send", "T", "in time"]] {
+        let done = home.run(words);
+        assert!(done.status.success(), "{words:?}: {}", err(&done));
+    }
+    server.terminate();
+}
+
 /// `ready` and `status` agree with `/readyz`: a broker whose volume is full answers requests but accepts no messages.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs tmpfs")]

@@ -21,15 +21,9 @@ pub(super) fn messages_rejected(look: &Look<'_>) -> Vec<Symptom> {
     if broker.is_slave() || broker.is_stopping() {
         return Vec::new();
     }
-    let accepts_from_ms = broker.keys().start_accept_send_request_time_stamp;
     let (reason, remedy) = if let Some(reason) = broker.store.refusal() {
         (reason, coded!("remedy-remove-store-problem", "fix that cause; the server's log has the details"))
-    } else if accepts_from_ms > broker.clock.now_ms() {
-        let reason = coded!(
-            "accept-time-in-future",
-            "startAcceptSendRequestTimeStamp is {until_ms}, which is in the future",
-            until_ms = accepts_from_ms
-        );
+    } else if let Some(reason) = broker.accept_time_in_future() {
         (reason, set_key(broker, "startAcceptSendRequestTimeStamp", 0))
     } else {
         return Vec::new();

@@ -73,7 +73,7 @@ async fn finish_once(clock: &Clock, broker: &Arc<Broker>) -> Result<(), CodedTex
 
 fn refusal(broker: &Broker) -> Option<CodedText> {
     let not_master = || broker.is_slave().then(|| coded!("broker-not-master", "the broker is not a master"));
-    broker.unready_reason().or_else(not_master)
+    broker.outage().or_else(not_master)
 }
 
 fn reason(broker: &Broker) -> CodedText {
