@@ -167,6 +167,8 @@ export const doctor = {
   'broker-read-only': 'Broker 的 brokerPermission 为 {permission}，生产者找不到可写队列',
   'broker-write-only': 'Broker 的 brokerPermission 为 {permission}，消费者无法从中读取消息',
   'broker-closed': 'Broker 的 brokerPermission 为 {permission}，生产者和消费者都无法使用它',
+  'write-permission-wiped': '`mqadmin wipeWritePerm` 已将 Broker“{name}”的路由设为只读，生产者在其中找不到可写队列',
+  'remedy-add-write-permission': '如非有意为之，请运行 `mqadmin addWritePerm -b {name}`',
   'remedy-set-broker-key': '请运行 `mqadmin updateBrokerConfig -c {cluster} -k {key} -v {value} -a true`，并修正服务启动配置中的该配置项',
   'group-disabled': '消费者组“{group}”已被禁用，其消费者收不到消息',
   'remedy-enable-group': '请运行 `rmq-lite group set --enabled true {group_argument}`',

@@ -279,6 +279,11 @@ impl NameServer {
     pub fn forget_topic(&self, topic: &str, cluster: &str) {
         self.write(|table| table.delete_topic(topic, Some(cluster)));
     }
+
+    /// Returns the names of the brokers whose routes `wipeWritePerm` has made read-only.
+    pub(crate) fn wiped_brokers(&self) -> Vec<Arc<str>> {
+        self.read(|table| table.wiped_brokers().into_iter().collect())
+    }
 }
 
 fn address(cluster: &str, addr: &str) -> BrokerAddress {

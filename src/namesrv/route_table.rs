@@ -185,6 +185,8 @@ pub struct RouteTable {
     live: HashMap<BrokerAddress, BrokerLive>,
     mappings: ByTopic<TopicQueueMappingInfo>,
     topic_bytes_max: usize,
+    /// Whether a write permission was ever wiped; until then no row needs to be searched for one.
+    has_wiped: bool,
 }
 
 impl Default for RouteTable {
@@ -196,6 +198,7 @@ impl Default for RouteTable {
             live: HashMap::new(),
             mappings: ByTopic::default(),
             topic_bytes_max: TOPIC_BYTES_MAX,
+            has_wiped: false,
         }
     }
 }
@@ -402,6 +405,7 @@ impl RouteTable {
             read_queue_nums: topic.read_queue_nums,
             write_queue_nums: topic.write_queue_nums,
             topic_sys_flag: topic.topic_sys_flag,
+            is_wiped: false,
         };
         self.topics.put(topic.topic_name, queues);
     }
@@ -568,11 +572,22 @@ impl RouteTable {
     pub fn set_writable(&mut self, broker_name: &str, writable: bool) -> usize {
         let mut count = 0;
         for queues in self.topics.rows_mut().filter(|queues| *queues.broker_name == *broker_name) {
+            queues.is_wiped = !writable && (queues.is_wiped || queues.perm & perm::WRITE != 0);
+            self.has_wiped |= queues.is_wiped;
             // As in Apache, granting it also grants read permission and removes inherit.
             queues.perm = if writable { perm::READ | perm::WRITE } else { queues.perm & !perm::WRITE };
             count += 1;
         }
         count
+    }
+
+    /// Returns the brokers that have a route whose write permission is still wiped.
+    pub(crate) fn wiped_brokers(&self) -> BTreeSet<Arc<str>> {
+        if !self.has_wiped {
+            return BTreeSet::new();
+        }
+        let wiped = self.topics.iter().flat_map(|(_, rows)| rows).filter(|queues| queues.is_wiped);
+        wiped.map(|queues| queues.broker_name.clone()).collect_tree()
     }
 
     /// Returns the route of a topic; with `acting_master` a slave may replace a missing master in it.

@@ -1,4 +1,4 @@
-//! Findings about the brokers of the process: down, without a leader, or not replicating.
+//! Findings about the brokers of the process: down, without a leader, not replicating, or read-only in the routes.
 //!
 //! A stopped broker cannot examine itself, so these come from the process's list of its brokers.
 
@@ -7,6 +7,7 @@ use rmq_lite_text::{CodedText, coded};
 use serde_json::json;
 
 use super::{CodedFinding, KINDS, Look, Symptom, subject};
+use crate::escape::shell_word;
 
 /// The check of these kinds within one broker, which finds nothing.
 pub(super) fn of_process(_: &Look<'_>) -> Vec<Symptom> {
@@ -17,8 +18,31 @@ pub(super) fn of_process(_: &Look<'_>) -> Vec<Symptom> {
 pub(crate) fn findings(brokers: &[LocalBroker]) -> Vec<CodedFinding> {
     let is_any_down = brokers.iter().any(|broker| broker.state == BrokerHealth::Down);
     let of_each = brokers.iter().filter_map(|broker| of_broker(broker, is_any_down));
-    let finding = |(id, symptom)| Some(KINDS.iter().find(|kind| kind.id == id)?.finding(symptom));
     no_leader(brokers).into_iter().chain(of_each).filter_map(finding).collect()
+}
+
+/// Returns the finding about a broker whose routes are read-only. Only the NameServer knows that.
+pub(crate) fn write_permission_wiped(name: &str) -> Option<CodedFinding> {
+    let symptom = Symptom {
+        subject: subject::broker(name),
+        detail: coded!(
+            "write-permission-wiped",
+            "`mqadmin wipeWritePerm` made routes of broker \"{name}\" read-only, so producers find no writable \
+             queue in them",
+            name
+        ),
+        remedy: coded!(
+            "remedy-add-write-permission",
+            "unless that is intended, run `mqadmin addWritePerm -b {name}`",
+            name = shell_word(name).to_string()
+        ),
+        evidence: json!({"broker": name}),
+    };
+    finding(("broker-permission-limited", symptom))
+}
+
+fn finding((id, symptom): (&str, Symptom)) -> Option<CodedFinding> {
+    Some(KINDS.iter().find(|kind| kind.id == id)?.finding(symptom))
 }
 
 fn of_broker(broker: &LocalBroker, is_any_down: bool) -> Option<(&'static str, Symptom)> {

@@ -32,6 +32,8 @@ pub struct Queues {
     pub read_queue_nums: i32,
     pub write_queue_nums: i32,
     pub topic_sys_flag: i32,
+    /// Whether `wipeWritePerm` has removed the write bit that the broker registered.
+    pub is_wiped: bool,
 }
 
 impl Queues {
@@ -43,6 +45,7 @@ impl Queues {
             read_queue_nums: data.read_queue_nums,
             write_queue_nums: data.write_queue_nums,
             topic_sys_flag: data.topic_sys_flag,
+            is_wiped: false,
         }
     }
 

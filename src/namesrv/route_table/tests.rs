@@ -114,13 +114,13 @@ fn write_permission() {
     assert_eq!(table.set_writable("broker-a", false), 2);
     assert_eq!((perm(&table, "T"), perm(&table, "U")), (5, 4));
     register(&mut table, registration.clone());
-    assert_eq!(perm(&table, "T"), 5);
+    assert_eq!((perm(&table, "T"), table.wiped_brokers()), (5, ["broker-a".into()].into()));
     assert_eq!(table.set_writable("broker-a", true), 2);
-    assert_eq!(perm(&table, "T"), 6);
+    assert_eq!((perm(&table, "T"), table.wiped_brokers().len()), (6, 0));
     table.set_writable("broker-a", false);
     registration.data_version = version(2);
     register(&mut table, registration);
-    assert_eq!(perm(&table, "T"), 7);
+    assert_eq!((perm(&table, "T"), table.wiped_brokers().len()), (7, 0));
     assert_eq!(table.set_writable("nobody", false), 0);
 }
 

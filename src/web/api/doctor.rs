@@ -69,6 +69,8 @@ async fn doctor(
         // The permit goes with the work, which continues when the client disconnects.
         let _turn = turn;
         let mut findings = brokers::findings(&health::local_brokers(&state));
+        let wiped = state.name_server.iter().flat_map(|name_server| name_server.wiped_brokers());
+        findings.extend(wiped.filter_map(|name| brokers::write_permission_wiped(&name)));
         findings.extend(broker.iter().flat_map(|broker| broker.coded_findings(patience)));
         findings.extend(
             broker.iter().filter(|_| query.all).flat_map(|broker| broker.convenience_findings(false)),

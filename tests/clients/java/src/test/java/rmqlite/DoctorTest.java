@@ -1,6 +1,7 @@
 package rmqlite;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.time.Duration;
@@ -88,6 +89,19 @@ class DoctorTest extends ClientTest {
         finds("consumption-forbidden", "group 'billing' is disabled");
         finds("consumption-forbidden", "group 'audit' subscribes to topic 'hidden', which is not readable");
         finds("topic-permission-limited", "topic 'closed' is not writable");
+    }
+
+    /** The broker does not know that its routes are read-only. */
+    @Test
+    void aWipedWritePermission() throws Exception {
+        Admin.of(server).createTopic(server, "orders", 1);
+        String name = Admin.of(server).brokerName();
+        Mqadmin.run(server, "wipeWritePerm", "-b", name).says("OK");
+        assertThrows(Exception.class, () -> producer(server).send(message("orders", "1")));
+        finds("broker-permission-limited", "made routes of broker '" + name + "' read-only");
+        Mqadmin.run(server, "addWritePerm", "-b", name).says("OK");
+        producer(server).send(message("orders", "2"));
+        assertFalse(server.get("/api/v1/doctor").contains("broker-permission-limited"));
     }
 
     /** Two applications in one group. */
