@@ -66,7 +66,11 @@ pub(in crate::broker) fn update_consumer_offset(
         Some(commit::FILTERED) if commit_offset > 0 => {
             broker.events.dropped_by_client((&consumer_group, &topic, queue_id), commit_offset - 1);
         }
-        Some(commit::MOVED) => broker.record_reset(&consumer_group, &topic, queue_id, commit_offset),
+        Some(commit::MOVED) => {
+            // This move replaces a reset that no pull has taken yet.
+            broker.offsets.take_reset(&consumer_group, &topic, queue_id);
+            broker.record_reset(&consumer_group, &topic, queue_id, commit_offset);
+        }
         _ => {}
     }
     let offset = QueueOffset(commit_offset);

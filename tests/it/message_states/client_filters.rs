@@ -3,7 +3,7 @@
 use rmq_lite::wire::code::{request, response};
 use serde_json::json;
 
-use super::{assert_state, call, consume, ok, pull, send, subscribe};
+use super::{assert_state, call, consume, ok, pull, send, steps, subscribe};
 use crate::kit::{LIMIT, Rig, request};
 use crate::terminal::shell;
 use crate::web::rig;
@@ -63,6 +63,32 @@ async fn the_terminal_consumes_only_printed_messages() {
     consume_in_terminal(&rig, "--group key --from begin").await;
     assert_state(&rig, "a", "key", "consumed").await;
     rig.server.stop().await;
+}
+
+/// Moving to the start position delivers nothing, whether or not a reset is pending.
+#[tokio::test]
+async fn the_terminal_gets_each_message_once_from_its_start_position() {
+    for is_reset in [false, true] {
+        let rig = rig().await;
+        for tag in ["a", "b", "c"] {
+            send(&rig, tag, tag).await;
+        }
+        if is_reset {
+            subscribe(&rig, "g", "CLUSTERING", "TAG", "*").await;
+            let reset = shell(&rig.server, "rmq-lite offset reset g --topic T --to earliest --yes").await;
+            assert!(reset.status.success(), "{}", String::from_utf8_lossy(&reset.stderr));
+        }
+        consume_in_terminal(&rig, "--group g --from 1 --count 1").await;
+        for (id, state, expected) in [
+            ("a", "skipped", &["sent", "stored", "skipped"][..]),
+            ("b", "consumed", &["sent", "stored", "delivered", "offset passed"]),
+            ("c", "pending", &["sent", "stored"]),
+        ] {
+            assert_state(&rig, id, "g", state).await;
+            assert_eq!(steps(&rig, id).await.0, expected, "{id}, reset: {is_reset}");
+        }
+        rig.server.stop().await;
+    }
 }
 
 /// A message that will never be consumed does not hold the cursor back, which would count later messages twice.

@@ -383,11 +383,13 @@ impl Consumption<'_> {
         });
         if (committed.is_none() || from.is_some()) && !self.peek {
             self.create_group(queue, max).await?;
-            if from.is_some() {
-                // Uses up a pending reset, which would override this position.
-                cluster.pull_for(group, queue, next).await?;
+            let commit = || cluster.commit_because(queue, group, next, from.map(|_| commit::MOVED));
+            commit().await?;
+            // After a reset or restore, a broker may ignore commits until the group's next pull, which gets no messages.
+            if from.is_some() && cluster.committed(queue, group).await? != Some(next) {
+                cluster.pull_at_most(group, queue, next, Some(1)).await?;
+                commit().await?;
             }
-            cluster.commit_because(queue, group, next, from.map(|_| commit::MOVED)).await?;
             return Ok((next, Some(next)));
         }
         Ok((next, committed))
