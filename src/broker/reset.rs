@@ -84,6 +84,10 @@ impl Broker {
         self.faults.chaos().inspect(|chaos| chaos.reset());
         self.acl().audit().clear_denials();
         self.offsets.clear(queues_stay, |topic, queue_id| store.min_offset_in_queue(topic, queue_id));
+        // A broadcasting group never commits, so these offsets would show a lag once it is offline.
+        for group in self.consumers.names().iter().filter(|group| !self.keeps_offsets_of(group)) {
+            self.offsets.remove_group(group);
+        }
         if !kept.contains(&Kept::Topics) {
             for topic in self.topics.forget(&goes_on) {
                 self.stats.forget_topic(&topic);

@@ -4,6 +4,7 @@ mod client_filters;
 mod compaction;
 mod dead_letters;
 mod inspection;
+mod offline_groups;
 mod receipts;
 mod verdicts;
 

@@ -82,6 +82,7 @@ pub(super) struct Remaining {
     pub(super) members: usize,
     /// Whether another connection of the same client is among them.
     pub(super) same_client: bool,
+    pub(super) message_model: MessageModel,
     pub(super) peers_to_notify: Vec<Arc<Peer>>,
 }
 
@@ -369,6 +370,7 @@ impl Consumers {
         let remaining = Remaining {
             members: online.members.len(),
             same_client: online.members.values().any(|other| other.client_id == client_id),
+            message_model: online.message_model,
             peers_to_notify: online.peers_to_notify(),
         };
         let ended = if remaining.members == 0 { groups.by_name.remove(group) } else { None };

@@ -15,7 +15,7 @@ use crate::broker::rejected_reads::Restriction;
 use crate::broker::strict::Convenience;
 use crate::remoting::peer::Presence;
 use crate::remoting::{Peer, Refusal};
-use crate::wire::body::heartbeat::{ConsumeType, ConsumerData, HeartbeatData};
+use crate::wire::body::heartbeat::{ConsumeType, ConsumerData, HeartbeatData, MessageModel};
 use crate::wire::code::{LanguageCode, request, response};
 use crate::wire::command::Request;
 use crate::wire::header::client::NotifyConsumerIdsChangedRequestHeader;
@@ -203,8 +203,11 @@ impl Broker {
         let Some((client, remaining)) = self.consumers.leave(group, peer.id(), now_ms) else { return };
         tracing::debug!(group, client, members = remaining.members, "consumer left its group");
         self.events.member(self.clock.now_ms(), group, false, false, peer.address());
-        if remaining.members == 0 && self.consumer_filters.group_gone(group, self.clock.now_ms()) {
-            self.saving.soon();
+        if remaining.members == 0 {
+            self.offsets.remove_pulls(group, remaining.message_model == MessageModel::Broadcasting);
+            if self.consumer_filters.group_gone(group, self.clock.now_ms()) {
+                self.saving.soon();
+            }
         }
         if !remaining.same_client && self.offers(Convenience::EarlyLockRelease) {
             // Apache keeps a crashed consumer's locks for up to a minute, in which no other member can consume its

@@ -16,6 +16,17 @@ impl ConsumerOffsets {
         self.changed_if(self.lite.lock().remove_group(group) || !topics.is_empty());
     }
 
+    /// Forgets what a group's consumers had pulled and not committed, once the last of them has left. Broadcasting consumers keep
+    /// their offsets themselves, so where they began goes too.
+    pub(in crate::broker) fn remove_pulls(&self, group: &str, is_broadcasting: bool) {
+        for progress in self.groups.lock().get_mut(group).into_iter().flat_map(|topics| topics.values_mut()) {
+            progress.pulled.clear();
+            if is_broadcasting {
+                progress.begun.clear();
+            }
+        }
+    }
+
     /// Forgets a group's progress in one topic.
     pub(in crate::broker) fn remove(&self, group: &str, topic: &str) {
         self.changed_if(self.remove_uncounted(group, topic));
