@@ -180,6 +180,7 @@ pub struct Broker {
     consumer_filters: ConsumerFilters,
     filter_cache: FilterCache,
     producers: Producers,
+    requesters: client::Requesters,
     hold: Arc<PullHold>,
     locks: QueueLocks,
     pop: Arc<Pop>,
@@ -286,6 +287,7 @@ impl Broker {
             consumer_filters: ConsumerFilters::load(&options.config_dir, clock.now_ms())?,
             filter_cache: FilterCache::default(),
             producers: Producers::default(),
+            requesters: client::Requesters::default(),
             hold: Arc::default(),
             lite: Arc::default(),
             locks: if store.max_physical_offset().0 > 0 {

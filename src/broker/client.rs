@@ -11,6 +11,7 @@ mod membership;
 pub mod order_lock;
 mod producers;
 mod reads;
+mod requesters;
 mod summary;
 mod tags;
 
@@ -18,4 +19,5 @@ pub use self::consumers::{ConsumerGroup, Consumers, Subscription};
 pub use self::member::Member;
 pub(crate) use self::membership::register;
 pub use self::producers::Producers;
+pub(super) use self::requesters::Requesters;
 pub use self::summary::SubscriptionSummary as Wish;

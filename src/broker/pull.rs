@@ -42,6 +42,8 @@ mod sys_flag {
     pub(super) const SUBSCRIPTION: i32 = 1 << 2;
 }
 
+/// Clients before this ordinal of `MQVersion`, such as Go's and Java 4.x, notice a closed connection only when a request times out.
+const V5_0_0: i32 = 413;
 /// Most messages that one pull gets, whatever it asks for.
 const BATCH_MAX: i32 = 1024;
 /// A held pull never waits longer, whatever it asks for.
@@ -113,6 +115,8 @@ fn pull_after_heartbeat(broker: &Arc<Broker>, mut call: Call<PullMessageRequestH
 struct Pull {
     /// Whether the filter comes from the group's heartbeats, so that a later one can change it.
     follows_group: bool,
+    /// Whether the client is older than [`V5_0_0`].
+    misses_disconnect: bool,
     group: ByteString,
     topic: ByteString,
     queue_id: i32,
@@ -221,6 +225,9 @@ fn hold(broker: &Arc<Broker>, mut pull: Pull, limit: Duration) -> Outcome {
             let found = pull.read(&broker, None);
             let nothing_matched =
                 found.status == GetMessageStatus::NoMatchedMessage && pull.filter.needs_record();
+            if broker.is_stopping() && pull.ends_with_error(&broker, &found) {
+                return Err(Refusal::new(response::SERVICE_NOT_AVAILABLE, "the broker is stopping"));
+            }
             if is_over || broker.is_stopping() || !nothing_matched {
                 let next = found.next_begin_offset;
                 let moved = broker.offsets.pulled(&pull.group, &pull.topic, pull.queue_id, pull.offset, next);
@@ -339,6 +346,7 @@ fn check(
     };
     Ok(Some(Pull {
         follows_group,
+        misses_disconnect: call.version < V5_0_0,
         filter,
         expression,
         client_tags,
@@ -463,6 +471,14 @@ impl Pull {
         let Ok(Some(newer)) = newer else { return false };
         (self.filter, self.expression) = newer;
         true
+    }
+
+    /// Says whether a stop ends this held pull with an error. After an empty response an older client would pull again at once,
+    /// and lose that pull with the connection. A group without an offset needs that response, from which its client commits one.
+    fn ends_with_error(&self, broker: &Broker, found: &ReadOutcome) -> bool {
+        self.misses_disconnect
+            && found.status != GetMessageStatus::Found
+            && broker.offsets.query(&self.group, &self.topic, self.queue_id).is_some()
     }
 
     /// Records the range that a read has passed, and how many of its messages the client gets.

@@ -46,6 +46,8 @@ struct SendProperties<'a> {
     sharding_key: Option<&'a [u8]>,
     priority: Option<i32>,
     keys: &'a [u8],
+    /// The client that waits for a reply; empty for any other message.
+    reply_to: &'a [u8],
 }
 
 impl<'a> SendProperties<'a> {
@@ -60,6 +62,7 @@ impl<'a> SendProperties<'a> {
             b"TIMER_DELIVER_MS" => wanted.later = Some(property_name::TIMER_DELIVER_MS),
             b"TRAN_MSG" => wanted.half = value.eq_ignore_ascii_case(b"true"),
             b"KEYS" => wanted.keys = value,
+            b"REPLY_TO_CLIENT" => wanted.reply_to = value,
             b"__SHARDINGKEY" => wanted.sharding_key = Some(value),
             b"_SYS_MSG_PRIORITY_" => wanted.priority = priority::parse(value),
             _ => {}
@@ -189,6 +192,9 @@ fn put_one<R>(
     };
     let wanted = SendProperties::of(properties);
     wanted.check_key(config)?;
+    if !wanted.reply_to.is_empty() {
+        broker.request_sent(wanted.reply_to, &call.peer);
+    }
     let without_priority;
     if let Some(priority) = wanted.priority {
         let has_other_type = wanted.half || wanted.later.is_some() || wanted.sharding_key.is_some();

@@ -190,6 +190,7 @@ impl Broker {
 
     /// Removes a closed connection from every table.
     pub(in crate::broker) fn client_gone(&self, peer: &Arc<Peer>) {
+        self.requesters.disconnected(peer.id());
         for group in self.producers.disconnected(peer.id()) {
             self.events.member(self.clock.now_ms(), &group, false, true, peer.address());
         }

@@ -478,9 +478,6 @@ impl<'a> StateReader<'a> {
                 _ => State::InFlight,
             },
             (None, _) if lite == Some(LitePosition::Outside) => State::Filtered,
-            (None, _) if matches!(self.presence(group), Presence { broadcasts: true, has_left: true }) => {
-                State::Unknown
-            }
             (None, _) => {
                 // A new group that has pulled and not committed yet has passed everything before its first pull.
                 let next = committed.or_else(|| self.broker.offsets.begun(group, topic, queue_id));

@@ -5,6 +5,8 @@ use crate::broker::tests::kit::{Kit, RawClient, refusal};
 use crate::wire::command::Command;
 use crate::wire::message::MessageRecord;
 
+mod stop;
+
 fn heartbeat(expression: &str, version: i64) -> String {
     format!(
         r#"{{"clientID":"c","consumerDataSet":[{{"groupName":"g","subscriptionDataSet":[{{"topic":"T","subString":"{expression}","expressionType":"SQL92","subVersion":{version}}}]}}]}}"#

@@ -1,7 +1,7 @@
 //! Request and reply: an answer to a message is pushed to the client that waits for it.
 //!
 //! Flows in: SEND_REPLY_MESSAGE (324) and SEND_REPLY_MESSAGE_V2 (325), whose properties name the waiting client. Flows
-//! out: PUSH_REPLY_MESSAGE_TO_CLIENT (326) to that client, found among the producers, and, where
+//! out: PUSH_REPLY_MESSAGE_TO_CLIENT (326) to that client, found by its heartbeat or its request, and, where
 //! `storeReplyMessageEnable` is on, the reply in its topic. The request itself is a send like any other. Mirrors
 //! `ReplyMessageProcessor`.
 
@@ -70,7 +70,7 @@ async fn push(broker: &Broker, call: &Call<SendMessageRequestHeader>) -> Result<
     let Some(client_id) = property(properties, REPLY_TO_CLIENT) else {
         return Err(format!("reply message properties[{REPLY_TO_CLIENT}] is null"));
     };
-    let Some(peer) = broker.producers.peer_of_client(client_id) else {
+    let Some(peer) = broker.requester(client_id) else {
         return Err(format!("push reply message fail, channel of <{}> not found.", shorten(client_id)));
     };
     let failed = |cause: String| {
@@ -191,6 +191,31 @@ mod tests {
         waiting.reply(pushed.opaque, Reply::success()).await;
         assert_eq!(replier.answer(opaque).await.code, 0);
         assert_eq!(kit.broker.store.max_offset_in_queue("C_REPLY_TOPIC", 0).0, 1);
+    }
+
+    /// A consumer that sends the request on, and a later connection, do not get the reply.
+    #[tokio::test]
+    async fn a_reply_reaches_a_requester_without_a_heartbeat() {
+        for has_consumer in [false, true] {
+            let kit = Kit::start(&[]).await;
+            let mut consumer = kit.client().await;
+            consumer.join("consumer", "g", "T").await;
+            let mut waiting = kit.client().await;
+            // A producer that shares its connection with a consumer, and started after that heartbeat.
+            let as_consumer = r#"{"clientID":"waiting","consumerDataSet":[{"groupName":"other"}]}"#;
+            if has_consumer {
+                assert_eq!(waiting.call(request::HEART_BEAT, &[], as_consumer).await.code, response::SUCCESS);
+            }
+            assert_eq!(waiting.send_message("T", 0, "ping", WAITS).await.code, response::SUCCESS);
+            let mut tool = kit.client().await;
+            for other in [&mut consumer, &mut tool] {
+                assert_eq!(other.send_message("T", 0, "ping", WAITS).await.code, response::SUCCESS);
+            }
+            let opaque = reply(&mut consumer, "C_REPLY_TOPIC", "0", WAITS).await;
+            let pushed = waiting.asked(request::PUSH_REPLY_MESSAGE_TO_CLIENT).await;
+            waiting.reply(pushed.opaque, Reply::success()).await;
+            assert_eq!(consumer.answer(opaque).await.code, response::SUCCESS);
+        }
     }
 
     /// A reply that no client waits for or accepts, and an invalid one, are refused with different errors.

@@ -53,6 +53,8 @@ pub(crate) enum Convenience {
     EarlyClientExpiry,
     /// A disconnected consumer loses its queue locks at once.
     EarlyLockRelease,
+    /// A reply reaches a client that has sent no heartbeat.
+    ReplyBeforeHeartbeat,
     /// A message has a priority, or a topic the type PRIORITY. Name: the topic.
     PriorityMessages,
     /// A message has a lite topic, a topic the type LITE, or a client is a lite consumer. Name: the parent topic.
@@ -635,6 +637,14 @@ pub(crate) static ROWS: &[Row] = &[
         convenience: Convenience::EarlyLockRelease,
         here: "A crashed orderly consumer's queues are unlocked at once",
         apache: "After up to a minute",
+        works_on: &[],
+        keys: &[],
+        report: None,
+    },
+    Row {
+        convenience: Convenience::ReplyBeforeHeartbeat,
+        here: "A reply reaches a requester that has sent no heartbeat yet",
+        apache: "Requests of a new Go producer, or after a restart, time out for up to 30 s",
         works_on: &[],
         keys: &[],
         report: None,

@@ -318,6 +318,13 @@ impl RawClient {
         opaque
     }
 
+    /// Gives the one queued request another three-digit client version.
+    pub(crate) fn set_queued_version(&mut self, version: i32) {
+        let name = br#""version":"#;
+        let at = memchr::memmem::find(&self.queued, name).unwrap() + name.len();
+        self.queued[at..at + 3].copy_from_slice(version.to_string().as_bytes());
+    }
+
     async fn write_queued(&mut self) {
         self.stream.write_all(&self.queued.split()).await.unwrap();
     }

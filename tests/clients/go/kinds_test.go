@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -110,6 +111,7 @@ func TestOrderly(t *testing.T) {
 func TestRequestReply(t *testing.T) {
 	topic := createTopic(t, shared, "request", 1)
 	replier := newProducer(t, shared)
+	var rejected atomic.Int32
 	c, err := rocketmq.NewPushConsumer(consumer.WithNsResolver(resolver(shared)), consumer.WithGroupName(unique("echo")),
 		consumer.WithInstance(unique("c")), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
 	if err != nil {
@@ -126,6 +128,7 @@ func TestRequestReply(t *testing.T) {
 			}
 			reply.Body = append([]byte("re: "), m.Body...)
 			if _, err := replier.SendSync(context.Background(), reply); err != nil {
+				rejected.Add(1)
 				return consumer.ConsumeRetryLater, err
 			}
 		}
@@ -144,6 +147,10 @@ func TestRequestReply(t *testing.T) {
 		t.Fatal(err)
 	}
 	equal(t, "the reply", "re: ping", string(reply.Body))
+	// Apache rejects replies until the requester's first heartbeat.
+	if shared.command != nil && shared.Oracle == "" {
+		equal(t, "rejected replies", int32(0), rejected.Load())
+	}
 	if _, err := p.Request(context.Background(), time.Second, message(topic, "T", "silence")); err == nil {
 		t.Fatal("silence was answered")
 	}

@@ -34,9 +34,6 @@ async fn a_broadcasting_group_has_nothing_pending() {
         assert_eq!(busy_groups(&rig).await, json!([]), "reset: {is_reset}");
         let group = json(&rig.server, "/api/v1/groups/g").await;
         assert_eq!((&group["outstanding"], &group["in_flight"]), (&json!(0), &json!(0)), "{group}");
-        if !is_reset {
-            assert_state(&rig, "second", "g", "unknown").await;
-        }
         rig.server.stop().await;
     }
 }
