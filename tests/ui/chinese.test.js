@@ -80,7 +80,7 @@ test('the language that is chosen on the page counts for findings and refusals',
     await panel(page, 'faults').getByRole('alert').getByText(refusal).waitFor();
   };
   await order('{', '不是有效的 JSON');
-  await order('{"name": "f", "then": {"cod": 1}}', '第 1 行：`then` 中有未知字段 `cod`；是否想输入 `code`？');
+  await order('{"name": "f", "then": {"cod": 1}}', '`then` 中有未知字段 `cod`；是否想输入 `code`？');
   await order('{"name": "f", "then": {"code": "SYSTEM_BUZY"}}', '未知的响应码“SYSTEM_BUZY”；是否想输入“SYSTEM_BUSY”？');
 
   const cluster = await open({origin: await outside(t), language: 'zh-CN', hash: '#/topics/ordes'});
