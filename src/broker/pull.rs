@@ -33,6 +33,7 @@ use crate::wire::code::{request, response};
 use crate::wire::command::{Body, Reply};
 use crate::wire::fields::{FieldText, detached};
 use crate::wire::header::pull::PullMessageRequestHeader;
+use rmq_lite_protocol::version::V5_0_0;
 use rmq_lite_text::coded;
 
 /// Bits of a pull's `sysFlag` (`PullSysFlag`).
@@ -42,8 +43,6 @@ mod sys_flag {
     pub(super) const SUBSCRIPTION: i32 = 1 << 2;
 }
 
-/// Clients before this ordinal of `MQVersion`, such as Go's and Java 4.x, notice a closed connection only when a request times out.
-const V5_0_0: i32 = 413;
 /// Most messages that one pull gets, whatever it asks for.
 const BATCH_MAX: i32 = 1024;
 /// A held pull never waits longer, whatever it asks for.
@@ -115,7 +114,7 @@ fn pull_after_heartbeat(broker: &Arc<Broker>, mut call: Call<PullMessageRequestH
 struct Pull {
     /// Whether the filter comes from the group's heartbeats, so that a later one can change it.
     follows_group: bool,
-    /// Whether the client is older than [`V5_0_0`].
+    /// Clients before 5.0.0, such as Go's and Java 4.x, notice a closed connection only when a request times out.
     misses_disconnect: bool,
     group: ByteString,
     topic: ByteString,

@@ -36,6 +36,7 @@ use crate::wire::code::{LanguageCode, VERSION, request, response};
 use crate::wire::command::Command;
 use crate::wire::fastjson;
 use crate::wire::message::{MessageRecord, sys_flag};
+use rmq_lite_protocol::version::V5_0_0;
 
 /// Clients that may be known at once.
 const CLIENTS_MAX: usize = 50_000;
@@ -328,7 +329,6 @@ fn register(broker: &Arc<Broker>, client: &Client, settings: &v2::Settings) -> R
 
 /// Returns the version of a client's library as an ordinal of `MQVersion`, if that has a name for it.
 fn version_of(settings: &v2::Settings) -> Option<i32> {
-    const V5_0_0: i32 = 413;
     let [major, minor, patch] = super::caller::parse_version(&settings.user_agent.as_ref()?.version);
     // Each version has two ordinals, one of them for its snapshot.
     (major == 5 && minor <= 9 && patch <= 9).then(|| V5_0_0 + 2 * (10 * minor + patch) as i32)

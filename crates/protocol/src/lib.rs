@@ -13,6 +13,7 @@ pub mod name;
 pub mod properties;
 #[allow(missing_docs)] // fields that their names explain
 pub mod signature;
+pub mod version;
 pub mod wire;
 
 /// Longest unpacked body that is searched or shown, in bytes.

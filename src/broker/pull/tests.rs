@@ -21,7 +21,11 @@ async fn start() -> (Kit, RawClient) {
 }
 
 async fn pull(client: &mut RawClient, offset: &str, flags: &str, more: &[(&'static str, &str)]) -> i32 {
-    let fields = [
+    client.send(request::PULL_MESSAGE, &[&pull_fields(offset, flags)[..], more].concat(), "").await
+}
+
+fn pull_fields<'a>(offset: &'a str, flags: &'a str) -> [(&'static str, &'a str); 10] {
+    [
         ("consumerGroup", "g"),
         ("topic", "T"),
         ("queueId", "0"),
@@ -32,8 +36,7 @@ async fn pull(client: &mut RawClient, offset: &str, flags: &str, more: &[(&'stat
         ("suspendTimeoutMillis", "30000"),
         ("subVersion", "1"),
         ("expressionType", "SQL92"),
-    ];
-    client.send(request::PULL_MESSAGE, &[&fields[..], more].concat(), "").await
+    ]
 }
 
 fn bodies(answer: &Command) -> Vec<&str> {

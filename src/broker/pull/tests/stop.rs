@@ -11,17 +11,7 @@ async fn only_an_older_client_with_an_offset_gets_an_error() {
     ] {
         let (kit, mut client) = start().await;
         client.join("c", "g", "T").await;
-        let fields = [
-            ("consumerGroup", "g"),
-            ("topic", "T"),
-            ("queueId", "0"),
-            ("queueOffset", "0"),
-            ("maxMsgNums", "32"),
-            ("sysFlag", if has_offset { "3" } else { "2" }),
-            ("commitOffset", "0"),
-            ("suspendTimeoutMillis", "600000"),
-            ("subVersion", "1"),
-        ];
+        let fields = pull_fields("0", if has_offset { "3" } else { "2" });
         let held = client.queue(request::PULL_MESSAGE, &fields, "");
         client.set_queued_version(version);
         // Requests are handled in order, so the pull is held once this one is answered.

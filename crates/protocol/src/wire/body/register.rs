@@ -19,14 +19,12 @@ use flate2::{Compression, read::ZlibDecoder, write::ZlibEncoder};
 use serde::{Deserialize, Serialize};
 
 use super::topic::{TOPICS_MAX, TopicConfig, TopicConfigAndMappingSerializeWrapper};
+use crate::version::V5_0_0;
 use crate::wire::command::FRAME_BYTES_MAX;
 use crate::wire::{DecodeError, body, fastjson};
 
 /// Largest size of an inflated body in bytes; a hundred thousand topics take a tenth of it.
 const INFLATED_BYTES_MAX: u64 = 64 << 20;
-
-/// First version that writes the mappings (`V5_0_0`).
-const VERSION_WITH_MAPPINGS: i32 = 413;
 
 const EXPECTED: &str = "a broker registration";
 
@@ -58,7 +56,7 @@ impl RegisterBrokerBody {
             wrapper.topic_config_table.insert(topic.topic_name.clone(), topic);
         }
         body.filter_server_list = body::decode(EXPECTED, rest.piece()?)?;
-        if version >= VERSION_WITH_MAPPINGS {
+        if version >= V5_0_0 {
             for _ in 0..rest.count()? {
                 let mapping: super::mapping::TopicQueueMappingInfo = body::decode(EXPECTED, rest.piece()?)?;
                 wrapper.topic_queue_mapping_info_map.insert(mapping.topic.clone(), mapping);
