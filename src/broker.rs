@@ -65,6 +65,7 @@ mod moved;
 pub mod name;
 mod name_index;
 pub mod offset;
+mod offset_overflows;
 pub mod outstanding;
 mod paging;
 pub(crate) mod pop;
@@ -194,6 +195,7 @@ pub struct Broker {
     events: Arc<event::Events>,
     doctor: doctor::Records,
     rejected_reads: rejected_reads::RejectedReads,
+    offset_overflows: offset_overflows::OffsetOverflows,
     requests: requests::Requests,
     snapshots: Arc<snapshot::Snapshots>,
     registration: Arc<Registration>,
@@ -317,6 +319,7 @@ impl Broker {
             events: Arc::new(event::Events::new(&store)),
             doctor: doctor::Records::default(),
             rejected_reads: rejected_reads::RejectedReads::default(),
+            offset_overflows: offset_overflows::OffsetOverflows::default(),
             requests: requests::Requests::default(),
             snapshots,
             registration: Arc::new(Registration::new(options.name_servers)),

@@ -49,6 +49,7 @@ const FIXES = {
   'lite-topic-blocked': (evidence) => [[say`View the message`, to('messages', evidence.message)],
     [say`Skip the message`, resetDialog(evidence, {lite: evidence.lite_topic, offset: `${evidence.at + 1}`})]],
   'offset-outside-queue': resetOffsets,
+  'stale-consumer-offset': (evidence) => (evidence.broadcasting ? [] : resetOffsets(evidence)),
   'messages-before-group': resetOffsets,
   'unfinished-messages': resetOffsets,
   'retries-fail': ({message}) => [[say`View the message`, to('messages', message)]],

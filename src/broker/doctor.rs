@@ -39,6 +39,7 @@ mod limits;
 mod lite_topics;
 mod members;
 mod message_types;
+mod overflows;
 mod progress;
 mod restrictions;
 mod settings;
@@ -101,6 +102,7 @@ static KINDS: &[Kind] = &[
     warning("consumer-stands-still", stuck::consumer_stands_still).in_memory(),
     warning("lite-topic-blocked", lite_topics::lite_topic_blocked),
     warning("offset-outside-queue", progress::offset_outside_queue),
+    warning("stale-consumer-offset", overflows::stale_consumer_offset),
     warning("retries-fail", progress::retries_fail),
     warning("dead-letters", progress::dead_letters),
     warning("transaction-without-producer", transactions::without_producer),
@@ -327,6 +329,7 @@ impl Broker {
         self.doctor.clear();
         self.first_use.clear();
         self.rejected_reads.clear();
+        self.offset_overflows.clear();
         self.unsupported.reset();
         self.conveniences.uses.reset();
     }

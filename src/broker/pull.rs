@@ -563,6 +563,8 @@ impl Pull {
         } else {
             if found.status == NoMatchedMessage {
                 self.record(broker, &found, self.came_ms);
+            } else if found.status == OffsetOverflowBadly && code == response::PULL_OFFSET_MOVED {
+                broker.offset_overflowed((&self.group, &self.topic, self.queue_id), self.offset, next);
             }
             broker.stats.missed(&self.group, &self.topic);
         }

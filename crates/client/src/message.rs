@@ -23,7 +23,7 @@ use rmq_lite_text::{CodedText, coded};
 /// Queues of a topic that its first message creates.
 pub const NEW_TOPIC_QUEUES: i32 = 4;
 /// The producer group of these messages.
-const GROUP: &str = "rmq-lite-http";
+pub const GROUP: &str = "rmq-lite-http";
 /// The fields, each with its aliases.
 const FIELDS: [&[&str]; 13] = [
     &["topic"],

@@ -20,6 +20,7 @@ use crate::wire::body::message_queue::MessageQueue;
 use crate::wire::code::request;
 
 mod blocked;
+mod overflows;
 
 /// Returns the sentences of this kind.
 fn told(findings: Vec<Finding>, id: &str) -> Vec<String> {

@@ -40,12 +40,20 @@ pub(super) fn without_producer(look: &Look<'_>) -> Vec<Symptom> {
             topic,
             group
         ),
-        remedy: coded!(
-            "remedy-start-producer",
-            "start a producer in group \"{group}\" with a TransactionListener; `rmq-lite clock advance \
+        remedy: if group == rmq_lite_client::message::GROUP {
+            coded!(
+                "remedy-end-transaction-by-hand",
+                "commit or roll back in the console, or with POST /api/v1/transactions/ID; `rmq-lite send` and the \
+                 HTTP API answer no transaction checks"
+            )
+        } else {
+            coded!(
+                "remedy-start-producer",
+                "start a producer in group \"{group}\" with a TransactionListener; `rmq-lite clock advance \
              1m` triggers the check at once",
-            group
-        ),
+                group
+            )
+        },
         evidence: json!({"group": group, "topic": topic, "messages": count}),
     };
     open.into_iter().map(found).collect()

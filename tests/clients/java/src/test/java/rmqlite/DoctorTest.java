@@ -339,6 +339,8 @@ class DoctorTest extends ClientTest {
         consumer.pull(queue, "*", 0, 1);
         consumer.getOffsetStore().updateConsumeOffsetToBroker(queue, 100, false);
         finds("offset-outside-queue", "'billing' has committed offset 100 in queue 0 of topic 'orders', but the max offset is 2");
+        assertEquals(2, consumer.pull(queue, "*", 100, 1).getNextBeginOffset());
+        finds("stale-consumer-offset", "'billing' asked for offset 100 in queue 0 of topic 'orders', where the max offset was 2");
     }
 
     /** A producer that never decides, asked as often as it may be. */
