@@ -117,7 +117,7 @@ use register::Registration;
 use register::address::Address;
 use rmq_lite_text::{CodedText, coded};
 use role::Role;
-pub(crate) use runtime::CONSOLE_PORT_KEY;
+pub(crate) use runtime::{CONSOLE_PORT_KEY, USER_PUT_RATES_KEY};
 pub use runtime::{GRPC_PORT_KEY, REFUSAL_KEY};
 use settings::InForce;
 pub use settings::can_start;

@@ -197,7 +197,7 @@ function Header({live: {error, now}, overview, page, onConnect}) {
       ${server.skew_ms > 0 && html`<a class="quiet" href=${to('lab')}>${say`clock ${span(server.skew_ms)} ahead`}</a>`}
       ${named ? html`<span>${named.cluster} <span class="quiet">/</span> <b>${named.name}</b></span>` : local.length === 0 && html`<b>NameServer</b>`}
       ${named && others > 0 && html`<span class="quiet">${others === 1 ? say`and 1 more broker` : say`and ${others} more brokers`}</span>`}
-      ${!error && broker && broker.started_ms !== null && broker.started_ms <= now && html`<span class="quiet up">${say`up ${span(now - broker.started_ms)}`}</span>`}
+      ${!error && broker && broker.started_ms !== null && broker.started_ms <= now && !(server.skew_ms > 0) && html`<span class="quiet up">${say`up ${span(now - broker.started_ms)}`}</span>`}
     </div>
     <div class="tools">
       ${!server.cluster && page !== 'lessons' && seesCluster(overview) && html`<${LessonLink} />`}

@@ -50,6 +50,9 @@ pub const GRPC_PORT_KEY: &str = "grpcServerPort";
 /// Key of the entry with the port of the console, by which commands find the HTTP API from a NameServer's address.
 pub(crate) const CONSOLE_PORT_KEY: &str = "consolePort";
 
+/// Key of the entry that is `putTps` without the system's topics, as the daily totals are.
+pub(crate) const USER_PUT_RATES_KEY: &str = "putTpsWithoutSystemTopics";
+
 type Table = BTreeMap<String, String>;
 
 fn put(table: &mut Table, key: &str, value: impl ToString) {
@@ -86,6 +89,7 @@ impl Broker {
         let total = [0, 1, 2].map(|window| rates.found[window] + rates.missed[window]);
         for (key, rate) in [
             ("putTps", rates.put),
+            (USER_PUT_RATES_KEY, self.stats.user_put_rates(self.clock.liveness_ms())),
             ("getFoundTps", rates.found),
             ("getMissTps", rates.missed),
             ("getTotalTps", total),

@@ -30,6 +30,8 @@ mod tests;
 
 /// The longest day, when daylight saving time ends.
 const DAY_MS_MAX: i64 = 25 * 60 * 60 * 1000;
+/// The periods of [`Rates`].
+const RATE_WINDOWS_MS: [i64; 3] = [10_000, 60_000, 600_000];
 
 /// The figures of one broker.
 pub struct Stats {
@@ -68,6 +70,8 @@ pub struct TopicStats {
 /// What a group got from one topic.
 #[derive(Default)]
 pub struct GroupStats {
+    /// Whether this is the group with which tools look at messages.
+    is_tool: bool,
     counts: [AtomicU64; GroupCount::ALL.len()],
     history: Mutex<History<{ GroupCount::ALL.len() }>>,
 }
@@ -123,7 +127,7 @@ pub struct Totals {
     pub put_bytes: u64,
     /// Messages handed to consumers.
     pub get_messages: u64,
-    /// Messages handed to consumers from topics that are not the system's.
+    /// Messages handed to consumers, other than tools, from topics that are not the system's.
     pub get_messages_of_users: u64,
     /// Pulls that found messages.
     pub get_found: u64,
@@ -216,7 +220,9 @@ impl TopicStats {
         }
         let mut groups = self.groups.write();
         self.topics_by_group.lock().insert(group, &self.name);
-        groups.entry(Arc::from(group)).or_default().clone()
+        let new =
+            || Arc::new(GroupStats { is_tool: group == name::TOOLS_CONSUMER_GROUP, ..GroupStats::default() });
+        groups.entry(Arc::from(group)).or_insert_with(new).clone()
     }
 
     fn find_group(&self, group: &str) -> Option<Arc<GroupStats>> {
@@ -228,10 +234,15 @@ impl TopicStats {
         (self.put_messages.load(Ordering::Relaxed), self.put_bytes.load(Ordering::Relaxed))
     }
 
-    /// Returns messages and bytes delivered to the groups that still exist.
+    /// Says whether a group that still exists, or a tool, has got a message.
+    pub(super) fn was_read(&self) -> bool {
+        self.groups.read().values().any(|group| group.handed_out().0 > 0)
+    }
+
+    /// Returns messages and bytes [delivered](GroupStats::delivered) to the groups that still exist.
     pub(crate) fn delivered(&self) -> (u64, u64) {
         let groups = self.groups.read();
-        groups.values().map(|group| group.handed_out()).fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1))
+        groups.values().map(|group| group.delivered()).fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1))
     }
 
     /// Prefetches what [`TopicStats::stored`] and [`TopicStats::delivered`] read first.
@@ -268,6 +279,11 @@ impl GroupStats {
     /// Returns messages and bytes handed out since the broker started.
     pub fn handed_out(&self) -> (u64, u64) {
         (self.load(GroupCount::GetMessages), self.load(GroupCount::GetBytes))
+    }
+
+    /// Returns the same for a group of consumers. A tool that looks at messages gets no deliveries.
+    pub(super) fn delivered(&self) -> (u64, u64) {
+        if self.is_tool { (0, 0) } else { self.handed_out() }
     }
 
     #[inline]
@@ -321,7 +337,7 @@ impl GroupStats {
     fn add_to(&self, totals: &mut Totals, system: bool) {
         let messages = self.load(GroupCount::GetMessages);
         totals.get_messages += messages;
-        if !system {
+        if !system && !self.is_tool {
             totals.get_messages_of_users += messages;
         }
         totals.get_found += self.load(GroupCount::GetCalls);
@@ -523,11 +539,18 @@ impl Stats {
         let broker = self.broker.lock();
         let now = self.totals_with(&broker).counts();
         let rate = |count: usize| {
-            [10, 60, 600].map(|seconds| {
-                broker.history.rate(now_ms, now[count], count, seconds * 1000, self.counted_from_ms)
+            RATE_WINDOWS_MS.map(|window_ms| {
+                broker.history.rate(now_ms, now[count], count, window_ms, self.counted_from_ms)
             })
         };
         Rates { put: rate(0), found: rate(4), missed: rate(5), transferred: rate(2) }
+    }
+
+    /// Returns [`Rates::put`] without the system's topics, which take a record for each pop and acknowledgement.
+    pub(super) fn user_put_rates(&self, now_ms: i64) -> [f64; 3] {
+        let broker = self.broker.lock();
+        let now = self.totals_with(&broker).put_messages_of_users;
+        RATE_WINDOWS_MS.map(|window_ms| broker.history.rate(now_ms, now, 1, window_ms, self.counted_from_ms))
     }
 
     /// Counts timers that began to wait, and that were delivered.

@@ -14,7 +14,7 @@ use rmq_lite_client::denial::is_denial;
 use super::args::{InstanceArgs, ReadyArgs};
 use super::target::{FoundServer, Target};
 use crate::broker::security_summary::{ACL_KEY, TLS_KEY};
-use crate::broker::{REFUSAL_KEY, strict};
+use crate::broker::{REFUSAL_KEY, USER_PUT_RATES_KEY, strict};
 use crate::clock::Clock;
 use crate::lifecycle::Lifecycle;
 use crate::remoting::client::Client;
@@ -130,6 +130,8 @@ fn text(endpoints: &Endpoints, is_local: bool, runtime: &KVTable) -> String {
     // Calculated as by clusterList.
     let today =
         number("msgPutTotalTodayNow").zip(number("msgPutTotalTodayMorning")).map(|(now, then)| now - then);
+    // The counters begin at the start, so they cover the whole day only if the broker ran before midnight.
+    let period = if number("msgPutTotalTodayMorning") == Some(0.0) { "since the start" } else { "today" };
     let used = number("commitLogDiskRatio").map(|ratio| format!("{:.0} %", ratio * 100.0));
     // "[ 0 days, 0 hours, 7 minutes, 48 seconds ]": leading zeros are left out.
     let parts = figure("runtime").trim_matches(['[', ']', ' ']).split(", ");
@@ -141,7 +143,9 @@ fn text(endpoints: &Endpoints, is_local: bool, runtime: &KVTable) -> String {
     let by_clock =
         if number("clockSkewMs").is_some_and(|ms| ms > 0.0) { " by the advanced clock" } else { "" };
     let rounded = |rate: &str| rate.parse::<f64>().map_or("-".to_owned(), |rate| format!("{rate:.1}"));
-    let rates: Vec<String> = figure("putTps").split(' ').map(rounded).collect();
+    let rates_key =
+        if runtime.table.contains_key(USER_PUT_RATES_KEY) { USER_PUT_RATES_KEY } else { "putTps" };
+    let rates: Vec<String> = figure(rates_key).split(' ').map(rounded).collect();
     let [ten_seconds, minute, ten_minutes] = rates.try_into().unwrap_or(["-"; 3].map(str::to_owned));
     let lag = format!("lag {} bytes ({} ms)", figure("haSlaveBehindBytes"), figure("haSlaveBehindMs"));
     let local = |value: String| known(is_local.then_some(value));
@@ -176,7 +180,7 @@ fn text(endpoints: &Endpoints, is_local: bool, runtime: &KVTable) -> String {
         (
             "messages",
             format!(
-                "{} today; {ten_seconds}/s over 10 s, {minute}/s over 1 min, {ten_minutes}/s over 10 min",
+                "{} {period}; {ten_seconds}/s over 10 s, {minute}/s over 1 min, {ten_minutes}/s over 10 min",
                 known(today.map(|today| today.to_string()))
             ),
         ),

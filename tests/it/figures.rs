@@ -13,7 +13,7 @@ use crate::cli::Home;
 use crate::dlq::make_letters;
 use crate::grpc_limits::client::message;
 use crate::kit::{Rig, present, request};
-use crate::terminal::shell;
+use crate::terminal::{shell, text};
 use crate::verdicts::{get, grpc, post_ok, send_many, settings};
 use crate::web;
 
@@ -43,9 +43,7 @@ pub async fn console(rig: &Rig) -> (Child, String) {
 }
 
 async fn terminal(rig: &Rig, words: &str) -> Value {
-    let output = shell(&rig.server, &format!("rmq-lite {words} --json")).await;
-    assert!(output.status.success(), "{words}: {}", String::from_utf8_lossy(&output.stderr));
-    serde_json::from_slice(&output.stdout).unwrap()
+    serde_json::from_str(&text(rig, &format!("{words} --json")).await).unwrap()
 }
 
 async fn refusal(rig: &Rig, words: &str) -> String {
@@ -125,6 +123,18 @@ async fn figures_agree_for_messages_in_every_state() {
     }
     let overview = http(&console, "GET", "overview", &Value::Null).await.1;
     assert_eq!(overview["totals"], get(&rig, "overview").await["totals"]);
+
+    let list = text(&rig, "group list").await;
+    let words = |start| {
+        list.lines()
+            .find(|line| line.starts_with(start))
+            .unwrap()
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    assert_eq!(words("group"), "group consumers lag retrying dead letters retry scheduled pending");
+    assert_eq!(words("pulling"), "pulling 0 0 0 1 1 1");
 
     for (words, warning) in [
         ("group delete popping", "it has not consumed 4 messages, 2 in flight;"),
@@ -213,4 +223,61 @@ fn figures_that_a_broker_cannot_report_are_unknown() {
     assert!(home.says("rmq-lite group show TOOLS_CONSUMER").contains("pending          unknown"));
     let printed = home.refuses("rmq-lite group delete TOOLS_CONSUMER");
     assert!(printed.contains("in flight or waiting for a retry is unknown"), "{printed}");
+}
+
+#[tokio::test]
+async fn status_counts_no_system_messages_in_its_rates() {
+    let rig = Rig::with(settings()).await;
+    text(&rig, "send T later --delay 1h --count 20").await;
+    let status = text(&rig, "status").await;
+    let expected = "0 since the start; 0.0/s over 10 s, 0.0/s over 1 min, 0.0/s over 10 min";
+    assert!(status.contains(expected), "{status}");
+    text(&rig, "send T now --count 200").await;
+    let status = text(&rig, "status").await;
+    assert!(status.contains("200 since the start") && !status.contains(" 0.0/s over 10 min"), "{status}");
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn looking_at_messages_is_no_delivery() {
+    let rig = Rig::with(settings()).await;
+    for words in ["send T body --count 6", "consume T -g g --count 6", "tail T --last 6", "message list T"] {
+        text(&rig, words).await;
+    }
+    let (_process, console) = console(&rig).await;
+    assert_eq!(get(&rig, "overview").await["broker"]["messages_out"], 6);
+    assert_eq!(http(&console, "GET", "overview", &Value::Null).await.1["broker"]["messages_out"], 6);
+    assert_eq!(get(&rig, "topics/T").await["messages_out"], 6);
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn the_newest_message_is_last_after_the_clock_went_back() {
+    let rig = Rig::with(settings()).await;
+    text(&rig, "clock advance 1h").await;
+    text(&rig, "send T old --key k --count 8").await;
+    text(&rig, "clock reset").await;
+    text(&rig, "send T newest --key k").await;
+    let tailed = text(&rig, "tail T --last 1").await;
+    assert!(tailed.contains("newest") && !tailed.contains("old"), "{tailed}");
+    let (_process, console) = console(&rig).await;
+    for path in ["topics/T/messages?newest=true&max=1", "topics/T/messages?newest=true&max=1&key=k"] {
+        assert_eq!(get(&rig, path).await["messages"][0]["body"], "newest", "{path}");
+        assert_eq!(
+            http(&console, "GET", path, &Value::Null).await.1["messages"][0]["body"],
+            "newest",
+            "{path}"
+        );
+    }
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn the_doctor_suggests_no_producer_for_a_half_message_of_send() {
+    let rig = Rig::with(settings()).await;
+    text(&rig, "send T half --transaction pending").await;
+    let findings = text(&rig, "doctor").await;
+    assert!(findings.contains("commit or roll back in the console"), "{findings}");
+    assert!(!findings.contains("start a producer"), "{findings}");
+    rig.server.stop().await;
 }

@@ -26,7 +26,7 @@ pub async fn shell(server: &Server, line: &str) -> Output {
 }
 
 /// Returns what a command prints that succeeds.
-async fn text(rig: &Rig, words: &str) -> String {
+pub async fn text(rig: &Rig, words: &str) -> String {
     let output = shell(&rig.server, &format!("rmq-lite {words}")).await;
     let said = String::from_utf8(output.stderr).unwrap();
     assert!(output.status.success() && said.is_empty(), "{words}: {said}");

@@ -34,6 +34,7 @@ mod retry_topic;
 pub mod sender;
 mod snapshot;
 mod status;
+mod store_order;
 mod topics;
 mod view;
 

@@ -181,12 +181,13 @@ fn list(groups: &[Group]) -> String {
         ("lag", |row| figure(row.lag)),
         ("retrying", |row| figure(row.retrying)),
         ("dead letters", |row| figure(row.dead_letters)),
+        ("retry scheduled", |row| figure(row.delayed)),
         ("pending", |row| figure(row.outstanding)),
     ];
-    // The last column differs from the lag only while retries wait for their time.
+    // The last two columns add to the lag only while retries wait for their time.
     let hides_pending = groups.iter().all(|group| group.outstanding == group.lag);
     let if_empty = "no consumer groups; start a consumer, or run `rmq-lite group create NAME`";
-    table(groups, &columns[..columns.len() - usize::from(hides_pending)], if_empty)
+    table(groups, &columns[..columns.len() - 2 * usize::from(hides_pending)], if_empty)
 }
 
 fn text(group: &GroupWithSettings) -> String {

@@ -71,7 +71,7 @@ impl TrafficMeter {
         for (topic, stats) in broker.stats.topics() {
             let mut traffic = Traffic { stored: growth(stats.clone(), stats.stored().0), ..Traffic::NONE };
             for (group, stats) in stats.groups() {
-                let delivered = growth(stats.clone(), stats.handed_out().0);
+                let delivered = growth(stats.clone(), stats.delivered().0);
                 traffic.delivered += delivered;
                 if let Some(group) = reading.groups.get_mut(&*group) {
                     group.delivered += delivered;

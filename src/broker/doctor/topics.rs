@@ -86,7 +86,7 @@ impl Look<'_> {
                     new: bounds.iter().map(|queue| queue.messages()).sum::<i64>().min(stored),
                     is_empty: bounds.iter().all(|queue| queue.max == 0),
                     readers,
-                    was_read: stats.is_some_and(|stats| stats.delivered().0 > 0),
+                    was_read: stats.is_some_and(|stats| stats.was_read()),
                     topic: topic.into(),
                 }
             };

@@ -2,7 +2,7 @@
 //!
 //! A server reads its own store and its record of deliveries instead, so this operation is not part of the `Backend`.
 
-use std::cmp::Reverse;
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use rmq_lite_text::coded;
 use super::RemoteBackend;
 use super::index::SAME_KEY_MAX;
 use super::message_states::add_states;
+use super::store_order::sort_as_stored;
 use crate::backend::{QueueState, View as _};
 use crate::errors::{invalid_cursor, invalid_sql, time_ms};
 use crate::filter::MessageFilter;
@@ -59,9 +60,7 @@ impl RemoteBackend {
         let (mut messages, older) = if let Some(records) = indexed.filter(|all| all.len() < SAME_KEY_MAX) {
             let mut found: Vec<Message> = records.iter().filter_map(|bytes| filter.apply(bytes)).collect();
             found.retain(|message| until_ms.is_none_or(|until_ms| message.stored_ms < until_ms));
-            found.sort_by_key(|message| Reverse((message.stored_ms, message.physical_offset)));
-            found.truncate(max);
-            (found, None)
+            (sort_as_stored(found, |message| message).into_iter().rev().take(max).collect(), None)
         } else {
             let open = async |queue: QueueState| -> anyhow::Result<BackwardReader> {
                 let queue = snapshot.locate(topic, &queue)?;
@@ -119,8 +118,8 @@ struct BackwardReader {
 }
 
 struct PulledRecord {
-    /// The store time and the physical offset.
-    order: (i64, i64),
+    stored_ms: i64,
+    physical_offset: i64,
     queue_offset: i64,
     bytes: Bytes,
 }
@@ -139,7 +138,8 @@ impl BackwardReader {
                         record.ok().filter(|record| (at..end).contains(&record.queue_offset))
                     {
                         self.records.push(PulledRecord {
-                            order: (record.store_timestamp, record.physical_offset),
+                            stored_ms: record.store_timestamp,
+                            physical_offset: record.physical_offset,
                             queue_offset: record.queue_offset,
                             bytes: pulled.records.slice_ref(bytes),
                         });
@@ -152,6 +152,18 @@ impl BackwardReader {
             }
         }
         Ok(())
+    }
+
+    /// Compares when two readers' last records were stored: by their log if they share one, because store times can go back.
+    fn compare_last(&self, other: &Self) -> Ordering {
+        let is_same_log = self.queue.broker_name == other.queue.broker_name;
+        let key = |reader: &Self| {
+            reader
+                .records
+                .last()
+                .map(|last| (if is_same_log { 0 } else { last.stored_ms }, last.physical_offset))
+        };
+        key(self).cmp(&key(other))
     }
 
     /// Returns the end of the part that was not taken.
@@ -173,7 +185,7 @@ async fn scan_backwards(
             break;
         }
         try_join_all(readers.iter_mut().map(|reader| reader.fill(cluster))).await?;
-        let newest = readers.iter_mut().max_by_key(|reader| reader.records.last().map(|record| record.order));
+        let newest = readers.iter_mut().max_by(|one, other| one.compare_last(other));
         let Some(record) = newest.and_then(|reader| reader.records.pop()) else { break };
         found.extend(filter.apply(&record.bytes));
     }

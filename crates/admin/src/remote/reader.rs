@@ -20,6 +20,7 @@ use rmq_lite_protocol::wire::header::send::ConsumerSendMsgBackRequestHeader;
 use rmq_lite_system::clock::Clock;
 
 use self::queue::{Batch, QueueEnds, QueueReader, follow_route};
+use super::store_order::sort_as_stored;
 use crate::backend::Bounds;
 use crate::filter::MessageFilter;
 use crate::model::Message;
@@ -132,8 +133,7 @@ impl<'a> Tail<'a> {
                 }
             }
         }
-        messages.sort_by_key(|(_, message)| (message.stored_ms, message.physical_offset));
-        Ok(messages)
+        Ok(sort_as_stored(messages, |(_, message)| message))
     }
 }
 
