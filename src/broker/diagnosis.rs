@@ -3,7 +3,7 @@
 use rmq_lite_text::suggest::nearest;
 
 use super::Broker;
-use super::doctor::{CodedFinding, PATIENCE, Severity};
+use super::doctor::{CodedFinding, Severity};
 use super::name::is_group_topic;
 
 /// Most findings of one response.
@@ -49,20 +49,20 @@ impl Broker {
             is_of_subject && (finding.severity != Severity::Note || NOTES.contains(&finding.id))
         };
         let findings =
-            self.coded_findings(PATIENCE).into_iter().filter(is_relevant).take(FINDINGS_MAX).collect();
+            self.findings_about(topic, group, &is_relevant).into_iter().take(FINDINGS_MAX).collect();
         Diagnosis { findings, similar_topic: topic.and_then(|topic| similar_topic(self, topic)) }
     }
 }
 
 fn similar_topic(broker: &Broker, topic: &str) -> Option<String> {
-    let mut used = broker.topics.all();
-    used.retain(|config| broker.message_count(config) > 0);
-    let names = || used.iter().map(|config| &*config.topic_name);
-    let is_of_application = |name: &&str| !broker.topics.is_system(name) && !is_group_topic(name);
-    if names().any(|name| name == topic) {
+    if broker.topics.get(topic).is_some_and(|config| broker.message_count(&config) > 0) {
         return None;
     }
-    nearest(topic, names().filter(is_of_application)).map(str::to_owned)
+    let all = broker.topics.sorted();
+    let used =
+        all.configs().filter(|config| broker.message_count(config) > 0).map(|config| &*config.topic_name);
+    nearest(topic, used.filter(|name| !broker.topics.is_system(name) && !is_group_topic(name)))
+        .map(str::to_owned)
 }
 
 impl Diagnosis {

@@ -35,6 +35,7 @@ pub(crate) mod brokers;
 mod condition;
 mod connections;
 mod filters;
+mod focus;
 mod limits;
 mod lite_topics;
 mod members;
@@ -51,6 +52,7 @@ mod tests;
 mod topics;
 mod transactions;
 
+use focus::Focus;
 use limits::Skipped;
 pub use standstill::PATIENCE;
 
@@ -132,7 +134,7 @@ struct Kind {
     /// Its name, also in `docs/doctor.md`.
     id: &'static str,
     severity: Severity,
-    /// Whether it is found without reading messages, so that housekeeping can look for it.
+    /// Whether it is found without reading messages and without the offline groups, so that housekeeping can look for it.
     is_in_memory: bool,
     /// `None` for the kinds of [`access`], whose causes are logged when they happen.
     look: Option<Search>,
@@ -290,8 +292,10 @@ struct Look<'a> {
     is_over: bool,
     /// How long a group may be at one message.
     patience: Duration,
-    /// The consumer groups of applications, configured or online.
+    /// The consumer groups that are checked, sorted.
     groups: Vec<String>,
+    /// The topics of a [`Focus`]; `None` if all are checked.
+    focus: Option<BTreeSet<String>>,
     online: OnceCell<BTreeMap<String, ConsumerGroup>>,
     topics: OnceCell<Vec<topics::Use>>,
     latest: OnceCell<Vec<topics::Latest>>,
@@ -318,9 +322,26 @@ impl Broker {
         } else {
             self.note_standstill_if_old();
         }
-        let mut found = self.examine(false, patience, |_| true);
+        let mut found = Look { patience, ..Look::at_all(self) }.examine(|_| true, &|_| true);
         self.log_once(&found, |_| true);
         found.extend(self.convenience_findings(true));
+        found
+    }
+
+    /// Returns the relevant findings about an assertion's topic and group, without conveniences; `None` stands for any.
+    pub(super) fn findings_about(
+        &self,
+        topic: Option<&str>,
+        group: Option<&str>,
+        is_relevant: &dyn Fn(&CodedFinding) -> bool,
+    ) -> Vec<CodedFinding> {
+        self.note_standstill_if_old();
+        let look = match Focus::new(self, topic, group) {
+            Some(Focus { topics, groups }) => Look { focus: Some(topics), ..Look::new(self, groups) },
+            None => Look::at_all(self),
+        };
+        let found = look.examine(|_| true, is_relevant);
+        self.log_once(&found, |_| true);
         found
     }
 
@@ -337,17 +358,20 @@ impl Broker {
     /// Returns the same for clients that have just ended, as those of a command whose tests have failed: what is open now
     /// stays so, and groups are looked at as they were before. Conveniences are left out, because they explain no failure.
     pub fn findings_at_the_end(&self) -> Vec<Finding> {
-        self.examine(true, PATIENCE, |_| true).into_iter().map(|coded| coded.finding).collect()
+        let look = Look { is_over: true, ..Look::at_all(self) };
+        look.examine(|_| true, &|_| true).into_iter().map(|coded| coded.finding).collect()
     }
 
     /// Notes which groups stand still, and logs what has been wrong for two looks in a row: one alone may see members amid a
     /// change. Housekeeping calls this; it does nothing while very many groups are online.
     pub(super) fn look_after_clients(&self) {
-        if self.is_slave() || self.consumers.names().len() > ONLINE_MAX {
+        let mut online = self.consumers.names();
+        if self.is_slave() || online.len() > ONLINE_MAX {
             return;
         }
+        online.sort_unstable();
         self.note_standstill();
-        let found = self.examine(false, PATIENCE, |kind| kind.is_in_memory);
+        let found = Look::new(self, online).examine(|kind| kind.is_in_memory, &|_| true);
         let now: HashSet<_> =
             found.iter().map(|CodedFinding { finding, .. }| (finding.id, finding.subject.clone())).collect();
         let before = {
@@ -355,30 +379,6 @@ impl Broker {
             std::mem::replace(&mut logged.new, now)
         };
         self.log_once(&found, |key| before.contains(key));
-    }
-
-    fn examine(&self, is_over: bool, patience: Duration, wanted: fn(&Kind) -> bool) -> Vec<CodedFinding> {
-        let groups = self.group_names().into_iter().filter(|group| !is_system_group(group));
-        let look = Look {
-            broker: self,
-            is_over,
-            patience,
-            groups: groups.collect(),
-            online: OnceCell::new(),
-            topics: OnceCell::new(),
-            latest: OnceCell::new(),
-            unmatched: OnceCell::new(),
-            stuck: OnceCell::new(),
-            rejections: OnceCell::new(),
-            access: OnceCell::new(),
-            skipped: RefCell::default(),
-        };
-        let of_kind = |kind: &'static Kind| {
-            let found = kind.look.map_or_else(|| access::symptoms(&look, kind), |search| search(&look));
-            let found = found.into_iter().take(OF_A_KIND_MAX).map(Symptom::shortened);
-            found.map(move |symptom| kind.finding(symptom))
-        };
-        KINDS.iter().filter(|kind| wanted(kind)).flat_map(of_kind).collect()
     }
 
     /// Logs the findings that are meant and not in the log yet.
@@ -401,7 +401,53 @@ impl Broker {
     }
 }
 
-impl Look<'_> {
+impl<'a> Look<'a> {
+    /// Prepares to check all topics, and those of the sorted `groups` that belong to applications.
+    fn new(broker: &'a Broker, mut groups: Vec<String>) -> Self {
+        groups.retain(|group| !is_system_group(group));
+        Self {
+            broker,
+            is_over: false,
+            patience: PATIENCE,
+            groups,
+            focus: None,
+            online: OnceCell::new(),
+            topics: OnceCell::new(),
+            latest: OnceCell::new(),
+            unmatched: OnceCell::new(),
+            stuck: OnceCell::new(),
+            rejections: OnceCell::new(),
+            access: OnceCell::new(),
+            skipped: RefCell::default(),
+        }
+    }
+
+    fn at_all(broker: &'a Broker) -> Self {
+        Self::new(broker, broker.sorted_group_names())
+    }
+
+    /// Returns the relevant findings of the wanted kinds.
+    fn examine(
+        &self,
+        wanted: fn(&Kind) -> bool,
+        is_relevant: &dyn Fn(&CodedFinding) -> bool,
+    ) -> Vec<CodedFinding> {
+        let of_kind = |kind: &'static Kind| {
+            let found = kind.look.map_or_else(|| access::symptoms(self, kind), |search| search(self));
+            let found = found.into_iter().map(move |symptom| kind.finding(symptom.shortened()));
+            found.filter(|finding| is_relevant(finding)).take(OF_A_KIND_MAX)
+        };
+        KINDS.iter().filter(|kind| wanted(kind)).flat_map(of_kind).collect()
+    }
+
+    /// Says whether findings about a group and a topic can matter. A check that does not start from [`Look::groups`] asks this
+    /// before it applies a limit.
+    fn concerns(&self, group: &str, topic: &str) -> bool {
+        self.focus.as_ref().is_none_or(|topics| {
+            topics.contains(topic) || self.groups.binary_search_by(|known| known.as_str().cmp(group)).is_ok()
+        })
+    }
+
     /// Returns a group that is online; after the end of the clients as it was before.
     fn group(&self, group: &str) -> Option<&ConsumerGroup> {
         let (consumers, now_ms) = (&self.broker.consumers, self.broker.clock.liveness_ms());
@@ -426,8 +472,16 @@ impl Look<'_> {
     /// Returns the topics of applications, without those of retries and dead letters.
     fn own_topics(&self) -> impl Iterator<Item = Arc<TopicConfig>> {
         let is_own = move |config: &&Arc<TopicConfig>| self.is_own(&config.topic_name);
-        let own: Vec<_> =
-            self.broker.topics.sorted().configs().filter(is_own).take(TOPICS_MAX + 1).cloned().collect();
+        let own: Vec<_> = match &self.focus {
+            Some(topics) => topics
+                .iter()
+                .filter_map(|topic| self.broker.topics.get(topic))
+                .filter(|config| is_own(&config))
+                .collect(),
+            None => {
+                self.broker.topics.sorted().configs().filter(is_own).take(TOPICS_MAX + 1).cloned().collect()
+            }
+        };
         if own.len() > TOPICS_MAX {
             self.skip(Skipped::Topics);
         }

@@ -15,8 +15,11 @@ use crate::wire::message::MessageRecord;
 /// Groups whose consumer was moved back to a queue's end, past messages that the group has still not received.
 pub(super) fn stale_consumer_offset(look: &Look<'_>) -> Vec<Symptom> {
     let (overflows, mut reported) = (look.broker.offset_overflows.all(), BTreeSet::new());
-    let skipping =
-        overflows.iter().rev().filter(|overflow| skipped_last_message(look, overflow) == Some(true));
+    let skipping = overflows
+        .iter()
+        .rev()
+        .filter(|overflow| look.concerns(&overflow.group, &overflow.topic))
+        .filter(|overflow| skipped_last_message(look, overflow) == Some(true));
     let one_per_topic = skipping.filter(|overflow| reported.insert((&overflow.group, &overflow.topic)));
     one_per_topic.take(OF_A_KIND_MAX).map(|overflow| describe(look, overflow)).collect()
 }

@@ -150,7 +150,9 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
     let mut failing: BTreeMap<String, Vec<(i32, String, String)>> = BTreeMap::new();
     for delayed in look.broker.delayed_messages(RETRIES_MAX).messages {
         // A popped one is still in its retry topic, and is found there.
-        if let Some(group) = delayed.group.filter(|_| !delayed.popped) {
+        if let Some(group) =
+            delayed.group.filter(|group| !delayed.popped && look.concerns(group, &delayed.message.topic))
+        {
             failing.entry(group).or_default().push((
                 delayed.times,
                 delayed.message.id,

@@ -38,6 +38,7 @@ fn is_restricted(look: &Look<'_>, group: &str, topic: &str) -> bool {
 /// Groups that are online or were just rejected, and that a setting keeps from reading.
 pub(super) fn consumption_forbidden(look: &Look<'_>) -> Vec<Symptom> {
     let (broker, mut all) = (look.broker, look.rejections().to_vec());
+    all.retain(|(group, _, topic)| look.concerns(group, topic));
     for group in &look.groups {
         for topic in look.group(group).into_iter().flat_map(ConsumerGroup::topics) {
             let general = GENERAL.into_iter().find(|it| it.holds(broker, group, topic));

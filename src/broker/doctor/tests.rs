@@ -20,6 +20,7 @@ use crate::wire::body::message_queue::MessageQueue;
 use crate::wire::code::request;
 
 mod blocked;
+mod focus;
 mod overflows;
 
 /// Returns the sentences of this kind.

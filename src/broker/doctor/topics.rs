@@ -7,7 +7,7 @@ use compact_str::CompactString;
 use serde_json::json;
 
 use super::limits::{Skipped, WorkBudget};
-use super::{Look, OF_A_KIND_MAX, Symptom, meant, subject};
+use super::{Look, OF_A_KIND_MAX, Symptom, focus, meant, subject};
 use crate::broker::client::ConsumerGroup;
 use crate::broker::outstanding::messages;
 use crate::collect::CollectTree as _;
@@ -62,22 +62,13 @@ impl Look<'_> {
     fn uses(&self) -> &[Use] {
         self.topics.get_or_init(|| {
             let broker = self.broker;
-            let mut readers = foldhash::HashMap::<CompactString, Vec<String>>::default();
-            for group in &self.groups {
-                let mut add = |topic: &str| {
-                    let known = self.is_own(topic).then(|| readers.entry(topic.into()).or_default());
-                    if let Some(known) = known.filter(|known| known.last() != Some(group)) {
-                        known.push(group.clone());
-                    }
-                };
-                self.group(group).into_iter().flat_map(ConsumerGroup::topics).for_each(&mut add);
-                broker.each_committed_topic(group, &mut add);
-            }
-            for config in self.own_topics() {
-                readers.entry(config.topic_name.as_str().into()).or_default();
-            }
-            let mut readers = Vec::from_iter(readers);
-            readers.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+            let readers = match &self.focus {
+                Some(topics) => {
+                    let own = topics.iter().filter(|topic| self.is_own(topic));
+                    own.map(|topic| (topic.into(), focus::readers(broker, topic))).collect()
+                }
+                None => self.readers_of_all(),
+            };
             let of_topic = |(topic, readers): (CompactString, Vec<String>)| {
                 let (config, stats) = (broker.topics.get(&topic), broker.stats.find_topic(&topic));
                 let stored = stats.as_ref().map_or(0, |stats| stats.stored().0 as i64);
@@ -92,6 +83,27 @@ impl Look<'_> {
             };
             readers.into_iter().map(of_topic).collect()
         })
+    }
+
+    /// Returns the groups of each topic, sorted by topic.
+    fn readers_of_all(&self) -> Vec<(CompactString, Vec<String>)> {
+        let mut readers = foldhash::HashMap::<CompactString, Vec<String>>::default();
+        for group in &self.groups {
+            let mut add = |topic: &str| {
+                let known = self.is_own(topic).then(|| readers.entry(topic.into()).or_default());
+                if let Some(known) = known.filter(|known| known.last() != Some(group)) {
+                    known.push(group.clone());
+                }
+            };
+            self.group(group).into_iter().flat_map(ConsumerGroup::topics).for_each(&mut add);
+            self.broker.each_committed_topic(group, &mut add);
+        }
+        for config in self.own_topics() {
+            readers.entry(config.topic_name.as_str().into()).or_default();
+        }
+        let mut readers = Vec::from_iter(readers);
+        readers.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+        readers
     }
 
     fn unread(&self) -> impl Iterator<Item = &Use> {

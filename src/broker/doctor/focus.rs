@@ -1,0 +1,60 @@
+//! The topics and groups that can explain a failed assertion. On a server that many tests share, the others would use up the
+//! doctor's limits and most of its time.
+
+use std::collections::BTreeSet;
+
+use super::{Broker, is_system_group, meant};
+use crate::collect::CollectTree as _;
+
+/// Most topics of a group for which similar names are searched.
+const COMPARED_MAX: usize = 16;
+
+/// The part of a broker that the doctor checks for one assertion.
+pub(super) struct Focus {
+    /// The assertion's topics, and those whose names may be confused with them. Some may not exist.
+    pub(super) topics: BTreeSet<String>,
+    /// Sorted.
+    pub(super) groups: Vec<String>,
+}
+
+impl Focus {
+    /// Returns `None` for an assertion about all topics and groups.
+    pub(super) fn new(broker: &Broker, topic: Option<&str>, group: Option<&str>) -> Option<Self> {
+        let (mut subscribed, mut named) = (BTreeSet::new(), BTreeSet::from_iter(topic.map(str::to_owned)));
+        broker.consumers.each_subscription(|subscriber, subscribed_to| {
+            subscribed.insert(subscribed_to.to_owned());
+            if topic.is_none() && group == Some(subscriber) {
+                named.insert(subscribed_to.to_owned());
+            }
+        });
+        if topic.is_none() {
+            named.extend(broker.committed_topics(group?));
+        }
+        let existing = broker.topics.sorted();
+        let all =
+            existing.configs().map(|config| &*config.topic_name).chain(subscribed.iter().map(String::as_str));
+        let is_similar =
+            |other: &&str| named.iter().take(COMPARED_MAX).any(|name| are_confusable(name, other));
+        let similar: Vec<String> = all.filter(is_similar).map(str::to_owned).collect();
+        let topics: BTreeSet<String> = named.into_iter().chain(similar).collect_tree();
+        let groups: BTreeSet<String> = match group {
+            Some(group) => BTreeSet::from_iter(is_checked(broker, group).then(|| group.to_owned())),
+            None => topics.iter().flat_map(|topic| readers(broker, topic)).collect_tree(),
+        };
+        Some(Self { topics, groups: Vec::from_iter(groups) })
+    }
+}
+
+/// Returns the groups of applications that subscribe to a topic or have read it, sorted.
+pub(super) fn readers(broker: &Broker, topic: &str) -> Vec<String> {
+    let groups: BTreeSet<String> = broker.groups_of_topic(topic).collect_tree();
+    groups.into_iter().filter(|group| is_checked(broker, group)).collect()
+}
+
+fn is_checked(broker: &Broker, group: &str) -> bool {
+    !is_system_group(group) && broker.knows_group(group)
+}
+
+fn are_confusable(one: &str, other: &str) -> bool {
+    meant(one, [other].into_iter()).or_else(|| meant(other, [one].into_iter())).is_some()
+}
