@@ -7,7 +7,9 @@
 //! [`super::message::feed`] sends it to listeners. The same calls keep the `ledger` up to date, which outlasts the
 //! ring. Apache has no counterpart.
 
+mod filters;
 mod ledger;
+mod read;
 mod spans;
 
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
@@ -18,8 +20,10 @@ use foldhash::{HashMap, HashSet};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
+pub(crate) use self::filters::ReadFilter;
 use self::ledger::Ledger;
-pub(crate) use self::ledger::{LedgerEntry, PassedGap, QueueRead, ReadFilter, ReadOutcome};
+pub(crate) use self::ledger::{LedgerEntry, ReadOutcome};
+pub(crate) use self::read::{PassedGap, QueueRead};
 use crate::broker::Broker;
 use crate::store::{MessageStore, PhysicalOffset, QueueOffset};
 use crate::wire::message::MessageRecord;
@@ -488,6 +492,11 @@ impl Events {
     /// Returns the ledger's entry for a group and a record.
     pub(crate) fn entry(&self, group: &str, record: &MessageRecord<'_>) -> LedgerEntry {
         self.ledger.lock().entry((group, record.topic, record.queue_id), record.queue_offset)
+    }
+
+    /// Returns the offset from which the ledger has nothing for a group, topic and queue.
+    pub(crate) fn read_end(&self, place: (&str, &str, i32)) -> i64 {
+        self.ledger.lock().read_end(place)
     }
 
     /// Returns the groups that have read a topic.

@@ -6,110 +6,28 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
 
 use foldhash::HashMap;
 
+use super::filters::{DROPPED_BY_CLIENT, Filters, NO_FILTER, ReadFilter};
+use super::read::QueueRead;
 use super::spans::Spans;
-use crate::broker::filter::Filter;
-use crate::broker::filter::tag::asks_for;
 use crate::broker::name::GROUP_BYTES_MAX;
 use crate::broker::name_index::NameIndex;
-use crate::wire::message::{MessageRecord, property_name};
+use crate::wire::message::MessageRecord;
 
 /// Ranges in all queues together; past that, queues with many of them lose their older half.
 const SPANS_MAX: usize = 250_000;
 /// A queue with no more ranges than this never loses any.
 const SPANS_KEPT: usize = 16;
-/// Pairs of a group and a queue; further ones are not recorded.
+/// Pairs of a group and a queue; past that, the half that changed least recently is dropped.
 const QUEUES_MAX: usize = 100_000;
-/// Bytes of distinct filter expressions; reads with further ones have an unknown result.
-const EXPRESSION_BYTES_MAX: usize = 2 << 20;
-/// Bytes that an expression takes besides its text.
-const EXPRESSION_OVERHEAD: usize = 128;
 /// Backward offset resets that are remembered per queue.
 const REWINDS_MAX: usize = 16;
 /// Rollbacks that are remembered.
 const ROLLBACKS_MAX: usize = 250_000;
-
-/// Filter numbers with a fixed meaning; all others index [`Ledger::filters`].
-const NO_FILTER: u32 = u32::MAX;
-const UNRECORDED_FILTER: u32 = u32::MAX - 1;
-const DROPPED_BY_CLIENT: u32 = u32::MAX - 2;
-
-/// A pull or pop that has passed a range of a queue.
-pub(crate) struct QueueRead<'a> {
-    pub(crate) at_ms: i64,
-    pub(crate) group: &'a str,
-    pub(crate) topic: &'a str,
-    pub(crate) queue_id: i32,
-    /// All queue offsets that it passed, including those of messages that it filtered out.
-    pub(crate) offsets: Range<i64>,
-    /// The parts of `offsets` that compaction had removed, ascending.
-    pub(crate) gaps: &'a [PassedGap],
-    pub(crate) client: SocketAddr,
-    /// The filter that the broker applied.
-    pub(crate) filter: &'a Arc<Filter>,
-    /// The subscription as text. Clients compare tags with it again, because the broker compares only their hashes.
-    pub(crate) expression: &'a str,
-    /// The tags that this client keeps, if it subscribes to others than its group does; otherwise empty.
-    pub(crate) client_tags: &'a str,
-}
-
-/// Offsets within a read that compaction had removed.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct PassedGap {
-    pub(crate) offsets: Range<i64>,
-    /// How many of the read's messages precede them.
-    pub(crate) messages_before: usize,
-}
-
-impl QueueRead<'_> {
-    /// Returns the offsets between the gaps.
-    pub(super) fn runs(&self) -> impl Iterator<Item = Range<i64>> {
-        let starts = [self.offsets.start].into_iter().chain(self.gaps.iter().map(|gap| gap.offsets.end));
-        let ends = self.gaps.iter().map(|gap| gap.offsets.start).chain([self.offsets.end]);
-        starts.zip(ends).map(|(start, end)| start..end)
-    }
-}
-
-/// The filter with which a group has read a message.
-#[derive(Clone, Debug)]
-pub(crate) enum ReadFilter {
-    All,
-    Tags(Arc<str>),
-    Sql(Arc<str>, Arc<Filter>),
-    /// The group's filter, and then the tags of a member whose subscription differs.
-    Member(Arc<ReadFilter>, Arc<str>),
-    /// The consumer reported that a filter of its own excluded the message.
-    DroppedByClient,
-    /// The ledger had no room for the expression.
-    Unrecorded,
-}
-
-impl ReadFilter {
-    /// Says whether a message gets through to the application; `None` if that is not known.
-    pub(crate) fn admits(&self, record: &MessageRecord<'_>) -> Option<bool> {
-        match self {
-            Self::All => Some(true),
-            Self::Tags(tags) => Some(has_tag(record, tags)),
-            Self::Member(group, tags) if has_tag(record, tags) => group.admits(record),
-            Self::Member(..) | Self::DroppedByClient => Some(false),
-            Self::Sql(_, filter) => match &**filter {
-                Filter::Sql(expression) => Some(expression.matches(record.properties)),
-                Filter::Tag(_) => None,
-            },
-            Self::Unrecorded => None,
-        }
-    }
-}
-
-fn has_tag(record: &MessageRecord<'_>, tags: &str) -> bool {
-    let tag = record.property(property_name::TAGS).filter(|tag| !tag.is_empty());
-    tag.is_some() && asks_for(tags, tag)
-}
 
 /// The last thing that a group did with a message that passes its filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -184,6 +102,8 @@ struct QueueLedger {
     evicted_before: i64,
     /// Backward resets as queue offset and end of the commit log; both ascend.
     rewinds: Vec<(i64, i64)>,
+    /// The value of [`Ledger::changes`] at its last change.
+    changed: u64,
 }
 
 type Queues = BTreeMap<i32, QueueLedger>;
@@ -195,17 +115,14 @@ pub(super) struct Ledger {
     topics: HashMap<Box<str>, BTreeMap<Arc<str>, Queues>>,
     topics_by_group: NameIndex,
     queue_count: usize,
-    /// Whether a queue was left out because of [`QUEUES_MAX`].
+    /// Whether a queue was dropped because of [`QUEUES_MAX`].
     has_overflowed: bool,
     span_count: usize,
     /// The number of spans at which some are evicted next.
     span_limit: usize,
-    filters: Vec<ReadFilter>,
-    /// Numbers of tag expressions, and of SQL92 expressions.
-    filter_numbers: [HashMap<Arc<str>, u32>; 2],
-    /// Numbers of [`ReadFilter::Member`], by the number of the group's filter and the member's tags.
-    member_numbers: HashMap<u32, HashMap<Arc<str>, u32>>,
-    filter_bytes: usize,
+    filters: Filters,
+    /// How often a queue was changed.
+    changes: u64,
     /// Physical offsets of half messages that were rolled back.
     rollbacks: BTreeSet<i64>,
     /// Rollbacks before this physical offset may have been evicted.
@@ -223,10 +140,8 @@ impl Default for Ledger {
             has_overflowed: false,
             span_count: 0,
             span_limit: SPANS_MAX,
-            filters: Vec::new(),
-            filter_numbers: Default::default(),
-            member_numbers: HashMap::default(),
-            filter_bytes: 0,
+            filters: Filters::default(),
+            changes: 0,
             rollbacks: BTreeSet::new(),
             rollbacks_from: 0,
             observed_from: i64::MAX,
@@ -240,7 +155,7 @@ pub(super) type GroupQueue<'a> = (&'a str, &'a str, i32);
 impl Ledger {
     /// Records a pull, and returns the number of its filter.
     pub(super) fn pulled(&mut self, read: &QueueRead<'_>) -> u32 {
-        let filter = self.filter_number(read);
+        let filter = self.filters.number(read);
         let pulled = Mark::new(ReadOutcome::Pulled, filter);
         self.change((read.group, read.topic, read.queue_id), |queue| {
             // A second read of committed messages with the same filter changes nothing for the group.
@@ -264,7 +179,7 @@ impl Ledger {
 
     /// Records a pop that handed out the messages at `taken`, and returns the number of its filter.
     pub(super) fn popped(&mut self, read: &QueueRead<'_>, taken: &[i64]) -> u32 {
-        let filter = self.filter_number(read);
+        let filter = self.filters.number(read);
         let pop = |old: Option<Mark>| {
             let is_repeated = old.is_some_and(|old| old.outcome == ReadOutcome::Popped);
             Some(Mark { outcome: ReadOutcome::Popped, filter, is_repeated })
@@ -390,11 +305,13 @@ impl Ledger {
 
     /// Returns the filter with a number that this ledger gave out.
     pub(super) fn filter(&self, number: u32) -> ReadFilter {
-        match number {
-            NO_FILTER => ReadFilter::All,
-            DROPPED_BY_CLIENT => ReadFilter::DroppedByClient,
-            _ => self.filters.get(number as usize).cloned().unwrap_or(ReadFilter::Unrecorded),
-        }
+        self.filters.get(number)
+    }
+
+    /// Returns the offset from which nothing is recorded for a group in a queue.
+    pub(super) fn read_end(&self, (group, topic, queue_id): GroupQueue<'_>) -> i64 {
+        let queue = self.topics.get(topic).and_then(|groups| groups.get(group)?.get(&queue_id));
+        queue.map_or(0, |queue| queue.spans.end())
     }
 
     /// Returns the groups that have read a topic.
@@ -433,11 +350,10 @@ impl Ledger {
         let queue = match known {
             Some(queue) => queue,
             None if group.len() > GROUP_BYTES_MAX => return,
-            None if self.queue_count >= QUEUES_MAX => {
-                self.has_overflowed = true;
-                return;
-            }
             None => {
+                if self.queue_count >= QUEUES_MAX {
+                    self.drop_older_queues();
+                }
                 self.queue_count += 1;
                 self.topics_by_group.insert(group, topic);
                 let queues = self.topics.entry(topic.into()).or_default().entry(group.into()).or_default();
@@ -445,12 +361,15 @@ impl Ledger {
                     spans: Spans::default(),
                     committed: -1,
                     pulled_from: i64::MAX,
-                    // Its earlier reads may be among those that were left out.
+                    // Its earlier reads may be among those that were dropped.
                     evicted_before: if self.has_overflowed { i64::MAX } else { 0 },
                     rewinds: Vec::new(),
+                    changed: 0,
                 })
             }
         };
+        self.changes += 1;
+        queue.changed = self.changes;
         self.span_count -= queue.spans.len();
         change(queue);
         self.span_count += queue.spans.len();
@@ -472,47 +391,25 @@ impl Ledger {
         self.span_limit = SPANS_MAX.max(self.span_count + SPANS_MAX / 2);
     }
 
-    fn filter_number(&mut self, read: &QueueRead<'_>) -> u32 {
-        let (of_group, tags) = (self.group_filter_number(read), read.client_tags);
-        if tags.is_empty() {
-            return of_group;
-        }
-        if let Some(number) = self.member_numbers.get(&of_group).and_then(|numbers| numbers.get(tags)) {
-            return *number;
-        }
-        let bytes = self.filter_bytes + tags.len() + EXPRESSION_OVERHEAD;
-        if bytes > EXPRESSION_BYTES_MAX {
-            return UNRECORDED_FILTER;
-        }
-        self.filter_bytes = bytes;
-        let (tags, number) = (Arc::<str>::from(tags), self.filters.len() as u32);
-        self.member_numbers.entry(of_group).or_default().insert(tags.clone(), number);
-        self.filters.push(ReadFilter::Member(Arc::new(self.filter(of_group)), tags));
-        number
-    }
-
-    fn group_filter_number(&mut self, read: &QueueRead<'_>) -> u32 {
-        let (is_sql, text) = (read.filter.needs_record(), read.expression.trim());
-        if !is_sql && matches!(text, "" | "*") {
-            return NO_FILTER;
-        }
-        let numbers = &mut self.filter_numbers[usize::from(is_sql)];
-        if let Some(number) = numbers.get(text) {
-            return *number;
-        }
-        let bytes = self.filter_bytes + text.len() + EXPRESSION_OVERHEAD;
-        if bytes > EXPRESSION_BYTES_MAX {
-            return UNRECORDED_FILTER;
-        }
-        self.filter_bytes = bytes;
-        let (text, number) = (Arc::<str>::from(text), self.filters.len() as u32);
-        numbers.insert(text.clone(), number);
-        self.filters.push(if is_sql {
-            ReadFilter::Sql(text, read.filter.clone())
-        } else {
-            ReadFilter::Tags(text)
+    #[cold]
+    fn drop_older_queues(&mut self) {
+        let all = self.topics.values().flat_map(BTreeMap::values).flat_map(Queues::values);
+        let mut changes: Vec<u64> = all.map(|queue| queue.changed).collect();
+        let median = *changes.select_nth_unstable(self.queue_count / 2).1;
+        self.topics.retain(|topic, groups| {
+            groups.retain(|group, queues| {
+                for (_, queue) in queues.extract_if(.., |_, queue| queue.changed < median) {
+                    self.queue_count -= 1;
+                    self.span_count -= queue.spans.len();
+                }
+                if queues.is_empty() {
+                    self.topics_by_group.remove(group, topic);
+                }
+                !queues.is_empty()
+            });
+            !groups.is_empty()
         });
-        number
+        self.has_overflowed = true;
     }
 }
 
@@ -520,6 +417,7 @@ impl Ledger {
 mod tests {
     use super::*;
     use crate::broker::event::NOBODY;
+    use crate::broker::filter::Filter;
 
     const PLACE: GroupQueue<'static> = ("g", "T", 0);
 
@@ -552,6 +450,25 @@ mod tests {
         assert_eq!(pulls.entry(PLACE, 0).outcome, Some(ReadOutcome::Committed));
     }
 
+    #[test]
+    fn unused_queues_make_room_for_new_ones() {
+        let (mut ledger, failed) = (Ledger::default(), Some(ReadOutcome::Failed { dead: false }));
+        ledger.failed(PLACE, 0, false);
+        for test in 0..=QUEUES_MAX / 100 {
+            let name = test.to_string();
+            for queue_id in 0..100 {
+                ledger.failed((&name, &name, queue_id), 0, false);
+                assert_eq!(ledger.entry((&name, &name, queue_id), 0).outcome, failed);
+            }
+            ledger.committed(PLACE, 1);
+        }
+        assert_eq!(ledger.entry(PLACE, 0).outcome, failed);
+        let oldest = ledger.entry(("0", "0", 0), 0);
+        assert_eq!((oldest.outcome, oldest.is_evicted), (None, true));
+        assert!(ledger.queue_count < QUEUES_MAX && ledger.span_count == ledger.queue_count);
+        assert_eq!(ledger.topics_by_group.len(), ledger.topics.len());
+    }
+
     /// Past its limits the ledger says that it does not know.
     #[test]
     fn dropped_history_is_marked() {
@@ -562,7 +479,7 @@ mod tests {
         let (oldest, newest) = (ledger.entry(PLACE, 0), ledger.entry(PLACE, last));
         assert_eq!((oldest.outcome, oldest.is_evicted), (None, true));
         assert_eq!((newest.outcome, newest.is_evicted), (Some(ReadOutcome::Failed { dead: false }), false));
-        ledger.pulled(&read(0..1, &filter, &"x".repeat(EXPRESSION_BYTES_MAX)));
+        ledger.pulled(&read(0..1, &filter, &"x".repeat(2 << 20)));
         assert!(matches!(ledger.entry(PLACE, 0).filter, ReadFilter::Unrecorded));
         ledger.forget_group("g");
         assert_eq!((ledger.span_count, ledger.queue_count), (0, 0));

@@ -23,6 +23,11 @@ impl<T: Copy + PartialEq> Spans<T> {
         self.by_start.len()
     }
 
+    /// Returns the end of the last range; 0 if there is none.
+    pub(super) fn end(&self) -> i64 {
+        self.by_start.last_key_value().map_or(0, |(_, (end, _))| *end)
+    }
+
     pub(super) fn get(&self, offset: i64) -> Option<T> {
         let (_, (end, value)) = self.by_start.range(..=offset).next_back()?;
         (offset < *end).then_some(*value)

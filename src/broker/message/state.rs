@@ -25,6 +25,8 @@ use crate::wire::body::heartbeat::MessageModel;
 use crate::wire::fields::shorten;
 use crate::wire::message::{MessageRecord, property_name};
 
+mod backlog;
+
 /// Most groups that are listed for one message.
 const GROUPS_SHOWN_MAX: usize = 100;
 
@@ -289,6 +291,8 @@ pub(crate) struct StateReader<'a> {
     /// The groups of each topic.
     readers: HashMap<String, Arc<[Arc<str>]>>,
     presence: HashMap<Arc<str>, Presence>,
+    /// By topic and queue, where the backlog of each of the `readers` starts.
+    backlogs: HashMap<(String, i32), Vec<i64>>,
     /// Whether other brokers may have served reads of this broker's messages.
     has_other_readers: bool,
 }
@@ -312,6 +316,7 @@ impl<'a> StateReader<'a> {
             lite: LitePositions::new(broker),
             readers: HashMap::new(),
             presence: HashMap::new(),
+            backlogs: HashMap::new(),
             has_other_readers: broker.member().is_some()
                 || broker.is_slave()
                 || broker.keys().slave_read_enable,
@@ -333,8 +338,14 @@ impl<'a> StateReader<'a> {
         let mut state = DeadLetterState::new(copy.as_ref(), is_open);
         if let Some(copy) = &copy {
             let groups = self.group_states(copy).groups.unwrap_or_default();
-            state.resent_state =
-                groups.iter().find(|it| *it.group == *owner).map(|it| it.state.consumption_state());
+            let listed = groups.iter().find(|it| *it.group == *owner).map(|it| it.state);
+            // A long list leaves out groups for which the copy is pending.
+            let mut is_left_out = || {
+                self.readers(copy.topic).iter().any(|it| **it == *owner)
+                    && !self.has_unsubscribed(owner, copy.topic)
+            };
+            let unlisted = (groups.len() >= GROUPS_SHOWN_MAX && is_left_out()).then_some(State::Pending);
+            state.resent_state = listed.or(unlisted).map(State::consumption_state);
         } else if self.broker.is_known_as_resent(topic, queue_id, offset) {
             // The copy is not in the index yet.
             state.status = DeadLetterStatus::Resent;
@@ -395,7 +406,7 @@ impl<'a> StateReader<'a> {
     }
 
     fn with_copies(&mut self, record: &MessageRecord<'_>, copies: &[RetryCopy]) -> MessageStates {
-        let readers = self.readers(record.topic);
+        let readers = self.shown_readers(record);
         let others = copies.iter().map(|copy| &copy.group).filter(|group| !readers.contains(group));
         let states = readers.iter().chain(others).map(|group| {
             let copy = copies.iter().find(|copy| copy.group == *group);
