@@ -9,6 +9,7 @@ use super::{Broker, name};
 use crate::collect::CollectTree as _;
 
 /// The work that must be finished.
+#[derive(Clone)]
 pub(crate) struct IdleScope {
     /// `None` for all groups of applications.
     pub(crate) group: Option<String>,
@@ -35,7 +36,21 @@ pub(crate) struct UnfinishedWork {
 
 impl UnfinishedWork {
     pub(crate) fn is_empty(&self) -> bool {
-        self.groups.is_empty() && self.unstarted.is_empty() && self.half_messages + self.delayed == 0
+        !self.has_busy_group() && self.half_messages + self.delayed == 0
+    }
+
+    pub(crate) fn has_busy_group(&self) -> bool {
+        !self.groups.is_empty() || !self.unstarted.is_empty()
+    }
+}
+
+impl IdleScope {
+    /// Returns this scope for only one of the groups that have `work`, if it covers several. While that group is busy, the others
+    /// need not be counted.
+    pub(crate) fn of_busy_group(&self, work: &UnfinishedWork) -> Option<Self> {
+        let busiest = work.groups.iter().max_by_key(|(_, pending)| pending.messages).map(|(group, _)| group);
+        let group = busiest.or(work.unstarted.first().map(|(group, _)| group))?;
+        self.group.is_none().then(|| Self { group: Some(group.clone()), ..self.clone() })
     }
 }
 
@@ -107,12 +122,15 @@ impl Broker {
     /// are assumed to belong to different tests.
     pub(crate) fn similar_topic_with_lag(&self, missing: &str) -> Option<String> {
         let without_digits = |name: &str| name.replace(|c: char| c.is_ascii_digit(), "");
-        let (lags, stem, lower) = (self.lags(), without_digits(missing), missing.to_lowercase());
+        let (stem, lower) = (without_digits(missing), missing.to_lowercase());
         let is_typo = |topic: &&str| {
             topic.len().abs_diff(lower.len()) <= 1
                 && without_digits(topic) != stem
                 && edit_distance_within(&topic.to_lowercase(), &lower, 1).is_some()
         };
+        // Names are much cheaper than lags.
+        self.topics.sorted().configs().map(|config| &*config.topic_name).find(is_typo)?;
+        let lags = self.lags();
         let busy = lags.iter().filter(|lag| lag.messages > 0 && !name::is_system_group(&lag.group));
         busy.map(|lag| &*lag.topic).find(is_typo).map(str::to_owned)
     }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::grpc_limits::client::{Grpc, message};
 use crate::kit::{Rig, present};
+use crate::terminal::text;
 use crate::web;
 
 mod clock;
@@ -79,6 +80,31 @@ async fn idle_sees_a_message_behind_many_of_another_topic() {
         send_many(&rig, topic, 1, |_| format!("{later}\u{2}")).await;
         assert!(!is_idle(&rig, topic).await, "{topic}");
     }
+    rig.server.stop().await;
+}
+
+#[tokio::test]
+async fn idle_waits_for_the_other_groups_after_the_busiest() {
+    let rig = Rig::with(settings()).await;
+    send_many(&rig, "T", 3, |_| String::new()).await;
+    let groups = [("busiest", 0), ("second", 1), ("third", 2)];
+    for (group, offset) in groups {
+        text(&rig, &format!("group create {group}")).await;
+        web::commit(&rig, group, "T", 0, offset).await;
+    }
+    let busy = std::cell::Cell::new(groups.len());
+    let waiting = async {
+        post_ok(&rig, "idle", json!({"timeout": "1m"})).await;
+        assert_eq!(busy.get(), 0);
+    };
+    let consuming = async {
+        for (group, _) in groups {
+            assert!(!is_idle(&rig, "T").await);
+            busy.set(busy.get() - 1);
+            web::commit(&rig, group, "T", 0, 3).await;
+        }
+    };
+    tokio::join!(waiting, consuming);
     rig.server.stop().await;
 }
 

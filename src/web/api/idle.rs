@@ -137,8 +137,7 @@ async fn idle(
             work = unfinished_work(&broker, &scope) => work?,
             () = unreadable(&broker, &deadline) => return Err(unconfirmed(timeout)),
         };
-        let is_complete = broker.member().is_none() || term.is_some() && broker.leading_term() == term;
-        if work.is_empty() && is_complete {
+        if work.is_empty() && knows_all_work(&broker, term) {
             if let Some(topic) = scope.topic.clone().filter(|topic| !broker.has_topic(topic)) {
                 read(move || reject_misspelt(&broker, &topic)).await??;
             }
@@ -159,14 +158,40 @@ async fn idle(
                 read(move || broker.diagnose(scope.topic.as_deref(), scope.group.as_deref())).await?;
             return Err(timed_out(work, timeout, visible::diagnosis(diagnosis, &caller)));
         }
+        let busy = scope.of_busy_group(&work).map(Arc::new);
         let is_read = |topic: &str| scope.topic.is_none() || work.topics.iter().any(|read| read == topic);
-        let is_relevant = |names: &Names| concerns(names, scope.group.as_deref(), &is_read);
-        tokio::select! {
-            () = next_relevant(&mut events, &is_relevant) => {}
-            () = prompts.next.come() => prompts.prompt(&broker, work.topics.iter().map(String::as_str)),
-            () = deadline.come() => {}
+        let is_relevant =
+            |names: &Names| concerns(names, busy.as_ref().unwrap_or(&scope).group.as_deref(), &is_read);
+        loop {
+            tokio::select! {
+                () = next_relevant(&mut events, &is_relevant) => {}
+                () = prompts.next.come() => prompts.prompt(&broker, work.topics.iter().map(String::as_str)),
+                () = deadline.come() => break,
+            }
+            let Some(busy) = &busy else { break };
+            if !is_still_busy(&broker, busy, term).await? {
+                break;
+            }
         }
     }
+}
+
+/// Says whether a broker is outside any Raft group, or has led its group since `term`.
+fn knows_all_work(broker: &Broker, term: Option<u64>) -> bool {
+    broker.member().is_none() || term.is_some() && broker.leading_term() == term
+}
+
+/// Says whether a group still keeps a broker from being idle, and nothing else about that broker calls for a full check.
+async fn is_still_busy(
+    broker: &Arc<Broker>,
+    scope: &Arc<IdleScope>,
+    term: Option<u64>,
+) -> Result<bool, Problem> {
+    if !knows_all_work(broker, term) || broker.is_stopping() {
+        return Ok(false);
+    }
+    let (counted, in_scope) = (broker.clone(), scope.clone());
+    read(move || counted.with_work_of_groups(UnfinishedWork::default(), &in_scope).has_busy_group()).await
 }
 
 async fn unfinished_work(broker: &Arc<Broker>, scope: &Arc<IdleScope>) -> Result<UnfinishedWork, Problem> {
