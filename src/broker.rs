@@ -477,7 +477,7 @@ impl Broker {
                 broker.close_silent_clients();
                 broker.lite_housekeeping();
                 broker.consumer_filters.expire(broker.clock.now_ms());
-                broker.stats.sample_at(broker.clock.liveness_ms(), broker.clock.now_ms());
+                broker.stats.sample_if_due(broker.clock.liveness_ms(), broker.clock.now_ms());
                 broker.look_after_clients();
                 broker.first_use.expire();
                 for topic in broker.topics.expire_provisional() {

@@ -46,6 +46,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const ROUTE_LIMIT: Duration = Duration::from_secs(3);
 /// Milliseconds between registrations of a slave that does not know its master.
 const MASTER_PAUSE_MS: i64 = 1_000;
+/// Least real time before the next periodic registration, which each long clock advance would otherwise cause.
+const FULL_PAUSE_MS: i64 = 1_000;
 /// Most changed topics that are sent as an increment; with more, the whole table is sent.
 const INCREMENT_MAX: usize = 1000;
 
@@ -242,6 +244,8 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
     let mut wanted = broker.registration.wanted.subscribe();
     let has_left = || broker.registration.has_left.load(Ordering::SeqCst);
     let mut next_full_ms = 0;
+    // By the real clock.
+    let mut pause_end_ms = 0;
     loop {
         let number = *wanted.borrow_and_update();
         let changed = std::mem::take(&mut *server.changed.lock());
@@ -251,7 +255,8 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
         let increment_max = if broker.keys().enable_single_topic_register { 0 } else { INCREMENT_MAX };
         // A table of one topic from a broker that is not registered yet would be refused as incomplete, so the
         // first registration is always the whole one.
-        let full = now_ms >= next_full_ms || changed.all || changed.topics.len() > increment_max;
+        let is_due = now_ms >= next_full_ms && broker.clock.liveness_ms() >= pause_end_ms;
+        let full = is_due || changed.all || changed.topics.len() > increment_max;
         // The version is read first: a NameServer ignores a table whose version it knows, so a table must never carry a
         // version that is newer than itself.
         let version = broker.topics.data_version();
@@ -275,14 +280,18 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
         if full {
             next_full_ms =
                 now_ms + i64::from(broker.keys().register_name_server_period.clamp(10_000, 60_000));
+            pause_end_ms = broker.clock.liveness_ms() + FULL_PAUSE_MS;
         }
         *warned = false;
         server.done.send_replace(number);
         if broker.slave().is_some_and(|slave| !slave.knows_master()) {
             // The next answer may carry the master's addresses by then.
             next_full_ms = next_full_ms.min(now_ms + MASTER_PAUSE_MS);
+            pause_end_ms = 0;
         }
-        let until_full = Duration::from_millis((next_full_ms - broker.clock.interval_ms()).max(0) as u64);
+        let left_ms =
+            (next_full_ms - broker.clock.interval_ms()).max(pause_end_ms - broker.clock.liveness_ms());
+        let until_full = Duration::from_millis(left_ms.max(0) as u64);
         tokio::select! {
             _ = wanted.changed() => {}
             () = broker.clock.sleep(until_full) => {}

@@ -30,6 +30,8 @@ mod tests;
 
 /// The longest day, when daylight saving time ends.
 const DAY_MS_MAX: i64 = 25 * 60 * 60 * 1000;
+/// Least time between two passes over all counters.
+const SAMPLE_PAUSE_MS: i64 = 1_000;
 /// The periods of [`Rates`].
 const RATE_WINDOWS_MS: [i64; 3] = [10_000, 60_000, 600_000];
 
@@ -112,6 +114,8 @@ struct BrokerFigures {
     /// Counts of deleted topics and groups.
     retired: Totals,
     morning: Mornings,
+    /// When the counters were last copied.
+    sampled_ms: i64,
 }
 
 /// What the whole broker stored and handed out since it started.
@@ -647,6 +651,17 @@ impl Stats {
         self.sample_at(now_ms, now_ms);
     }
 
+    /// As [`Stats::sample_at`], unless that has just run. Each clock advance wakes the caller, but takes no real time.
+    pub(super) fn sample_if_due(&self, now_ms: i64, wall_ms: i64) {
+        let broker = self.broker.lock();
+        let is_same_day = (1..=DAY_MS_MAX).contains(&broker.morning.next_ms.saturating_sub(wall_ms));
+        let is_recent = now_ms.saturating_sub(broker.sampled_ms) < SAMPLE_PAUSE_MS;
+        drop(broker);
+        if !(is_same_day && is_recent) {
+            self.sample_at(now_ms, wall_ms);
+        }
+    }
+
     /// As [`Stats::sample`]. `now_ms` must never go back; `wall_ms` may, and only decides when a day begins.
     pub(super) fn sample_at(&self, now_ms: i64, wall_ms: i64) {
         for topic in self.topics.pin().values() {
@@ -657,6 +672,7 @@ impl Stats {
         }
         let mut broker = self.broker.lock();
         let totals = self.totals_with(&broker);
+        broker.sampled_ms = now_ms;
         broker.history.sample(now_ms, totals.counts());
         broker.timers.sample(now_ms, self.timer_counts());
         self.put_times.sample(now_ms, totals.put_calls);

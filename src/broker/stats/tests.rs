@@ -189,3 +189,16 @@ fn a_clock_that_goes_back_leaves_the_real_uptime() {
     let stats = Stats::new("C", "b", START_MS).counted_from(0);
     assert_eq!([-60_000, 60_000].map(|passed_ms| stats.uptime_ms(START_MS + passed_ms, 500)), [500, 60_000]);
 }
+
+#[test]
+fn clock_advances_share_one_pass_unless_a_day_ends() {
+    let stats = stats();
+    let sampled_ms = |now_ms, wall_ms| {
+        stats.sample_if_due(now_ms, wall_ms);
+        stats.broker.lock().sampled_ms - START_MS
+    };
+    assert_eq!(sampled_ms(START_MS, START_MS), 0);
+    assert_eq!(sampled_ms(START_MS + 1, START_MS + 1), 0);
+    assert_eq!(sampled_ms(START_MS + 2, START_MS + DAY_MS_MAX), 2);
+    assert_eq!(sampled_ms(START_MS + 10_000, START_MS + DAY_MS_MAX), 10_000);
+}
